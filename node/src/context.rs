@@ -25,10 +25,10 @@ use crate::histogram::Histogram;
 use crate::meta::group::Meta;
 use crate::meta::waits::{Turns, Waits};
 use crate::rebuild_queue::RebuildQueue;
-use crate::store::bills::BillStore;
 use crate::store::blobs::BlobStore;
 use crate::store::catalogues::Catalogues;
 use crate::store::probe::Probes;
+use crate::store::write_behind::WriteBehind;
 use crate::workers::{FoldTurns, Workers};
 
 /// Shared by everything that belongs to one node.
@@ -54,7 +54,7 @@ pub struct Context {
     /// Whether the stores answer.
     pub stores: Arc<Probes>,
     pub blobs: Arc<dyn BlobStore>,
-    pub bills: Arc<dyn BillStore>,
+    pub bills: Arc<WriteBehind>,
     pub catalogues: Arc<Catalogues>,
     /// Whether there is room on the disks of this node and of others.
     pub disks: Disks,

@@ -8,6 +8,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use reckoner_raft::formats::{self, Formats};
+use reckoner_raft::store::ends;
 use serde::{Deserialize, Serialize};
 
 use crate::config::Member;
@@ -161,10 +162,19 @@ impl DataDir {
         let name = path.join("LOCK");
         let lock = OpenOptions::new().create(true).truncate(false).write(true).open(name).map_err(io)?;
         match lock.try_lock() {
-            Ok(()) => Ok(DataDir { path: path.to_owned(), reads: formats::NEWEST, _lock: lock }),
+            Ok(()) => DataDir { path: path.to_owned(), reads: formats::NEWEST, _lock: lock }.checked(),
             Err(TryLockError::WouldBlock) => Err(DataDirError::InUse { path: path.to_owned() }),
             Err(TryLockError::Error(source)) => Err(io(source)),
         }
+    }
+
+    /// Notes that nothing vouches for the end of the log, before opening the log removes the evidence.
+    fn checked(self) -> Result<Self, DataDirError> {
+        let has_log = std::fs::read_dir(self.folder("log")).is_ok_and(|mut files| files.next().is_some());
+        if has_log && self.has_served() && !ends::is_original(&self.folder("log.ends")) {
+            self.doubt()?;
+        }
+        Ok(self)
     }
 
     /// The same for a program that reads formats up to `newest`; another than this one only where a test pretends.

@@ -37,9 +37,11 @@ use crate::meta::waits::{Turns, Waits};
 use crate::net::Listener;
 use crate::rebuild_queue::RebuildQueue;
 use crate::replica_manager;
+use crate::store::bills::BillStore as _;
 use crate::store::catalogues::Catalogues;
 use crate::store::probe::Probes;
 use crate::store::timed_journal::TimedJournal;
+use crate::store::write_behind::WriteBehind;
 use crate::supervisor::{self, Supervisor};
 use crate::upgrade;
 
@@ -409,7 +411,7 @@ fn share(
         catalogues: Arc::new(Catalogues::new(environment.blobs.clone())),
         stores: Probes::new(environment.small_reads),
         blobs: environment.blobs,
-        bills: environment.bills,
+        bills: Arc::new(WriteBehind::new(environment.bills)),
         clock: environment.clock,
         cluster_time: ClusterTime::new(environment.trusts_own_clock),
         workers: environment.workers,

@@ -241,7 +241,7 @@ impl OpenReplicas {
         self.tasks.spawn(async move {
             // The semaphore is never closed.
             let _place = room.acquire_owned().await;
-            let group = context.host.open(GroupId(id.0), founders, owner::machine(&machine)).await;
+            let group = context.host.open(GroupId(id.0), founders, owner::machine(&machine, &context.bills)).await;
             let result = group.map(|group| Shard::new(id, group, parts));
             // Whoever stopped the replica manager closes all groups.
             let _ = myself.send_message(Message::Opened(OpenResult { id, machine, result }));

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::billing::bill::{BillBody, Source};
-use reckoner_shard::billing::cycle::Posting;
+use reckoner_shard::billing::cycle::{Cycles, Posting};
 use reckoner_shard::billing::kind::Kind;
 use reckoner_shard::billing::stage_amount::USED_SINCE;
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
@@ -31,6 +31,22 @@ fn posted<'a>(bodies: impl IntoIterator<Item = &'a BillBody>) -> BTreeMap<Balanc
         posted.entry(own.key.clone()).or_default().0 += own.change.0;
     }
     posted
+}
+
+/// A fold finds the same whether the cycles before its own are stored or not.
+fn check_storing(whole: &Cycles) {
+    let terms = |cycles: &Cycles, cycle| -> Vec<_> {
+        let terms = cycles.billed_terms(cycle, ([0; 32], None)).into_iter();
+        terms.map(|own| (own.first, own.inputs.clone(), own.brought)).collect()
+    };
+    let mut stored = whole.clone();
+    while !stored.cut.is_empty() {
+        stored.store_oldest(|_| [0; 32]);
+        let cycle = stored.oldest_in_memory();
+        assert_eq!(stored.balances_before(cycle), whole.balances_before(cycle), "before {cycle}");
+        assert_eq!(stored.drawn_later(cycle), whole.drawn_later(cycle), "after {cycle}");
+        assert_eq!(terms(&stored, cycle), terms(whole, cycle), "around {cycle}");
+    }
 }
 
 impl Pair {
@@ -105,6 +121,8 @@ impl Pair {
     pub fn check_again(&mut self, root: &str) {
         let id = AccountId::new(root).expect("a root");
         let cycles = self.machine.state.view().cycles(&id).expect("a known root");
+        check_storing(&cycles);
+
         let known = &self.ledger.roots[root];
         let latest = |cycle: Cycle| {
             let off_cycle = cycles.off_cycle.iter().map(|own_run| &own_run.run);

@@ -1,6 +1,6 @@
 //! Years of months in fast motion, under faults: as soon as the usage of a month has its verdicts, all clocks go on to
-//! the next one, and cycles close by themselves. In the end every month has its bill, which charges what was used in
-//! it.
+//! the next one, and cycles close by themselves. Some usage comes long after its month has left memory. In the end the
+//! bills of every month charge what was used in it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -49,13 +49,18 @@ async fn live(world: World, used: RequestCounts) -> turmoil::Result {
     world.opened().await;
     let (client, mut random) = (world.client(20), world.random(20));
     let mut cycle: CycleId = CYCLE.parse().expect("a cycle");
-    let mut sequence = 0;
-    while world.stormy() {
+    let (first, mut sequence) = (cycle, 0);
+    loop {
+        // Late usage is billed with the next close, so the last month has none.
+        let is_last = !world.stormy();
         let mut rows = Vec::new();
         for root in (1..=ROOTS).filter(|number| is_automatic(*number)).map(root) {
             // Some months have no usage.
             for _ in 0..random.random_range(0..3) {
                 let quantity = random.random_range(1..1_000);
+                let is_late = !is_last && random.random_ratio(1, 8);
+                let earlier = CycleId::from_ordinal(random.random_range(first.ordinal()..=cycle.ordinal()));
+                let cycle = earlier.filter(|_| is_late).unwrap_or(cycle);
                 sequence += 1;
                 rows.push(proto::UsageRow {
                     sequence,
@@ -69,7 +74,7 @@ async fn live(world: World, used: RequestCounts) -> turmoil::Result {
                 *used.lock().entry((root.clone(), cycle)).or_default() += quantity;
             }
         }
-        push(&world, &client, rows).await;
+        push(&world, &client, rows, cycle).await;
 
         let length = cycle.end().0 - cycle.start().0;
         for machine in &world.machines {
@@ -78,12 +83,14 @@ async fn live(world: World, used: RequestCounts) -> turmoil::Result {
         cycle = cycle.next();
         world.heard(&format!("it is {cycle}"));
         tokio::time::sleep(MONTH).await;
+        if is_last {
+            return Ok(());
+        }
     }
-    Ok(())
 }
 
-/// Sends rows until each is counted. None can be late, since clocks stand still in the middle of their month.
-async fn push(world: &World, client: &Client, mut rows: Vec<proto::UsageRow>) {
+/// Sends rows until each is counted. Those of the `running` month cannot be late: clocks stand still in its middle.
+async fn push(world: &World, client: &Client, mut rows: Vec<proto::UsageRow>, running: CycleId) {
     let producer = ProducerId::new("meter").expect("a name");
     while !rows.is_empty() {
         let pushed = async {
@@ -105,8 +112,11 @@ async fn push(world: &World, client: &Client, mut rows: Vec<proto::UsageRow>) {
                 proto::VerdictKind::Accepted | proto::VerdictKind::Duplicate => {
                     counted.extend(range.first..range.first + range.count);
                 }
+                proto::VerdictKind::Late if rows[range.first as usize].start_ns < running.start().0 => {
+                    counted.extend(range.first..range.first + range.count);
+                }
                 proto::VerdictKind::Retry | proto::VerdictKind::Unspecified => (),
-                kind => world.violated(format!("usage of the running month is {kind:?}: {:?}", range.refusal)),
+                kind => world.violated(format!("usage is {kind:?}: {:?}", range.refusal)),
             }
         }
         world.shared.lock().run.checked += counted.len() as u64;
@@ -129,8 +139,8 @@ async fn judge(world: World, used: RequestCounts) -> turmoil::Result {
                 }
             });
             let Some(reply) = asked.await else { return Ok(()) };
-            if let Some(bill) = reply.bills.first() {
-                total = bill.detail.as_ref().and_then(|detail| millionths(&detail.total));
+            total = reply.bills.iter().map(|bill| millionths(&bill.detail.as_ref()?.total)).sum();
+            if total == Some(requests * RATE) {
                 break;
             }
             tokio::time::sleep(Duration::from_millis(200)).await;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use prost::Message as _;
 use reckoner_shard::base::hash::{Hash, hex};
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::contents::{ContentId, named_by_page};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::State;
 use reckoner_shard::pricing::catalogue::Catalogue;
@@ -61,11 +61,8 @@ impl Backup {
         for file in &self.manifest.files {
             check_file(&self.folder.join(&file.name), file.bytes, &file.blake3, told)?;
         }
-        let mut contents = BTreeSet::new();
-        self.contents(&mut |id, _| {
-            contents.insert(id);
-            Ok(())
-        })?;
+
+        // Every price list is there and can be read.
         let mut catalogues = BTreeMap::new();
         self.catalogues(&mut |hash, json| {
             let path = self.folder.join(CATALOGUES);
@@ -87,18 +84,42 @@ impl Backup {
         if shards != self.cluster.shards {
             return Err(damaged(&self.folder.join(CLUSTER), "it names other shards than the manifest"));
         }
-        let rows = self.manifest.shards.iter();
-        rows.map(|row| self.check_shard(row, &contents, &|hash| catalogues.contains_key(hash))).collect()
+
+        // Every image is sound.
+        let (mut named, mut pages, mut summaries) = (Vec::new(), BTreeSet::new(), Vec::new());
+        for row in &self.manifest.shards {
+            let view = self.view(row)?;
+            summaries.push(self.check_shard(row, &view, &|hash| catalogues.contains_key(hash))?);
+            for cycle in view.billed_cycles() {
+                named.extend(view.contents_of(cycle));
+                pages.extend(view.pages_of(cycle));
+            }
+        }
+        self.check_contents(named, &pages)?;
+        Ok(summaries)
+    }
+
+    /// Everything is there that images name, themselves or through pages of history.
+    fn check_contents(&self, mut named: Vec<ContentId>, pages: &BTreeSet<ContentId>) -> Result<(), Error> {
+        let mut found = BTreeSet::new();
+        self.contents(&mut |id, bytes| {
+            if found.insert(id) && pages.contains(&id) {
+                named.extend(named_by_page(&id, &bytes).map_err(|refusal| damaged(&self.folder, refusal))?);
+            }
+            Ok(())
+        })?;
+        let Some(missing) = named.iter().find(|id| !found.contains(id)) else { return Ok(()) };
+        let what = format!("it names bill or archive {} of {}, which is not here", hex(&missing.hash), missing.cycle);
+        Err(damaged(&self.folder, what))
     }
 
     fn check_shard(
         &self,
         row: &ShardRow,
-        contents: &BTreeSet<ContentId>,
+        view: &View,
         has_catalogue: &dyn Fn(&Hash) -> bool,
     ) -> Result<ImageSummary, Error> {
         let path = self.folder.join(&row.file);
-        let view = self.view(row)?;
         let wrong = |what: String| Err(damaged(&path, what));
         if view.shard.0 != row.shard || view.index > row.index {
             let (shard, index) = (view.shard, view.index);
@@ -119,10 +140,6 @@ impl Backup {
         let versions = view.catalogues.values().flatten();
         if let Some(version) = versions.into_iter().find(|version| !has_catalogue(&version.hash)) {
             return wrong(format!("it names catalogue {}, which is not here", hex(&version.hash)));
-        }
-        let mut named = view.billed_cycles().into_iter().flat_map(|cycle| view.contents_of(cycle));
-        if let Some(missing) = named.find(|id| !contents.contains(id)) {
-            return wrong(format!("it names bill or archive {}, which is not here", hex(&missing.hash)));
         }
         let hierarchies = view.roots().count() as u64;
         Ok(ImageSummary { shard: row.clone(), hierarchies })

@@ -17,6 +17,7 @@ use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::billing::cycle::CarryForward;
 use reckoner_shard::billing::cycle::post;
 use reckoner_shard::billing::year_terms::BilledTerms;
 use reckoner_shard::contract::balance::BalanceKey;
@@ -30,6 +31,7 @@ use super::roster::{self, Page, RosterQuery};
 use super::status::ApiError;
 use super::wire;
 use crate::context::Context;
+use crate::data::history;
 use crate::data::shard_client::{self, Freshness};
 use crate::data::{billing, directory};
 use crate::workers;
@@ -95,7 +97,13 @@ impl AccountsService {
     async fn documents_of(&self, request: DocumentsRequest) -> Result<DocumentsReply, ApiError> {
         let root = wire::account_in(&request.root)?;
         let cycle = wire::cycle_in(&request.cycle)?;
-        let (shard, read) = wire::read_of(&self.0, &root, request.freshness).await?;
+        let (shard, mut read) = wire::read_of(&self.0, &root, request.freshness).await?;
+        if let Some(cycle) = cycle {
+            // Balances are told as they were then, so earlier cycles matter where they posted since.
+            let needs_more = |carried: &CarryForward| carried.until > cycle || carried.posted_at >= Some(cycle.start());
+            read.view = history::recalled(&self.0, &read.view, &root, needs_more).await?;
+        }
+
         let tree = read.view.hierarchy(&root)?;
         let (catalogue, contracts) = match cycle {
             Some(cycle) => {

@@ -109,7 +109,7 @@ pub async fn image(context: &Arc<Context>, request: ImageRequest) -> Result<Part
 }
 
 async fn send_image(
-    context: &Context,
+    context: &Arc<Context>,
     shard: &Shard,
     slot_epoch: u64,
     image: Image,
@@ -164,7 +164,7 @@ fn gather(mut pages: Box<dyn PageSource>) -> std::io::Result<(Vec<u8>, Box<dyn P
 
 /// Sends the ids of all that the shard names by now: what the image names is among it, for nothing is ever taken back.
 /// False where the call ended.
-async fn send_named(context: &Context, shard: &Shard, give: &mpsc::Sender<Result<ImagePart, Status>>) -> bool {
+async fn send_named(context: &Arc<Context>, shard: &Shard, give: &mpsc::Sender<Result<ImagePart, Status>>) -> bool {
     let view = match shard.view(None).await {
         Ok(read) => read.view,
         Err(error) => {
@@ -174,10 +174,12 @@ async fn send_named(context: &Context, shard: &Shard, give: &mpsc::Sender<Result
         }
     };
     for cycle in view.billed_cycles() {
-        let view = view.clone();
-        let Ok(named) = workers::run(context.workers.as_ref(), move || view.contents_of(cycle)).await else {
-            let _ = give.send(Err(lost(&"the node stops"))).await;
-            return false;
+        let named = match contents::named(context, &view, cycle).await.and_then(contents::NamedContents::complete) {
+            Ok(named) => named,
+            Err(why) => {
+                let _ = give.send(Err(lost(&why))).await;
+                return false;
+            }
         };
         for some in named.chunks(PART_IDS) {
             let contents = some.iter().map(|id| Bytes::copy_from_slice(&id.to_bytes())).collect();

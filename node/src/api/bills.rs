@@ -23,7 +23,8 @@ use tonic::{Request, Response, Status, async_trait};
 use super::close;
 use super::explain;
 use super::issued::{
-    IssuedBillRow, body_of, estimate, estimate_out, issued, issued_out, number_of, page, pro_forma, summary,
+    IssuedBillRow, body_of, by_number, cycles_of, estimate, estimate_out, issued_out, number_of, of_cycle, page,
+    pro_forma, summary,
 };
 use super::status::ApiError;
 use super::wire;
@@ -126,17 +127,20 @@ impl Bills for BillsService {
         }
         let (shard, read) = wire::read_of(&self.0, &root, request.freshness).await?;
         let wanted = |bill: &IssuedBillRow| {
-            cycle.is_none_or(|cycle| bill.cycle == cycle)
-                && (request.payer.is_empty() || bill.envelope.payer.as_str() == request.payer)
+            (request.payer.is_empty() || bill.envelope.payer.as_str() == request.payer)
                 && (request.number.is_empty() || number_of(&bill.envelope) == request.number)
         };
-        let found: Vec<IssuedBillRow> =
-            issued(&read.view, &root).map_err(ApiError::from)?.into_iter().filter(wanted).collect();
+        let found = match cycle {
+            Some(cycle) => of_cycle(&self.0, &read.view, &root, cycle).await,
+            None => by_number(&self.0, &read.view, &root, &request.number).await.map(|bill| vec![bill]),
+        };
+        let found: Vec<IssuedBillRow> = found.map_err(ApiError::from)?.into_iter().filter(wanted).collect();
+
+        // A cycle that was closed without usage in time has no bill, and that is an answer.
         let issued_without = cycle.is_some_and(|asked| {
             let status = read.view.cycle_status(&root, asked);
             status == Ok(cycle::Status::Issued) && request.number.is_empty()
         });
-        // A cycle that was closed without usage in time has no bill, and that is an answer.
         if found.is_empty() && !issued_without {
             return Err(ApiError::Refused(nothing_issued(&read.view, &root, cycle, &request.number)).into());
         }
@@ -152,15 +156,19 @@ impl Bills for BillsService {
         let root = wire::account_in(&request.root)?;
         let cycle = wire::cycle_in(&request.cycle)?;
         let (shard, read) = wire::read_of(&self.0, &root, request.freshness).await?;
-        let mut found = issued(&read.view, &root).map_err(ApiError::from)?;
-        found.retain(|bill| {
-            cycle.is_none_or(|cycle| bill.cycle == cycle)
-                && (request.payer.is_empty() || bill.envelope.payer.as_str() == request.payer)
-        });
-        // Stable, so that payers keep their order within a cycle.
-        found.sort_by_key(|bill| std::cmp::Reverse(bill.cycle));
-
         let (token, rows) = (&request.page_token, wire::page_rows(request.page_size));
+
+        // Older months are read only until the page is full.
+        let mut found = Vec::new();
+        for cycle in cycle.map_or_else(|| cycles_of(&read.view, &root), |one| Ok(vec![one])).map_err(ApiError::from)? {
+            let bills = of_cycle(&self.0, &read.view, &root, cycle).await.map_err(ApiError::from)?.into_iter();
+            found
+                .extend(bills.filter(|bill| request.payer.is_empty() || bill.envelope.payer.as_str() == request.payer));
+            if page(&found, token, rows).is_some_and(|(_, next)| !next.is_empty()) {
+                break;
+            }
+        }
+
         let (page, next_page_token) = page(&found, token, rows).ok_or_else(|| wire::no_token(token))?;
         let mut bills = Vec::with_capacity(page.len());
         for bill in page {

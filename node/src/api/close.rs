@@ -12,7 +12,7 @@ use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::cycle::Phase;
+use reckoner_shard::billing::cycle::Status;
 use reckoner_shard::billing::kind::{Cause, Kind, Refund};
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::query::View;
@@ -21,12 +21,13 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::issued::{self, IssuedBillRow};
+use super::issued;
 use super::roster::{self, CycleStage, RosterQuery};
 use super::status::{ApiError, refusal_out};
 use super::wire;
 use crate::clock_sync;
 use crate::context::Context;
+use crate::data::history;
 use crate::data::shard_client::{self, Freshness};
 
 /// How often a waiting call looks; a fold of a small hierarchy takes less.
@@ -77,11 +78,7 @@ pub async fn refund(context: &Arc<Context>, request: RefundRequest, deadline: In
     let slot = slot_of(root.as_str());
     let shard = shard_client::shard_of(context, slot)?;
     let read = shard_client::read(context, shard, Some(slot), Freshness::Linearizable).await?;
-    let issued = issued::issued(&read.view, &root)?;
-    let Some(bill) = issued.iter().find(|bill| issued::number_of(&bill.envelope) == request.number) else {
-        let detail = format!("'{root}' has no bill {}; list its bills", request.number);
-        return Err(Refusal::new(Reason::NotFound, detail).into());
-    };
+    let bill = issued::by_number(context, &read.view, &root, &request.number).await?;
     if bill.kind == Kind::Refund {
         let detail = format!("{} is a refund, which is not paid back; name the bill", request.number);
         return Err(Refusal::new(Reason::InvalidValue, detail).into());
@@ -109,6 +106,13 @@ async fn made(
         let read = read_on(context, root, (shard, position)).await?;
         match outcomes.into_iter().next() {
             Some(CommandOutcome::Done(Done::Cut { index, ended_grace, .. })) => break (read, index, ended_grace),
+            // It was closed so long ago that it has left memory.
+            Some(CommandOutcome::Done(Done::Unchanged)) => break (read, 0, false),
+            Some(CommandOutcome::Refused(refusal))
+                if refusal.reason == Reason::ResourceExhausted && Instant::now() < deadline =>
+            {
+                history::recall(context, root, cycle).await?;
+            }
             Some(CommandOutcome::Refused(refusal)) => {
                 // Other bills of the hierarchy are on their way: their turn is a matter of moments, and may just have
                 // come.
@@ -133,15 +137,16 @@ async fn made(
             position: Some(wire::position_out(*shard, *position, context.meta.state().epoch())),
         };
         let is_made = match run {
-            None => is_issued(view, root, cycle)?,
+            None => view.cycle_status(root, cycle)? == Status::Issued,
             Some(index) => view.cycles(root)?.run.as_ref().is_none_or(|running| running.index != index),
         };
         // What was cut is taken back where its bills cannot be made.
         view.cycles(root)?.check_billable(cycle, view.stamp)?;
         if is_made {
             let mut summaries = Vec::new();
-            let own = |bill: &&IssuedBillRow| bill.cycle == cycle && bill.run == run;
-            for bill in issued::issued(view, root)?.iter().filter(own) {
+            let mut bills = issued::of_cycle(context, view, root, cycle).await?;
+            bills.retain(|bill| bill.run == run);
+            for bill in &bills {
                 summaries.push(issued::summary(context, root, bill).await?);
             }
             return Ok(out("issued", summaries));
@@ -169,11 +174,6 @@ async fn read_on(
 /// Whether bills of the hierarchy are on their way, or the counters of a cycle out of memory.
 fn is_busy(view: &View, root: &AccountId) -> bool {
     view.is_busy(root).unwrap_or(false)
-}
-
-fn is_issued(view: &View, root: &AccountId, cycle: CycleId) -> Result<bool, Refusal> {
-    let cycles = view.cycles(root)?;
-    Ok(cycles.find(cycle).is_some_and(|cut| matches!(cut.phase, Phase::Issued { .. })))
 }
 
 fn grace_end(view: &View, root: &AccountId, cycle: CycleId) -> Option<i64> {

@@ -14,12 +14,12 @@ use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::query::{UsageLine, View};
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::Bucket;
+use reckoner_shard::pricing::document::{Aggregation, Bucket};
 
 use super::status::ApiError;
 use super::wire;
 use crate::context::Context;
-use crate::data::{blobs, contents};
+use crate::data::{blobs, contents, history};
 use crate::workers;
 
 /// Reads counters of one cycle: on time first, what came late beside it.
@@ -35,8 +35,10 @@ pub async fn get(context: &Arc<Context>, request: GetUsageRequest) -> Result<Get
     let archived = archive_of(context, &view, &root, cycle).await?;
     let (counters, total) = workers::run(context.workers.as_ref(), move || {
         let mut lines = view.usage(&root, cycle)?;
-        if let Some((bytes, catalogue)) = archived {
-            put_back(&mut lines, &bytes, &catalogue)?;
+        if let Some((archives, catalogue)) = archived {
+            for (at, bytes) in archives.iter().enumerate() {
+                put_back(&mut lines, bytes, &catalogue, at > 0)?;
+            }
         }
         let wanted = lines.iter().filter(|line| account.is_empty() || line.series.account.as_str() == account);
         // Only what is on the page is put into words: a customer may have a million counters.
@@ -61,23 +63,25 @@ pub async fn get(context: &Arc<Context>, request: GetUsageRequest) -> Result<Get
     })
 }
 
-/// The counters of a closed cycle, which have left memory for the store beside its bills, and the catalogue to read
-/// them.
-pub(super) async fn archive_of(
+/// The archives of a closed cycle, that of its close before those of late usage, and the catalogue to read them.
+async fn archive_of(
     context: &Arc<Context>,
     view: &View,
     root: &AccountId,
     cycle: CycleId,
-) -> Result<Option<(bytes::Bytes, Arc<Catalogue>)>, ApiError> {
-    let cycles = view.cycles(root)?;
+) -> Result<Option<(Vec<bytes::Bytes>, Arc<Catalogue>)>, ApiError> {
+    let cycles = history::cycles_with(context, view, root, cycle).await?;
     let Some(cut) = cycles.find(cycle) else { return Ok(None) };
     let Phase::Issued { archive, .. } = &cut.phase else { return Ok(None) };
-    let bytes = kept(context, root, cycle, *archive).await?;
+    let mut archives = vec![archive_bytes(context, root, cycle, *archive).await?];
+    for late in &cut.late_archives {
+        archives.push(archive_bytes(context, root, cycle, *late).await?);
+    }
     let hash = &cut.inputs.catalogue_hash;
     blobs::catalogue(context, hash).await.map_err(ApiError::unavailable)?;
     let catalogue = context.catalogues.load(hash).map_err(|error| ApiError::unavailable(error.to_string()))?;
     let missing = || ApiError::unavailable(format!("the catalogue of {cycle} is not at this node yet; ask again"));
-    Ok(Some((bytes, catalogue.ok_or_else(missing)?)))
+    Ok(Some((archives, catalogue.ok_or_else(missing)?)))
 }
 
 /// The counters that the latest bills of a cycle were made of, where they are kept beside them.
@@ -88,38 +92,53 @@ pub(super) async fn billed_counters(
     cycle: CycleId,
 ) -> Result<Option<bytes::Bytes>, ApiError> {
     match view.cycles(root)?.archive_of(cycle) {
-        Some(hash) => kept(context, root, cycle, hash).await.map(Some),
+        Some(hash) => archive_bytes(context, root, cycle, hash).await.map(Some),
         None => Ok(None),
     }
 }
 
-async fn kept(context: &Arc<Context>, root: &AccountId, cycle: CycleId, hash: Hash) -> Result<bytes::Bytes, ApiError> {
+async fn archive_bytes(
+    context: &Arc<Context>,
+    root: &AccountId,
+    cycle: CycleId,
+    hash: Hash,
+) -> Result<bytes::Bytes, ApiError> {
     let id = ContentId { cycle, slot: slot_of(root.as_str()), hash };
     contents::read(context, id).await.map_err(ApiError::unavailable)
 }
 
-/// Joins archived counters with what came late, which is still in memory; sorted as a reader expects them.
-fn put_back(lines: &mut Vec<UsageLine>, bytes: &[u8], catalogue: &Catalogue) -> Result<(), ApiError> {
+/// Adds the counters of an archive to those that are known; both are sorted as a reader expects them.
+fn put_back(lines: &mut Vec<UsageLine>, bytes: &[u8], catalogue: &Catalogue, is_late: bool) -> Result<(), ApiError> {
     let counters = read_archive(bytes, catalogue).map_err(ApiError::unavailable)?;
-    let late = lines.len();
+    let known = lines.len();
     for counter in counters {
         let meter = catalogue.meter(counter.meter);
-        let place = (&counter.series, counter.bucket);
-        // What came late is sorted by the same order.
-        if let Ok(at) = lines[..late].binary_search_by(|line| (&line.series, line.bucket).cmp(&place)) {
-            (lines[at].value, lines[at].records) = (counter.value, counter.records);
-            continue;
-        }
-        lines.push(UsageLine {
-            series: counter.series,
-            meter: meter.id.clone(),
-            scale: meter.scale,
-            bucket: counter.bucket,
-            value: counter.value,
-            records: counter.records,
-            late_value: 0,
-            late_records: 0,
+        let found =
+            lines[..known].binary_search_by(|line| (&line.series, line.bucket).cmp(&(&counter.series, counter.bucket)));
+        let at = found.unwrap_or_else(|_| {
+            lines.push(UsageLine {
+                series: counter.series,
+                meter: meter.id.clone(),
+                scale: meter.scale,
+                bucket: counter.bucket,
+                value: 0,
+                records: 0,
+                late_value: 0,
+                late_records: 0,
+            });
+            lines.len() - 1
         });
+
+        let line = &mut lines[at];
+        if is_late {
+            line.late_records += counter.records;
+            line.late_value = match meter.aggregation {
+                Aggregation::Maximum => line.late_value.max(counter.value),
+                _ => line.late_value.saturating_add(counter.value),
+            };
+        } else {
+            (line.value, line.records) = (counter.value, counter.records);
+        }
     }
     lines.sort_by(|one, other| (&one.series, one.bucket).cmp(&(&other.series, other.bucket)));
     Ok(())

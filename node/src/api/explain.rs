@@ -26,16 +26,12 @@ pub async fn explain(context: &Arc<Context>, request: ExplainRequest) -> Result<
     let root = wire::account_in(&request.root)?;
     let cycle = wire::cycle_in(&request.cycle)?;
     let (shard, read) = wire::read_of(context, &root, request.freshness).await?;
-    let issued = issued::issued(&read.view, &root)?;
-    let wanted = |bill: &IssuedBillRow| match request.number.as_str() {
-        "" => cycle == Some(bill.cycle),
-        number => number == issued::number_of(&bill.envelope),
+    let mut found = match (request.number.as_str(), cycle) {
+        ("", None) => Vec::new(),
+        ("", Some(cycle)) => issued::of_cycle(context, &read.view, &root, cycle).await?,
+        (number, _) => vec![issued::by_number(context, &read.view, &root, number).await?],
     };
-    let mut found: Vec<IssuedBillRow> = issued.into_iter().filter(wanted).collect();
-    if found.is_empty() && !request.number.is_empty() {
-        let detail = format!("'{root}' has no bill {}; list its bills", request.number);
-        return Err(Refusal::new(Reason::NotFound, detail).into());
-    }
+
     // Of several bills of a payer that of the close, else the latest.
     found.sort_by_key(|bill| {
         let is_refund = bill.kind == Kind::Refund;

@@ -21,8 +21,8 @@ use reckoner_shard::placement::slot_of;
 use super::status::ApiError;
 use crate::context::Context;
 use crate::data::billing::{self, FoldScope, Source};
-use crate::data::contents;
 use crate::data::owner::Read;
+use crate::data::{contents, history};
 use crate::workers;
 
 /// A bill that has its number.
@@ -39,21 +39,48 @@ pub fn number_of(bill: &IssuedBill) -> String {
     format!("{}-{:04}", bill.payer, bill.number)
 }
 
-/// The issued bills of a hierarchy, oldest cycle first, in a cycle those before its close first, those after it last,
-/// its refunds behind them, then by payer and currency.
-pub fn issued(view: &View, root: &AccountId) -> Result<Vec<IssuedBillRow>, Refusal> {
-    let cycles = view.cycles(root)?;
-    // What is bought in the running cycle may be billed before the one before is closed.
-    let all = cycles.cut.iter().map(|cut| cut.cycle).chain(cycles.counting(view.stamp));
-    let of = |cycle: CycleId| {
-        let bills = cycles.bills_of(cycle).chain(cycles.refunds_of(cycle));
-        bills.map(move |(run, bill)| (cycle, run, bill))
-    };
-    let issued = all.flat_map(of).map(|(cycle, run, bill)| {
+/// The issued bills of a cycle: those before its close first, those after it last, its refunds behind them, then by
+/// payer and currency.
+pub async fn of_cycle(
+    context: &Arc<Context>,
+    view: &View,
+    root: &AccountId,
+    cycle: CycleId,
+) -> Result<Vec<IssuedBillRow>, Refusal> {
+    let cycles = history::cycles_with(context, view, root, cycle).await?;
+    let issued = cycles.bills_of(cycle).chain(cycles.refunds_of(cycle)).map(|(run, bill)| {
         let kind = run.map_or(Kind::Anniversary, BillingRun::kind);
         IssuedBillRow { cycle, kind, run: run.map(|run| run.index), envelope: bill.clone() }
     });
     Ok(issued.collect())
+}
+
+/// The cycles of a hierarchy that may have bills, newest first.
+pub fn cycles_of(view: &View, root: &AccountId) -> Result<Vec<CycleId>, Refusal> {
+    let cycles = view.cycles(root)?;
+    // What is bought in the running cycle may be billed before the one before is closed.
+    Ok((cycles.first.ordinal()..=cycles.open.ordinal() + 1).rev().filter_map(CycleId::from_ordinal).collect())
+}
+
+/// The bill of that number. A month that cannot be read hides no bill of another.
+pub async fn by_number(
+    context: &Arc<Context>,
+    view: &View,
+    root: &AccountId,
+    number: &str,
+) -> Result<IssuedBillRow, Refusal> {
+    let mut refusal = Refusal::new(Reason::NotFound, format!("'{root}' has no bill {number}; list its bills"));
+    for cycle in cycles_of(view, root)? {
+        match of_cycle(context, view, root, cycle).await {
+            Ok(bills) => {
+                if let Some(bill) = bills.into_iter().find(|bill| number_of(&bill.envelope) == number) {
+                    return Ok(bill);
+                }
+            }
+            Err(unreadable) => refusal = unreadable,
+        }
+    }
+    Err(refusal)
 }
 
 /// A page of a list of bills, and the token of the next one, which is empty behind the last. A token is the number of

@@ -12,6 +12,7 @@ use reckoner_shard::account::tree::Hierarchy as Tree;
 use reckoner_shard::base::id::{AccountId, ShardId, Slot};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::cycle::{Cycles, Phase, Status as CycleStatus};
+use reckoner_shard::machine::history::read_record;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::{Blobs as _, newest};
 use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
@@ -20,6 +21,7 @@ use tokio::time::{Instant, sleep};
 use super::status::ApiError;
 use super::wire::phase_word;
 use crate::context::Context;
+use crate::data::history;
 use crate::data::shard_client::{self, Freshness};
 use crate::internal::{RootRow, RootsPart, RootsRequest, SlotSpan};
 use crate::workers;
@@ -163,9 +165,37 @@ pub async fn here(
     freshness: Freshness,
 ) -> Result<Part, ApiError> {
     let read = shard_client::read(context, shard, None, freshness).await?;
-    let (position, view, asked, own) = (read.position, read.view, asked.clone(), context.clone());
-    let rows = workers::run(context.workers.as_ref(), move || part(&own, shard, position, &view, &asked));
-    rows.await.map_err(|lost| ApiError::unavailable(lost.to_string()))?
+    let (position, view, query, own) = (read.position, read.view.clone(), asked.clone(), context.clone());
+    let rows = workers::run(context.workers.as_ref(), move || part(&own, shard, position, &view, &query));
+    let mut part = rows.await.map_err(|lost| ApiError::unavailable(lost.to_string()))??;
+
+    // How many bills a stored cycle has stands in its pages.
+    let Some(cycle) = asked.cycle else { return Ok(part) };
+    let (mut slot, mut records) = (None, Default::default());
+    for row in &mut part.rows {
+        if row.standing != CycleStage::Issued(0) || !read.view.cycles(&row.root)?.is_stored(cycle) {
+            continue;
+        }
+        let own = slot_of(row.root.as_str());
+        if slot.replace(own) != Some(own) {
+            records = history::records(context, &read.view, own, cycle).await?;
+        }
+        if let Some(record) = records.get(row.root.as_str()) {
+            row.standing = stage_of(&read_record(record)?, cycle);
+        }
+    }
+    Ok(part)
+}
+
+/// Where a cycle stands. Of one that is stored the bills are not counted.
+fn stage_of(cycles: &Cycles, cycle: CycleId) -> CycleStage {
+    match cycles.find(cycle).map(|cut| &cut.phase) {
+        Some(Phase::Issued { bills, .. }) => CycleStage::Issued(bills.len() as u64),
+        Some(Phase::Closing) => CycleStage::Cut,
+        None if cycles.is_stored(cycle) => CycleStage::Issued(0),
+        None if cycle < cycles.first => CycleStage::None,
+        None => CycleStage::Open,
+    }
 }
 
 fn part(
@@ -201,14 +231,7 @@ fn end_of_page(rows: &[Row], asked: &RosterQuery) -> Option<AccountId> {
 
 fn row(context: &Context, shard: ShardId, view: &View, root: AccountId, asked: &RosterQuery) -> Result<Row, ApiError> {
     let cycles = view.cycles(&root)?;
-    let standing = match asked.cycle {
-        Some(cycle) if cycle >= cycles.first => match cycles.find(cycle).map(|cut| &cut.phase) {
-            Some(Phase::Issued { bills, .. }) => CycleStage::Issued(bills.len() as u64),
-            Some(_) => CycleStage::Cut,
-            None => CycleStage::Open,
-        },
-        _ => CycleStage::None,
-    };
+    let standing = asked.cycle.map_or(CycleStage::None, |cycle| stage_of(&cycles, cycle));
     let (hierarchy, catalogue) = match asked.details {
         true => (Some(hierarchy(context, view, &root, shard)?), newest_catalogue(view, &root)),
         false => (None, None),

@@ -19,8 +19,9 @@ use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::query::{FoldSource, NoSource, View};
 use reckoner_shard::placement::slot_of;
 
-use super::{blobs, contents};
+use super::{blobs, contents, history};
 use crate::context::Context;
+use crate::store::bills::BillStore as _;
 use crate::workers;
 
 /// What of a cycle is to be folded.
@@ -149,6 +150,7 @@ async fn source_alone(
     cycle: CycleId,
     wanted: FoldScope,
 ) -> Result<Source, Refusal> {
+    let view = history::recalled(context, view, root, |carried| carried.until > cycle).await?;
     loop {
         let (asked, here, root) = (view.clone(), context.clone(), root.clone());
         let gathered = workers::run(context.workers.as_ref(), move || gather(&here, &asked, &root, cycle, wanted));
@@ -182,7 +184,11 @@ pub fn gather(
     cycle: CycleId,
     wanted: FoldScope,
 ) -> Result<Source, FoldUnavailable> {
-    let archive = view.archive_hash(root, cycle).map(|hash| content(context, root, cycle, hash)).transpose()?;
+    let joined = |hashes: Vec<Hash>| {
+        let parts = hashes.into_iter().map(|hash| content(context, root, cycle, hash));
+        parts.collect::<Result<Vec<Bytes>, _>>().map(|parts| parts.concat())
+    };
+    let archive = view.archives_of(root, cycle).map(joined).transpose()?;
     let is_run = wanted == FoldScope::Due && view.run_of(root, cycle).is_some();
     let what = match (is_run, archive.as_deref()) {
         (true, archive) => KnownUsage::AtRun(archive),

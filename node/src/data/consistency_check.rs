@@ -317,7 +317,7 @@ impl ConsistencyCheck {
     }
 
     /// Reads a part of what the state names on this disk, and gets from others what is damaged or missing.
-    async fn scrub(&self, view: &View) {
+    async fn scrub(&self, view: &Arc<View>) {
         let from = self.known.lock().scrubbed;
         let mut cycles = view.billed_cycles();
         if let Some(from) = from {
@@ -325,7 +325,7 @@ impl ConsistencyCheck {
         }
         let mut read_bytes = 0;
         for cycle in cycles {
-            let contents = view.contents_of(cycle);
+            let Ok(contents) = contents::named(&self.context, view, cycle).await.map(|named| named.ids) else { return };
             let begin = from.map_or(0, |last| contents.partition_point(|id| *id <= last));
             for id in &contents[begin..] {
                 read_bytes += self.scrub_one(*id).await;

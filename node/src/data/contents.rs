@@ -8,9 +8,12 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use futures::{Stream, StreamExt as _, stream};
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::ShardId;
-use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::machine::contents::{ContentId, named_by_page};
+use reckoner_shard::machine::query::View;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::completeness::{Completeness, Search};
@@ -23,7 +26,7 @@ use crate::store::bills::BillStore;
 use crate::workers;
 
 /// Contents of one call between nodes.
-pub const ASKED_MAX: usize = 1_024;
+pub const ASKED_MAX: usize = 8_192;
 
 /// Bytes that are gathered before they are put on disk.
 const PUT_BYTES: usize = 8 << 20;
@@ -72,8 +75,11 @@ async fn look(context: &Arc<Context>, shard: &Shard, search: Search) -> Result<u
     for cycle in cycles.map_err(|lost| lost.to_string())? {
         let begun = Instant::now();
         let view = shard.view(None).await.map_err(closed)?.view;
-        let named = workers::run(context.workers.as_ref(), move || view.contents_of(cycle)).await;
-        let missing = missing_of(context, named.map_err(|lost| lost.to_string())?).await;
+        let NamedContents { ids, lost_pages } = named(context, &view, cycle).await?;
+        drop(view);
+        let missing = missing_of(context, ids).await;
+        // A damaged page is not missing, and hides what it names.
+        lost += lost_pages.iter().filter(|page| !missing.contains(page)).count() as u64;
         if missing.is_empty() {
             // No more than half of the time: others read bills, too.
             sleep(begun.elapsed()).await;
@@ -88,6 +94,67 @@ async fn look(context: &Arc<Context>, shard: &Shard, search: Search) -> Result<u
         lost += left.len() as u64;
     }
     Ok(lost)
+}
+
+/// What a state names of one cycle.
+pub struct NamedContents {
+    /// Bills, archives and pages of history, in order.
+    pub ids: Vec<ContentId>,
+    /// Pages that no node has that answers. What they name is not among the ids.
+    pub lost_pages: Vec<ContentId>,
+}
+
+impl NamedContents {
+    /// The ids, where they are all.
+    ///
+    /// # Errors
+    /// A page is lost.
+    pub fn complete(self) -> Result<Vec<ContentId>, String> {
+        self.lost_pages.first().map_or(Ok(self.ids), |page| Err(nowhere(page)))
+    }
+}
+
+/// Lists what a view names of a cycle. Pages of history name most of it, so they are fetched or mended first.
+///
+/// # Errors
+/// The node stops, or a newer program wrote a page.
+pub async fn named(context: &Arc<Context>, view: &Arc<View>, cycle: CycleId) -> Result<NamedContents, String> {
+    let list = || {
+        let view = view.clone();
+        in_store(context, move |bills| {
+            let (mut ids, mut lost_pages) = (view.contents_of(cycle), Vec::new());
+            for page in view.pages_of(cycle) {
+                match bills.get(&page) {
+                    Ok(Some(bytes)) => ids.extend(named_by_page(&page, &bytes).map_err(io::Error::other)?),
+                    Ok(None) | Err(_) => lost_pages.push(page),
+                }
+            }
+            ids.sort_unstable();
+            ids.dedup();
+            Ok(NamedContents { ids, lost_pages })
+        })
+    };
+    let named = list().await?;
+    if named.lost_pages.is_empty() {
+        return Ok(named);
+    }
+    let nowhere = bring(context, named.lost_pages.clone()).await;
+    for page in named.lost_pages.into_iter().filter(|page| !nowhere.contains(page)) {
+        // Reading mends what is damaged; the next list names what is still lost.
+        let _ = read(context, page).await;
+    }
+    list().await
+}
+
+/// Makes sure that everything is durably here that a view names.
+///
+/// # Errors
+/// As [`ensure`].
+pub async fn ensure_named(context: &Arc<Context>, view: &Arc<View>) -> Result<(), String> {
+    for cycle in view.billed_cycles() {
+        ensure(context, named(context, view, cycle).await?.complete()?).await?;
+    }
+    Ok(())
 }
 
 /// Makes sure that all of `wanted` is durably here, from other nodes where it is not.
@@ -274,6 +341,18 @@ pub fn parts(content: Bytes) -> impl Iterator<Item = (Bytes, bool)> {
 pub async fn here(context: &Context, id: ContentId) -> Option<Bytes> {
     let bills: Arc<dyn BillStore> = context.bills.clone();
     workers::run(context.workers.as_ref(), move || bills.get(&id).ok().flatten()).await.ok().flatten()
+}
+
+/// Those of `ids` that this node's disk has, in their order. Many are read at a time.
+pub fn stream_from_here(context: Arc<Context>, ids: Vec<ContentId>) -> impl Stream<Item = (ContentId, Bytes)> {
+    let batches = stream::unfold((context, ids), |(context, mut ids)| async move {
+        ids.first()?;
+        let asked = ids.clone();
+        let found = in_store(&context, move |bills| Ok(bills.get_many(&asked, PART_BYTES))).await.ok()?;
+        let batch: Vec<_> = ids.drain(..found.len()).zip(found).filter_map(|(id, bytes)| Some((id, bytes?))).collect();
+        Some((stream::iter(batch), (context, ids)))
+    });
+    batches.flatten()
 }
 
 /// How many bills and archives a shard's replica on another node lacks; `None` where it does not say.

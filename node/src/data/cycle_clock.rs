@@ -2,13 +2,14 @@
 //! which cycles are due, and proposes the next step of each: cut, then billed. Every step is a small entry and harmless
 //! when repeated, so the next leader simply goes on. It also begins the comparisons of replicas that are due.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use reckoner_raft::error::Error;
-use reckoner_shard::base::id::Slot;
+use reckoner_shard::base::id::{AccountId, Slot};
+use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::kind::Cause;
 use reckoner_shard::machine::command::{BilledRoot, Command, CommandOutcome};
 use reckoner_shard::machine::due::DueStep;
@@ -18,6 +19,7 @@ use tokio::time::timeout;
 
 use super::bills_due::BillsDue;
 use super::folds::{FoldOutcome, FoldTask};
+use super::history;
 use super::levels;
 use super::shard::Shard;
 use super::shard_client;
@@ -37,6 +39,12 @@ const FOLD_INTERVAL: Duration = Duration::from_millis(20);
 /// Steps of one look.
 const STEPS_MAX: usize = 1_024;
 
+/// Pages of history that one entry makes: usage waits behind it.
+const PAGES_MAX: usize = 32;
+
+/// How long corrections wait after a page of history could not be had.
+const RECALL_RETRY: Duration = Duration::from_secs(5);
+
 /// Bytes of bills in one entry, about: usage waits behind an entry, so it stays small. One hierarchy's bills are never
 /// divided.
 const ENTRY_BYTES: usize = 1 << 20;
@@ -50,6 +58,8 @@ pub struct CycleClock {
     thresholds: Option<JoinHandle<()>>,
     /// Carries levels to where their accounts went.
     levels: Option<JoinHandle<()>>,
+    /// Brings stored cycles back that have to be corrected.
+    recalls: Option<JoinHandle<()>>,
 }
 
 impl Reconcile for CycleClock {
@@ -58,7 +68,10 @@ impl Reconcile for CycleClock {
     fn begin((context, shard): Self::Arguments) -> (Self, Wake) {
         let wake = Wake { asked: shard.wake().clone(), tables: None };
         let due = BillsDue::new(shard.waiting_bills().clone());
-        (Self { context, shard, versions: Versions::default(), due, thresholds: None, levels: None }, wake)
+        (
+            Self { context, shard, versions: Versions::default(), due, thresholds: None, levels: None, recalls: None },
+            wake,
+        )
     }
 
     async fn look(&mut self) -> Duration {
@@ -132,15 +145,22 @@ impl CycleClock {
         if time.is_trusted {
             commands.extend(ended_levels);
         }
-        let mut tasks = Vec::new();
+        let (mut tasks, mut to_store, mut to_recall) = (Vec::new(), BTreeSet::new(), Vec::new());
         for due in found.due {
             let (root, cycle) = (due.root, due.cycle);
             match due.step {
                 DueStep::Cut => commands.push(Command::Cut { root, cycle, manual: false }),
                 DueStep::BillingRun(cause) => commands.push(Command::StartBillingRun { root, cycle, cause }),
                 DueStep::Bill { run } => tasks.push(FoldTask { root, cycle, run }),
+                DueStep::Store => drop(to_store.insert((due.slot, cycle))),
+                DueStep::Recall => to_recall.push((root, cycle)),
             }
         }
+        commands.extend(to_store.into_iter().take(PAGES_MAX).map(|(slot, cycle)| Command::StoreCycle { slot, cycle }));
+        if !to_recall.is_empty() && self.recalls.as_ref().is_none_or(JoinHandle::is_finished) {
+            self.recalls = Some(tokio::spawn(recall(self.context.clone(), self.shard.clone(), to_recall)));
+        }
+
         let is_done = !commands.is_empty() && self.propose(commands).await?;
         let is_billed = self.bill(&tasks, is_all).await?;
         Ok(match (is_done || is_billed, tasks.is_empty()) {
@@ -232,6 +252,17 @@ impl CycleClock {
             Ok(Ok(reply)) => reply.into_inner().hashes,
             Ok(Err(_)) | Err(_) => Vec::new(),
         }
+    }
+}
+
+/// Brings stored cycles back, all at once, so that their entries share flushes.
+async fn recall(context: Arc<Context>, shard: Shard, cycles: Vec<(AccountId, CycleId)>) {
+    let results = join_all(cycles.iter().map(|(root, cycle)| history::recall(&context, root, *cycle))).await;
+    shard.wake().notify_one();
+    if let Some(((root, cycle), Err(error))) = cycles.iter().zip(results).find(|(_, result)| result.is_err()) {
+        tracing::warn!(%root, %cycle, reason = error.status().message(), "a correction waits for its month");
+        drop((context, shard));
+        tokio::time::sleep(RECALL_RETRY).await;
     }
 }
 

@@ -30,6 +30,7 @@ use tokio::time::Instant;
 use super::billing::{self, FoldScope, FoldUnavailable};
 use super::contents;
 use crate::context::Context;
+use crate::store::bills::BillStore as _;
 use crate::workers::{self, SMALL_FOLD_MAX};
 
 /// Hierarchies of one job.

@@ -12,6 +12,7 @@ pub mod cycle_clock;
 pub mod directory;
 pub mod epochs;
 pub mod folds;
+pub mod history;
 mod levels;
 pub mod owner;
 pub mod shard;

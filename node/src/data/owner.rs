@@ -38,6 +38,7 @@ use super::contents;
 use super::folds::{Doubt, Folds};
 use crate::context::Context;
 use crate::rebuild_queue::{CorruptReplica, Corruption};
+use crate::store::write_behind::WriteBehind;
 use crate::workers;
 
 /// Entries after which it is looked how full the machine is: a walk over all its slots.
@@ -195,8 +196,12 @@ impl OwnerShared {
             }
         };
         self.position = entry.position;
+        let has_contents = applied.effects.iter().any(|effect| matches!(effect, Effect::ContentMade { .. }));
         for effect in applied.effects {
             self.act(effect, cut);
+        }
+        if has_contents {
+            tokio::spawn(write_contents(self.parts.context.clone()));
         }
         Ok(applied.outcome.into())
     }
@@ -309,9 +314,8 @@ impl OwnerShared {
 
     /// Waits until everything is here that slots name which have come.
     async fn wait_for_contents(&self, id: u64) {
-        let Some(view) = self.state.arrived(id) else { return };
-        let wanted = named(&view);
-        while let Err(reason) = contents::ensure(&self.parts.context, wanted.clone()).await {
+        let Some(view) = self.state.arrived(id).map(Arc::new) else { return };
+        while let Err(reason) = contents::ensure_named(&self.parts.context, &view).await {
             tracing::warn!(shard = %self.id, slot_move = id, reason, "slots wait for their bills");
             tokio::time::sleep(BLOB_RETRY).await;
         }
@@ -329,11 +333,14 @@ impl OwnerShared {
                 self.parts.folds.forget(&root, cycle);
                 self.parts.unbillable.lock().insert((root, cycle), reason);
             }
+            Effect::ContentMade { slot, cycle, hash, bytes } => {
+                self.parts.context.bills.enqueue(ContentId { cycle, slot, hash }, bytes.into());
+            }
             Effect::SlotsVerified { id } => {
                 // Ahead of the decision, so that nothing waits for them then.
                 if let Some(view) = self.state.arrived(id) {
                     let context = self.parts.context.clone();
-                    tokio::spawn(async move { contents::ensure(&context, named(&view)).await });
+                    tokio::spawn(async move { contents::ensure_named(&context, &Arc::new(view)).await });
                 }
             }
             Effect::ProducerFenced => self.parts.epochs.store(Arc::new(self.state.epochs().clone())),
@@ -368,9 +375,12 @@ impl OwnerShared {
     }
 }
 
-/// Everything that slots name which have come.
-fn named(view: &View) -> Vec<ContentId> {
-    view.billed_cycles().into_iter().flat_map(|cycle| view.contents_of(cycle)).collect()
+/// Writes what machines have made. Where that fails, the next snapshot tries again.
+async fn write_contents(context: Arc<Context>) {
+    let bills = context.bills.clone();
+    if let Ok(Err(error)) = workers::run(context.workers.as_ref(), move || bills.write_queue()).await {
+        tracing::warn!(%error, "old months stay in memory until they can be written");
+    }
 }
 
 /// The state that a snapshot holds, for a program that supports versions of the machine up to `newest`.
@@ -419,17 +429,20 @@ pub async fn start(
 }
 
 /// The actor as a machine of replication.
-pub fn machine(actor: &ActorRef<Message>) -> Box<dyn Machine> {
-    Box::new(ShardMachine(actor.clone()))
+pub fn machine(actor: &ActorRef<Message>, bills: &Arc<WriteBehind>) -> Box<dyn Machine> {
+    Box::new(ShardMachine { actor: actor.clone(), bills: bills.clone() })
 }
 
-struct ShardMachine(ActorRef<Message>);
+struct ShardMachine {
+    actor: ActorRef<Message>,
+    bills: Arc<WriteBehind>,
+}
 
 impl ShardMachine {
     async fn ask<T>(&self, message: impl FnOnce(oneshot::Sender<T>) -> Message) -> Result<T, Halt> {
         let gone = || Halt::new("the shard's actor is gone");
         let (reply, answer) = oneshot::channel();
-        self.0.send_message(message(reply)).map_err(|_| gone())?;
+        self.actor.send_message(message(reply)).map_err(|_| gone())?;
         answer.await.map_err(|_| gone())
     }
 }
@@ -442,7 +455,7 @@ impl Machine for ShardMachine {
     fn freeze(&mut self) -> BoxFuture<'_, Result<Box<dyn Frozen>, Halt>> {
         Box::pin(async move {
             let read = self.ask(|reply| Message::View { slot: None, reply }).await?;
-            let frozen: Box<dyn Frozen> = Box::new(FrozenShard(read.view));
+            let frozen: Box<dyn Frozen> = Box::new(FrozenShard { view: read.view, bills: self.bills.clone() });
             Ok(frozen)
         })
     }
@@ -452,12 +465,17 @@ impl Machine for ShardMachine {
     }
 }
 
-struct FrozenShard(Arc<View>);
+struct FrozenShard {
+    view: Arc<View>,
+    bills: Arc<WriteBehind>,
+}
 
 impl Frozen for FrozenShard {
     fn write(self: Box<Self>, sink: &mut dyn ChunkSink) -> io::Result<()> {
+        // After this snapshot the log no longer makes the pages that it names.
+        self.bills.write_queue()?;
         let mut result = Ok(());
-        self.0.write(&mut |section, bytes| {
+        self.view.write(&mut |section, bytes| {
             if result.is_ok() {
                 result = sink.put(section, bytes);
             }

@@ -26,8 +26,8 @@ use reckoner_shard::usage::record::UsageRecord;
 use super::check;
 use super::example::{Example, FOCUS, FOCUS_EXPECTED, TOKENS};
 use super::screen::Screen;
-use crate::api::issued::issued as issued_in;
 use crate::local::{LocalCluster, LocalConfig};
+use crate::store::bills::BillStore as _;
 
 const NODES: u64 = 3;
 const SHARDS: u32 = 4;
@@ -269,9 +269,9 @@ async fn replicas(
             let (position, state) = replica.hash().await?;
             states.push((position.index, state));
             let read = replica.view(None).await?;
-            for bill in issued_in(&read.view, root)?.into_iter().filter(|bill| bill.cycle == cycle) {
+            for (_, bill) in read.view.cycles(root)?.bills_of(cycle) {
                 // The hash is taken again of the bytes that this node stored.
-                let id = ContentId { cycle, slot: slot_of(root.as_str()), hash: bill.envelope.body_hash };
+                let id = ContentId { cycle, slot: slot_of(root.as_str()), hash: bill.body_hash };
                 if let Some(bytes) = context.bills.get(&id)? {
                     hashes.push(*blake3::hash(&bytes).as_bytes());
                 }

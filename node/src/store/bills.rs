@@ -36,6 +36,11 @@ pub trait BillStore: Send + Sync + 'static {
     /// The disk's; [`io::ErrorKind::InvalidData`] where it is here and damaged.
     fn get(&self, id: &ContentId) -> io::Result<Option<Bytes>>;
 
+    /// The first of `ids`, one at least, until they have `bytes_max` together. What cannot be read is `None`.
+    fn get_many(&self, ids: &[ContentId], bytes_max: usize) -> Vec<Option<Bytes>> {
+        up_to(bytes_max, ids.iter().map(|id| self.get(id).ok().flatten()))
+    }
+
     /// Those of `wanted` that are not here. It costs least where ids of one cycle come together.
     fn missing(&self, wanted: &[ContentId]) -> io::Result<Vec<ContentId>>;
 
@@ -46,6 +51,19 @@ pub trait BillStore: Send + Sync + 'static {
 
     /// Makes everything that was put durable.
     fn flush(&self) -> io::Result<()>;
+}
+
+/// Takes contents until they have `bytes_max` together.
+fn up_to(bytes_max: usize, contents: impl Iterator<Item = Option<Bytes>>) -> Vec<Option<Bytes>> {
+    let (mut taken, mut bytes) = (Vec::new(), 0);
+    for content in contents {
+        bytes += content.as_ref().map_or(0, Bytes::len);
+        taken.push(content);
+        if bytes >= bytes_max {
+            break;
+        }
+    }
+    taken
 }
 
 /// On disk, a file a cycle, of which few are open.
@@ -127,6 +145,16 @@ impl BillStore for DiskBills {
             Some(packs) => packs.get(id.slot, &id.hash),
             None => Ok(None),
         }
+    }
+
+    fn get_many(&self, ids: &[ContentId], bytes_max: usize) -> Vec<Option<Bytes>> {
+        let by_slot = ids.chunk_by(|one, next| (one.cycle, one.slot) == (next.cycle, next.slot));
+        let contents = by_slot.flat_map(|some| {
+            let packs = self.packs(some[0].cycle, false).ok().flatten();
+            let open = packs.and_then(|packs| Some((packs.index(some[0].slot).ok()?, packs)));
+            some.iter().map(move |id| open.as_ref().and_then(|(index, packs)| packs.read(index, &id.hash).ok()?))
+        });
+        up_to(bytes_max, contents)
     }
 
     fn missing(&self, wanted: &[ContentId]) -> io::Result<Vec<ContentId>> {

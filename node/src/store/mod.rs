@@ -10,3 +10,4 @@ pub mod durable;
 mod packs;
 pub mod probe;
 pub mod timed_journal;
+pub mod write_behind;

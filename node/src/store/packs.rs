@@ -59,6 +59,13 @@ struct Pack {
     begin: u64,
 }
 
+/// Where one copy of a content lies.
+pub struct Extent {
+    hash: Hash,
+    begin: u64,
+    length: u64,
+}
+
 impl PackStore {
     /// Opens the packs in the file at `path`, or makes it. What damage took of them is missing.
     ///
@@ -183,7 +190,10 @@ impl PackStore {
         let mut block = Block { is_last: false, slot, flushed: end.flushed, rows };
 
         // What a write left that failed is written over.
-        let mut file = BufWriter::with_capacity(BUFFER_BYTES, &self.file);
+        let mut file = BufWriter::with_capacity(
+            BUFFER_BYTES.min((2 * block.length() + block.contents_length()) as usize),
+            &self.file,
+        );
         file.seek(SeekFrom::Start(end.written))?;
         file.write_all(&block.to_bytes(&self.disk.formats))?;
         contents.iter().try_for_each(|(_, bytes)| file.write_all(bytes))?;
@@ -203,13 +213,28 @@ impl PackStore {
     /// # Errors
     /// The disk's; [`io::ErrorKind::InvalidData`] where it is here and damaged.
     pub fn get(&self, slot: Slot, hash: &Hash) -> io::Result<Option<Bytes>> {
-        let mut damaged_at = None;
+        self.read(&self.index(slot)?, hash)
+    }
+
+    /// Where the contents of a slot lie.
+    pub fn index(&self, slot: Slot) -> io::Result<Vec<Extent>> {
+        let mut index = Vec::new();
         for pack in self.packs_of(slot) {
-            let Some(block) = self.block(pack.block)? else { continue };
-            let Some(place) = block.rows.iter().position(|(own, _)| own == hash) else { continue };
-            let begin = pack.begin + block.rows[..place].iter().map(|(_, length)| length).sum::<u64>();
+            let mut begin = pack.begin;
+            for (hash, length) in self.block(pack.block)?.into_iter().flat_map(|block| block.rows) {
+                index.push(Extent { hash, begin, length });
+                begin += length;
+            }
+        }
+        Ok(index)
+    }
+
+    /// As [`PackStore::get`], with the slot's index at hand.
+    pub fn read(&self, index: &[Extent], hash: &Hash) -> io::Result<Option<Bytes>> {
+        let mut damaged_at = None;
+        for &Extent { begin, length, .. } in index.iter().filter(|extent| extent.hash == *hash) {
             // A block names what was written, so memory for it was there before.
-            let mut bytes = vec![0; block.rows[place].1 as usize];
+            let mut bytes = vec![0; length as usize];
             if self.read_at(&mut bytes, begin)? && blake3::hash(&bytes).as_bytes() == hash {
                 return Ok(Some(bytes.into()));
             }
@@ -222,10 +247,7 @@ impl PackStore {
 
     /// The hashes of everything that is here of a slot.
     pub fn hashes(&self, slot: Slot) -> io::Result<BTreeSet<Hash>> {
-        let mut hashes = BTreeSet::new();
-        for pack in self.packs_of(slot) {
-            hashes.extend(self.block(pack.block)?.into_iter().flat_map(|block| block.rows).map(|(hash, _)| hash));
-        }
+        let mut hashes: BTreeSet<Hash> = self.index(slot)?.into_iter().map(|extent| extent.hash).collect();
         let lost = self.lost.read();
         hashes.retain(|hash| !lost.contains(&(slot, *hash)));
         Ok(hashes)

@@ -1,11 +1,15 @@
 //! How far the logs of all groups reached, in a file beside the log. A log that was cut short, or over which older
 //! files were put, is whole in itself: what it lacks shows here and nowhere else. The file follows the log within a
 //! second, and says less before a log is made shorter on purpose, so it never says too much.
+//!
+//! Each version is a new file that names its own birth. So an older version that was written back over it shows.
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io;
+use std::io::{self, Write as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use parking_lot::Mutex;
 
@@ -39,18 +43,34 @@ struct State {
     is_new: bool,
 }
 
+/// Whether the file at `path` is sound and still has what was written into it. If not, the log may lack its end.
+pub fn is_original(path: &Path) -> bool {
+    let (Ok(bytes), Ok(metadata)) = (fs::read(path), fs::metadata(path)) else { return false };
+    unframe(&bytes).is_some_and(|(_, birth)| birth == birth_of(&metadata))
+}
+
+/// Nanoseconds since 1970 of a file's birth, or its number where the file system does not tell that.
+fn birth_of(metadata: &fs::Metadata) -> [u8; 8] {
+    let born = metadata.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+    born.map_or(metadata.ino(), |since| since.as_nanos() as u64).to_le_bytes()
+}
+
+/// The record and the birth in a file's bytes; `None` where they are damaged.
+fn unframe(bytes: &[u8]) -> Option<(&[u8], [u8; 8])> {
+    let (content, checksum) = bytes.split_last_chunk::<4>()?;
+    let (record, birth) = content.split_last_chunk::<8>()?;
+    (crc32c::crc32c(content).to_le_bytes() == *checksum).then_some((record, *birth))
+}
+
 impl Ends {
     /// What the file at `path` says. One that is missing or damaged says nothing; it is written before a log begins, so
     /// that beside one (`has_log`) it is never missing by itself.
     pub fn read(path: Option<PathBuf>, formats: Formats, has_log: bool) -> Self {
         let bytes = path.as_ref().and_then(|path| fs::read(path).ok());
-        let read = bytes.as_ref().map(|bytes| {
-            let (record, checksum) = bytes.split_last_chunk::<4>()?;
-            let is_sound = crc32c::crc32c(record).to_le_bytes() == *checksum;
-            wire::record_in::<LogEnds>(&formats, record, "the ends of the log").ok().filter(|_| is_sound)
-        });
+        let read =
+            bytes.map(|bytes| wire::record_in::<LogEnds>(&formats, unframe(&bytes)?.0, "the ends of the log").ok());
         let is_damaged = matches!(read, Some(None)) || path.is_some() && has_log && read.is_none();
-        let is_new = !has_log && read.is_none();
+        let is_new = !has_log && read.is_none() || !is_damaged && path.as_ref().is_some_and(|path| !is_original(path));
         let read = read.flatten();
         let LogEnds { ends, lost } = read.unwrap_or_default();
         let ends = ends.into_iter().filter_map(|row| {
@@ -137,8 +157,31 @@ impl Ends {
         let folder = path.parent().unwrap_or(Path::new("."));
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or("log.ends");
         let record = wire::record_out(&self.formats, &ends);
-        let checksum = crc32c::crc32c(&record).to_le_bytes();
-        files::replace(folder, name, &[&record[..], &checksum].concat())
-            .inspect_err(|_| self.known.lock().is_new = true)
+        let write = |file: &mut fs::File| {
+            let content = [&record[..], &birth_of(&file.metadata()?)].concat();
+            file.write_all(&[&content[..], &crc32c::crc32c(&content).to_le_bytes()].concat())
+        };
+        files::replace_with(folder, name, write).inspect_err(|_| self.known.lock().is_new = true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_older_state_that_is_written_back_into_the_same_file_shows() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("log.ends");
+        let ends = Ends::read(Some(path.clone()), Formats::default(), false);
+        ends.write().unwrap();
+        let older = fs::read(&path).unwrap();
+        // Births are as coarse as the kernel's tick.
+        std::thread::sleep(std::time::Duration::from_millis(20));
+        ends.reached(GroupId(1), (1, 9));
+        ends.write().unwrap();
+        assert!(is_original(&path));
+        fs::write(&path, older).unwrap();
+        assert!(!is_original(&path));
     }
 }

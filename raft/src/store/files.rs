@@ -37,9 +37,14 @@ pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
 
 /// Replaces `name` in `dir` as one step: either the old content is there after a crash or the new.
 pub(crate) fn replace(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
+    replace_with(dir, name, |file| file.write_all(content))
+}
+
+/// The same where the content depends on the new file.
+pub(crate) fn replace_with(dir: &Path, name: &str, write: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
     let temporary = dir.join(format!("{name}.new"));
     let mut file = File::create(&temporary)?;
-    file.write_all(content)?;
+    write(&mut file)?;
     file.sync_all()?;
     drop(file);
     fs::rename(&temporary, dir.join(name))?;

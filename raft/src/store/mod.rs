@@ -3,7 +3,7 @@
 
 pub mod database;
 pub mod disk;
-mod ends;
+pub mod ends;
 pub mod engine;
 pub(crate) mod files;
 pub mod generation;

@@ -17,7 +17,7 @@ use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::base::wide::power_of_ten;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 
-/// Billing runs with bills of one hierarchy that are kept: two a day for more than ten years.
+/// Billing runs with bills of one hierarchy that are in memory: a hundred a day. They leave with their cycle.
 pub const OFF_CYCLE_MAX: usize = 10_000;
 
 /// What a billing run came to.
@@ -47,6 +47,7 @@ impl Cycles {
     pub fn start_run(&mut self, run: BillingRun) -> Result<Step<BillingRun>, Refusal> {
         let refuse = |reason, detail: String| Err(Refusal::new(reason, detail));
         let cycle = run.cycle;
+        self.check_in_memory(cycle)?;
         if let Some(running) = &self.run {
             if running.cycle == cycle && running.cause == run.cause {
                 return Ok(Step { now: running.clone(), changed: false });
@@ -75,7 +76,7 @@ impl Cycles {
             self.check_billable(cycle, run.at)?;
         }
         if self.off_cycle.len() >= OFF_CYCLE_MAX {
-            let detail = format!("{OFF_CYCLE_MAX} bills outside closes are all that one hierarchy keeps");
+            let detail = format!("recent months have {OFF_CYCLE_MAX} bills outside closes; later closes make room");
             return refuse(Reason::LimitReached, detail);
         }
         match run.cause {
@@ -181,9 +182,9 @@ impl Cycles {
         Some((billed.body_hash, others.map(|bill| bill.body_hash).collect()))
     }
 
-    /// What all bills and refunds so far have posted, of years that are over too.
+    /// What all bills and refunds so far have posted to the balances that any cycle in memory looks at.
     pub fn posted(&self) -> BTreeMap<BalanceKey, Money> {
-        let mut posted = BTreeMap::new();
+        let mut posted = self.carried_balances();
         self.postings_from(self.first).for_each(|own| post(&mut posted, &own.balance, own.amount));
         posted
     }

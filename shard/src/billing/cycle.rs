@@ -114,6 +114,31 @@ pub struct CutCycle {
     pub inputs: Arc<Inputs>,
     pub postings: Vec<Posting>,
     pub phase: Phase,
+    /// Archives of late usage that was billed and has left memory, oldest first.
+    pub late_archives: Vec<Hash>,
+}
+
+/// What later cycles need of the stored ones, which have left memory ([`super::history`]).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CarryForward {
+    /// The oldest cycle in memory.
+    pub until: CycleId,
+    /// blake3 of the record of the newest stored cycle. That record holds the carry-forward before it.
+    pub latest: Hash,
+    /// The sum of all stored postings, without balances that are over by `until`.
+    pub balances: BTreeMap<BalanceKey, Money>,
+    /// Of the stored cycles that may share a contract year with `until`, oldest first.
+    pub ladder_postings: Vec<LadderPostings>,
+    /// When the last stored bill was made that posted anything.
+    pub posted_at: Option<Timestamp>,
+}
+
+/// What one cycle brought to ladders of contract years, and the versions that priced it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LadderPostings {
+    pub cycle: CycleId,
+    pub inputs: Arc<Inputs>,
+    pub postings: Vec<Posting>,
 }
 
 /// What is being billed outside a close.
@@ -190,7 +215,11 @@ pub struct Cycles {
     pub first: CycleId,
     /// The oldest cycle that is not cut. It and the next count.
     pub open: CycleId,
-    /// Cut cycles, from `first` on, without gaps.
+    /// `None` while all cycles are in memory.
+    pub carried: Option<Arc<CarryForward>>,
+    /// Stored cycles came back for a correction or a refund. They stay until the next cut.
+    pub is_recalled: bool,
+    /// Cut cycles, from [`Cycles::oldest_in_memory`] on, without gaps.
     pub cut: Vec<CutCycle>,
     pub chains: BTreeMap<AccountId, Chain>,
     /// What was used so far of every balance that open cycles may look at. Those of years that are over are only in the
@@ -198,7 +227,7 @@ pub struct Cycles {
     pub balances: BTreeMap<BalanceKey, Money>,
     /// What is being billed outside a close: one thing at a time.
     pub run: Option<BillingRun>,
-    /// Oldest first.
+    /// Of the cycles in memory; those of one cycle oldest first.
     pub off_cycle: Vec<OffCycleBills>,
     pub late: BTreeMap<CycleId, Late>,
     pub schedule: ScheduleProgress,
@@ -228,6 +257,8 @@ impl Cycles {
         Cycles {
             first,
             open: first,
+            carried: None,
+            is_recalled: false,
             cut: Vec::new(),
             chains: BTreeMap::new(),
             balances: BTreeMap::new(),
@@ -239,18 +270,45 @@ impl Cycles {
         }
     }
 
+    /// The oldest cycle that is not stored.
+    pub fn oldest_in_memory(&self) -> CycleId {
+        self.carried.as_ref().map_or(self.first, |carried| carried.until)
+    }
+
+    /// Whether a cycle has left memory. Its bills and postings are unknown here until it is recalled.
+    pub fn is_stored(&self, cycle: CycleId) -> bool {
+        (self.first..self.oldest_in_memory()).contains(&cycle)
+    }
+
+    /// Refuses work on a cycle that has left memory.
+    pub fn check_in_memory(&self, cycle: CycleId) -> Result<(), Refusal> {
+        if self.is_stored(cycle) {
+            let detail = format!("cycle {cycle} has left memory and has to be read from disk first; try again");
+            return Err(Refusal::new(Reason::ResourceExhausted, detail));
+        }
+        Ok(())
+    }
+
+    /// What stored cycles have posted to the balances that cycles in memory look at.
+    pub(super) fn carried_balances(&self) -> BTreeMap<BalanceKey, Money> {
+        self.carried.as_ref().map(|carried| carried.balances.clone()).unwrap_or_default()
+    }
+
     /// What was used of each balance before a cycle: what is recorded, less what the cycle itself and later ones
     /// posted. Of a cycle that was cut, what those before it posted, for its year may be over.
     pub fn balances_before(&self, cycle: CycleId) -> BTreeMap<BalanceKey, Money> {
-        let mut balances = BTreeMap::new();
+        let mut balances;
         if cycle >= self.open {
             balances = self.balances.clone();
             self.postings_from(cycle).for_each(|own| post(&mut balances, &own.balance, -own.amount));
         } else {
+            balances = self.carried_balances();
             let cut = self.cut.iter().take_while(|cut| cut.cycle < cycle).flat_map(|cut| &cut.postings);
             let off_cycle = self.off_cycle.iter().filter(|own_run| own_run.run.cycle < cycle);
             cut.chain(off_cycle.flat_map(|own_run| &own_run.postings))
                 .for_each(|own| post(&mut balances, &own.balance, own.amount));
+            // The answer must not depend on how many cycles are stored.
+            balances.retain(|key, _| !key.is_over(cycle));
         }
         balances
     }
@@ -263,6 +321,7 @@ impl Cycles {
         match self.find(cycle).map(|cut| &cut.phase) {
             Some(Phase::Closing) => Status::Closing,
             Some(Phase::Issued { .. }) => Status::Issued,
+            None if self.is_stored(cycle) => Status::Issued,
             None if cycle.ordinal() > self.newest(stamp.cycle().ordinal()) => Status::Ahead,
             None if stamp < cycle.end() => Status::Open,
             None => Status::Grace,
@@ -283,14 +342,14 @@ impl Cycles {
             .take_while(move |cycle| cycle.ordinal() <= newest)
     }
 
-    /// A cycle after its cut.
+    /// A cycle after its cut, while it is in memory.
     pub fn find(&self, cycle: CycleId) -> Option<&CutCycle> {
-        let index = cycle.ordinal().checked_sub(self.first.ordinal())?;
+        let index = cycle.ordinal().checked_sub(self.oldest_in_memory().ordinal())?;
         self.cut.get(index as usize)
     }
 
     fn find_mut(&mut self, cycle: CycleId) -> Option<&mut CutCycle> {
-        let index = cycle.ordinal().checked_sub(self.first.ordinal())?;
+        let index = cycle.ordinal().checked_sub(self.oldest_in_memory().ordinal())?;
         self.cut.get_mut(index as usize)
     }
 
@@ -323,15 +382,17 @@ impl Cycles {
             inputs: Arc::new(inputs),
             postings: Vec::new(),
             phase: Phase::Closing,
+            late_archives: Vec::new(),
         };
         let done = self.append(done).clone();
         self.open = cycle.next();
+        self.is_recalled = false;
         self.schedule.day = 0;
         self.late.values_mut().for_each(|late| late.due = true);
         Ok(Step { now: done, changed: true })
     }
 
-    /// Adds a cycle behind those that are cut. There is one a month for ever, so that it takes no more than it has to.
+    /// Adds a cycle behind those that are cut. Every hierarchy has some, so they take no more than they have to.
     pub fn append(&mut self, mut next: CutCycle) -> &CutCycle {
         if let Some(last) = self.cut.last().filter(|last| last.inputs == next.inputs) {
             next.inputs = last.inputs.clone();
@@ -355,6 +416,9 @@ impl Cycles {
                 Reason::CycleNotOpen,
                 format!("cycle {cycle} is before the hierarchy's first, {}", self.first),
             );
+        }
+        if self.is_stored(cycle) {
+            return refuse(Reason::CycleClosed, format!("cycle {cycle} is closed; list its bills"));
         }
         if asked.stamp < cycle.end() {
             let detail = format!("cycle {cycle} runs until {}, it is {}; close it then", cycle.end(), asked.stamp);
@@ -495,94 +559,4 @@ pub fn bill_hash(bill: &IssuedBill) -> Hash {
     hasher.update(&bill.issued_at.0.to_le_bytes());
     hasher.update(&bill.previous);
     *hasher.finalize().as_bytes()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn cycle(name: &str) -> CycleId {
-        name.parse().unwrap()
-    }
-
-    fn stamp(text: &str) -> Timestamp {
-        text.parse().unwrap()
-    }
-
-    fn inputs() -> Inputs {
-        Inputs { catalogue_version: 1, catalogue_hash: [1; 32], contract: None, machine: 1 }
-    }
-
-    fn asked(at: &str, manual: bool, close: Close) -> CutRequest {
-        CutRequest { index: 9, stamp: stamp(at), manual, close, grace: Grace { hours: 120 } }
-    }
-
-    fn bill(payer: &str, body: u8) -> BillHash {
-        BillHash {
-            payer: AccountId::new(payer).unwrap(),
-            currency: Currency::new("USD").unwrap(),
-            body_hash: [body; 32],
-        }
-    }
-
-    #[test]
-    fn a_cut_waits_for_the_end_and_the_grace() {
-        fn check(of: &str, at: &str, manual: bool, close: Close, expected: Result<bool, Reason>) {
-            let mut cycles = Cycles::new(cycle("2024-09"));
-            let result = cycles.cut(cycle(of), &asked(at, manual, close), inputs());
-            let result = result.map(|step| step.now.ended_grace).map_err(|refusal| refusal.reason);
-            assert_eq!(result, expected, "{of} {at} {manual} {close:?}");
-        }
-        use Close::{Automatic, Manual};
-        check("2024-09", "2024-09-30T23:59:59Z", true, Manual, Err(Reason::CycleRunning));
-        check("2024-09", "2024-10-01", true, Manual, Ok(true));
-        check("2024-09", "2024-10-01", true, Automatic, Ok(true));
-        check("2024-09", "2024-10-01", false, Automatic, Err(Reason::CycleRunning));
-        check("2024-09", "2024-10-05T23:59:59Z", false, Automatic, Err(Reason::CycleRunning));
-        check("2024-09", "2024-10-06", false, Automatic, Ok(false));
-        check("2024-09", "2025-10-06", false, Manual, Err(Reason::CycleRunning));
-        check("2024-08", "2025-10-06", true, Manual, Err(Reason::CycleNotOpen));
-        check("2024-10", "2025-10-06", true, Manual, Err(Reason::CloseOldestFirst));
-        check("2024-10", "2024-10-06", true, Manual, Err(Reason::CycleRunning));
-    }
-
-    #[test]
-    fn a_cycle_goes_its_way_once_and_every_step_may_be_repeated() {
-        let mut cycles = Cycles::new(cycle("2024-09"));
-        let (september, october) = (cycle("2024-09"), cycle("2024-10"));
-        let now = stamp("2024-12-01");
-        let status = |cycles: &Cycles| cycles.status(september, now);
-        assert_eq!((status(&cycles), cycles.status(september, stamp("2024-09-02"))), (Status::Grace, Status::Open));
-        let none = CycleBills { cycle: september, bills: &[], postings: &[], archive: [7; 32] };
-        assert_eq!(cycles.billed(&none, now).unwrap_err().reason, Reason::CycleNotOpen);
-        assert!(cycles.cut(september, &asked("2024-12-01", true, Close::Manual), inputs()).unwrap().changed);
-        let again = cycles.cut(september, &asked("2024-12-09", false, Close::Manual), inputs()).unwrap();
-        assert_eq!((again.changed, again.now.at), (false, now));
-
-        // Until September has its bills, October must wait.
-        let early = cycles.cut(october, &asked("2024-12-01", true, Close::Manual), inputs());
-        assert_eq!(early.unwrap_err().reason, Reason::CloseOldestFirst);
-        let (bills, unsorted) = ([bill("a", 1), bill("b", 2)], [bill("b", 2), bill("a", 1)]);
-        let refused = cycles.billed(&CycleBills { bills: &unsorted, ..none }, now);
-        assert_eq!(refused.unwrap_err().reason, Reason::InvalidDocument);
-        let postings = [Posting { balance: "credit/promo".parse().unwrap(), amount: "-5".parse().unwrap() }];
-        let agreed = CycleBills { bills: &bills, postings: &postings, ..none };
-        assert_eq!((cycles.billed(&agreed, now), status(&cycles)), (Ok(true), Status::Issued));
-        let issued = cycles.clone();
-        assert_eq!(cycles.billed(&agreed, stamp("2025-01-01")), Ok(false));
-        for other in [CycleBills { bills: &bills[..1], ..agreed }, CycleBills { archive: [8; 32], ..agreed }] {
-            assert_eq!(cycles.billed(&other, now).unwrap_err().reason, Reason::CycleClosed);
-        }
-        assert_eq!((&cycles, cycles.balances[&"credit/promo".parse().unwrap()].to_string().as_str()), (&issued, "-5"));
-
-        // Two cycles after the cut of September count.
-        assert_eq!(cycles.status(cycle("2025-02"), now), Status::Ahead);
-        assert!(cycles.cut(october, &asked("2024-12-01", true, Close::Manual), inputs()).unwrap().changed);
-        cycles.billed(&CycleBills { cycle: october, bills: &[bill("b", 3)], ..none }, now).unwrap();
-        let first: Vec<_> = cycles.bills_of(september).map(|(_, bill)| bill.clone()).collect();
-        let second: Vec<_> = cycles.bills_of(october).map(|(_, bill)| bill.clone()).collect();
-        assert_eq!((second[0].number, second[0].previous), (2, first[1].hash));
-        assert_eq!((first[0].number, first[0].previous), (1, [0; 32]));
-        assert_eq!(bill_hash(&second[0]), second[0].hash);
-    }
 }

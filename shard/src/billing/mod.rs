@@ -16,6 +16,7 @@ pub mod draft;
 pub mod explain;
 pub(crate) mod fees;
 pub mod fold;
+pub mod history;
 pub mod input;
 pub mod kind;
 pub mod measure;
@@ -48,3 +49,6 @@ pub mod year_terms;
 pub(crate) mod case;
 #[cfg(test)]
 mod clause_test;
+
+#[cfg(test)]
+mod cycle_test;

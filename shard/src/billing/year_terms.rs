@@ -42,13 +42,7 @@ impl Cycles {
         let others = (at.saturating_sub(within)..=at + within).filter_map(CycleId::from_ordinal);
         let others = others.filter(|other| *other != cycle && (self.first..=self.open.next()).contains(other));
         for other in others {
-            let cut = self.find(other);
-            let off_cycle = self.off_cycle_of(other);
-            let postings = cut.into_iter().flat_map(|cut| &cut.postings);
-            let brought: Vec<&Posting> =
-                postings.chain(off_cycle.flat_map(|own_run| &own_run.postings)).filter(|own| is_climbed(own)).collect();
-            let of_run = self.off_cycle_of(other).last().map(|own_run| &own_run.run.inputs);
-            let Some(inputs) = cut.map(|cut| &*cut.inputs).or(of_run).filter(|_| !brought.is_empty()) else { continue };
+            let Some((inputs, brought)) = self.ladder_postings(other) else { continue };
             let goes_on = |before: &BilledTerms<'_>| {
                 documents(before.inputs) == documents(inputs) && (before.first < cycle) == (other < cycle)
             };
@@ -63,6 +57,21 @@ impl Cycles {
             all.clear();
         }
         all
+    }
+
+    /// What a cycle's bills brought to ladders of contract years, and the versions that priced it; `None` for nothing.
+    pub(super) fn ladder_postings(&self, cycle: CycleId) -> Option<(&Inputs, Vec<&Posting>)> {
+        if self.is_stored(cycle) {
+            let stored = self.carried.as_ref()?.ladder_postings.iter().find(|own| own.cycle == cycle)?;
+            return Some((&stored.inputs, stored.postings.iter().collect()));
+        }
+        let cut = self.find(cycle);
+        let of_close = cut.into_iter().flat_map(|cut| &cut.postings);
+        let all = of_close.chain(self.off_cycle_of(cycle).flat_map(|own_run| &own_run.postings));
+        let brought: Vec<&Posting> = all.filter(|own| is_climbed(own)).collect();
+        let of_run = self.off_cycle_of(cycle).last().map(|own_run| &own_run.run.inputs);
+        let inputs = cut.map(|cut| &*cut.inputs).or(of_run)?;
+        (!brought.is_empty()).then_some((inputs, brought))
     }
 }
 

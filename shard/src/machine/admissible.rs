@@ -46,6 +46,7 @@ fn is_leaders_own(command: &Command) -> bool {
         command,
         Command::Genesis { .. }
             | Command::Billed { .. }
+            | Command::StoreCycle { .. }
             | Command::FreezeSlots { .. }
             | Command::FinishMigration { .. }
             | Command::HandOverLevels { .. }
@@ -66,6 +67,7 @@ fn check_one(command: &Command, supports: u32) -> Result<(), Refusal> {
         Command::TransferAccount { transfer, .. } => check_document(&[], &transfer.job, 0),
         Command::OpenProducer { slot, .. }
         | Command::Billed { slot, .. }
+        | Command::StoreCycle { slot, .. }
         | Command::ForgetLevelRecords { slot, .. } => check_slots(SlotRange { first: slot.0, last: slot.0 }),
         Command::Genesis { slots, .. } => slots.iter().copied().try_for_each(check_slots),
         Command::FreezeSlots { slots, .. }

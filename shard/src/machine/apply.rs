@@ -96,6 +96,8 @@ impl State {
             Command::Cut { root, cycle, manual } => self.cut(root, *cycle, *manual, effects),
             Command::StartBillingRun { root, cycle, cause } => self.start_run(root, *cycle, cause, effects),
             Command::Billed { slot, roots } => self.billed(*slot, roots, generation, effects),
+            Command::StoreCycle { slot, cycle } => self.store_cycle(*slot, *cycle, effects),
+            Command::RecallCycle { root, cycle, record } => self.recall_cycle(root, *cycle, record),
             Command::FreezeSlots { id, slots } => self.freeze_slots(*id, *slots),
             Command::ImportSlots { id, slots, at, chunk } => self.import_slots(*id, *slots, *at, chunk),
             Command::VerifySlots { id, slots, manifest } => self.verify_slots(*id, *slots, manifest, effects),
@@ -166,7 +168,10 @@ fn roots_of_command(command: &Command) -> Vec<AccountId> {
         Command::PutHierarchy { document, .. } | Command::PutContract { document, .. } => {
             serde_json::from_slice::<DocumentOwner>(document).map(|named| named.root).into_iter().collect()
         }
-        Command::Cut { root, .. } | Command::StartBillingRun { root, .. } | Command::HandOverLevels { root, .. } => {
+        Command::Cut { root, .. }
+        | Command::RecallCycle { root, .. }
+        | Command::StartBillingRun { root, .. }
+        | Command::HandOverLevels { root, .. } => {
             vec![root.clone()]
         }
         Command::Billed { roots, .. } => roots.iter().map(|billed| billed.root.clone()).collect(),
@@ -181,6 +186,7 @@ fn roots_of_command(command: &Command) -> Vec<AccountId> {
         | Command::PutDirectory { .. }
         | Command::ActivateCatalogue { .. }
         | Command::HoldCatalogue { .. }
+        | Command::StoreCycle { .. }
         | Command::FreezeSlots { .. }
         | Command::ImportSlots { .. }
         | Command::VerifySlots { .. }

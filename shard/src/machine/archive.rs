@@ -41,7 +41,7 @@ impl View {
     /// What a cycle that is in memory counted on time so far, as an archive keeps it.
     pub fn packed(&self, root: &AccountId, cycle: CycleId) -> Result<Vec<u8>, Refusal> {
         let slot = self.slot_of_root(root)?;
-        let row = slot.root_row(root)?;
+        let row = self.root_row(root)?;
         let status = row.cycles.status(cycle, self.stamp);
         if matches!(status, Status::Never | Status::Ahead | Status::Issued) {
             let open = row.cycles.open;
@@ -67,17 +67,22 @@ impl SlotData {
             let join = self.meter_of(number).join();
             (cells, join.map_or_else(BTreeMap::new, |join| self.observations_of(number, cycle.ordinal(), join)))
         };
-        self.pack(row, counted)
+        self.pack(self.series_of(row), counted)
     }
 
     /// What they counted after its cut.
     pub(super) fn late(&self, row: &RootRow, cycle: CycleId) -> Vec<wire_state::ArchivedSeries> {
+        self.late_of(self.series_of(row), cycle)
+    }
+
+    /// The same of some series, by their numbers.
+    pub(super) fn late_of(&self, series: Vec<u32>, cycle: CycleId) -> Vec<wire_state::ArchivedSeries> {
         let ordinal = cycle.ordinal();
         let counted = move |number| {
             let cells = self.counters.late.of(number, ordinal).map(|(key, cell)| (key.bucket, cell)).collect();
             (cells, self.late_observations_of(number, cycle))
         };
-        self.pack(row, counted).collect()
+        self.pack(series, counted).collect()
     }
 
     /// What a series keeps beside a sum of a cycle after its cut. Changes of a level that is carried on are kept under
@@ -92,11 +97,15 @@ impl SlotData {
         joined(came_since.filter(|(key, _)| key.at < i128::from(cycle.end().0)), join)
     }
 
-    fn pack<'a, C>(&'a self, row: &RootRow, counted: C) -> impl Iterator<Item = wire_state::ArchivedSeries> + use<'a, C>
+    fn pack<'a, C>(
+        &'a self,
+        series: Vec<u32>,
+        counted: C,
+    ) -> impl Iterator<Item = wire_state::ArchivedSeries> + use<'a, C>
     where
         C: Fn(u32) -> (Vec<(Option<u16>, SideCell)>, BTreeMap<i128, Observation>),
     {
-        self.series_of(row).into_iter().filter_map(move |number| {
+        series.into_iter().filter_map(move |number| {
             let (cells, observations) = counted(number);
             let key = (!(cells.is_empty() && observations.is_empty())).then(|| self.series.key_of(number))?;
             Some(pack(&key, self.meter_of(number).id.as_str(), &cells, &observations))
@@ -174,7 +183,7 @@ pub fn read_archive(bytes: &[u8], catalogue: &Catalogue) -> Result<Vec<FoldCount
     Ok(counters)
 }
 
-/// An archive together with what came late, as one archive.
+/// Archives of one cycle, their bytes one behind the other, together with what came late, as one archive.
 pub(super) fn with_late(
     bytes: &[u8],
     late: &[wire_state::ArchivedSeries],

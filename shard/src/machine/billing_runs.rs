@@ -86,7 +86,7 @@ fn known(slot: &SlotData, row: &RootRow, cycle: CycleId, interim: bool) -> Vec<w
 pub enum KnownUsage<'a> {
     /// What is in memory and came in time.
     OnTime,
-    /// All of an archived cycle, the late usage with it. The bytes are its archive's.
+    /// All of an archived cycle, the late usage with it. The bytes are those of [`View::archives_of`].
     WithLate(&'a [u8]),
     /// What the billing run under way fixed; of an archived cycle with its archive.
     AtRun(Option<&'a [u8]>),
@@ -114,7 +114,7 @@ impl View {
             KnownUsage::AtRun(bytes) => bytes,
         };
         let slot = self.slot_of_root(root)?;
-        let row = slot.root_row(root)?;
+        let row = self.root_row(root)?;
         let number = slot.root_number(root)?;
         let run = match what {
             KnownUsage::AtRun(_) => Some(self.run_of(root, cycle).ok_or_else(|| no_run(root, cycle))?),
@@ -140,10 +140,12 @@ impl View {
         Ok(source)
     }
 
-    /// The hash of a cycle's own archive, once it has one.
-    pub fn archive_hash(&self, root: &AccountId, cycle: CycleId) -> Option<Hash> {
-        match self.cycles(root).ok()?.find(cycle)?.phase {
-            Phase::Issued { archive, .. } => Some(archive),
+    /// The archives of a closed cycle in memory: that of its close, then those of late usage. A fold takes their
+    /// bytes one behind the other.
+    pub fn archives_of(&self, root: &AccountId, cycle: CycleId) -> Option<Vec<Hash>> {
+        let cut = self.root_row(root).ok()?.cycles.find(cycle)?;
+        match cut.phase {
+            Phase::Issued { archive, .. } => Some([&[archive], &cut.late_archives[..]].concat()),
             Phase::Closing => None,
         }
     }

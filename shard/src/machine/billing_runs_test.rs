@@ -67,7 +67,7 @@ fn late_usage_is_billed_by_the_next_close_or_by_hand() {
     assert_eq!((counters.len(), counters[0].value, counters[0].records), (1, 111, 4));
     // An estimate of an archived cycle says what a correction would come to.
     assert_eq!(books.push("2024-09", 9), "1 late");
-    let own = &books.archives[&view.archive_hash(&account("acme"), cycle("2024-09")).unwrap()];
+    let own = &books.archives[&view.archives_of(&account("acme"), cycle("2024-09")).unwrap()[0]];
     let source = books.kit.state.view().known_source(
         &account("acme"),
         cycle("2024-09"),

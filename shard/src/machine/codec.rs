@@ -194,6 +194,14 @@ fn to_wire(command: &Command) -> wire::Command {
             root: root.to_string(),
             at: at.0,
         }),
+        Command::StoreCycle { slot, cycle } => {
+            Kind::StoreCycle(wire::StoreCycle { slot: slot.0.into(), cycle: cycle.ordinal() })
+        }
+        Command::RecallCycle { root, cycle, record } => Kind::RecallCycle(wire::RecallCycle {
+            root: root.to_string(),
+            cycle: cycle.ordinal(),
+            record: record.clone(),
+        }),
         Command::ForgetLevelRecords { slot, numbers } => {
             Kind::ForgetLevelRecords(wire_moves::ForgetLevelRecords { slot: slot.0.into(), numbers: numbers.clone() })
         }
@@ -278,6 +286,10 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             root: account(&own.root)?,
             at: Timestamp(own.at),
         },
+        Kind::StoreCycle(own) => Command::StoreCycle { slot: slot(own.slot)?, cycle: cycle(own.cycle)? },
+        Kind::RecallCycle(own) => {
+            Command::RecallCycle { root: account(&own.root)?, cycle: cycle(own.cycle)?, record: own.record }
+        }
         Kind::ForgetLevelRecords(own) => Command::ForgetLevelRecords { slot: slot(own.slot)?, numbers: own.numbers },
         Kind::Tick(_) => Command::Tick,
         Kind::Digest(_) => Command::Digest,

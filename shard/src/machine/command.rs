@@ -58,6 +58,10 @@ pub enum Command {
     /// bill gets its number, its time and the hash of the payer's bill before; the counters of a cut cycle leave
     /// memory.
     Billed { slot: Slot, roots: Vec<BilledRoot> },
+    /// Moves an old cycle of the slot's hierarchies out of memory, into a page of history.
+    StoreCycle { slot: Slot, cycle: CycleId },
+    /// Brings a hierarchy's newest stored cycle back, for a correction or a refund. `record` is from its page.
+    RecallCycle { root: AccountId, cycle: CycleId, record: Vec<u8> },
     /// The slots leave under a move: from this entry on nothing in them changes, and whoever wants to is told
     /// SLOT_MOVING.
     FreezeSlots { id: u64, slots: SlotRange },
@@ -267,6 +271,8 @@ pub enum Effect {
     CycleBilled { root: AccountId, cycle: CycleId },
     /// Bills of the cycle cannot be made, and it was taken back that they should be.
     CycleUnbillable { root: AccountId, cycle: CycleId, reason: String },
+    /// A page of history or an archive has left memory. It must be on disk before the next snapshot is.
+    ContentMade { slot: Slot, cycle: CycleId, hash: Hash, bytes: Vec<u8> },
     /// Slots have come as a whole: what their bills and archives are must be at hand before they are settled.
     SlotsVerified { id: u64 },
     /// An account went elsewhere: its levels are to follow.

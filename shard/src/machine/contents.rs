@@ -1,16 +1,17 @@
-//! What a state names by hash and does not contain: bills, and the counters that they were made of. Where they are
-//! kept, and how they come to another node, is not known here.
+//! What a state names by hash and does not contain: bills, the counters that they were made of, and pages of
+//! history, which name more of both. Where they are kept, and how they reach another node, is not known here.
 
 use std::collections::BTreeSet;
 
+use super::history::{HistoryPage, read_record};
 use super::query::View;
-use super::state::RootRow;
 use crate::base::hash::Hash;
 use crate::base::id::Slot;
+use crate::base::refusal::Refusal;
 use crate::base::time::CycleId;
-use crate::billing::cycle::Phase;
+use crate::billing::cycle::{Cycles, Phase};
 
-/// Names a bill's body or an archive of counters. The order is that in which they are kept.
+/// Names a bill's body, an archive of counters or a page of history. The order is that in which they are kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ContentId {
     pub cycle: CycleId,
@@ -50,14 +51,21 @@ impl View {
             let closed = row.cycles.cut.iter().filter(|cut| cut.phase != Phase::Closing).map(|cut| cut.cycle);
             closed.chain(row.cycles.off_cycle.iter().map(|own_run| own_run.run.cycle))
         })
+        .chain(self.slots.values().flat_map(|slot| slot.pages.iter().map(|(cycle, _)| *cycle)))
         .collect()
     }
 
-    /// Every bill and archive of a cycle that the state names, each once, in order.
+    /// The pages of history that a cycle has.
+    pub fn pages_of(&self, cycle: CycleId) -> Vec<ContentId> {
+        let slots = self.slots.values();
+        slots.flat_map(|own| own.pages_of(cycle).map(|hash| ContentId { cycle, slot: own.slot, hash })).collect()
+    }
+
+    /// What the state itself names of a cycle, each once and in order. Its pages name more: [`named_by_page`].
     pub fn contents_of(&self, cycle: CycleId) -> Vec<ContentId> {
-        let mut contents = Vec::new();
+        let mut contents = self.pages_of(cycle);
         for slot in self.slots.values() {
-            let named = slot.roots.iter().flat_map(|row| row.contents_of(cycle));
+            let named = slot.roots.iter().flat_map(|row| row.cycles.contents_of(cycle));
             contents.extend(named.map(|hash| ContentId { cycle, slot: slot.slot, hash }));
         }
         contents.sort_unstable();
@@ -71,15 +79,28 @@ impl View {
     }
 }
 
-impl RootRow {
+/// The bills and archives that a page of history names.
+///
+/// # Errors
+/// A newer program wrote the page.
+pub fn named_by_page(page: &ContentId, bytes: &[u8]) -> Result<Vec<ContentId>, Refusal> {
+    let mut contents = Vec::new();
+    for (_, record) in HistoryPage::read(bytes)?.into_records() {
+        contents.extend(read_record(&record)?.contents_of(page.cycle).map(|hash| ContentId { hash, ..*page }));
+    }
+    Ok(contents)
+}
+
+impl Cycles {
     fn contents_of(&self, cycle: CycleId) -> impl Iterator<Item = Hash> {
-        let closed = self.cycles.find(cycle).and_then(|cut| match &cut.phase {
+        let closed = self.find(cycle).and_then(|cut| match &cut.phase {
             Phase::Closing => None,
             Phase::Issued { bills, archive } => Some((bills, Some(*archive))),
         });
-        let off_cycle = self.cycles.off_cycle.iter().filter(move |own_run| own_run.run.cycle == cycle);
+        let off_cycle = self.off_cycle_of(cycle);
         let made = closed.into_iter().chain(off_cycle.map(|own_run| (&own_run.bills, own_run.archive)));
-        made.flat_map(|(bills, archive)| bills.iter().map(|bill| bill.body_hash).chain(archive))
+        let late = self.find(cycle).into_iter().flat_map(|cut| cut.late_archives.iter().copied());
+        made.flat_map(|(bills, archive)| bills.iter().map(|bill| bill.body_hash).chain(archive)).chain(late)
     }
 }
 

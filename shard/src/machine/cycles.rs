@@ -26,6 +26,9 @@ impl State {
         let pending = self.pending.clone();
         let (live, number) = self.root_mut(root)?;
         let row = &mut live.data.roots[number as usize];
+        if row.cycles.is_stored(cycle) {
+            return Ok(Done::Unchanged);
+        }
         row.check_settled(cycle)?;
         check_not_pending(&pending, &row.hierarchy.catalogue, cycle, stamp)?;
         let inputs = row.inputs_at(cycle, &catalogues, machine);

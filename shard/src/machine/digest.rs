@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::query::View;
-use super::snapshot::write_slot_with_checksums;
+use super::snapshot_slot::write_slot_with_checksums;
 use crate::base::hash::Hash;
 use crate::base::id::Slot;
 

@@ -21,6 +21,10 @@ pub enum DueStep {
     Bill { run: Option<u64> },
     /// Bills are made outside the close: start a billing run.
     BillingRun(Cause),
+    /// It is old: move it out of memory.
+    Store,
+    /// It is stored and has to be corrected: bring it back first.
+    Recall,
 }
 
 /// One thing to do.
@@ -57,10 +61,13 @@ impl RootRow {
         }
         // A cut waits until what is billed before it has its bills.
         if let Some((cycle, cause)) = cycles.run_due(self.plan(now), now) {
-            return Some((cycle, DueStep::BillingRun(cause)));
+            return Some((cycle, if cycles.is_stored(cycle) { DueStep::Recall } else { DueStep::BillingRun(cause) }));
         }
         let is_over = cycles.due_at(self.hierarchy.close, self.hierarchy.grace).is_some_and(|at| at <= now);
-        (is_over && !cycles.is_unbillable(cycles.open, now)).then_some((cycles.open, DueStep::Cut))
+        if is_over && !cycles.is_unbillable(cycles.open, now) {
+            return Some((cycles.open, DueStep::Cut));
+        }
+        cycles.due_for_storing().map(|cycle| (cycle, DueStep::Store))
     }
 
     /// Before this time nothing becomes due for it, where nothing is now and it does not change: the end of its grace,

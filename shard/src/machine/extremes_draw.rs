@@ -382,6 +382,8 @@ pub fn command(draw: &mut Draw, now: Timestamp) -> Command {
             slot: slot_of(root.as_str()),
             numbers: (0..draw.below(3)).map(|_| draw.number()).collect(),
         },
+        _ if draw.one_in(2) => Command::StoreCycle { slot: slot_of(root.as_str()), cycle },
+        _ if draw.one_in(3) => Command::RecallCycle { root, cycle, record: draw.hash().to_vec() },
         _ if draw.one_in(2) => Command::Tick,
         _ => Command::Digest,
     }

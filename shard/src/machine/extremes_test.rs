@@ -232,6 +232,8 @@ impl World {
         vec![match &due.step {
             DueStep::Cut => Command::Cut { root, cycle, manual: false },
             DueStep::BillingRun(cause) => Command::StartBillingRun { root, cycle, cause: cause.clone() },
+            DueStep::Store => Command::StoreCycle { slot: due.slot, cycle },
+            DueStep::Recall => self.kit.recall_newest(&root),
             DueStep::Bill { .. } => match self.billed(view, &root, cycle) {
                 Some(billed) => Command::Billed { slot: due.slot, roots: vec![billed] },
                 None => Command::Tick,
@@ -252,7 +254,7 @@ impl World {
                 (body.into_iter().collect(), None)
             }
             _ => {
-                let archive = view.archive_hash(root, cycle);
+                let archive = view.archives_of(root, cycle).map(|hashes| hashes[0]);
                 let archive =
                     archive.map(|hash| self.archives.get(&hash).cloned()).map_or(Some(None), |own| own.map(Some));
                 let what = match &run {

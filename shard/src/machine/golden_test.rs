@@ -117,6 +117,8 @@ fn history() -> Vec<TestShard> {
     std::mem::swap(&mut books.kit, &mut other);
     books.push("2024-11", 9);
     books.close("2024-11");
+    books.store();
+    books.recall("2024-09");
     vec![other, books.kit]
 }
 
@@ -167,7 +169,7 @@ impl Replay {
             // Told once more.
             return;
         }
-        let archive = view.archive_hash(root, cycle).map(|hash| self.archives[&hash].as_slice());
+        let archive = view.archives_of(root, cycle).map(|hashes| self.archives[&hashes[0]].as_slice());
         let what = if run.is_some() { KnownUsage::AtRun(archive) } else { KnownUsage::OnTime };
         let source = view.known_source(root, cycle, &self.blobs, what).unwrap();
         let earlier: Vec<BillBody> = source.earlier.iter().map(|bill| self.bodies[&bill.body_hash].clone()).collect();
@@ -239,6 +241,8 @@ fn kind(command: &Command) -> &'static str {
         Command::TransferAccount { .. } => "move-account",
         Command::HandOverLevels { .. } => "hand-over-levels",
         Command::ForgetLevelRecords { .. } => "forget-level-records",
+        Command::StoreCycle { .. } => "store-cycle",
+        Command::RecallCycle { .. } => "recall-cycle",
         Command::Tick => "tick",
         Command::Digest => "digest",
         Command::UpgradeStateMachine { .. } => "raise",
@@ -246,7 +250,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// All of them.
-const KINDS: usize = 21;
+const KINDS: usize = 23;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {

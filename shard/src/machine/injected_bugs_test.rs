@@ -8,7 +8,7 @@ use proptest::test_runner::TestRunner;
 use prost::Message as _;
 
 use super::command::*;
-use super::history_test::{Model, begin, steps};
+use super::random_usage_test::{Model, begin, steps};
 use super::slot_migration_test::empty;
 use super::snapshot_rows::{verified, with_checksum};
 use super::test_shard::*;

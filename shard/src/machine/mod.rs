@@ -17,6 +17,7 @@ pub mod due;
 pub mod epochs;
 pub mod halted;
 pub mod hierarchies;
+pub mod history;
 mod id_memory;
 pub mod ingest;
 pub mod level_outbox;
@@ -31,6 +32,7 @@ pub mod slot_migration;
 pub mod snapshot;
 mod snapshot_cycles;
 mod snapshot_rows;
+mod snapshot_slot;
 pub mod state;
 mod target;
 mod timetable;
@@ -71,6 +73,8 @@ mod machine_test;
 mod measure_test;
 #[cfg(test)]
 mod observation_test;
+#[cfg(test)]
+mod random_usage_test;
 #[cfg(test)]
 mod recognition_test;
 #[cfg(test)]

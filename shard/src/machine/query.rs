@@ -52,6 +52,8 @@ pub struct View {
     pub(super) migrations: Arc<SlotMigrations>,
     /// By slot number; those that were ever written, or the one asked for.
     pub slots: BTreeMap<u16, Arc<SlotData>>,
+    /// Stands in for a hierarchy's row where a reader has recalled stored cycles of it.
+    pub(super) recalled: Option<RootRow>,
 }
 
 /// One counter of a hierarchy's cycle.
@@ -203,10 +205,6 @@ pub enum NoSource {
 }
 
 impl SlotData {
-    pub(super) fn root_row(&self, root: &AccountId) -> Result<&RootRow, Refusal> {
-        Ok(&self.roots[self.root_number(root)? as usize])
-    }
-
     /// Series numbers of a hierarchy, sorted by account, then dimensions.
     pub(super) fn series_of(&self, row: &RootRow) -> Vec<u32> {
         let mut members: Vec<u32> = self.series.members_from(row.newest).collect();
@@ -275,6 +273,14 @@ impl View {
         self.slot(slot_of(root.as_str())).ok_or_else(|| unknown_root(root))
     }
 
+    pub(super) fn root_row(&self, root: &AccountId) -> Result<&RootRow, Refusal> {
+        if let Some(row) = self.recalled.as_ref().filter(|row| row.hierarchy.root == *root) {
+            return Ok(row);
+        }
+        let slot = self.slot_of_root(root)?;
+        Ok(&slot.roots[slot.root_number(root)? as usize])
+    }
+
     /// WRONG_SHARD where the slot is not owned here, SLOT_MOVING where it is leaving: another shard may know better.
     pub fn check_owned(&self, slot: Slot) -> Result<(), Refusal> {
         check_owned(self.shard, self.identity.as_ref(), &self.migrations, slot).map(|_| ())
@@ -290,7 +296,7 @@ impl View {
 
     /// A hierarchy whose root's slot is here.
     pub fn hierarchy(&self, root: &AccountId) -> Result<Arc<Hierarchy>, Refusal> {
-        Ok(self.slot_of_root(root)?.root_row(root)?.hierarchy.clone())
+        Ok(self.root_row(root)?.hierarchy.clone())
     }
 
     /// Every root here, with its slot, by slot and name.
@@ -321,7 +327,7 @@ impl View {
 
     /// The cycles of a hierarchy: what is open, what was cut, its bills, its balances.
     pub fn cycles(&self, root: &AccountId) -> Result<Arc<Cycles>, Refusal> {
-        Ok(self.slot_of_root(root)?.root_row(root)?.cycles.clone())
+        Ok(self.root_row(root)?.cycles.clone())
     }
 
     /// Where a cycle stands at the shard's time.
@@ -331,7 +337,7 @@ impl View {
 
     /// The contract versions of a hierarchy, oldest first.
     pub fn contracts(&self, root: &AccountId) -> Result<Arc<Vec<ContractVersion>>, Refusal> {
-        Ok(self.slot_of_root(root)?.root_row(root)?.contracts.clone())
+        Ok(self.root_row(root)?.contracts.clone())
     }
 
     /// A producer at home.
@@ -346,22 +352,22 @@ impl View {
 
     /// How much a fold of a hierarchy has to look at: its series, and its accounts. 0 where it is not here.
     pub fn fold_size(&self, root: &AccountId) -> usize {
-        let row = self.slot_of_root(root).and_then(|slot| slot.root_row(root));
+        let row = self.root_row(root);
         row.map_or(0, |row| row.series as usize + row.hierarchy.accounts().len())
     }
 
     /// Whether bills of a hierarchy are being computed: others wait for a moment.
     pub fn is_busy(&self, root: &AccountId) -> Result<bool, Refusal> {
-        let row = self.slot_of_root(root)?.root_row(root)?;
+        let row = self.root_row(root)?;
         let cycles = &row.cycles;
         Ok(cycles.closing().is_some() || cycles.run.is_some() || row.check_settled(cycles.open).is_err())
     }
 
     /// What a hierarchy counted in a cycle, sorted by account, dimensions and bucket. Counters of a closed cycle are
-    /// in its archive; what came late is always here.
+    /// in its archive; what came late is here until the cycle is stored.
     pub fn usage(&self, root: &AccountId, cycle: CycleId) -> Result<Vec<UsageLine>, Refusal> {
         let slot = self.slot_of_root(root)?;
-        let row = slot.root_row(root)?;
+        let row = self.root_row(root)?;
         let ordinal = cycle.ordinal();
         let in_memory = !matches!(row.cycles.status(cycle, self.stamp), Status::Never | Status::Ahead | Status::Issued);
         let mut lines = Vec::new();
@@ -401,7 +407,7 @@ impl View {
     /// late is not in it.
     pub fn fold_source(&self, root: &AccountId, cycle: CycleId, blobs: &dyn Blobs) -> Result<FoldSource, NoSource> {
         let slot = self.slot_of_root(root)?;
-        let row = slot.root_row(root)?;
+        let row = self.root_row(root)?;
         let status = row.cycles.status(cycle, self.stamp);
         if matches!(status, Status::Never | Status::Ahead | Status::Issued) {
             let (detail, reason) = match status {
@@ -442,6 +448,7 @@ impl View {
         run: Option<&BillingRun>,
         blobs: &dyn Blobs,
     ) -> Result<FoldSource, NoSource> {
+        row.cycles.check_in_memory(cycle)?;
         let cut = row.cycles.find(cycle).map(|cut| &*cut.inputs);
         let fixed = run.map(|run| &run.inputs).or(cut);
         let (version, contract) = self.inputs(row, cycle, fixed)?;
@@ -482,7 +489,8 @@ impl View {
         root: &AccountId,
         cycle: CycleId,
     ) -> Result<(CatalogueVersion, Option<ContractVersion>), Refusal> {
-        let row = self.slot_of_root(root)?.root_row(root)?;
+        let row = self.root_row(root)?;
+        row.cycles.check_in_memory(cycle)?;
         let cut = row.cycles.find(cycle).map(|cut| &*cut.inputs);
         let (catalogue, contract) = self.inputs(row, cycle, cut)?;
         Ok((catalogue, contract.cloned()))

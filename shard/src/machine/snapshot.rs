@@ -15,37 +15,21 @@ use super::codec::{
     manifest_from_wire, manifest_to_wire, range_from_wire, range_to_wire, version_from_wire, version_to_wire,
 };
 use super::epochs::{Epochs, LatestEpoch};
-use super::level_outbox::LevelOutbox;
 use super::migration_table::{ArrivingSlots, SlotMigrations};
 use super::query::View;
-use super::snapshot_cycles::restore_frozen;
 pub use super::snapshot_rows::FORMAT;
-use super::snapshot_rows::{
-    cell_from_wire, cell_to_wire, dimensions_from_wire, dimensions_to_wire, meter_from_wire, meter_to_wire,
-    observation_from_wire, observation_to_wire, producer_from_wire, producer_to_wire, root_from_wire, root_to_wire,
-    verified, with_checksum,
-};
-use super::state::{
-    CatalogueVersion, Home, Identity, LiveSlot, MACHINE_VERSION, PendingCatalogue, RootRow, SlotData, State,
-};
-use super::transfer_table::Transfers;
+use super::snapshot_rows::{verified, with_checksum};
+use super::snapshot_slot::{PART_ROWS, restore_slot, write_slot_with_checksums};
+use super::state::{CatalogueVersion, Identity, LiveSlot, MACHINE_VERSION, PendingCatalogue, RootRow, State};
 use super::wire;
 use super::wire_moves;
 use super::wire_state;
-use super::wire_values::{
-    account, cycle, file_from_wire, file_to_wire, hash, period_from_wire, period_to_wire, slot, text,
-};
+use super::wire_values::{cycle, hash, slot, text};
 use crate::base::hash::Hash;
-use crate::base::id::{AccountId, CatalogueName, ProducerId, ShardId};
+use crate::base::id::{CatalogueName, ShardId};
 use crate::base::time::Timestamp;
 use crate::billing::bill::FIRST_MACHINE;
 use crate::placement::SLOTS;
-use crate::usage::counter::{LANES, Meta, SideCell, SideKey};
-use crate::usage::deduplication::{Deduplication, DepartedProducers};
-use crate::usage::ids::IdEntry;
-use crate::usage::observation::Join;
-use crate::usage::segment::Definition;
-use crate::usage::series::SeriesIndex;
 
 /// The section of the shard's header; slots are sections by their number.
 pub const HEADER_SECTION: u32 = SLOTS as u32;
@@ -53,8 +37,6 @@ pub const HEADER_SECTION: u32 = SLOTS as u32;
 pub const ARRIVING_SECTION: u32 = HEADER_SECTION + 1;
 /// The section of producers' epochs.
 pub const EPOCHS_SECTION: u32 = HEADER_SECTION + 2;
-/// Rows of one list in one part: parts stay below about a megabyte.
-const PART_ROWS: usize = 8_192;
 
 /// Why a snapshot cannot be taken as a state.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -317,281 +299,4 @@ fn restore_shard(
     }
     state.migrations = Arc::new(SlotMigrations { leaving, arriving, ended });
     Ok(state)
-}
-
-/// Writes a slot, part by part.
-pub(super) fn write_slot_with_checksums(data: &SlotData, sink: &mut dyn FnMut(&[u8])) {
-    write_slot(data, &mut |part| sink(&with_checksum(part)));
-}
-
-fn write_slot(data: &SlotData, sink: &mut dyn FnMut(&wire_state::SlotPart)) {
-    let mut parts = 1;
-    let mut put = |part: wire_state::SlotPart| {
-        parts += 1;
-        sink(&part);
-    };
-    write_lists(data, &mut put);
-    let head = wire_state::SlotPart {
-        slot: data.slot.0.into(),
-        generation: data.series.generation,
-        catalogues: data.catalogues.iter().map(ToString::to_string).collect(),
-        meters: data.meters.iter().map(meter_to_wire).collect(),
-        parts,
-        forgotten_until: data.known.departed.everybody,
-        looked_at: data.known.departed.looked_at,
-        level_records_made: data.level_records().made(),
-        ..wire_state::SlotPart::default()
-    };
-    sink(&head);
-}
-
-/// The long lists, in parts of [`PART_ROWS`].
-fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
-    // A root may hold a million accounts, so each is a part of its own.
-    for row in data.roots.iter() {
-        put(wire_state::SlotPart { roots: vec![root_to_wire(row)], ..wire_state::SlotPart::default() });
-    }
-    in_parts(data.series.members.iter(), put, |part, member| {
-        let (account, root, checked) = (member.account.to_string(), member.root, member.checked);
-        part.members.push(wire_state::Member { account, root, checked });
-    });
-    in_parts(data.series.metrics.iter(), put, |part, metric| {
-        let dimensions = Some(dimensions_to_wire(&metric.dimensions));
-        part.metrics.push(wire_state::MeteredDimensions {
-            catalogue: metric.catalogue.into(),
-            meter: metric.meter.into(),
-            dimensions,
-        });
-    });
-    in_parts(data.series.rows.iter(), put, |part, row| part.rows.extend([row.member, row.metric]));
-    for (lane, cells) in data.counters.lanes.iter().enumerate() {
-        in_parts(cells.counted(), put, |part, (number, value, records)| {
-            let cell = cell_to_wire(None, &SideCell { value, records });
-            part.cells.push(wire_state::CounterCell { number, cycle: lane as u32, ..cell });
-        });
-    }
-    let side = |(key, cell): (SideKey, SideCell)| wire_state::CounterCell {
-        number: key.number,
-        cycle: key.cycle,
-        ..cell_to_wire(key.bucket, &cell)
-    };
-    in_parts(data.counters.buckets.iter(), put, |part, cell| part.buckets.push(side(cell)));
-    in_parts(data.counters.late.iter(), put, |part, cell| part.late.push(side(cell)));
-    in_parts(data.counters.observations.iter(), put, |part, (key, observation)| {
-        part.observations.push(observation_to_wire(key, observation))
-    });
-    in_parts(data.counters.late_observations.iter(), put, |part, (key, observation)| {
-        part.late_observations.push(observation_to_wire(key, observation))
-    });
-    for (number, frozen) in data.frozen.iter() {
-        let run = data.roots[*number as usize].cycles.run.as_ref().expect("what is frozen has its billing run");
-        in_parts(frozen.series(*number, run).into_iter(), put, |part, series| {
-            part.frozen.push(wire_state::FrozenSeries { root: *number, series: Some(series) });
-        });
-    }
-    write_known(&data.known, put);
-    in_parts(data.homes.iter(), put, |part, (producer, home)| {
-        let (producer, file) = (producer.to_string(), home.file.as_ref().map(file_to_wire));
-        part.homes.push(wire_state::HomeOf { producer, epoch: home.epoch, file, day: home.day });
-    });
-    in_parts(data.directory.iter(), put, |part, (account, entries)| {
-        // One message a root, in the order of the entries; restoring sorts them again.
-        let mut roots: BTreeMap<&AccountId, Vec<wire::Period>> = BTreeMap::new();
-        for entry in entries {
-            roots.entry(&entry.root).or_default().push(period_to_wire(&entry.period));
-        }
-        part.directory.extend(roots.into_iter().map(|(root, periods)| wire::PutDirectory {
-            account: account.to_string(),
-            root: root.to_string(),
-            periods,
-        }));
-    });
-    in_parts(data.transfers().iter(), put, |part, transfer| part.transfers.push(transfer.to_wire()));
-    in_parts(data.level_records().to_wire(), put, |part, record| part.level_records.push(record));
-}
-
-/// What is remembered of records that were counted.
-fn write_known(known: &Deduplication, put: &mut dyn FnMut(wire_state::SlotPart)) {
-    let (mut part, mut ranges) = (wire_state::SlotPart::default(), 0);
-    for producer in known.producers.iter() {
-        part.producers.push(producer_to_wire(producer));
-        ranges += producer.numbers.len();
-        if ranges >= PART_ROWS {
-            put(std::mem::take(&mut part));
-            ranges = 0;
-        }
-    }
-    if ranges > 0 {
-        put(part);
-    }
-    for ((producer, hour), entries) in &known.ids.hours {
-        in_parts(entries.iter(), put, |part, entry| {
-            if part.hours.is_empty() {
-                part.hours.push(wire_state::IdHour { producer: *producer, hour: *hour, entries: Vec::new() });
-            }
-            let hashes = u64::from(entry.series) << 32 | u64::from(entry.content);
-            part.hours[0].entries.extend([entry.key[0], entry.key[1], hashes]);
-        });
-    }
-    in_parts(known.ids.known_from.iter(), put, |part, (producer, hour)| {
-        part.known_from.push(wire_state::KnownFrom { producer: *producer, hour: *hour });
-    });
-    in_parts(known.departed.producers.iter(), put, |part, (producer, cycle)| {
-        part.departed.push(wire_state::DepartedProducer { producer: *producer, cycle: *cycle });
-    });
-}
-
-fn in_parts<T>(
-    rows: impl Iterator<Item = T>,
-    put: &mut dyn FnMut(wire_state::SlotPart),
-    add: impl Fn(&mut wire_state::SlotPart, T),
-) {
-    let mut part = wire_state::SlotPart::default();
-    let mut count = 0;
-    for row in rows {
-        add(&mut part, row);
-        count += 1;
-        if count % PART_ROWS == 0 {
-            put(std::mem::take(&mut part));
-        }
-    }
-    if count % PART_ROWS != 0 {
-        put(part);
-    }
-}
-
-fn restore_slot(part: wire_state::SlotPart) -> Result<LiveSlot, String> {
-    let mut data = SlotData::new(slot(part.slot)?, part.generation);
-    let catalogues = part.catalogues.iter().map(|name| CatalogueName::new(name).map_err(text));
-    data.catalogues = Arc::new(catalogues.collect::<Result<_, _>>()?);
-    data.meters = Arc::new(part.meters.iter().map(meter_from_wire).collect::<Result<_, _>>()?);
-    for root in &part.roots {
-        let row = root_from_wire(root)?;
-        if usize::from(row.catalogue) >= data.catalogues.len() || data.roots.len() >= Meta::ROOTS_MAX {
-            return Err("a root names a catalogue that is missing, or is one too many".to_owned());
-        }
-        data.root_numbers.insert(row.hierarchy.root.clone(), data.roots.len() as u32);
-        data.roots.push(row);
-    }
-    restore_series(&mut data, &part)?;
-    restore_counters(&mut data, &part)?;
-    data.known = restore_known(&part);
-    data.frozen = Arc::new(restore_frozen(&data, part.frozen)?);
-    for home in &part.homes {
-        let file = home.file.as_ref().map(file_from_wire).transpose()?;
-        let own = Home { epoch: home.epoch, file, day: home.day };
-        data.homes.insert(ProducerId::new(&home.producer).map_err(text)?, own);
-    }
-    for entry in &part.directory {
-        let periods: Vec<_> = entry.periods.iter().map(period_from_wire).collect();
-        data.directory.put(&account(&entry.account)?, &account(&entry.root)?, &periods).map_err(text)?;
-    }
-    if !part.transfers.is_empty() {
-        data.transfers = Some(Arc::new(Transfers::from_wire(&part.transfers)?));
-    }
-    if part.level_records_made > 0 {
-        data.level_records = Some(Arc::new(LevelOutbox::from_wire(&part.level_records, part.level_records_made)?));
-    }
-    Ok(LiveSlot::new(data))
-}
-
-fn restore_known(part: &wire_state::SlotPart) -> Deduplication {
-    let mut known = Deduplication::default();
-    for producer in &part.producers {
-        known.producers.push(producer_from_wire(producer));
-    }
-    for hour in &part.hours {
-        let entries = known.ids.hours.entry((hour.producer, hour.hour)).or_default();
-        for entry in hour.entries.chunks_exact(3) {
-            let (series, content) = ((entry[2] >> 32) as u32, entry[2] as u32);
-            entries.push(IdEntry { key: [entry[0], entry[1]], series, content });
-        }
-    }
-    known.ids.known_from = Arc::new(part.known_from.iter().map(|own| (own.producer, own.hour)).collect());
-    known.departed = Arc::new(DepartedProducers {
-        producers: part.departed.iter().map(|own| (own.producer, own.cycle)).collect(),
-        everybody: part.forgotten_until,
-        looked_at: part.looked_at,
-    });
-    known
-}
-
-fn restore_series(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<(), String> {
-    // Adding in the same order makes the same numbers and chains.
-    let mut index = SeriesIndex::default();
-    for member in &part.members {
-        let root = data.roots.get_mut(member.root as usize).ok_or("a member's root is missing")?;
-        let number = data.series.add_member(&mut index, &account(&member.account)?, member.root, &mut root.newest);
-        data.series.members[number as usize].checked = member.checked;
-    }
-    for metric in &part.metrics {
-        let (catalogue, meter) = (metric.catalogue as u16, metric.meter as u16);
-        if metric.meter as usize >= data.meters.len() {
-            return Err("a series' meter is missing".to_owned());
-        }
-        let dimensions = dimensions_from_wire(metric.dimensions.as_ref().ok_or("a series has no dimensions")?);
-        let definition = Definition {
-            scale: 0,
-            account: "",
-            service: &dimensions.service,
-            usage_type: &dimensions.usage_type,
-            operation: &dimensions.operation,
-            region: &dimensions.region,
-            attributes: dimensions.attributes.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect(),
-        };
-        data.series.add_thing(&mut index, catalogue, meter, &definition);
-    }
-    for row in part.rows.chunks_exact(2) {
-        let (member, metric) = (row[0], row[1]);
-        if member as usize >= data.series.members.len() || metric as usize >= data.series.metrics.len() {
-            return Err("a series names an account or dimensions that are missing".to_owned());
-        }
-        data.series.add_row(&mut index, member, metric);
-        let root = data.series.members[member as usize].root;
-        data.roots[root as usize].series += 1;
-    }
-    Ok(())
-}
-
-fn restore_counters(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<(), String> {
-    let series = data.series.rows.len();
-    let known = |cell: &wire_state::CounterCell| {
-        if (cell.number as usize) < series { Ok(()) } else { Err("a counter's series is missing") }
-    };
-    for cell in &part.cells {
-        known(cell)?;
-        let lane = data.counters.lanes.get_mut(cell.cycle as usize);
-        let lane = lane.ok_or_else(|| format!("there are {LANES} lanes, a counter is in {}", cell.cycle))?;
-        let (_, SideCell { value, records }) = cell_from_wire(cell)?;
-        let table = &data.series;
-        lane.cover(cell.number, series, &|number| table.meta_of(number));
-        lane.restore(cell.number, value, records);
-    }
-    let side = |cell: &wire_state::CounterCell| -> Result<(SideKey, SideCell), String> {
-        known(cell)?;
-        let (bucket, counted) = cell_from_wire(cell)?;
-        Ok((SideKey { number: cell.number, cycle: cell.cycle, bucket }, counted))
-    };
-    for cell in &part.buckets {
-        let (key, cell) = side(cell)?;
-        data.counters.buckets.restore(key, cell);
-    }
-    for cell in &part.late {
-        let (key, cell) = side(cell)?;
-        data.counters.late.restore(key, cell);
-    }
-    let tables = [
-        (&part.observations, &mut data.counters.observations),
-        (&part.late_observations, &mut data.counters.late_observations),
-    ];
-    for (entries, table) in tables {
-        for observation in entries {
-            if observation.number as usize >= series {
-                return Err("the series of what a meter keeps is missing".to_owned());
-            }
-            let (key, observation) = observation_from_wire(observation);
-            table.put(key, observation, Join::Latest);
-        }
-    }
-    Ok(())
 }

@@ -14,7 +14,8 @@ use crate::base::money::Money;
 use crate::base::time::Timestamp;
 use crate::billing::bill::FIRST_MACHINE;
 use crate::billing::cycle::{
-    BillingRun, Chain, CutCycle, Cycles, Inputs, IssuedBill, Late, OffCycleBills, Phase, ScheduleProgress, Unbillable,
+    BillingRun, CarryForward, Chain, CutCycle, Cycles, Inputs, IssuedBill, LadderPostings, Late, OffCycleBills, Phase,
+    ScheduleProgress, Unbillable,
 };
 use crate::contract::balance::BalanceKey;
 
@@ -33,6 +34,7 @@ pub(super) fn cycles_to_wire(cycles: &Cycles) -> wire_state::Cycles {
             postings: cut.postings.iter().map(posting_to_wire).collect(),
             bills,
             archive,
+            late_archives: cut.late_archives.iter().map(|hash| hash.to_vec()).collect(),
         }
     };
     let chain = |(payer, chain): (&AccountId, &Chain)| wire::Bill {
@@ -41,16 +43,15 @@ pub(super) fn cycles_to_wire(cycles: &Cycles) -> wire_state::Cycles {
         hash: chain.last.to_vec(),
         ..wire::Bill::default()
     };
-    let balance = |(key, amount): (&BalanceKey, &Money)| wire::Posting {
-        balance: key.to_string(),
-        amount: money_to_wire(*amount),
-    };
+
     wire_state::Cycles {
         first: cycles.first.ordinal(),
         open: cycles.open.ordinal(),
+        carried: cycles.carried.as_deref().map(carried_to_wire),
+        is_recalled: cycles.is_recalled,
         cut: cycles.cut.iter().map(cut).collect(),
         chains: cycles.chains.iter().map(chain).collect(),
-        balances: cycles.balances.iter().map(balance).collect(),
+        balances: cycles.balances.iter().map(balance_to_wire).collect(),
         run: cycles.run.as_ref().map(run_to_wire),
         off_cycle: cycles.off_cycle.iter().map(off_cycle_to_wire).collect(),
         late: cycles
@@ -74,6 +75,46 @@ pub(super) fn cycles_to_wire(cycles: &Cycles) -> wire_state::Cycles {
             })
             .collect(),
     }
+}
+
+fn balance_to_wire((key, amount): (&BalanceKey, &Money)) -> wire::Posting {
+    wire::Posting { balance: key.to_string(), amount: money_to_wire(*amount) }
+}
+
+fn balances_from_wire(balances: &[wire::Posting]) -> Result<BTreeMap<BalanceKey, Money>, String> {
+    balances.iter().map(|own| posting_from_wire(own).map(|own| (own.balance, own.amount))).collect()
+}
+
+fn carried_to_wire(carried: &CarryForward) -> wire_state::CarryForward {
+    let of_cycle = |own: &LadderPostings| wire_state::LadderPostings {
+        cycle: own.cycle.ordinal(),
+        inputs: Some(inputs_to_wire(&own.inputs)),
+        postings: own.postings.iter().map(posting_to_wire).collect(),
+    };
+    wire_state::CarryForward {
+        until: carried.until.ordinal(),
+        latest: carried.latest.to_vec(),
+        balances: carried.balances.iter().map(balance_to_wire).collect(),
+        ladder_postings: carried.ladder_postings.iter().map(of_cycle).collect(),
+        posted_at: carried.posted_at.map(|at| at.0),
+    }
+}
+
+fn carried_from_wire(carried: &wire_state::CarryForward) -> Result<Arc<CarryForward>, String> {
+    let of_cycle = |own: &wire_state::LadderPostings| {
+        Ok(LadderPostings {
+            cycle: cycle(own.cycle)?,
+            inputs: Arc::new(inputs_from_wire(own.inputs.as_ref())?),
+            postings: own.postings.iter().map(posting_from_wire).collect::<Result<_, _>>()?,
+        })
+    };
+    Ok(Arc::new(CarryForward {
+        until: cycle(carried.until)?,
+        latest: hash(&carried.latest)?,
+        balances: balances_from_wire(&carried.balances)?,
+        ladder_postings: carried.ladder_postings.iter().map(of_cycle).collect::<Result<_, String>>()?,
+        posted_at: carried.posted_at.map(Timestamp),
+    }))
 }
 
 fn inputs_to_wire(inputs: &Inputs) -> wire::Inputs {
@@ -126,7 +167,7 @@ fn run_from_wire(run: &wire_state::BillingRun) -> Result<BillingRun, String> {
         index: run.index,
         at: Timestamp(run.at),
         interim: run.interim,
-        cause: cause_from_wire(run.cause.as_ref().ok_or("a claim has no cause")?)?,
+        cause: cause_from_wire(run.cause.as_ref().ok_or("a billing run has no cause")?)?,
         inputs: inputs_from_wire(run.inputs.as_ref())?,
     })
 }
@@ -143,6 +184,10 @@ fn off_cycle_from_wire(own_run: &wire_state::BillingRun) -> Result<OffCycleBills
 pub(super) fn cycles_from_wire(cycles: &wire_state::Cycles) -> Result<Cycles, String> {
     let mut restored = Cycles::new(cycle(cycles.first)?);
     restored.open = cycle(cycles.open)?;
+    restored.carried = cycles.carried.as_ref().map(carried_from_wire).transpose()?;
+    restored.is_recalled = cycles.is_recalled;
+
+    // Chains come first, so that bills can share their payers' names.
     for chain in &cycles.chains {
         restored.chains.insert(account(&chain.payer)?, Chain { count: chain.number, last: hash(&chain.hash)? });
     }
@@ -154,7 +199,9 @@ pub(super) fn cycles_from_wire(cycles: &wire_state::Cycles) -> Result<Cycles, St
                     let bill = issued_from_wire(bill)?;
                     Ok::<_, String>(IssuedBill { payer: restored.shared_name(&bill.payer), ..bill })
                 };
-                Phase::Issued { bills: cut.bills.iter().map(issued).collect::<Result<_, _>>()?, archive }
+                let mut bills: Vec<_> = cut.bills.iter().map(issued).collect::<Result<_, _>>()?;
+                bills.shrink_to_fit();
+                Phase::Issued { bills, archive }
             }
         };
         restored.append(CutCycle {
@@ -165,12 +212,11 @@ pub(super) fn cycles_from_wire(cycles: &wire_state::Cycles) -> Result<Cycles, St
             inputs: Arc::new(inputs_from_wire(cut.inputs.as_ref())?),
             postings: cut.postings.iter().map(posting_from_wire).collect::<Result<_, _>>()?,
             phase,
+            late_archives: cut.late_archives.iter().map(|own| hash(own)).collect::<Result<_, _>>()?,
         });
     }
-    for balance in &cycles.balances {
-        let posting = posting_from_wire(balance)?;
-        restored.balances.insert(posting.balance, posting.amount);
-    }
+
+    restored.balances = balances_from_wire(&cycles.balances)?;
     restored.run = cycles.run.as_ref().map(run_from_wire).transpose()?;
     restored.off_cycle = cycles.off_cycle.iter().map(off_cycle_from_wire).collect::<Result<_, _>>()?;
     for late in &cycles.late {

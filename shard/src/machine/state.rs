@@ -235,6 +235,8 @@ pub struct SlotData {
     pub(super) level_records: Option<Arc<LevelOutbox>>,
     /// What billing runs froze of hierarchies' counters, by root number, until its bills are agreed on.
     pub(super) frozen: Arc<BTreeMap<u32, FrozenCounters>>,
+    /// Pages of history, by cycle and then oldest first ([`super::history`]).
+    pub(super) pages: Arc<Vec<(CycleId, Hash)>>,
 }
 
 /// Counters as they were at the entry of a billing run.
@@ -262,6 +264,7 @@ impl SlotData {
             transfers: None,
             level_records: None,
             frozen: Arc::default(),
+            pages: Arc::default(),
         }
     }
 
@@ -300,6 +303,7 @@ impl SlotData {
             transfers: self.transfers.clone(),
             level_records: self.level_records.clone(),
             frozen: self.frozen.clone(),
+            pages: self.pages.clone(),
         }
     }
 }
@@ -525,6 +529,7 @@ impl State {
             epochs: self.epochs.clone(),
             migrations: self.migrations.clone(),
             slots,
+            recalled: None,
         }
     }
 }

@@ -69,7 +69,9 @@ impl TestBillStore {
     pub fn bill(&mut self, name: &str) -> Vec<Money> {
         let (root, cycle) = (account("acme"), cycle(name));
         let view = self.kit.state.view();
-        let archive = view.archive_hash(&root, cycle).map(|hash| self.archives[&hash].as_slice());
+        let bytes = |hash: &Hash| self.archives.get(hash).map_or_else(|| self.kit.content(hash), Vec::as_slice);
+        let archive = view.archives_of(&root, cycle).map(|all| all.iter().map(bytes).collect::<Vec<_>>().concat());
+        let archive = archive.as_deref();
         let what = if view.run_of(&root, cycle).is_some() { KnownUsage::AtRun(archive) } else { KnownUsage::OnTime };
         let run = view.run_of(&root, cycle);
         if let Some(Cause::Refund(asked)) = run.as_ref().map(|run| &run.cause) {
@@ -112,6 +114,7 @@ impl TestBillStore {
     }
 
     pub fn run_for(&mut self, name: &str, cause: Cause) -> Vec<Money> {
+        self.recall(name);
         self.kit.ok(Command::StartBillingRun { root: account("acme"), cycle: cycle(name), cause });
         self.bill(name)
     }
@@ -141,6 +144,21 @@ impl TestBillStore {
         self.kit.stamp = cycle.end();
         self.kit.ok(Command::Cut { root, cycle, manual: true });
         self.bill(name)
+    }
+
+    /// Stores every cycle that may leave memory.
+    pub fn store(&mut self) {
+        while let Some(cycle) = self.kit.state.view().cycles(&account("acme")).unwrap().storable() {
+            assert_eq!(self.kit.ok(Command::StoreCycle { slot: slot_of("acme"), cycle }), Done::Changed);
+        }
+    }
+
+    /// Brings a cycle back where it is stored.
+    pub fn recall(&mut self, name: &str) {
+        while self.kit.state.view().cycles(&account("acme")).unwrap().is_stored(cycle(name)) {
+            let command = self.kit.recall_newest(&account("acme"));
+            assert_eq!((self.kit.ok(command.clone()), self.kit.ok(command)), (Done::Changed, Done::Unchanged));
+        }
     }
 
     /// Through a snapshot: equal states go on equally.

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::codec::{decode_outcome, encode_commands, encode_usage_entry};
 use super::command::*;
+use super::history::HistoryPage;
 use super::state::{Blobs, State};
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, ProducerId, ShardId, Slot};
@@ -165,6 +166,25 @@ impl TestShard {
 
     pub fn ok(&mut self, command: Command) -> Done {
         self.command(command.clone()).unwrap_or_else(|reason| panic!("{command:?} is refused {reason:?}"))
+    }
+
+    /// A page of history or an archive that the machine has made.
+    pub fn content(&self, wanted: &Hash) -> &[u8] {
+        let found = self.effects.iter().find_map(|effect| match effect {
+            Effect::ContentMade { hash, bytes, .. } if hash == wanted => Some(bytes),
+            _ => None,
+        });
+        found.expect("the state names only what was made")
+    }
+
+    /// The command that brings a hierarchy's newest stored cycle back.
+    pub fn recall_newest(&mut self, root: &AccountId) -> Command {
+        let view = self.state.view();
+        let cycle = view.cycles(root).unwrap().oldest_in_memory().previous();
+        let pages = view.pages_of(cycle).into_iter().rev();
+        let mut records = pages.flat_map(|page| HistoryPage::read(self.content(&page.hash)).unwrap().into_records());
+        let (_, record) = records.find(|(own, _)| own == root.as_str()).unwrap();
+        Command::RecallCycle { root: root.clone(), cycle, record }
     }
 
     pub fn apply(&mut self, entry: Vec<u8>) -> Outcome {

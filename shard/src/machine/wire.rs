@@ -15,7 +15,7 @@ pub struct Commands {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27"
     )]
     pub kind: Option<command::Kind>,
 }
@@ -63,6 +63,10 @@ pub mod command {
         HandOverLevels(super::super::wire_moves::HandOverLevels),
         #[prost(message, tag = "25")]
         ForgetLevelRecords(super::super::wire_moves::ForgetLevelRecords),
+        #[prost(message, tag = "26")]
+        StoreCycle(super::StoreCycle),
+        #[prost(message, tag = "27")]
+        RecallCycle(super::RecallCycle),
         #[prost(uint32, tag = "21")]
         UpgradeStateMachine(u32),
     }
@@ -362,4 +366,22 @@ pub struct VerdictRange {
     /// 0 accepted, 1 late, 2 duplicate, from 3 on a refusal: its place plus 3.
     #[prost(uint32, tag = "2")]
     pub verdict: u32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct StoreCycle {
+    #[prost(uint32, tag = "1")]
+    pub slot: u32,
+    #[prost(uint32, tag = "2")]
+    pub cycle: u32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct RecallCycle {
+    #[prost(string, tag = "1")]
+    pub root: String,
+    #[prost(uint32, tag = "2")]
+    pub cycle: u32,
+    #[prost(bytes = "vec", tag = "3")]
+    pub record: Vec<u8>,
 }

@@ -158,6 +158,8 @@ pub struct SlotPart {
     /// How many there ever were.
     #[prost(uint64, tag = "27")]
     pub level_records_made: u64,
+    #[prost(message, repeated, tag = "28")]
+    pub pages: Vec<PageId>,
 }
 
 /// An entry that a meter keeps; 128-bit numbers are zigzag.
@@ -312,6 +314,10 @@ pub struct Cycles {
     pub schedule: Option<ScheduleProgress>,
     #[prost(message, repeated, tag = "10")]
     pub unbillable: Vec<Unbillable>,
+    #[prost(message, optional, tag = "11")]
+    pub carried: Option<CarryForward>,
+    #[prost(bool, tag = "12")]
+    pub is_recalled: bool,
 }
 
 /// What was done automatically so far.
@@ -393,6 +399,8 @@ pub struct CutCycle {
     pub at: i64,
     #[prost(bool, tag = "4")]
     pub ended_grace: bool,
+    #[prost(bytes = "vec", repeated, tag = "5")]
+    pub late_archives: Vec<Vec<u8>>,
     #[prost(message, repeated, tag = "9")]
     pub postings: Vec<Posting>,
     #[prost(message, repeated, tag = "11")]
@@ -498,4 +506,53 @@ pub struct HomeOf {
     pub file: Option<FileProgress>,
     #[prost(int64, tag = "4")]
     pub day: i64,
+}
+
+/// What later cycles need of the stored ones.
+#[derive(Clone, PartialEq, Message)]
+pub struct CarryForward {
+    #[prost(uint32, tag = "1")]
+    pub until: u32,
+    #[prost(bytes = "vec", tag = "2")]
+    pub latest: Vec<u8>,
+    #[prost(message, repeated, tag = "3")]
+    pub balances: Vec<Posting>,
+    #[prost(message, repeated, tag = "4")]
+    pub ladder_postings: Vec<LadderPostings>,
+    #[prost(sint64, optional, tag = "5")]
+    pub posted_at: Option<i64>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct LadderPostings {
+    #[prost(uint32, tag = "1")]
+    pub cycle: u32,
+    #[prost(message, optional, tag = "2")]
+    pub inputs: Option<Inputs>,
+    #[prost(message, repeated, tag = "3")]
+    pub postings: Vec<Posting>,
+}
+
+/// Names a page of history.
+#[derive(Clone, PartialEq, Message)]
+pub struct PageId {
+    #[prost(uint32, tag = "1")]
+    pub cycle: u32,
+    #[prost(bytes = "vec", tag = "2")]
+    pub hash: Vec<u8>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct HistoryPage {
+    #[prost(message, repeated, tag = "1")]
+    pub records: Vec<HistoryRecord>,
+}
+
+/// One stored cycle of a hierarchy; `record` is an encoded [`Cycles`].
+#[derive(Clone, PartialEq, Message)]
+pub struct HistoryRecord {
+    #[prost(string, tag = "1")]
+    pub root: String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub record: Vec<u8>,
 }

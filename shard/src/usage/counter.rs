@@ -277,7 +277,7 @@ impl SideTable {
     }
 
     /// Forgets the cells of one series in one cycle.
-    fn forget(&mut self, number: u32, cycle: u32) {
+    pub fn forget(&mut self, number: u32, cycle: u32) {
         let keys: Vec<SideKey> = self.of(number, cycle).map(|(key, _)| key).collect();
         if keys.is_empty() {
             return;

@@ -1,0 +1,118 @@
+//! Contents that a machine has made and that are not on disk yet. A shard never waits for them: until its next snapshot
+//! the log makes them again, so only that snapshot has to wait.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use reckoner_shard::machine::contents::ContentId;
+
+use super::bills::BillStore;
+
+/// A store of bills with a queue in front of it. Readers see both.
+pub struct WriteBehind {
+    store: Arc<dyn BillStore>,
+    /// A content leaves once it is durable.
+    queue: Mutex<BTreeMap<ContentId, Bytes>>,
+    /// Held while the queue is written.
+    writing: Mutex<()>,
+}
+
+impl WriteBehind {
+    pub fn new(store: Arc<dyn BillStore>) -> Self {
+        Self { store, queue: Mutex::default(), writing: Mutex::default() }
+    }
+
+    /// Queues a content. Never blocks on the disk.
+    pub fn enqueue(&self, id: ContentId, bytes: Bytes) {
+        self.queue.lock().insert(id, bytes);
+    }
+
+    /// Makes everything durable that was queued before.
+    ///
+    /// # Errors
+    /// The disk's; then all of it stays queued.
+    pub fn write_queue(&self) -> io::Result<()> {
+        let _writing = self.writing.lock();
+        let queued = self.queue.lock().clone();
+        if queued.is_empty() {
+            return Ok(());
+        }
+        let ids: Vec<ContentId> = queued.keys().copied().collect();
+        let new = self.store.missing(&ids)?;
+        self.store.put(queued.clone().into_iter().collect())?;
+        // A page leads to the bills of many customers. With a second copy, a node alone survives a bad sector in it.
+        new.iter().try_for_each(|id| self.store.mend(id, queued[id].clone()))?;
+        self.store.flush()?;
+        self.queue.lock().retain(|id, _| !queued.contains_key(id));
+        Ok(())
+    }
+}
+
+impl BillStore for WriteBehind {
+    fn put(&self, contents: Vec<(ContentId, Bytes)>) -> io::Result<()> {
+        self.store.put(contents)
+    }
+
+    fn get(&self, id: &ContentId) -> io::Result<Option<Bytes>> {
+        let queued = self.queue.lock().get(id).cloned();
+        queued.map_or_else(|| self.store.get(id), |bytes| Ok(Some(bytes)))
+    }
+
+    fn get_many(&self, ids: &[ContentId], bytes_max: usize) -> Vec<Option<Bytes>> {
+        let found = self.store.get_many(ids, bytes_max).into_iter().zip(ids);
+        found.map(|(bytes, id)| bytes.or_else(|| self.get(id).ok().flatten())).collect()
+    }
+
+    fn missing(&self, wanted: &[ContentId]) -> io::Result<Vec<ContentId>> {
+        // Callers take what is not missing for durable.
+        let is_queued = {
+            let queue = self.queue.lock();
+            !queue.is_empty() && wanted.iter().any(|id| queue.contains_key(id))
+        };
+        if is_queued {
+            self.write_queue()?;
+        }
+        self.store.missing(wanted)
+    }
+
+    fn mend(&self, id: &ContentId, bytes: Bytes) -> io::Result<()> {
+        self.store.mend(id, bytes)
+    }
+
+    fn flush(&self) -> io::Result<()> {
+        self.store.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use reckoner_shard::base::id::Slot;
+
+    use super::*;
+    use crate::store::bills::DiskBills;
+    use crate::store::database::DiskAccess;
+
+    #[test]
+    fn a_page_is_read_before_it_is_written_and_survives_any_damaged_byte() {
+        let folder = tempfile::tempdir().unwrap();
+        let open = || Arc::new(DiskBills::open(folder.path(), DiskAccess::of(folder.path())).unwrap());
+        let page = Bytes::from_static(b"a page of history");
+        let id = ContentId { cycle: "2024-09".parse().unwrap(), slot: Slot(1), hash: *blake3::hash(&page).as_bytes() };
+        let store = WriteBehind::new(open());
+        store.enqueue(id, page.clone());
+        assert_eq!((store.get(&id).unwrap(), open().get(&id).unwrap()), (Some(page.clone()), None));
+        assert_eq!(store.missing(&[id]).unwrap(), []);
+
+        let file = folder.path().join("2024-09.packs");
+        let sound = std::fs::read(&file).unwrap();
+        for at in (0..sound.len()).step_by(5) {
+            let mut damaged = sound.clone();
+            damaged[at] ^= 1;
+            std::fs::write(&file, damaged).unwrap();
+            assert_eq!(open().get_many(&[id], 1), [Some(page.clone())], "byte {at}");
+        }
+    }
+}

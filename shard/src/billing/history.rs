@@ -1,0 +1,105 @@
+//! Old cycles leave memory, so that a hierarchy costs the same after five years as after three months. They form a
+//! stack: storing pushes the oldest cycle and carries forward what later folds need of it, recalling pops the newest
+//! and restores everything as it was. So a fold never knows whether earlier cycles are stored.
+//!
+//! How stored cycles become bytes, and which commands move them, is in `machine::history`.
+
+use std::sync::Arc;
+
+use super::cycle::{CarryForward, Cycles, IssuedBill, LadderPostings, OffCycleBills, Posting, post};
+use super::kind::Cause;
+use crate::base::hash::Hash;
+use crate::base::time::CycleId;
+use crate::contract::commitment::YEAR;
+
+/// Closed cycles that always stay in memory: nearly all late usage and refunds are of these.
+pub const RECENT_CYCLES: usize = 2;
+
+/// Bytes of one stored cycle. It comes back in one entry of the log, so a larger one stays in memory.
+pub const RECORD_BYTES_MAX: usize = 6 << 20;
+
+/// Upper bounds of what a record takes for a bill and a posting beside their names, and for a billing run.
+const BILL_BYTES: usize = 144;
+const POSTING_BYTES: usize = 128;
+const RUN_BYTES: usize = 200;
+
+impl Cycles {
+    /// The cycle that may leave memory now: it is the oldest, and nothing of it waits for a bill.
+    pub fn storable(&self) -> Option<CycleId> {
+        let cycle = self.oldest_in_memory();
+        let is_old = self.cut.len() - usize::from(self.closing().is_some()) > RECENT_CYCLES;
+        let is_billed = !self.late.contains_key(&cycle) && self.run.as_ref().is_none_or(|run| run.cycle != cycle);
+        (is_old && is_billed && !self.is_recalled && self.record_bytes(cycle) <= RECORD_BYTES_MAX).then_some(cycle)
+    }
+
+    /// The cycle that should leave memory now. That is a month after it may, so that its neighbours can go with it.
+    pub fn due_for_storing(&self) -> Option<CycleId> {
+        if self.cut.len() > RECENT_CYCLES + 1 { self.storable() } else { None }
+    }
+
+    /// Takes the oldest cycle out. `write` gets its record, which is cycles with that one alone, and answers the
+    /// record's hash.
+    ///
+    /// # Panics
+    /// Where no cycle is cut.
+    pub fn store_oldest(&mut self, write: impl FnOnce(Cycles) -> Hash) {
+        let cycle = self.oldest_in_memory();
+        let until = cycle.next();
+
+        // Later cycles of its contract year need to know at which prices it climbed.
+        let earlier = self.carried.iter().flat_map(|carried| &carried.ladder_postings);
+        let mut ladder_postings: Vec<LadderPostings> =
+            earlier.filter(|own| own.cycle.ordinal() + YEAR > until.ordinal()).cloned().collect();
+        ladder_postings.extend(self.ladder_postings(cycle).map(|(_, postings)| LadderPostings {
+            cycle,
+            inputs: self.cut[0].inputs.clone(),
+            postings: postings.into_iter().cloned().collect(),
+        }));
+
+        // Its postings join the sum of those before.
+        let cut = self.cut.remove(0);
+        let off_cycle: Vec<_> = self.off_cycle.extract_if(.., |own| own.run.cycle == cycle).collect();
+        let mut balances = self.carried_balances();
+        let mut posted_at = self.carried.as_ref().and_then(|carried| carried.posted_at);
+        for (at, postings) in off_cycle.iter().map(|own| (own.run.at, &own.postings)).chain([(cut.at, &cut.postings)]) {
+            for own in postings {
+                post(&mut balances, &own.balance, own.amount);
+                posted_at = posted_at.max(Some(at));
+            }
+        }
+        balances.retain(|key, _| !key.is_over(until));
+
+        let carried = self.carried.take();
+        let latest = write(Cycles { open: until, carried, cut: vec![cut], off_cycle, ..Cycles::new(self.first) });
+        self.carried = Some(Arc::new(CarryForward { until, latest, balances, ladder_postings, posted_at }));
+        self.cut.shrink_to_fit();
+        self.off_cycle.shrink_to_fit();
+    }
+
+    /// Puts the newest stored cycle back, from the record that [`Cycles::store_oldest`] made of it.
+    pub fn recall(&mut self, record: Cycles) {
+        assert_eq!(record.open, self.oldest_in_memory(), "cycles come back newest first");
+        self.cut.splice(..0, record.cut);
+        self.off_cycle.splice(..0, record.off_cycle);
+        (self.carried, self.is_recalled) = (record.carried, true);
+    }
+
+    /// About how many bytes the record of the oldest cycle takes, rather more.
+    fn record_bytes(&self, cycle: CycleId) -> usize {
+        let of_bill = |(_, bill): (_, &IssuedBill)| BILL_BYTES + bill.payer.as_str().len();
+        let bills: usize = self.bills_of(cycle).chain(self.refunds_of(cycle)).map(of_bill).sum();
+        let of_run = |own: &OffCycleBills| match &own.run.cause {
+            Cause::Refund(refund) => 2 * RUN_BYTES + refund.reason.len() + refund.reference.len(),
+            _ => RUN_BYTES,
+        };
+        let runs: usize = self.off_cycle_of(cycle).map(of_run).sum();
+
+        let of_ladders = self.carried.iter().flat_map(|carried| &carried.ladder_postings).flat_map(|own| &own.postings);
+        let of_runs = self.off_cycle_of(cycle).flat_map(|own| &own.postings);
+        let posted = self.cut[0].postings.iter().chain(of_runs).chain(of_ladders).map(|own: &Posting| &own.balance);
+        let keys = posted.chain(self.carried.iter().flat_map(|carried| carried.balances.keys()));
+        let names = keys.map(|key| key.of.len() + key.payer.as_ref().map_or(0, |payer| payer.as_str().len()));
+        // Escaping can make three bytes of one.
+        bills + runs + names.map(|bytes| POSTING_BYTES + 3 * bytes).sum::<usize>()
+    }
+}

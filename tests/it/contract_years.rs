@@ -53,6 +53,7 @@ const MEETS: &[&str] = &[
     "pool_prepaid",
     "a year added up",
     "paid_ahead",
+    "tally",
 ];
 
 #[test]

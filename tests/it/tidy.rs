@@ -317,7 +317,7 @@ fn one_place_asks_for_the_time() {
             continue;
         }
         for (at, line) in source.product() {
-            if line.contains("SystemTime::now") || line.contains("Timestamp::now") || line.contains("UNIX_EPOCH") {
+            if line.contains("SystemTime::now") || line.contains("Timestamp::now") || line.contains("EPOCH.elapsed") {
                 found.push(format!("{}:{at}: ask the Clock that was handed in", source.path));
             }
         }

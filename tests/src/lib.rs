@@ -45,3 +45,7 @@ pub mod world;
 pub mod wrong_machine;
 pub mod year_checks;
 pub mod years;
+
+/// The reference model spends much of its time allocating.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 use reckoner_tests::cluster_bugs::{self, ClusterBug, Layer};
 use reckoner_tests::crash::CrashPoint;
-use reckoner_tests::customer::injected_bugs;
+use reckoner_tests::customer::{injected_bugs, life};
 use reckoner_tests::report::Plan;
 use reckoner_tests::soak_command::Soak;
 use reckoner_tests::{fold, groups, report, serve, simulation, soak_command, years};
@@ -30,6 +30,15 @@ enum Verb {
     },
     /// Folds random bills by engine and reference model, on all cores.
     Folds {
+        /// How many.
+        #[arg(long, default_value_t = 100_000)]
+        cases: u64,
+        /// The first seed.
+        #[arg(long, default_value_t = 0)]
+        from: u64,
+    },
+    /// Lets random customers live through fourteen months, by engine and reference model.
+    Customers {
         /// How many.
         #[arg(long, default_value_t = 100_000)]
         cases: u64,
@@ -120,6 +129,13 @@ fn main() -> ExitCode {
             let soaked = fold::soak::run(from..from + cases);
             println!("{soaked}");
             if soaked.failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+        }
+        Verb::Customers { cases, from } => {
+            let differs = |seed: &u64| std::panic::catch_unwind(|| life::live(*seed, None)).is_err();
+            let failed =
+                (from..from + cases).filter(differs).inspect(|seed| println!("customer {seed} differs")).count();
+            println!("{cases} customers from seed {from} on, {failed} differ");
+            if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         }
         Verb::InjectedBugs { cases, from } => {
             let caught = fold::injected_bugs::run(from, cases);

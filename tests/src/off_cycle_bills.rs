@@ -22,7 +22,7 @@ use crate::compare::ComparedBills;
 use crate::differential::{Pair, cycle_id, hash_of};
 use crate::model::bill::Bills;
 use crate::model::calendar::{Cycle, cycle_name};
-use crate::model::exact::{Exact, exact};
+use crate::model::exact::{Exact, Total as _, exact};
 use crate::model::postings::{Charges, RefundedBill};
 use crate::model::refunds::refunded;
 
@@ -128,7 +128,7 @@ impl Pair {
         let (now, billed) = (self.paid(root, cycle), self.billed(root, cycle));
         for body in bodies {
             let refunds = self.refunds_of(root, cycle).filter(|refund| refund.payer == body.payer);
-            let refunded: Exact = refunds.map(|refund| exact(&refund.payable.to_string())).sum();
+            let refunded: Exact = refunds.map(|refund| exact(&refund.payable.to_string())).total();
             let cost = billed[body.payer.as_str()].1.clone();
             let expected = (&cost + refunded).max(cost.min(Exact::zero()));
             assert_eq!(now[&body.payer], expected, "what {} paid to {root} for {}", body.payer, cycle_name(cycle));
@@ -178,7 +178,7 @@ impl Pair {
             bodies.iter().filter(|body| body.payer == bill.payer).map(|body| exact(&body.payable.to_string()));
         let numbers: Vec<u64> = bills.iter().filter(|own| own.payer == bill.payer).map(|own| own.number).collect();
         let back = |number: &u64| self.refunded.get(&(of.0.clone(), *number)).cloned().unwrap_or_default();
-        let of_cycle = of_payer.sum::<Exact>() - numbers.iter().map(back).sum::<Exact>();
+        let of_cycle = of_payer.total() - numbers.iter().map(back).total();
         let known = self.ledger.roots.get_mut(root).expect("a known root");
         let given_back = known.given_back(&facts);
         let expected = exact(&amount).min(left.min(of_cycle - &given_back));
@@ -248,7 +248,7 @@ fn charges_of(bills: &[&BillBody]) -> Charges {
     for bill in bills {
         let taxes = bill.lines.iter().filter(|line| line.stage == Stage::Tax).map(|line| money(line.amount));
         sum.payable += money(bill.payable);
-        sum.untaxed += money(bill.total) - taxes.sum::<Exact>();
+        sum.untaxed += money(bill.total) - taxes.total();
         let can_return = |kind| matches!(kind, BalanceKind::PaidAhead | BalanceKind::PoolPaid | BalanceKind::Shortfall);
         for own in bill.balances.iter().filter(|own| can_return(own.key.kind)) {
             *sum.returnable.entry(own.key.to_string()).or_default() += money(own.change);

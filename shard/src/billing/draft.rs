@@ -8,14 +8,14 @@ use super::attribute::{prorata, prorata_steps};
 use super::bill::{BalanceChange, Line, Source, Tier};
 use super::input::{Counter, FoldError, FoldInput, LINES_MAX};
 use super::returned::ReturnedCharge;
+use super::tallies::ReturnedTally;
 use super::usage_stage::{ChargeReason, PricedSeries};
 use super::year_ladders::YearLadders;
 use crate::account::tree::Hierarchy;
 use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
 use crate::base::time::CycleId;
-use crate::base::wide::{Rounding, multiply_divide};
-use crate::contract::balance::BalanceKey;
+use crate::contract::balance::{BalanceKey, BalanceKind, Tally};
 use crate::contract::document_scope::Per;
 use crate::contract::scope::{Granularity, Scope, Subject};
 use crate::contract::steps::Steps;
@@ -53,6 +53,10 @@ pub struct Draft<'a> {
     pub returned: Vec<ReturnedCharge<'a>>,
     /// What clauses have charged as percentages of what may come back.
     pub percentages: Vec<PercentageOfItem>,
+    /// What clauses of a contract year count of items that may come back, by item.
+    pub tallies: BTreeMap<usize, BTreeMap<Tally, Money>>,
+    /// What they had counted of the charges that come back now.
+    pub returned_tallies: Vec<ReturnedTally<'a>>,
 }
 
 /// What a percentage of the bill, charged on an item of its own, comes to for one other item.
@@ -98,6 +102,8 @@ impl<'a> Draft<'a> {
             balances: BTreeMap::new(),
             returned: Vec::new(),
             percentages: Vec::new(),
+            tallies: BTreeMap::new(),
+            returned_tallies: Vec::new(),
         }
     }
 
@@ -161,6 +167,11 @@ impl<'a> Draft<'a> {
     /// What some stages came to on an item. `None` on overflow.
     pub fn sum(&self, item: usize, of: impl Fn(&StageSum) -> bool) -> Option<Money> {
         checked_sum(self.sums[item].iter().filter(|own| of(own)).map(|own| own.amount))
+    }
+
+    /// What comes back of a clause's tallies of one kind.
+    pub fn returned_of(&self, clause: &ClauseId, kind: BalanceKind) -> impl Iterator<Item = &ReturnedTally<'a>> {
+        self.returned_tallies.iter().filter(move |own| own.tally.kind == kind && own.tally.clause == *clause)
     }
 
     /// Whether an item has any line.
@@ -317,27 +328,7 @@ impl<'a> Terms<'a> {
         self.used[draft.items[item]].reason != ChargeReason::Returned
     }
 
-    /// Notes what of a percentage, charged on an item of its own, is for items of which a part may come back: each has
-    /// its part by what it brought to the base. `None` on overflow.
-    pub fn note_percentage(
-        &self,
-        draft: &mut Draft<'_>,
-        charge: usize,
-        amount: Money,
-        (base, parts): (Money, &[(usize, Money)]),
-    ) -> Option<()> {
-        for (item, own) in parts {
-            let used = &self.used[draft.items[*item]];
-            let comes_back = used.reason == ChargeReason::Fee || used.yearly_price(self.catalogue).is_some();
-            if comes_back && !base.is_zero() && !own.is_zero() {
-                let amount = Money(multiply_divide(amount.0, own.0, base.0, Rounding::HalfUp)?);
-                draft.percentages.push(PercentageOfItem { item: *item, charge, amount });
-            }
-        }
-        Some(())
-    }
-
-    /// The same, and what clauses charged in stages before this one.
+    /// The series that a clause applies to, and what clauses charged in stages before its own.
     pub fn all_items(&self, clause: &Clause, draft: &Draft<'_>) -> Vec<usize> {
         (0..draft.net.len()).filter(|item| self.holds(clause, draft, *item)).collect()
     }

@@ -8,6 +8,7 @@ use super::bill::Source;
 use super::input::{FoldError, FoldInput};
 use super::rating_input::IdleSeries;
 use super::returned::{EarlierPayment, ReturnedPart};
+use super::tallies::Tallies;
 use super::usage_stage::{ChargePart, ChargeReason, PricedSeries};
 use crate::account::tree::Account;
 use crate::base::id::{AccountId, GroupName, SkuId};
@@ -181,13 +182,14 @@ pub(super) fn fees<'a>(
     input: &FoldInput<'a>,
     contract: &'a Contract,
     used: &[PricedSeries<'_>],
+    tallies: &mut Tallies<'a>,
 ) -> Result<Fees<'a>, FoldError> {
     let stand = |used: &&PricedSeries<'_>| matches!(used.reason, ChargeReason::Fee | ChargeReason::Returned);
     let key = |used: &PricedSeries<'_>| {
         (used.reason, used.sku, used.series.account.clone(), used.group.cloned(), used.payer.clone())
     };
     let series = used.iter().enumerate().filter(|(_, used)| stand(used)).map(|(index, used)| (key(used), index));
-    let mut stage = FeeStage { input, series: series.collect(), fees: Fees::default() };
+    let mut stage = FeeStage { input, tallies, series: series.collect(), fees: Fees::default() };
     for subscription in &contract.subscriptions {
         let SubscribedItem::Fee(id, quantity) = &subscription.what else { continue };
         let fee = input.catalogue.fee_by_id(id.as_str());
@@ -220,6 +222,7 @@ struct FeeStage<'s, 'a> {
     /// Places among those used.
     series: BTreeMap<FeeSeries, usize>,
     fees: Fees<'a>,
+    tallies: &'s mut Tallies<'a>,
 }
 
 impl<'a> FeeStage<'_, 'a> {
@@ -243,13 +246,18 @@ impl<'a> FeeStage<'_, 'a> {
         };
 
         // A share of what was paid, at whatever rate that was.
+        let mut charges = BTreeMap::new();
         for (payment, paid) in paid_for(self.input, own.subscription, part, &own.taker) {
             let amount = -rounding.of_line(-unused.of(paid)?)?;
             let item = self.series_of(own, ChargeReason::Returned, payment.payer);
             let (source, of) = (source.clone(), subscription.clone());
+            if !amount.is_zero() {
+                let BalanceKey { period, payer, .. } = &payment.balance;
+                charges.insert(BalanceKey::paid_ahead(of.as_str(), (*period)?, payer.as_ref()?, None), payment.payer);
+            }
             self.fees.returned.push(ReturnedPart { item, source, of, payment, amount });
         }
-        Some(())
+        charges.iter().try_for_each(|(charge, payer)| self.tallies.take_back(charge, payer, |tally| unused.of(tally)))
     }
 
     fn series_of(&self, own: &SubscribedFee<'_>, reason: ChargeReason, payer: &AccountId) -> Option<usize> {

@@ -14,6 +14,8 @@ use super::paid_terms::{exchange_of, return_taxes};
 use super::payments::PaymentNotes;
 use super::rating_input::{RatingInput, gather};
 use super::return_stage::{Returns, give_back};
+use super::tallies::ReturnedTally;
+use super::tallies::Tallies;
 use super::usage_stage::{ChargeContext, Draw, PricedSeries, UsageCharges, charge};
 use super::year_ladders::{YearLadders, year_of_fold};
 use super::year_returns::{self, YearReturns, year_returns};
@@ -48,15 +50,17 @@ pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
         ladders: YearLadders::new(input),
     };
     let mut charged = charge(catalogue, &context, &used, &selectors, &counters)?;
+    let mut tallies = Tallies::of(input);
     let Fees { charges, mut returned } =
-        subscribing.map_or(Ok(Fees::default()), |contract| fees::fees(input, contract, &used))?;
+        subscribing.map_or(Ok(Fees::default()), |contract| fees::fees(input, contract, &used, &mut tallies))?;
     let has_fees = !charges.is_empty() || !returned.is_empty();
     charged.add(charges);
 
     // What earlier bills charged comes back as it was paid.
     let overflow = || FoldError::Overflow { what: "what comes back of earlier charges".to_owned() };
     let taken_back = std::mem::take(&mut charged.taken_back);
-    let YearReturns { charges, parts, draws } = year_returns(input, &used, taken_back).ok_or_else(overflow)?;
+    let YearReturns { charges, parts, draws } =
+        year_returns(input, &used, taken_back, &mut tallies).ok_or_else(overflow)?;
     returned.extend(parts);
     charged.draws.extend(draws);
     let returns = give_back(input, &used, returned, charges).ok_or_else(overflow)?;
@@ -74,6 +78,7 @@ pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
         unpriced.entry(used.payer).or_default().push(UnpricedUsage { series, meter, counted, reason });
     }
     let mut drafts = drafts(&used, &mut charged, unpriced.keys().copied())?;
+    take_back(input, tallies.returned, &mut drafts).ok_or_else(overflow)?;
     let paid_overflow = || FoldError::Overflow { what: "what was paid for what may come back".to_owned() };
     let notes = |terms| PaymentNotes { input, used: &used, year: context.year, terms };
     if let Some(contract) = contract {
@@ -113,6 +118,17 @@ pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
     let contract = contract.or(ended.filter(|_| has_fees));
     let builder = BillBuilder { input, contract, stages, used: &used, charged: &charged };
     drafts.into_iter().map(|draft| builder.body(unpriced.remove(draft.payer).unwrap_or_default(), draft)).collect()
+}
+
+/// Hands each payer's draft the tallies that come back to it, and posts that they did. `None` on overflow.
+fn take_back<'a>(input: &FoldInput<'_>, tallies: Vec<ReturnedTally<'a>>, drafts: &mut [Draft<'a>]) -> Option<()> {
+    for own in tallies {
+        let place = drafts.binary_search_by(|draft| draft.payer.cmp(own.payer));
+        let draft = &mut drafts[place.expect("the charge that comes back has made a draft")];
+        draft.draw(&own.balance, input.balances.get(&own.balance).copied().unwrap_or_default(), -own.amount)?;
+        draft.returned_tallies.push(own);
+    }
+    Some(())
 }
 
 /// A draft for each payer, with its usage lines, which the charges become.

@@ -12,7 +12,8 @@ use super::usage_stage::{ChargeReason, PricedSeries};
 use crate::base::id::{ClauseId, PriceId, SkuId};
 use crate::base::money::{Money, checked_sum};
 use crate::base::time::{Period, Timestamp};
-use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::base::wide::{Rounding, multiply_divide};
+use crate::contract::balance::{BalanceKey, BalanceKind, Tally};
 use crate::contract::year::{PoolYear, billed_balance};
 use crate::pricing::document_fee::Prorate;
 use crate::pricing::order::Stage;
@@ -134,13 +135,22 @@ impl<'a> PaymentNotes<'a> {
             }
         }
         let weights: Vec<i128> = charged.values().map(|(amount, _)| *amount).collect();
+        let parts = |amount: Money| {
+            let parts = charged.iter().zip(prorata(amount.0, &weights));
+            parts.filter_map(|(((subscription, _), (_, period)), part)| {
+                Some((subscription.as_str(), (*period)?, Money(part)))
+            })
+        };
+
         let mut noted = Vec::new();
         for (by, paid) in payments.iter().filter(|(_, paid)| **paid > Money::ZERO) {
-            for (((subscription, _), (_, period)), part) in charged.iter().zip(prorata(paid.0, &weights)) {
-                if let Some(period) = period {
-                    let key = BalanceKey::paid_ahead(subscription.as_str(), *period, draft.payer, by.as_ref());
-                    noted.push((key, Money(part)));
-                }
+            for (subscription, period, part) in parts(*paid) {
+                noted.push((BalanceKey::paid_ahead(subscription, period, draft.payer, by.as_ref()), part));
+            }
+        }
+        for (tally, amount) in tallies_of(draft, &[item])? {
+            for (subscription, period, part) in parts(amount) {
+                noted.push((BalanceKey::paid_ahead(subscription, period, draft.payer, None).tallied(&tally), part));
             }
         }
         noted.into_iter().try_for_each(|(key, part)| self.note(draft, &[item], key, part))
@@ -164,6 +174,10 @@ impl<'a> PaymentNotes<'a> {
             let key = BalanceKey::paid_for_pool(price.as_str(), period, draft.payer, by.as_ref());
             self.note(draft, items, key, *paid)?;
         }
+        let charge = BalanceKey::paid_for_pool(price.as_str(), period, draft.payer, None);
+        for (tally, amount) in tallies_of(draft, items)? {
+            draft.draw(&charge.tallied(&tally), Money::ZERO, amount)?;
+        }
         Some(())
     }
 
@@ -175,4 +189,55 @@ impl<'a> PaymentNotes<'a> {
             None => Some(()),
         }
     }
+}
+
+impl Terms<'_> {
+    /// Notes what of a percentage, charged on an item of its own, is for items of which a part may come back: each has
+    /// its part by what it brought to the base. `None` on overflow.
+    pub fn note_percentage(
+        &self,
+        draft: &mut Draft<'_>,
+        charge: usize,
+        amount: Money,
+        (base, parts): (Money, &[(usize, Money)]),
+    ) -> Option<()> {
+        for (item, own) in parts {
+            if self.may_come_back(draft, *item) && !base.is_zero() && !own.is_zero() {
+                let amount = Money(multiply_divide(amount.0, own.0, base.0, Rounding::HalfUp)?);
+                draft.percentages.push(PercentageOfItem { item: *item, charge, amount });
+            }
+        }
+        Some(())
+    }
+
+    /// Notes what a clause of a contract year counts of an item, where that may come back. `None` on overflow.
+    pub fn tally(
+        &self,
+        draft: &mut Draft<'_>,
+        item: usize,
+        (clause, kind): (&ClauseId, BalanceKind),
+        amount: Money,
+    ) -> Option<()> {
+        if self.may_come_back(draft, item) {
+            let sum = draft.tallies.entry(item).or_default().entry(Tally { clause: clause.clone(), kind }).or_default();
+            *sum = sum.checked_add(amount)?;
+        }
+        Some(())
+    }
+
+    fn may_come_back(&self, draft: &Draft<'_>, item: usize) -> bool {
+        let used = &self.used[draft.items[item]];
+        used.reason == ChargeReason::Fee || used.yearly_price(self.catalogue).is_some()
+    }
+}
+
+/// The tallies of some items together, where they are above zero. `None` on overflow.
+fn tallies_of(draft: &Draft<'_>, items: &[usize]) -> Option<BTreeMap<Tally, Money>> {
+    let mut sums: BTreeMap<Tally, Money> = BTreeMap::new();
+    for (tally, amount) in items.iter().filter_map(|item| draft.tallies.get(item)).flatten() {
+        let sum = sums.entry(tally.clone()).or_default();
+        *sum = sum.checked_add(*amount)?;
+    }
+    sums.retain(|_, sum| *sum > Money::ZERO);
+    Some(sums)
 }

@@ -47,6 +47,10 @@ impl<'a> Terms<'a> {
                 };
                 progress.post(brought, drafts).ok_or_else(overflow)?;
             }
+            let spend = places.iter().zip(&nets).map(|(place, net)| (*place, Money(*net)));
+            self.tally_ladder(clause, BalanceKind::Spend, spend, drafts)?;
+
+            // Each band takes its part of every item.
             let mut left = nets;
             // What of each is left to be paid: rounding in the bands before may have taken more than their bases.
             let mut owed = left.clone();
@@ -72,11 +76,13 @@ impl<'a> Terms<'a> {
                     }
                 }
             }
+            let off = lines.iter().map(|(place, line)| (*place, -line.amount));
+            self.tally_ladder(clause, BalanceKind::YearToDate, off, drafts)?;
             add_in_order(clause, lines, drafts)?;
 
             let Some(progress) = progress else { continue };
             let shown = volume.bands.cut_span(&span, whole).ok_or_else(overflow)?;
-            let unseen = progress.unseen(&volume.bands, (&span, whole), &shown, drafts).ok_or_else(overflow)?;
+            let unseen = progress.unseen(&volume.bands, whole, &shown, drafts).ok_or_else(overflow)?;
             let unseen = match volume.measure {
                 Measure::Spend => unseen,
                 Measure::Quantity => average(unseen, total, whole).ok_or_else(overflow)?,

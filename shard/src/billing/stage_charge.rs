@@ -453,17 +453,24 @@ impl<'a> Terms<'a> {
         let mut retired = before.0.checked_add(self.used_later(own))?;
         let mut marketplace = before.1.checked_add(self.used_later(market))?;
         for draft in drafts.iter_mut() {
-            let (mut of_draft, mut of_market) = (Money::ZERO, Money::ZERO);
+            // What comes back leaves as it was counted, not as it was paid.
+            let returned = |kind| checked_sum(draft.returned_of(&clause.id, kind).map(|own| -own.amount));
+            let (mut of_draft, mut of_market) = (returned(own.kind)?, returned(market.kind)?);
             for item in 0..draft.items.len() {
-                let sum = if self.is_market(commitment, draft, item) {
-                    &mut of_market
+                let (sum, kind) = if !self.is_of_now(draft, item) && !self.input.without_history {
+                    continue;
+                } else if self.is_market(commitment, draft, item) {
+                    (&mut of_market, market.kind)
                 } else if self.holds(clause, draft, item) {
-                    &mut of_draft
+                    (&mut of_draft, own.kind)
                 } else {
                     continue;
                 };
-                *sum = sum.checked_add(self.sum(draft, item, counts)?)?;
+                let amount = self.sum(draft, item, counts)?;
+                *sum = sum.checked_add(amount)?;
+                self.tally(draft, item, (&clause.id, kind), amount)?;
             }
+
             // What usage of the year costs more or less by now is on lines of clauses.
             let is_last = |line: &&Line| place_of(line.stage) <= last && line.is_year_to_date();
             for line in draft.lines.iter().filter(|_| has_years).filter(is_last) {

@@ -8,6 +8,7 @@ use super::input::FoldError;
 use super::stage_rate::{Cuts, Ladder, PaidSlice, cut};
 use crate::base::money::{Money, Quantity, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide};
+use crate::contract::balance::BalanceKind;
 use crate::contract::document_clause::Measure;
 use crate::contract::document_scope::Per;
 use crate::contract::steps::Run;
@@ -39,6 +40,7 @@ impl<'a> Terms<'a> {
         // What lies beyond costs more.
         let progress = self.progress(clause, own.yearly.as_ref(), Per::Root, &group, drafts);
         let Cuts { runs, unseen } = cut(&own.steps, progress, &mut paid, &ladders, drafts).ok_or_else(overflow)?;
+        self.tally_ladder(clause, BalanceKind::Spend, paid.iter().map(|paid| (paid.place, paid.current)), drafts)?;
         self.charge_overage(clause, own, &runs, &paid, drafts)?;
         let unseen = match own.measure {
             Measure::Spend => unseen,
@@ -154,6 +156,7 @@ impl<'a> Terms<'a> {
         let bases: Vec<i128> = lines.iter().map(|(_, line)| line.base.0).collect();
         for (((draft, item), line), part) in lines.into_iter().zip(self.divided(added, &bases)) {
             if part != 0 {
+                self.tally_ladder(clause, BalanceKind::YearToDate, [((draft, item), Money(part))], drafts)?;
                 drafts[draft].add(item, derived(clause, DerivedLine { amount: Money(part), ..line }))?;
             }
         }

@@ -10,11 +10,11 @@ use super::year_ladders::YearLadders;
 use crate::base::ladder_span::LadderSpan;
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
 use crate::contract::balance::{BalanceKey, BalanceKind};
-use crate::contract::document_scope::Per;
+use crate::contract::document_scope::{Per, TierModel};
 use crate::contract::steps::{Run, Steps};
 use crate::contract::terms::Clause;
 use crate::contract::tiered_rate::TieredRate;
-use crate::contract::year::Yearly;
+use crate::contract::year::{AnnualMeasure, Yearly};
 
 /// A paid usage line in a contract's pool.
 pub(super) struct PaidSlice {
@@ -42,12 +42,23 @@ pub(super) struct AnnualProgress<'a> {
     /// The first draft that has something of it.
     first: usize,
     ladders: YearLadders<'a>,
+    /// Spend of other cycles that comes back, by the places of drafts.
+    returned: Vec<(usize, i128)>,
+    /// What the clause's steps had made of that spend. It comes back with it, so the ladder must not count it again.
+    returned_steps: Money,
 }
 
 impl AnnualProgress<'_> {
-    /// What a cycle covers that brings `whole` in all: an amount, or units in its decimals.
+    /// What a cycle covers that brings `whole` in all: an amount, or units in its decimals. It begins lower by what
+    /// comes back of other cycles.
     pub(super) fn span(&self, whole: i128) -> LadderSpan {
-        self.ladders.span(&self.balance, whole)
+        let returned = self.returned();
+        let begin = self.ladders.before_cycle(&self.balance).0.max(returned);
+        self.ladders.span(&self.balance, whole - returned).with(begin - returned, begin)
+    }
+
+    fn returned(&self) -> i128 {
+        self.returned.iter().fold(0, |sum, (_, own)| own.saturating_add(sum))
     }
 
     /// What the year comes to beside what the cycle shows of it, as [`Steps::unseen`] says. Where later cycles had
@@ -56,11 +67,12 @@ impl AnnualProgress<'_> {
     pub(super) fn unseen(
         &self,
         steps: &Steps,
-        (span, whole): (&LadderSpan, i128),
+        whole: i128,
         shown: &[(usize, i128)],
         drafts: &mut [Draft<'_>],
     ) -> Option<Money> {
-        let AnnualProgress { balance, first, ladders } = self;
+        let AnnualProgress { balance, first, ladders, .. } = self;
+        let whole = whole.checked_sub(self.returned())?;
         let moved_before = BalanceKey { kind: BalanceKind::YearToDate, ..balance.clone() };
         let (known, later) = (ladders.of_cycle(&moved_before), ladders.later_steps(balance));
         let new = whole.checked_sub(ladders.of_cycle(balance))?;
@@ -78,7 +90,8 @@ impl AnnualProgress<'_> {
         }
         let moved = Money(known).checked_add(moved)?;
         drafts[*first].draw(&moved_before, ladders.before_cycle(&moved_before), moved)?;
-        steps.unseen(span, shown)?.checked_add(moved)
+        let returned = if steps.model == TierModel::Volume { Money::ZERO } else { self.returned_steps };
+        steps.unseen(&ladders.span(balance, whole), shown)?.checked_add(moved)?.checked_add(returned)
     }
 
     /// Adds what drafts bring, by their places. `None` on overflow.
@@ -90,7 +103,7 @@ impl AnnualProgress<'_> {
         let before = Money(self.ladders.height(&self.balance));
         let mut sum = before;
         let mut by_draft: BTreeMap<usize, i128> = BTreeMap::new();
-        for (draft, amount) in brought {
+        for (draft, amount) in brought.into_iter().chain(self.returned.iter().map(|(draft, own)| (*draft, -own))) {
             sum = sum.checked_add(Money(amount))?;
             *by_draft.entry(draft).or_default() += amount;
         }
@@ -147,7 +160,7 @@ pub(super) fn cut(
     }
     let shown: Vec<(usize, i128)> = runs.iter().map(|run| (run.tier, run.units)).collect();
     let unseen = match progress {
-        Some(progress) => progress.unseen(tiers, (&span, whole), &shown, drafts)?,
+        Some(progress) => progress.unseen(tiers, whole, &shown, drafts)?,
         None => Money::ZERO,
     };
     Some(Cuts { unseen, runs })
@@ -166,7 +179,35 @@ impl<'a> Terms<'a> {
         let (yearly, first) = (yearly?, group.first()?);
         let own = Some(drafts[*first].payer).filter(|_| per == Per::Payer);
         let balance = yearly.balance(&clause.id, yearly.begins(self.cycle)?, own);
-        Some(AnnualProgress { balance, first: *first, ladders: self.ladders })
+
+        // What was counted in another year leaves this one as it is.
+        let year = balance.period.filter(|_| balance.kind == BalanceKind::Spend);
+        let returned_of = |place: usize, kind| {
+            let all = drafts[place].returned_of(&clause.id, kind);
+            let of_year =
+                all.filter(|own| year.zip(own.balance.period).is_some_and(|(year, own)| year.contains(own.from)));
+            of_year.fold(0i128, |sum, own| sum.saturating_add(own.amount.0))
+        };
+        let returned = group.iter().map(|place| (*place, returned_of(*place, BalanceKind::Spend))).collect();
+        let of_steps = group.iter().map(|place| returned_of(*place, BalanceKind::YearToDate));
+        let returned_steps = Money(of_steps.fold(0, i128::saturating_add));
+        Some(AnnualProgress { balance, first: *first, ladders: self.ladders, returned, returned_steps })
+    }
+
+    /// Notes amounts of items as tallies of a clause, where its ladder is one of spend over a contract year.
+    pub(super) fn tally_ladder(
+        &self,
+        clause: &Clause,
+        kind: BalanceKind,
+        amounts: impl IntoIterator<Item = (ItemPlace, Money)>,
+        drafts: &mut [Draft<'_>],
+    ) -> Result<(), FoldError> {
+        if clause.mechanism.yearly().is_some_and(|yearly| yearly.of == AnnualMeasure::Spend) {
+            for ((draft, item), amount) in amounts {
+                self.tally(&mut drafts[draft], item, (&clause.id, kind), amount).ok_or_else(|| overflow(clause))?;
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn tiered_rate(

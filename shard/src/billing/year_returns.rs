@@ -10,6 +10,7 @@ use super::input::FoldInput;
 use super::rating_input::IdleSeries;
 use super::return_stage::{ReturnedLines, add};
 use super::returned::{EarlierPayment, ReturnedPart, TakenBack};
+use super::tallies::Tallies;
 use super::usage_stage::{ChargeReason, Draw, PricedSeries};
 use super::year_ladders::{YearLadders, year_of_fold};
 use crate::account::tree::Account;
@@ -97,6 +98,7 @@ pub(super) fn year_returns<'a>(
     input: &FoldInput<'a>,
     used: &[PricedSeries<'_>],
     taken_back: Vec<TakenBack<'_>>,
+    tallies: &mut Tallies<'a>,
 ) -> Option<YearReturns<'a>> {
     let mut returns = YearReturns::default();
     if taken_back.is_empty() {
@@ -128,11 +130,15 @@ pub(super) fn year_returns<'a>(
         let (charged, amount_paid) = (charged.checked_sub(off.0)?, amount - of_list.0);
         *off = off.checked_sub(of_list)?;
 
+        // The same share comes back of every payment and of every tally.
+        let share = |of: Money| match charged > 0 {
+            true => multiply_divide(of.0, amount_paid, charged, Rounding::HalfUp).map(Money),
+            false => Some(Money::ZERO),
+        };
+        tallies.take_back(&BalanceKey { kind: BalanceKind::PoolPaid, ..billed.clone() }, payer, share)?;
         let of = (price.id.as_str().to_owned(), billed.period?, billed.payer.clone()?);
         for (balance, by, left) in paid.get_mut(&of).into_iter().flatten() {
-            let share = if charged > 0 { multiply_divide(left.0, amount_paid, charged, Rounding::HalfUp)? } else { 0 };
-            let share = Money(share);
-            let amount = -rounding.of_line(-share)?;
+            let amount = -rounding.of_line(-share(*left)?)?;
             *left = left.checked_sub(amount)?;
             let payment = EarlierPayment { payer, balance: balance.clone(), by: by.clone() };
             let of = ClauseId::new(price.id.as_str()).ok()?;

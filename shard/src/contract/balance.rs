@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::commitment::YEAR;
-use crate::base::id::{AccountId, BadId, Currency};
+use crate::base::id::{AccountId, BadId, ClauseId, Currency};
 use crate::base::time::{CycleId, DAY, Period, Timestamp};
 
 /// What a balance counts. Amounts, or units in the decimals of an amount; never below zero but for corrections.
@@ -77,10 +77,21 @@ pub enum BalanceKind {
     TaxShare,
     /// What a million was in the currency of the bill that charged one of these. It names the charge and the currency.
     ExchangeRate,
+    /// What a clause counted of a fee in advance or a pool of a contract year. It names the charge and a [`Tally`].
+    Tally,
+}
+
+/// What a clause of a contract year counts of a charge. Where a share of the charge comes back, that share of the tally
+/// leaves the year again.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Tally {
+    pub clause: ClauseId,
+    /// `Retired`, `Marketplace` or `Spend`; `YearToDate` for what the clause's steps made of that spend.
+    pub kind: BalanceKind,
 }
 
 /// The names in files and on the wire.
-const KINDS: [(BalanceKind, &str); 31] = [
+const KINDS: [(BalanceKind, &str); 32] = [
     (BalanceKind::Credit, "credit"),
     (BalanceKind::Discount, "discount"),
     (BalanceKind::Prepayment, "prepayment"),
@@ -112,6 +123,7 @@ const KINDS: [(BalanceKind, &str); 31] = [
     (BalanceKind::RefundedUse, "refunded_use"),
     (BalanceKind::TaxShare, "tax_share"),
     (BalanceKind::ExchangeRate, "exchange_rate"),
+    (BalanceKind::Tally, "tally"),
 ];
 
 /// What was paid for something of which a part may come back, in money, by a credit and by a prepayment: for a fee in
@@ -174,7 +186,9 @@ impl BalanceKey {
                 | PoolRepriced
         );
         let is_payment = PAYMENTS.iter().flatten().any(|kind| *kind == self.kind);
-        is_of_price || is_payment || matches!(self.kind, Refunded | RefundedUse | TaxShare | ExchangeRate)
+        is_of_price
+            || is_payment
+            || matches!(self.kind, Refunded | RefundedUse | TaxShare | ExchangeRate | BalanceKind::Tally)
     }
 
     /// What was paid in advance for a part of the period of a subscription's fee: by a credit or a prepayment, whose
@@ -237,6 +251,22 @@ impl BalanceKey {
         let (of, clause, rate) = (parts.next()?, parts.next()?, parts.next()?);
         let is_same_kind = parts.next().is_some() != charge.beside().is_empty();
         (is_its && is_same_kind && of == *charge.of).then_some((clause, rate))
+    }
+
+    /// The balance of a tally of this charge.
+    pub fn tallied(&self, tally: &Tally) -> BalanceKey {
+        let (_, kind) = KINDS[tally.kind as usize];
+        let of = format!("{}/{}/{kind}{}", escaped(&self.of), escaped(tally.clause.as_str()), self.beside());
+        BalanceKey { kind: BalanceKind::Tally, of: of.into(), ..self.clone() }
+    }
+
+    /// The charge and the tally that [`BalanceKey::tallied`] made this of.
+    pub fn tally(&self) -> Option<(BalanceKey, Tally)> {
+        let mut parts = Some(&self.of).filter(|_| self.kind == BalanceKind::Tally)?.split('/').map(unescaped);
+        let (of, clause, name) = (parts.next()?, ClauseId::new(&parts.next()?).ok()?, parts.next()?);
+        let (kind, _) = *KINDS.iter().find(|(_, own)| *own == name)?;
+        let paid = if parts.next().is_some() { BalanceKind::PoolPaid } else { BalanceKind::PaidAhead };
+        Some((BalanceKey { kind: paid, of: of.into(), ..self.clone() }, Tally { clause, kind }))
     }
 
     /// How the names of balances beside this charge end, so that a price and a subscription of one name are apart.

@@ -191,3 +191,43 @@ fn a_refunded_minimum_is_not_given_back_to_late_usage() {
     check(Some("10"), "10");
     check(Some("70"), "25");
 }
+
+#[test]
+fn what_comes_back_leaves_the_ladders_of_clauses() {
+    /// Three months of 90, 30 and 80 units at the volume price come to what 200 cost at once: 100 at the list.
+    fn check(clause: &str, expected: [&str; 3]) {
+        let mut books = books(volume(), &format!(r#""clauses":[{{"id":"year","period":"contract_year",{clause}}}]"#));
+        let mut bills = Vec::new();
+        for (month, units) in [("2024-09", 90), ("2024-10", 30), ("2024-11", 80)] {
+            books.push(month, units);
+            bills.extend(books.close(month));
+        }
+        assert_eq!(bills, money(&expected), "{clause}");
+    }
+    let half_beyond = |spend: u32| {
+        format!(
+            r#""mechanism":"volume","model":"graduated","bands":[{{"up_to":"{spend}","percent":"0"}},{{"percent":"50"}}]"#
+        )
+    };
+    let double_beyond =
+        |spend: u32| format!(r#""mechanism":"usage_commitment","amount":"{spend}","overage_factor":"2""#);
+
+    // At the list the year stands at 90, 60 and 100: it never passes 100.
+    check(&half_beyond(100), ["90", "-30", "40"]);
+    check(&double_beyond(100), ["90", "-30", "40"]);
+    // Half off beyond 50 makes that 70, 55 and 75; double beyond 50 makes it 130, 70 and 150.
+    check(&half_beyond(50), ["70", "-15", "20"]);
+    check(&double_beyond(50), ["130", "-60", "80"]);
+}
+
+#[test]
+fn a_commitment_loses_what_it_had_counted_and_not_what_was_paid() {
+    let clauses = r#""until":"2024-11","clauses":[{"id":"deal","mechanism":"commitment","years":["100"]},
+        {"id":"support","mechanism":"percent_fee","percent":"10"}]"#;
+    let mut books = books(volume(), clauses);
+    books.push("2024-09", 90);
+    assert_eq!(books.close("2024-09"), money(&["99"]));
+    // The year's usage costs 60 and its support 6, so 33 come back; 40 of the commitment are missing.
+    books.push("2024-10", 30);
+    assert_eq!(books.close("2024-10"), money(&["7"]));
+}

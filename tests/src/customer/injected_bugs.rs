@@ -49,6 +49,10 @@ pub const BUGS: &[InjectedBug] = &[
     InjectedBug { name: "postings of interim bills are forgotten", change: |run, _| forget_postings(run, true) },
     InjectedBug { name: "a correction draws what later months drew", change: |run, _| run.source.drawn_later.clear() },
     InjectedBug {
+        name: "what comes back stays counted by its year",
+        change: |run, _| run.source.balances.retain(|key, _| key.kind != BalanceKind::Tally),
+    },
+    InjectedBug {
         name: "what a commitment retired is forgotten",
         change: |run, _| run.source.balances.retain(|key, _| key.kind != BalanceKind::Retired),
     },

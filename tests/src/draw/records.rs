@@ -142,7 +142,7 @@ fn of_series(rng: &mut SmallRng, meter: &Value, series: &Series, cycle: Cycle, i
         records.iter_mut().for_each(|own| own.amount = own.amount.take().or(Some(exact("1"))));
     }
     if aggregation == "unique" {
-        records.iter_mut().for_each(|own| own.quantity = own.quantity.round());
+        records.iter_mut().for_each(|own| own.quantity = own.quantity.round().into());
     }
     records
 }

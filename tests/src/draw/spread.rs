@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::usage::{accounts, scale_of, series};
 use super::words::{chance, one, quantity};
 use crate::model::calendar::{Cycle, DAY, start_of};
-use crate::model::exact::{Exact, exact, whole};
+use crate::model::exact::{Exact, Total as _, exact, whole};
 use crate::model::ledger::Root;
 use crate::model::measure::HOUR;
 use crate::model::record::Record;
@@ -90,7 +90,7 @@ pub fn records(
     // What was taken back for nothing is another story; mostly there is something.
     if chance(rng, 70) {
         let sum = |own: &Record| -> Exact {
-            records.iter().filter(|other| other.series == own.series).map(|own| &own.quantity).sum()
+            records.iter().filter(|other| other.series == own.series).map(|own| &own.quantity).total()
         };
         let below: Vec<bool> = records.iter().map(|own| sum(own) < whole(0)).collect();
         let mut below = below.into_iter();

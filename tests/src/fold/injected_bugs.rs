@@ -14,7 +14,7 @@ use crate::compare::ComparedBills;
 use crate::model::balance;
 use crate::model::calendar::{cycle_name, hours_of};
 use crate::model::contract::STAGES;
-use crate::model::exact::{Exact, exact, rounded_by, text, whole};
+use crate::model::exact::{Exact, Total as _, exact, rounded_by, text, whole};
 use crate::model::rounding::{SCALE, payable_of};
 use crate::model::series;
 
@@ -432,7 +432,7 @@ fn percent_of_list(case: &Case) -> Option<ComparedBills> {
     shown = ComparedBills { pro_forma, bought, closing, ..shown };
     shown.lines.sort();
     for (payer, (total, payable)) in &mut shown.payers {
-        *total = shown.lines.iter().filter(|row| row.payer == *payer).map(|row| &row.amount).sum();
+        *total = shown.lines.iter().filter(|row| row.payer == *payer).map(|row| &row.amount).total();
         *payable = payable_of(&case.catalogue, total);
     }
     Some(shown)

@@ -10,7 +10,7 @@ use super::fault::{Fault, clauses, each, mechanism, mutated, remove};
 use crate::compare::ComparedBills;
 use crate::model::balance;
 use crate::model::calendar::{DAY, cycle_name, day, months, start_of, time_of};
-use crate::model::exact::{exact, whole};
+use crate::model::exact::{Total as _, exact, whole};
 use crate::model::pool::is_yearly;
 use crate::model::series;
 
@@ -367,7 +367,7 @@ fn by_line(case: &Case) -> Option<ComparedBills> {
     let (mut shown, exchanges) = (case.shown().ok()?, case.model().exchanges);
     for (payer, exchange) in &exchanges {
         let own = shown.lines.iter().filter(|row| row.payer == *payer);
-        let payable = own.map(|row| exchange.payable(&case.catalogue, &row.amount)).sum();
+        let payable = own.map(|row| exchange.payable(&case.catalogue, &row.amount)).total();
         shown.payers.get_mut(payer)?.1 = payable;
     }
     (!exchanges.is_empty()).then_some(shown)

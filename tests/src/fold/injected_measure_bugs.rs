@@ -9,7 +9,7 @@ use super::case::Case;
 use super::fault::{Fault, each, mutated, remove};
 use crate::compare::ComparedBills;
 use crate::model::calendar::{cycle_name, day, start_of, time_of};
-use crate::model::exact::{Exact, rounded_by, whole};
+use crate::model::exact::{Exact, Total as _, rounded_by, whole};
 use crate::model::measure::{aggregation, bucket_of, carries, counted_of};
 use crate::model::record::Record;
 use crate::model::rounding::{is_by_line, payable_of};
@@ -300,7 +300,7 @@ fn pools_anew(case: &Case) -> Option<ComparedBills> {
     let shown = |case: Case| case.engine().ok().map(|bills| ComparedBills::of_engine(&bills));
     let mut both = shown(before)?.joined(shown(after)?);
     for (payer, (total, payable)) in &mut both.payers {
-        *total = both.lines.iter().filter(|row| row.payer == *payer).map(|row| &row.amount).sum();
+        *total = both.lines.iter().filter(|row| row.payer == *payer).map(|row| &row.amount).total();
         *payable = payable_of(&case.catalogue, total);
     }
     Some(both)

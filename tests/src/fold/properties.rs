@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::case::{Case, Step};
 use crate::model::calendar::{start_of, time_of};
-use crate::model::exact::{Exact, exact, ten_to, text, whole};
+use crate::model::exact::{Exact, Total as _, exact, ten_to, text, whole};
 use crate::model::pool::is_yearly;
 use crate::model::purchase::at_close;
 use crate::model::rounding::{SCALE, is_by_line};
@@ -48,7 +48,7 @@ fn money(value: impl ToString) -> Exact {
 fn sums(bill: &BillBody) -> Result<(), String> {
     let sum = |rounding: bool| -> Exact {
         let lines = bill.lines.iter().filter(|line| rounding || line.kind() != LineKind::Rounding);
-        lines.map(|line| money(line.amount)).sum()
+        lines.map(|line| money(line.amount)).total()
     };
     // What is converted has no rounding line.
     let due = if bill.exchange.is_some() { bill.total } else { bill.payable };
@@ -59,7 +59,7 @@ fn sums(bill: &BillBody) -> Result<(), String> {
         let lines = bill.lines.iter().filter(|line| line.item == Some(index as u32) && line.kind() == LineKind::Usage);
         let slices: Vec<Exact> = lines.filter_map(|line| line.quantity).map(money).collect();
         // Every shared slice is divided by itself, so a member's slices may miss its quantity by a last digit each.
-        let (sum, last_digits) = (slices.iter().sum::<Exact>(), whole(slices.len() as i128) * ten_to(-SCALE));
+        let (sum, last_digits) = (slices.iter().total(), whole(slices.len() as i128) * ten_to(-SCALE));
         if (&sum - money(item.quantity)).abs() > last_digits {
             return Err(format!("the slices of {:?} hold {}, it has {}", item.series, text(&sum), item.quantity));
         }
@@ -194,7 +194,7 @@ fn interim(case: &Case, bills: &[BillBody], by_interim: bool) -> Result<(), Stri
             bills.iter().filter(|bill| bill.payer.as_str() == payer).cloned().collect()
         };
         let (steps, at_once) = (own(&booked), own(bills));
-        let payable = |bills: &[BillBody]| -> Exact { bills.iter().map(|bill| money(bill.payable)).sum() };
+        let payable = |bills: &[BillBody]| -> Exact { bills.iter().map(|bill| money(bill.payable)).total() };
         let (paid, due) = (payable(&steps), payable(&at_once));
         if paid != due {
             return Err(format!("{payer} paid {} in steps, {} at once", text(&paid), text(&due)));

@@ -10,7 +10,7 @@ use super::calendar::{Cycle, cycle_name, months};
 use super::contract;
 use super::currency::{Exchange, exchange_of};
 use super::draft::{Draft, Item};
-use super::exact::{Exact, rounded, whole};
+use super::exact::{Exact, Total as _, rounded, whole};
 use super::hours::divided;
 use super::line::Line;
 use super::measure::{Measure, Span, aggregation, carries, divisor, measure, scale_of};
@@ -93,7 +93,7 @@ pub fn fold(
             measured.extend(of_records(&mut bills, own, meter, series, records, (span, whose.until)));
             continue;
         }
-        let counted: Exact = counters.iter().map(|counter| &counter.value).sum();
+        let counted: Exact = counters.iter().map(|counter| &counter.value).total();
         let sku = list(catalogue, "skus").iter().find(|sku| selects(&sku["match"], series));
         if sku.is_none() && counted.is_zero() {
             continue;
@@ -173,7 +173,7 @@ pub fn fold(
         }
     };
     let settling = |payer: &str| exchange(payer, true);
-    let Fees { lines: fees, returned: mut back } = match agreed.or(ended) {
+    let Fees { lines: fees, returned: mut back, mut tallies } = match agreed.or(ended) {
         Some(contract) => fees(catalogue, contract, (cycle, whose.until), member, balances),
         None => Fees::default(),
     };
@@ -182,7 +182,8 @@ pub fn fold(
 
     // What earlier bills charged comes back as it was paid.
     let taken_back = std::mem::take(&mut year.taken_back);
-    let (of_pools, lines, billed) = returned_parts(catalogue, taken_back, &year.posted, member);
+    let (of_pools, lines, billed) = returned_parts(catalogue, taken_back, &year.posted, member, &mut tallies);
+    year.postings.extend(tallies.returned.iter().map(|(name, amount)| (name.clone(), -amount)));
     back.extend(of_pools);
     bills.lines.extend(lines);
     year.postings.extend(billed);
@@ -239,6 +240,7 @@ pub fn fold(
             items,
             lines,
             retired,
+            tallies,
             balances,
             later,
             year_terms: whose.year_terms,
@@ -285,7 +287,7 @@ pub fn fold(
         bills.payers.entry(payer).or_default();
     }
     for (payer, (total, payable)) in &mut bills.payers {
-        *total = bills.lines.iter().filter(|line| line.payer == *payer).map(|line| &line.amount).sum();
+        *total = bills.lines.iter().filter(|line| line.payer == *payer).map(|line| &line.amount).total();
         *payable = payable_of(catalogue, total);
         if let Some(exchange) = exchange(payer, has_fees) {
             *payable = exchange.payable(catalogue, total);

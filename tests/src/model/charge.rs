@@ -7,7 +7,7 @@ use num_traits::Zero;
 use serde_json::Value;
 
 use super::calendar::time_of;
-use super::exact::{Exact, exact, rounded, whole};
+use super::exact::{Exact, Total as _, exact, rounded, whole};
 use super::ladder::{Slice, ladder, ladder_part, rate_of, tiers_of, walked};
 use super::line::Line;
 use super::measure::{HOUR, Span, counted_of};
@@ -31,11 +31,11 @@ pub fn charge(pool: &mut Pool<'_>, price: &Value, span: Span, reached: Option<us
     let weights: Vec<Exact> = pool.iter().map(|used| used.units.clone()).collect();
     let weights = if weights.iter().all(Exact::is_zero) { brought } else { weights };
     let from = lines.len();
-    let total: Exact = pool.iter().map(|used| &used.units).sum();
+    let total: Exact = pool.iter().map(|used| &used.units).total();
     if !total.is_zero() {
         let mut begin = whole(0);
         for (hours, price) in &versions {
-            let units: Exact = pool.iter().map(|used| used.units_in(hours)).sum();
+            let units: Exact = pool.iter().map(|used| used.units_in(hours)).total();
             let end = &begin + units;
             let slices = match versions.len() {
                 1 if price["prorate"] == "ladder" => walked(price, &stretches(pool, span), span.hours, &pool[0].sku),
@@ -133,7 +133,7 @@ pub fn charge_records(pool: &Pool<'_>, price: &Value, span: Span, lines: &mut Ve
 
 /// A price's own minimum and maximum on the lines from `from` on; `weights` where anything was used.
 fn bound(pool: &Pool<'_>, price: &Value, span: Span, weights: Option<&Vec<Exact>>, from: usize, lines: &mut Vec<Line>) {
-    let charged: Exact = lines[from..].iter().map(|line| &line.amount).sum();
+    let charged: Exact = lines[from..].iter().map(|line| &line.amount).total();
     // By the time that any subscription of the pool fills; in full where there is none.
     let taken: Vec<TakenTime> = pool.iter().flat_map(|used| used.taken.iter().copied()).collect();
     let limit = |field: &str| {
@@ -169,7 +169,7 @@ pub fn hold_at(most: &Exact, from: usize, lines: &mut Vec<Line>) {
         (line.series.account.clone(), line.sku.clone(), line.series.clone(), line.group.clone())
     });
     let amounts: Vec<Exact> = charged_of.iter().map(|(_, amount)| amount.clone()).collect();
-    let over = most - amounts.iter().sum::<Exact>();
+    let over = most - amounts.iter().total();
     for ((line, _), amount) in charged_of.into_iter().zip(parts(&over, &amounts)) {
         lines.push(Line { origin: "maximum".to_owned(), quantity: whole(0), amount, ..line });
     }
@@ -215,12 +215,12 @@ pub fn give_free(
     lines: &mut Vec<Line>,
     hours: &Range<i64>,
 ) -> Exact {
-    let used: Exact = pool.iter().map(|used| used.units_in(hours)).sum();
+    let used: Exact = pool.iter().map(|used| used.units_in(hours)).total();
     let free = take(pool, &units.clone().min(used), sequence, hours);
     for (used, quantity) in pool.iter().zip(&free) {
         push(lines, used, origin, quantity.clone(), whole(0));
     }
-    free.into_iter().sum()
+    free.into_iter().total()
 }
 
 /// Every slice is divided over the members by what of them is left in some hours, its amount like its quantity.

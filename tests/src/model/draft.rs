@@ -8,11 +8,12 @@ use serde_json::Value;
 
 use super::balance::paid_by;
 use super::currency::Exchange;
-use super::exact::{Exact, divided, rounded, rounded_by, whole};
+use super::exact::{Exact, Total as _, divided, rounded, rounded_by, whole};
 use super::line::{Line, ReturnedCharge};
 use super::pool_year::YearTerms;
 use super::rounding::{SCALE, decimals, is_by_line, payable_of};
 use super::series::{Member, Series, in_force, list, matches, text};
+use super::tallies::Tallies;
 use super::year_bills::CoveredParts;
 
 /// What lines belong to: usage of a series, or what a clause itself charges.
@@ -50,8 +51,9 @@ pub struct Draft<'a> {
     /// In the order of ties: account, SKU, the rest; what clauses charge after all usage.
     pub items: Vec<Item>,
     pub lines: Vec<Line>,
-    /// What commitments were retired when their stage ended, by balance.
-    pub retired: BTreeMap<String, Exact>,
+    /// What commitments were retired when their stage ended, by balance and item.
+    pub retired: BTreeMap<String, Vec<(usize, Exact)>>,
+    pub tallies: Tallies,
     /// What earlier bills used of lasting balances, and what these use.
     pub balances: &'a BTreeMap<String, Exact>,
     /// What bills of later cycles did before this correction, and by what documents.
@@ -182,7 +184,7 @@ impl Draft<'_> {
         let is_price = |line: &&Line| self.is_by(line, mechanisms);
         let changes = self.lines.iter().filter(|line| line.of == Some(slice)).filter(is_price);
         let changes = changes.map(|line| &line.amount);
-        &self.lines[slice].amount + changes.sum::<Exact>()
+        &self.lines[slice].amount + changes.total()
     }
 
     /// The lines of an item.
@@ -193,7 +195,7 @@ impl Draft<'_> {
 
     /// What earlier lines left of an item to be paid.
     pub fn net(&self, item: usize) -> Exact {
-        self.lines_of(item).map(|line| &line.amount).sum()
+        self.lines_of(item).map(|line| &line.amount).total()
     }
 
     /// Adds a clause's line to an item; nothing is not shown.
@@ -217,7 +219,7 @@ impl Draft<'_> {
     /// The same, shared like `nets`; what is not above zero has no share.
     pub fn take_off_like(&mut self, clause: &Value, items: &[usize], nets: &[Exact], off: Exact) -> Exact {
         let nets: Vec<Exact> = nets.iter().map(|net| net.clone().max(whole(0))).collect();
-        let off = self.line_of(off).min(self.usable(nets.iter().sum()));
+        let off = self.line_of(off).min(self.usable(nets.iter().total()));
         for (item, part) in items.iter().zip(self.divided(&-off.clone(), &nets)) {
             // Rounding in a band before may have taken more than its part.
             let part = part.max(-self.net(*item).max(whole(0)));
@@ -271,7 +273,7 @@ impl Draft<'_> {
         // What came back to a balance for a charge is not what was drawn of it.
         let is_back = |name: &str| paid_by(name).is_some_and(|by| by == balance);
         let back = self.drawn.iter().filter(|(name, amount)| **amount < whole(0) && is_back(name));
-        let back: Exact = back.map(|(_, amount)| amount).sum();
+        let back: Exact = back.map(|(_, amount)| amount).total();
         // Others may have used what does not come back after all.
         let comes_back = self.postings.get(balance).cloned().unwrap_or_else(|| whole(0)).min(whole(0));
         let back = back.max(comes_back);
@@ -318,7 +320,7 @@ impl Draft<'_> {
         let id = text(&clause["id"], "");
         let is_it = |item: &Item| !item.is_usage && item.sku == id && item.series.account == account;
         let charge = self.items.iter().position(is_it).expect("it was charged just before");
-        let whole_base: Exact = base.iter().map(|(_, own)| own).sum();
+        let whole_base: Exact = base.iter().map(|(_, own)| own).total();
         for (fee, own) in base.iter().filter(|(_, own)| !own.is_zero() && !whole_base.is_zero()) {
             let part = rounded(&(&amount * own / &whole_base), SCALE);
             self.percentages.push((*fee, charge, part));

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::calendar::time_of;
-use super::exact::Exact;
+use super::exact::Total as _;
 use super::measure::{HOUR, Span};
 use super::pool::PricedUse;
 use super::series::{list, names, text};
@@ -75,7 +75,7 @@ pub fn divided(catalogue: &Value, used: &PricedUse, skus: &[&Value], span: Span)
         own.counters.retain(|(minute, _)| hours.contains(&(minute / 60)));
         own.measure.buckets.retain(|(minute, _)| hours.contains(&(minute / 60)));
         own.counted = own.alone();
-        own.sum = own.lots.iter().map(|(_, size)| size).sum::<Exact>();
+        own.sum = own.lots.iter().map(|(_, size)| size).total();
         own
     };
     by_sku.into_values().map(part).collect()

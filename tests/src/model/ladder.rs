@@ -3,7 +3,7 @@
 use num_traits::Zero;
 use serde_json::{Value, json};
 
-use super::exact::{Exact, exact, rounded, whole};
+use super::exact::{Exact, Total as _, exact, rounded, whole};
 use super::measure::HOUR;
 use super::rounding::SCALE;
 use super::series::{list, number, text};
@@ -36,7 +36,7 @@ pub fn rate_of(tier: &Value) -> Exact {
 
 /// Units at the tier's rate, or its started blocks, and its flat part; no more than its cap.
 pub fn cost(tier: &Value, units: &Exact) -> Exact {
-    let counted = tier["block"].as_str().map_or(units.clone(), |block| (units / exact(block)).ceil());
+    let counted = tier["block"].as_str().map_or(units.clone(), |block| (units / exact(block)).ceil().into());
     let cost = counted * rate_of(tier) + number(&tier["flat"], "0");
     rounded(&tier["cap"].as_str().map_or(cost.clone(), |cap| exact(cap).min(cost)), SCALE)
 }
@@ -51,7 +51,7 @@ pub fn ladder(price: &Value, quantity: &Exact, reached: Option<usize>) -> Vec<Sl
         "package" => {
             let blocks = quantity / number(&price["package"]["size"], "1");
             let up = text(&price["package"]["round"], "up") == "up";
-            let blocks = if up { blocks.ceil() } else { blocks.floor() };
+            let blocks = Exact::from(if up { blocks.ceil() } else { blocks.floor() });
             vec![(0, quantity.clone(), rounded(&(blocks * number(&price["rate"], "0")), SCALE))]
         }
         "volume" => vec![(reached, quantity.clone(), cost(&tiers[reached], quantity))],
@@ -127,7 +127,7 @@ pub fn walked(price: &Value, stretches: &[(Exact, Exact, Exact)], hours: i64, sk
     let mut before = whole(0);
     let slice = |(index, tier): (usize, &Value)| {
         let inside = |level: &Exact| tier["up_to"].as_str().map_or(level.clone(), |end| exact(end).min(level.clone()));
-        let below: Exact = stretches.iter().map(|(from, to, time)| (inside(to) - inside(from)) * *time).sum();
+        let below: Exact = stretches.iter().map(|(from, to, time)| (inside(to) - inside(from)) * *time).total();
         let below = rounded(&(below / &time), SCALE);
         let units = &below - std::mem::replace(&mut before, below.clone());
         (index, units.clone(), cost(tier, &units))

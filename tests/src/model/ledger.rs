@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::bill::{Bills, Whose, fold};
 use super::calendar::{Cycle, cycle_name, cycle_of, months, start_of, time_of};
 use super::currency::Exchange;
-use super::exact::{Exact, exact, text as shown, whole};
+use super::exact::{Exact, Total as _, exact, text as shown, whole};
 use super::homes::Homes;
 use super::ids::{Ids, Owner};
 use super::measure;
@@ -267,7 +267,7 @@ impl Root {
             _ => bucket(own.start) == bucket(row.start),
         };
         let counted = own.filter(|own| is_same(&own.row));
-        let before: Exact = counted.map(|own| of(&exact(&own.row.quantity), own.row.corrects.is_some())).sum();
+        let before: Exact = counted.map(|own| of(&exact(&own.row.quantity), own.row.corrects.is_some())).total();
         let taken = of(quantity, true);
         taken < zero && before + taken < zero
     }

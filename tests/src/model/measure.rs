@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::calendar::{hours_of, months, start_of};
-use super::exact::{Exact, ten_to, whole};
+use super::exact::{Exact, Total as _, ten_to, whole};
 use super::record::Record;
 use super::series::text;
 
@@ -104,15 +104,15 @@ pub fn measure(
         let own = buckets.entry(bucket_of(meter, record.start - span.start)).or_insert_with(|| whole(0));
         *own = if peak { value.max(own.clone()) } else { &*own + value };
     }
-    let total: Exact = within.iter().map(|record| counted_of(meter, record)).sum();
+    let total: Exact = within.iter().map(|record| counted_of(meter, record)).total();
     let mut own = Measure { buckets: buckets.into_iter().collect(), ..Measure::default() };
     match aggregation(meter) {
         "level" if meter["level"]["records"] == "share" => {
             own.added = added(meter, &within, span, times);
-            if own.added.iter().map(|(.., units, _)| units).sum::<Exact>() > ten_to(LEVEL_DIGITS - scale_of(meter)) {
+            if own.added.iter().map(|(.., units, _)| units).total() > ten_to(LEVEL_DIGITS - scale_of(meter)) {
                 return Err(("too_much", total));
             }
-            own.alone = own.added.iter().map(|(.., units, time)| units * time).sum();
+            own.alone = own.added.iter().map(|(.., units, time)| units * time).total();
         }
         "level" => {
             let steps = steps(meter, &records, span, times).map_err(|why| {
@@ -258,7 +258,7 @@ fn within_times(steps: &[(i64, Exact)], times: &[(i64, i64)], span: Span) -> Vec
 /// Every stretch of the cycle times the level in it.
 fn integral(steps: &[(i64, Exact)], span: Span) -> Exact {
     let untils = steps.iter().skip(1).map(|(at, _)| *at).chain([span.end()]);
-    steps.iter().zip(untils).map(|((at, level), until)| level * whole((until - at).into())).sum()
+    steps.iter().zip(untils).map(|((at, level), until)| level * whole((until - at).into())).total()
 }
 
 /// What a measure is divided by to be what people read.

@@ -32,6 +32,7 @@ pub mod rounding;
 pub mod series;
 pub mod spread;
 pub mod subscriptions;
+pub mod tallies;
 pub mod usage;
 pub mod versions;
 pub mod year_bills;

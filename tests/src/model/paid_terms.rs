@@ -10,7 +10,7 @@ use super::balance::parts;
 use super::contract::has_stage;
 use super::currency::Exchange;
 use super::draft::{Draft, in_scope};
-use super::exact::{Exact, rounded, text as shown, whole};
+use super::exact::{Exact, Total as _, rounded, text as shown, whole};
 use super::rounding::{SCALE, payable_of};
 use super::series::{in_force, list, number, text};
 
@@ -57,7 +57,7 @@ pub fn note_terms(draft: &mut Draft<'_>, items: &[usize], charge: &str, exchange
             continue;
         }
         let nets: Vec<Exact> = items.iter().map(|item| draft.net(*item).max(whole(0))).collect();
-        let whole_base: Exact = nets.iter().sum();
+        let whole_base: Exact = nets.iter().total();
         for rate in list(clause, "rates") {
             let is_its = |item: usize| {
                 let mut rates = list(clause, "rates").iter();
@@ -67,7 +67,7 @@ pub fn note_terms(draft: &mut Draft<'_>, items: &[usize], charge: &str, exchange
             let part = match items {
                 [_] => whole(taxed.count() as i128),
                 _ if whole_base.is_zero() => continue,
-                _ => taxed.map(|(_, net)| net).sum::<Exact>() / &whole_base,
+                _ => taxed.map(|(_, net)| net).total() / &whole_base,
             };
             let of_a_million = rounded(&(number(&rate["percent"], "0") * whole(MILLION / 100) * part), SCALE);
             let more = format!("{}%2F{}", text(&clause["id"], ""), text(&rate["name"], ""));

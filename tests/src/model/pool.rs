@@ -6,7 +6,7 @@ use std::ops::Range;
 use num_traits::Zero;
 use serde_json::Value;
 
-use super::exact::{Exact, divided, rounded, rounded_by, whole};
+use super::exact::{Exact, Total as _, divided, rounded, rounded_by, whole};
 use super::measure::{AddedUnits, Measure, Span, aggregation, divisor, percentile_95, scale_of};
 use super::prorate::TakenTime;
 use super::record::Record;
@@ -112,7 +112,7 @@ impl PricedUse {
     /// window, of sums their sum.
     pub fn alone(&self) -> Exact {
         match aggregation(&self.meter) {
-            "sum" | "count" => self.lots.iter().map(|(_, size)| size).sum(),
+            "sum" | "count" => self.lots.iter().map(|(_, size)| size).total(),
             "maximum" => self.measure.buckets.iter().map(|(_, size)| size.clone()).max().unwrap_or_else(Exact::zero),
             _ => self.measure.alone.clone(),
         }
@@ -120,7 +120,7 @@ impl PricedUse {
 
     /// What is left of what was used in some hours.
     pub fn units_in(&self, hours: &Range<i64>) -> Exact {
-        self.lots.iter().filter(|(hour, _)| hours.contains(hour)).map(|(_, size)| size).sum()
+        self.lots.iter().filter(|(hour, _)| hours.contains(hour)).map(|(_, size)| size).total()
     }
 
     /// What of it lies in one window of a price.
@@ -130,8 +130,8 @@ impl PricedUse {
         own.lots.retain(|(hour, _)| window_of(price, *hour) == window);
         own.records.retain(|(hour, _)| window_of(price, *hour) == window);
         own.bought.retain(|(hour, _)| window_of(price, *hour) == window);
-        own.quantity = own.bought.iter().map(|(_, units)| units).sum();
-        own.units = own.lots.iter().map(|(_, units)| units).sum();
+        own.quantity = own.bought.iter().map(|(_, units)| units).total();
+        own.units = own.lots.iter().map(|(_, units)| units).total();
         own
     }
 }
@@ -156,7 +156,7 @@ pub fn stretches(pool: &[&mut PricedUse], span: Span) -> Vec<(Exact, Exact, Exac
     let begins = pool.iter().flat_map(|used| used.measure.steps.iter().map(|(at, _)| *at));
     let begins: Vec<i64> = begins.chain([span.start]).collect::<BTreeSet<i64>>().into_iter().collect();
     let untils = begins.iter().skip(1).copied().chain([span.end()]);
-    let level = |instant: i64| pool.iter().map(|used| at(&used.measure.steps, instant)).sum::<Exact>();
+    let level = |instant: i64| pool.iter().map(|used| at(&used.measure.steps, instant)).total();
     let stretch = |(from, until): (&i64, i64)| (whole(0), level(*from), whole((until - from).into()));
     begins.iter().zip(untils).map(stretch).collect()
 }
@@ -178,7 +178,7 @@ pub fn together(members: &[&PricedUse], span: Span) -> Exact {
             let values: BTreeSet<&Exact> = members.iter().flat_map(|used| &used.measure.values).collect();
             whole(values.len() as i128)
         }
-        _ => members.iter().map(|used| used.alone()).sum(),
+        _ => members.iter().map(|used| used.alone()).total(),
     }
 }
 
@@ -216,7 +216,7 @@ pub fn convert(pool: &mut Pool<'_>, price: &Value, span: Span) {
         }
         if let Some(decimals) = price["round_units"]["decimals"].as_i64() {
             let mode = text(&price["round_units"]["mode"], "half_up");
-            let total = rounded_by(&units.iter().sum(), decimals as i32, mode);
+            let total = rounded_by(&units.iter().total(), decimals as i32, mode);
             units = parts(&total, &units);
         }
         for (used, units) in pool.iter_mut().zip(units) {

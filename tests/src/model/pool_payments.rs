@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::balance::{of_months, parts as parts_of, payment_of};
 use super::calendar::{Cycle, months};
 use super::draft::Draft;
-use super::exact::{Exact, rounded, whole};
+use super::exact::{Exact, Total as _, rounded, whole};
 use super::line::Line;
 use super::paid_terms::note_terms;
 use super::pool::{is_yearly, parts};
@@ -17,6 +17,7 @@ use super::returned::{ReturnedPart, shown};
 use super::rounding::SCALE;
 use super::series::{Member, list, text};
 use super::subscriptions::{payments_of, standing_for};
+use super::tallies::Tallies;
 use super::year_bills::YearBills;
 
 /// What is taken back of what a payer was charged for a cycle.
@@ -35,7 +36,7 @@ pub struct TakenBack {
 pub fn posted_for_others(bills: &YearBills<'_>, cycle: Cycle) -> BTreeMap<String, Exact> {
     let of = |balances: &BTreeMap<String, Exact>, is_its: &dyn Fn(Cycle) -> bool| -> BTreeMap<String, Exact> {
         let notes = balances.iter().filter(|(name, _)| {
-            payment_of(name).is_some() || ["pool_billed", "pool_repriced"].contains(&parts_of(name).0)
+            payment_of(name).is_some() || ["pool_billed", "pool_repriced", "tally"].contains(&parts_of(name).0)
         });
         let own = notes.filter(|(name, _)| is_its(months(&name.split('/').nth(2).expect("a time")[..7])));
         own.map(|(name, amount)| (name.clone(), amount.clone())).collect()
@@ -57,7 +58,7 @@ pub fn take(
     let (mut earlier, mut later): (BTreeMap<String, Exact>, BTreeMap<String, Exact>) =
         std::mem::take(billed).into_iter().partition(|(name, _)| is_earlier(name));
     let mut taken = take_of(&mut earlier, amount, what);
-    let rest = amount - taken.iter().map(|own| &own.amount).sum::<Exact>();
+    let rest = amount - taken.iter().map(|own| &own.amount).total();
     taken.extend(take_of(&mut later, &rest, what));
     billed.extend(earlier.into_iter().chain(later));
     taken
@@ -69,7 +70,7 @@ fn take_of(
     (price, origin): (&Value, &'static str),
 ) -> Vec<TakenBack> {
     let weights: Vec<Exact> = billed.values().cloned().collect();
-    let amount = amount.clone().min(weights.iter().sum());
+    let amount = amount.clone().min(weights.iter().total());
     if amount <= whole(0) {
         return Vec::new();
     }
@@ -89,6 +90,7 @@ pub fn returned_parts(
     taken_back: Vec<TakenBack>,
     known: &BTreeMap<String, Exact>,
     member: &dyn Fn(&str) -> Member,
+    tallies: &mut Tallies,
 ) -> (Vec<ReturnedPart>, Vec<Line>, BTreeMap<String, Exact>) {
     let (mut all, mut lines, mut postings) = (Vec::new(), Vec::new(), BTreeMap::new());
     let mut left = known.clone();
@@ -121,6 +123,9 @@ pub fn returned_parts(
         *off -= &of_list;
         *postings.entry(repriced).or_insert_with(|| whole(0)) -= of_list;
 
+        if charged > whole(0) {
+            tallies.take_back(known, (&price, &billed), &(&amount / &charged));
+        }
         let whose = format!("/{period}/{payer}");
         let is_payment = |name: &str| payment_of(name) == Some(&*price) && name.ends_with(&whose);
         let paid = left.iter_mut().filter(|(name, paid)| is_payment(name) && **paid > whole(0));
@@ -180,7 +185,7 @@ pub fn note_payments(draft: &mut Draft<'_>, begins: Cycle) {
     }
     for ((payer, price), items) in pools {
         let charged = items.iter().flat_map(|item| draft.lines_of(*item)).filter(|line| is_charge(line));
-        let charged: Exact = charged.map(|line| &line.amount).sum();
+        let charged: Exact = charged.map(|line| &line.amount).total();
         if charged <= whole(0) {
             continue;
         }
@@ -198,8 +203,11 @@ pub fn note_payments(draft: &mut Draft<'_>, begins: Cycle) {
             }
         }
         draft.post(&billed, charged);
+        for (tally, amount) in draft.tallies.of(&items) {
+            draft.post(&name("tally", &format!("{price}%2F{tally}%2Fpool")), amount);
+        }
         let lines = items.iter().flat_map(|item| draft.lines_of(*item));
-        let off: Exact = lines.filter(|line| draft.is_by(line, &["private_rate"])).map(|line| &line.amount).sum();
+        let off: Exact = lines.filter(|line| draft.is_by(line, &["private_rate"])).map(|line| &line.amount).total();
         draft.post(&name("pool_repriced", &price), (-off).max(whole(0)));
         for (balance, amount) in paid.into_iter().filter(|(_, amount)| *amount > whole(0)) {
             let is_money = balance == in_money;

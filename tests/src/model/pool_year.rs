@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::balance::{of_months, of_payer, of_year};
 use super::calendar::{Cycle, cycle_name, months};
 use super::charge::{climb, give_free, hold_at, per_record, push};
-use super::exact::{Exact, exact, rounded, whole};
+use super::exact::{Exact, Total as _, exact, rounded, whole};
 use super::ladder::{Slice, cost, ladder, tier_of, tiers_of};
 use super::line::Line;
 use super::pool::{ALWAYS, Pool, PricedUse, is_yearly, parts};
@@ -98,7 +98,7 @@ impl<'a> Year<'a> {
         what: (&Value, &'static str),
     ) -> Exact {
         let taken = take(billed, amount, self.cycle, what);
-        let sum = taken.iter().map(|own| &own.amount).sum();
+        let sum = taken.iter().map(|own| &own.amount).total();
         self.taken_back.extend(taken);
         sum
     }
@@ -162,7 +162,7 @@ pub fn charge_year(catalogue: &Value, pool: &mut Pool<'_>, price: &Value, year: 
     let (units_name, free_name, charge_name) = (name("units"), name("free"), name("charge"));
     let (minimum_name, held_name) = (name("minimum"), name("held"));
     let sequence = text(&price["attribution"], "prorata") == "sequence";
-    let used: Exact = pool.iter().map(|used| &used.units).sum();
+    let used: Exact = pool.iter().map(|used| &used.units).total();
 
     // What the year comes to with this cycle's usage, and without what is new of it.
     let cost_name = name("cost");
@@ -176,7 +176,7 @@ pub fn charge_year(catalogue: &Value, pool: &mut Pool<'_>, price: &Value, year: 
     let from = lines.len();
     let climbed = year.bills.climbed(&units_name, &(&used - &free));
     let slices = slices(price, &climbed, &(&used - &given));
-    let rest = &cost - slices.iter().map(|(.., amount)| amount).sum::<Exact>();
+    let rest = &cost - slices.iter().map(|(.., amount)| amount).total();
     let (weights, standing) = shares(pool);
     if standing.is_none() {
         climb(pool, price, slices, sequence, lines, &ALWAYS);
@@ -186,7 +186,7 @@ pub fn charge_year(catalogue: &Value, pool: &mut Pool<'_>, price: &Value, year: 
 
     // What others cost less by now comes back to who paid it.
     let less = rest.min(whole(0));
-    let here: Exact = lines[from..].iter().map(|line| &line.amount).sum();
+    let here: Exact = lines[from..].iter().map(|line| &line.amount).total();
     let mut others_billed = year.billed_to_others(price, &payer);
 
     // A maximum holds for all bills of the year together.
@@ -228,7 +228,7 @@ pub fn charge_year(catalogue: &Value, pool: &mut Pool<'_>, price: &Value, year: 
         let charged: Vec<(Cycle, Exact)> = (year.begins..year.begins + 12)
             .map(|cycle| (cycle, year.bills.of_others(&year.shortfall(price, &payer, cycle))))
             .collect();
-        let missing = short - charged.iter().map(|(_, amount)| amount).sum::<Exact>();
+        let missing = short - charged.iter().map(|(_, amount)| amount).total();
         // What is too much by now comes back to who was charged it.
         others_billed.retain(|name, _| {
             let month = months(&name.split('/').nth(2).expect("a time")[..7]);
@@ -314,7 +314,7 @@ fn volume_cost(paid: &[(&Value, Exact)], whole_year: &Exact) -> Exact {
         let reached = tier_of(tiers.iter().map(|tier| tier["up_to"].as_str()), whole_year, lower);
         *by_rate.entry(number(&tiers[reached]["rate"], "0")).or_insert_with(|| whole(0)) += units;
     }
-    by_rate.into_iter().map(|(rate, units)| rounded(&(rate * units), SCALE)).sum()
+    by_rate.into_iter().map(|(rate, units)| rounded(&(rate * units), SCALE)).total()
 }
 
 /// A year with another bill. New units are free while the year has free ones; units that are taken back were paid while
@@ -326,7 +326,7 @@ fn after(price: &Value, YearSum { free, paid, cost }: YearSum, used: &Exact) -> 
         (used + paid.clone().max(whole(0))).min(whole(0))
     };
     let of_ladder = |height: &Exact| -> Exact {
-        if height.is_zero() { whole(0) } else { ladder(price, height, None).iter().map(|(.., amount)| amount).sum() }
+        if height.is_zero() { whole(0) } else { ladder(price, height, None).iter().map(|(.., amount)| amount).total() }
     };
     let to_paid = &paid + used - &new_free;
     let (from, to) = (paid.max(whole(0)), to_paid.clone().max(whole(0)));
@@ -366,7 +366,7 @@ fn share(
 /// The slices of some units.
 fn slices(price: &Value, climbed: &LadderParts, units: &Exact) -> Vec<Slice> {
     let at = |height: &Exact| if height.is_zero() { Vec::new() } else { ladder(price, height, None) };
-    let total = climbed.sum(|height| at(height).iter().map(|(.., amount)| amount).sum());
+    let total = climbed.sum(|height| at(height).iter().map(|(.., amount)| amount).total());
     let (tiers, lower) = (tiers_of(price), text(&price["bound"], "upper") == "lower");
     let top = tier_of(tiers.iter().map(|tier| tier["up_to"].as_str()), &climbed.highest_end(), lower);
     match text(&price["model"], "per_unit") {

@@ -7,7 +7,7 @@ use num_traits::Zero;
 use super::balance::{of_year, parts};
 use super::calendar::{Cycle, cycle_name, months};
 use super::currency::exchange_of;
-use super::exact::{Exact, rounded, whole};
+use super::exact::{Exact, Total as _, rounded, whole};
 use super::ledger::Root;
 use super::paid_terms::taxes_of;
 use super::pool_year::YearTerms;
@@ -129,7 +129,7 @@ impl Root {
             let in_money = (&back - &*kept).max(whole(0));
             *kept -= back - &in_money;
             let shares = taxes_of(&all, name).into_iter().map(|(.., share)| share);
-            taxes += shares.map(|share| rounded(&(&in_money * share), bill.decimals)).sum::<Exact>();
+            taxes += shares.map(|share| rounded(&(&in_money * share), bill.decimals)).total();
             sum += in_money;
         }
         let Charges { payable, untaxed, .. } = &bill.all;

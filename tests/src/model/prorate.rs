@@ -5,7 +5,7 @@ use num_traits::Zero;
 use serde_json::Value;
 
 use super::calendar::{DAY, time_of};
-use super::exact::{Exact, rounded};
+use super::exact::{Exact, ratio, rounded};
 use super::measure::Span;
 use super::rounding::SCALE;
 use super::series::text;
@@ -26,7 +26,7 @@ pub fn prorated(amount: &Exact, prorate: &Value, times: &[TakenTime], span: Span
         "days" => filled_days(times, span),
         _ => filled_time(times, span),
     };
-    let share = Exact::new(filled.into(), (span.end() - span.start).into());
+    let share = ratio(filled, span.end() - span.start);
     (!share.is_zero()).then(|| rounded(&(amount * share), SCALE))
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::exact::{Exact, rounded_by, ten_to};
+use super::exact::{Exact, Total as _, rounded_by, ten_to};
 use super::line::Line;
 use super::series::{Series, text};
 
@@ -48,8 +48,8 @@ pub fn round_together(catalogue: &Value, lines: &mut [Line]) {
         let item = (line.series.account.clone(), line.sku.clone(), line.series.clone(), line.group.clone());
         whose.entry(item).or_default().push(at);
     }
-    let paid: Vec<Exact> = whose.values().map(|own| own.iter().map(|at| &lines[*at].amount).sum()).collect();
-    let total = payable_of(catalogue, &paid.iter().sum());
+    let paid: Vec<Exact> = whose.values().map(|own| own.iter().map(|at| &lines[*at].amount).total()).collect();
+    let total = payable_of(catalogue, &paid.iter().total());
     for (own, part) in whose.into_values().zip(brought_to(&total, &paid, decimals(catalogue))) {
         let amounts: Vec<Exact> = own.iter().map(|at| lines[*at].amount.clone()).collect();
         for (at, part) in own.into_iter().zip(brought_to(&part, &amounts, decimals(catalogue))) {
@@ -65,7 +65,7 @@ fn brought_to(total: &Exact, amounts: &[Exact], decimals: i32) -> Vec<Exact> {
     let mut order: Vec<usize> = (0..parts.len()).collect();
     order.sort_by_key(|at| (&parts[*at] - &amounts[*at], *at));
     let mut order = order.into_iter();
-    while parts.iter().sum::<Exact>() < *total {
+    while parts.iter().total() < *total {
         parts[order.next().expect("no part is more than a step short")] += &step;
     }
     parts

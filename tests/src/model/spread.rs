@@ -6,7 +6,7 @@ use num_traits::Zero;
 use serde_json::Value;
 
 use super::calendar::{Cycle, DAY, cycle_of, start_of};
-use super::exact::{Exact, rounded_by, whole};
+use super::exact::{Exact, Total as _, ratio, rounded_by, whole};
 use super::measure::{HOUR, scale_of};
 use super::record::Record;
 use super::series::{Counter, Series, text};
@@ -41,12 +41,12 @@ pub fn parts(
     let begins: Vec<i64> = begins.into_iter().filter(|at| (start..end).contains(at)).collect();
     let ends = begins.iter().skip(1).copied().chain([end]);
     let share = |(begin, until): (&i64, i64)| {
-        let share = quantity * Exact::new((until - begin).into(), (end - start).into());
+        let share = quantity * ratio(until - begin, end - start);
         (*begin, rounded_by(&share, scale_of(meter), "down"))
     };
     let mut parts: Vec<(i64, Exact)> = begins.iter().zip(ends).map(share).collect();
     // The last has what is left.
-    let before: Exact = parts[..parts.len() - 1].iter().map(|(_, part)| part).sum();
+    let before: Exact = parts[..parts.len() - 1].iter().map(|(_, part)| part).total();
     let last = parts.pop().expect("a record has a part");
     parts.push((last.0, quantity - before));
     if parts.iter().any(|(_, part)| !part.is_zero()) {

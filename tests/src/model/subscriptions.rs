@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::balance;
 use super::calendar::{Cycle, DAY, cycle_name, months, periods, start_of, time_of};
 use super::draft::Draft;
-use super::exact::{Exact, rounded, whole};
+use super::exact::{Exact, Total as _, ratio, rounded, whole};
 use super::line::Line;
 use super::measure::Measure;
 use super::paid_terms::note_terms;
@@ -18,6 +18,7 @@ use super::prorate::TakenTime;
 use super::returned::{ReturnedPart, shown};
 use super::rounding::{SCALE, is_by_line, payable_of};
 use super::series::{Member, Series, list, number, text};
+use super::tallies::Tallies;
 
 /// The first instant of a cycle, and its end.
 fn bounds(cycle: &str) -> (i64, i64) {
@@ -119,6 +120,7 @@ pub struct Fees {
     pub lines: Vec<FeeLine>,
     /// What comes back of what was paid in advance.
     pub returned: Vec<ReturnedPart>,
+    pub tallies: Tallies,
 }
 
 /// The fees that are due in a cycle as far as is known by an instant, and by what was paid in earlier cycles what comes
@@ -130,7 +132,7 @@ pub fn fees(
     member: &dyn Fn(&str) -> Member,
     earlier: &BTreeMap<String, Exact>,
 ) -> Fees {
-    let Fees { mut lines, mut returned } = Fees::default();
+    let Fees { mut lines, mut returned, mut tallies } = Fees::default();
     for subscription in list(contract, "subscriptions") {
         let Some(fee) = list(catalogue, "fees").iter().find(|fee| fee["id"] == subscription["fee"]) else { continue };
         let (account, member, group) = who(subscription, member);
@@ -146,8 +148,13 @@ pub fn fees(
         for due in due(fee, contract, subscription, &member.times, (cycle, known)) {
             let origin = format!("fee:{id}");
             if let Some(share) = &due.back {
+                let mut payers = Vec::new();
                 for (balance, payer, paid) in paid(earlier, id, (due.begins, due.ends)) {
                     let amount = -shown(catalogue, -rounded(&(paid * share), SCALE));
+                    if !amount.is_zero() && !payers.contains(&payer) {
+                        tallies.take_back(earlier, (id, &balance), share);
+                        payers.push(payer.clone());
+                    }
                     let (series, sku, group) = (series.clone(), fee_id.to_owned(), group.clone());
                     let (origin, of) = (origin.clone(), id.to_owned());
                     returned.push(ReturnedPart { payer, series, sku, group, origin, of, balance, amount });
@@ -179,7 +186,7 @@ pub fn fees(
             lines.push(FeeLine { line, subscription: id.to_owned(), ends: due.ends, goes_on });
         }
     }
-    Fees { lines, returned }
+    Fees { lines, returned, tallies }
 }
 
 /// What was paid in an earlier cycle: its balance, payer and amount.
@@ -250,6 +257,15 @@ pub fn paid_ahead(draft: &mut Draft<'_>, fees: &[FeeLine]) {
         let paid = payments_of(draft, item);
         let weights: Vec<Exact> = charged.values().map(|(amount, _)| amount.clone()).collect();
         let payer = draft.items[item].member.payer.clone();
+
+        for (tally, amount) in draft.tallies.of(&[item]) {
+            for (((subscription, _), (_, goes_on)), part) in charged.iter().zip(parts(&amount, &weights)) {
+                let Some(period) = *goes_on else { continue };
+                let name = balance::paid_ahead(&format!("{subscription}%2F{tally}"), period, &payer);
+                draft.post(&name.replacen("paid_ahead", "tally", 1), part);
+            }
+        }
+
         for (by, paid) in paid.into_iter().filter(|(_, paid)| *paid > whole(0)) {
             for (((subscription, _), (_, goes_on)), part) in charged.iter().zip(parts(&paid, &weights)) {
                 let Some(period) = *goes_on else { continue };
@@ -340,7 +356,7 @@ pub fn total_before(
     let (_, member, _) = who(subscription, member);
     let dues = (first..until)
         .flat_map(|cycle| due(fee, contract, subscription, &member.times, (&cycle_name(cycle), i64::MAX)));
-    dues.map(|due| due.amount).sum()
+    dues.map(|due| due.amount).total()
 }
 
 /// Whether a subscription goes on at an instant that lies within a period of its fee.
@@ -411,5 +427,5 @@ fn share(fee: &Value, prorate: &str, part: (i64, i64), of: (i64, i64)) -> Exact 
         _ => (from..until).step_by(DAY as usize).count() as i64,
     };
     let whole_period = fee["days"].as_i64().unwrap_or_else(|| length(of));
-    Exact::new(length(part).into(), whole_period.into()).min(whole(1))
+    ratio(length(part), whole_period).min(whole(1))
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::exact::{Exact, rounded, whole};
+use super::exact::{Exact, Total as _, rounded, whole};
 use super::rounding::SCALE;
 
 /// Where bills of a cycle began and ended on ladders that last a year, by balance.
@@ -26,7 +26,7 @@ impl YearBills<'_> {
     }
 
     pub fn of_others(&self, balance: &str) -> Exact {
-        [self.earlier, self.later].iter().filter_map(|all| all.get(balance)).sum()
+        [self.earlier, self.later].iter().filter_map(|all| all.get(balance)).total()
     }
 
     /// How far all of them have come.
@@ -50,6 +50,7 @@ impl YearBills<'_> {
 }
 
 /// Parts of a ladder that bills of one cycle cover; none begins where another ends.
+#[derive(Clone)]
 pub struct LadderParts(Vec<(Exact, Exact)>);
 
 impl LadderParts {
@@ -70,10 +71,16 @@ impl LadderParts {
         }
     }
 
+    /// The same with one more part.
+    pub fn with(mut self, from: Exact, to: Exact) -> LadderParts {
+        self.0.push((from, to));
+        LadderParts::new(self.0)
+    }
+
     /// What they cost, by what everything up to a height costs.
     pub fn sum(&self, cost: impl Fn(&Exact) -> Exact) -> Exact {
         let cost = |height: &Exact| cost(&height.clone().max(whole(0)));
-        self.0.iter().map(|(from, to)| cost(to) - cost(from)).sum()
+        self.0.iter().map(|(from, to)| cost(to) - cost(from)).total()
     }
 
     pub fn highest_end(&self) -> Exact {
@@ -90,18 +97,18 @@ impl LadderParts {
         begins.zip(ends).map(inside).collect()
     }
 
-    /// What they come to at each step's rate beyond what is shown: [`LadderParts::by_step`] of `units`, nothing where
+    /// What they come to at each step's rate beyond what is shown: `units` by the steps of `shown`, nothing where
     /// there are none.
-    pub fn unseen(&self, ends: &[Option<Exact>], rates: &[Exact], units: &Exact) -> Exact {
-        let shown = if *units > whole(0) { self.by_step(ends, units) } else { vec![whole(0); ends.len()] };
+    pub fn unseen(&self, ends: &[Option<Exact>], rates: &[Exact], shown: &LadderParts, units: &Exact) -> Exact {
+        let shown = if *units > whole(0) { shown.by_step(ends, units) } else { vec![whole(0); ends.len()] };
         let parts = self.added_to(ends).into_iter().zip(shown).zip(rates);
-        parts.map(|((added, shown), rate)| rounded(&((added - shown) * rate), SCALE)).sum()
+        parts.map(|((added, shown), rate)| rounded(&((added - shown) * rate), SCALE)).total()
     }
 
     /// How many of `units` are in each step. None has less than nothing; what is too much then comes off the highest.
     pub fn by_step(&self, ends: &[Option<Exact>], units: &Exact) -> Vec<Exact> {
         let mut parts: Vec<Exact> = self.added_to(ends).into_iter().map(|part| part.max(whole(0))).collect();
-        let mut beyond = parts.iter().sum::<Exact>() - units;
+        let mut beyond = parts.iter().total() - units;
         for part in parts.iter_mut().rev() {
             let off = beyond.clone().min(part.clone());
             *part -= &off;

@@ -43,20 +43,21 @@ pub fn is_marketplace(draft: &Draft<'_>, clause: &Value, item: usize) -> bool {
 
 /// What this cycle retires by now: what is left to pay of usage, credits added back, and apart from it the
 /// marketplace's.
-fn retired(draft: &Draft<'_>, clause: &Value, begins: Cycle) -> Vec<(String, Exact)> {
+fn retired(draft: &Draft<'_>, clause: &Value, begins: Cycle) -> Vec<(String, Vec<(usize, Exact)>)> {
     let usage = (0..draft.items.len()).filter(|item| draft.items[*item].is_usage);
     let (market, _): (Vec<usize>, Vec<usize>) = usage.partition(|item| is_marketplace(draft, clause, *item));
     let mut own = draft.chosen(clause, None);
     own.retain(|item| !market.contains(item));
-    let left = |items: &[usize]| match clause["credits_reduce"] == true {
-        true => items.iter().map(|item| draft.net(*item)).sum(),
-        false => before_credits(draft, items),
+    let left = |items: &[usize]| -> Vec<(usize, Exact)> {
+        let amount =
+            |item| if clause["credits_reduce"] == true { draft.net(item) } else { before_credits(draft, &[item]) };
+        items.iter().filter(|item| !draft.items[**item].is_returned).map(|item| (*item, amount(*item))).collect()
     };
     // Also what usage of the year costs more or less by now.
     let all = draft.chosen_all(clause, None);
-    let to_date: Exact = draft.to_date.iter().filter(|(item, _)| all.contains(item)).map(|(_, amount)| amount).sum();
+    let to_date = draft.to_date.iter().filter(|(item, _)| all.contains(item)).cloned().collect();
     let balance = |kind: &str| of_year(kind, text(&clause["id"], ""), begins);
-    vec![(balance("retired"), left(&own) + to_date), (balance("marketplace"), left(&market))]
+    vec![(balance("retired"), [left(&own), to_date].concat()), (balance("marketplace"), left(&market))]
 }
 
 /// Notes what is retired when the stage of the percentage has ended.
@@ -71,8 +72,12 @@ pub fn shortfall(draft: &mut Draft<'_>, clause: &Value) {
     let Some((begins, amount, closes)) = year_of(draft, clause) else { return };
     // In an order that has this stage first, what is there so far.
     for (balance, so_far) in retired(draft, clause, begins) {
-        let retired = draft.retired.get(&balance).cloned().unwrap_or(so_far);
-        draft.post(&balance, retired);
+        let (kind, id) = crate::model::balance::parts(&balance);
+        draft.post(&balance, -draft.tallies.returned_of(id, kind, |_, _| true));
+        for (item, amount) in draft.retired.get(&balance).cloned().unwrap_or(so_far) {
+            draft.tallies.count(item, id, kind, amount.clone());
+            draft.post(&balance, amount);
+        }
     }
     let id = text(&clause["id"], "");
     let next = months(draft.cycle) + 1;

@@ -9,7 +9,7 @@ use super::bands::shares;
 use super::limits::{limit, of_now};
 use crate::model::balance::name;
 use crate::model::draft::Draft;
-use crate::model::exact::{Exact, rounded, whole};
+use crate::model::exact::{Exact, Total as _, rounded, whole};
 use crate::model::rounding::{SCALE, is_by_line, payable_of};
 use crate::model::series::{number, text};
 use crate::model::year_bills::LadderParts;
@@ -28,7 +28,7 @@ pub fn percent_fee(draft: &mut Draft<'_>, clause: &Value) {
         let per_account = text(&clause["per"], "payer") == "account";
         let bearer = if per_account { own.series.account.clone() } else { bearer(draft, clause, &payer) };
         let public: Exact =
-            draft.lines_of(item).filter(|line| !line.origin.starts_with("clause:")).map(|line| &line.amount).sum();
+            draft.lines_of(item).filter(|line| !line.origin.starts_with("clause:")).map(|line| &line.amount).total();
         let amount = if list { public } else { draft.net(item) };
         let base = bases.entry((payer, bearer)).or_insert_with(|| (whole(0), Vec::new()));
         base.0 += &amount;
@@ -44,7 +44,7 @@ pub fn percent_fee(draft: &mut Draft<'_>, clause: &Value) {
         for payer in payers {
             let own: Vec<_> = bases.iter().filter(|((of, _), _)| *of == payer).collect();
             let weights: Vec<Exact> = own.iter().map(|(_, (base, _))| base.clone()).collect();
-            let fee = rounded(&(weights.iter().sum::<Exact>() * number(&clause["percent"], "0") / whole(100)), SCALE);
+            let fee = rounded(&(weights.iter().total() * number(&clause["percent"], "0") / whole(100)), SCALE);
             let fee = if is_by_line(draft.catalogue) { payable_of(draft.catalogue, &fee) } else { fee };
             let parts = draft.divided(&fee, &weights);
             for (((_, account), (_, items)), part) in own.into_iter().zip(parts) {
@@ -108,7 +108,7 @@ pub fn custom_line(draft: &mut Draft<'_>, clause: &Value) {
         }
     }
     for own in itemised.into_values() {
-        let part = rounded(&(own.iter().map(|(_, net)| net).sum::<Exact>() * &share), SCALE);
+        let part = rounded(&(own.iter().map(|(_, net)| net).total() * &share), SCALE);
         let part = if is_by_line(draft.catalogue) { payable_of(draft.catalogue, &part) } else { part };
         let weights: Vec<Exact> = own.iter().map(|(_, net)| net.abs()).collect();
         for ((item, _), part) in own.into_iter().zip(draft.divided(&part, &weights)) {
@@ -117,7 +117,7 @@ pub fn custom_line(draft: &mut Draft<'_>, clause: &Value) {
     }
     for (payer, items) in nets {
         let account = bearer(draft, clause, &payer);
-        let amount = rounded(&(items.iter().map(|(_, net)| net).sum::<Exact>() * &share), SCALE);
+        let amount = rounded(&(items.iter().map(|(_, net)| net).total() * &share), SCALE);
         draft.charge_percentage(clause, &account, (amount.clone(), amount), &items);
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::model::draft::Draft;
-use crate::model::exact::{Exact, exact, whole};
+use crate::model::exact::{Exact, Total as _, exact, whole};
 use crate::model::measure::Span;
 use crate::model::prorate::{prorated, taken};
 use crate::model::series::{list, text};
@@ -16,7 +16,7 @@ pub fn before_credits(draft: &Draft<'_>, items: &[usize]) -> Exact {
         credits.any(|clause| origin == format!("clause:{}", text(&clause["id"], "")))
     };
     let lines = items.iter().flat_map(|item| draft.lines_of(*item));
-    lines.filter(|line| !before(&line.origin)).map(|line| &line.amount).sum()
+    lines.filter(|line| !before(&line.origin)).map(|line| &line.amount).total()
 }
 
 /// What of a clause's limit holds in the cycle, by days of its own; `None` where none does.

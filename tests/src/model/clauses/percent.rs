@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::commitment::{is_marketplace, year_of};
 use crate::model::draft::{Draft, in_scope};
-use crate::model::exact::{Exact, exact, rounded, whole};
+use crate::model::exact::{Exact, Total as _, exact, rounded, whole};
 use crate::model::rounding::SCALE;
 use crate::model::series::{number, text};
 
@@ -24,12 +24,12 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         let of_stage = clause["base"] == "stage";
         let own = |item: &usize| if of_stage { draft.began[*item].clone() } else { draft.net(*item) };
         let bases: Vec<Exact> = items.iter().map(|item| own(item).max(whole(0))).collect();
-        let off = rounded(&(bases.iter().sum::<Exact>() * number(&clause["percent"], "0") / whole(100)), SCALE);
+        let off = rounded(&(bases.iter().total() * number(&clause["percent"], "0") / whole(100)), SCALE);
         if !of_stage {
             draft.take_off_like(clause, &items, &bases, off);
             continue;
         }
-        let off = draft.line_of(off).min(draft.usable(bases.iter().sum()));
+        let off = draft.line_of(off).min(draft.usable(bases.iter().total()));
         let parts = draft.divided(&off, &bases);
         // What is too much for one series comes off the others of its account and SKU.
         let mut groups: BTreeMap<(String, String), Vec<(usize, Exact)>> = BTreeMap::new();
@@ -40,7 +40,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         for mut group in groups.into_values() {
             let left: Vec<Exact> = group.iter().map(|(item, _)| draft.net(*item).max(whole(0))).collect();
             if group.iter().zip(&left).any(|((_, part), left)| part > left) {
-                let off = group.iter().map(|(_, part)| part).sum::<Exact>().min(left.iter().sum());
+                let off = group.iter().map(|(_, part)| part).total().min(left.iter().total());
                 group.iter_mut().zip(draft.divided(&off, &left)).for_each(|((_, part), other)| *part = other);
             }
             for ((item, part), left) in group.into_iter().zip(left) {
@@ -58,8 +58,8 @@ fn is_triggered(draft: &Draft<'_>, trigger: &Value, payer: &str) -> bool {
     };
     let scope: Vec<usize> = (0..draft.items.len()).filter(counts).collect();
     let (found, threshold) = match (&trigger["spend"], &trigger["quantity"]) {
-        (Value::String(spend), _) => (scope.iter().map(|item| draft.net(*item)).sum::<Exact>(), exact(spend)),
-        (_, Value::String(units)) => (scope.iter().map(|item| &draft.items[*item].quantity).sum(), exact(units)),
+        (Value::String(spend), _) => (scope.iter().map(|item| draft.net(*item)).total(), exact(spend)),
+        (_, Value::String(units)) => (scope.iter().map(|item| &draft.items[*item].quantity).total(), exact(units)),
         _ => return true,
     };
     if text(&trigger["bound"], "lower") == "lower" { found >= threshold } else { found > threshold }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::model::balance::name;
 use crate::model::draft::Draft;
-use crate::model::exact::{Exact, rounded, whole};
+use crate::model::exact::{Exact, Total as _, rounded, whole};
 use crate::model::rounding::SCALE;
 use crate::model::series::{number, text};
 
@@ -32,7 +32,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     let balance_name = name("prepayment", text(&clause["id"], ""));
     let items = draft.chosen_all(clause, None);
     let nets: Vec<Exact> = items.iter().map(|item| draft.net(*item).max(whole(0))).collect();
-    let total: Exact = nets.iter().sum();
+    let total: Exact = nets.iter().total();
     let share = number(&clause["percent"], "0") / whole(100);
     // What was refunded of its purchase pays for nothing, and never again what had been used of it by then.
     let [unused, used] = ["refunded", "refunded_use"].map(|of| draft.posted_to(&name(of, text(&clause["id"], ""))));

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::model::draft::Draft;
-use crate::model::exact::{Exact, rounded, whole};
+use crate::model::exact::{Exact, Total as _, rounded, whole};
 use crate::model::rounding::SCALE;
 use crate::model::series::number;
 
@@ -27,8 +27,8 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         for slices in together.into_values() {
             let units: Vec<Exact> = slices.iter().map(|(_, slice)| draft.lines[*slice].quantity.clone()).collect();
             let left: Vec<Exact> = slices.iter().map(|(_, slice)| draft.left_of(*slice)).collect();
-            let private = rounded(&(units.iter().sum::<Exact>() * number(&clause["rate"], "0")), SCALE);
-            let off = left.iter().sum::<Exact>() - private;
+            let private = rounded(&(units.iter().total() * number(&clause["rate"], "0")), SCALE);
+            let off = left.iter().total() - private;
             if off > whole(0) || clause["may_raise"] == true {
                 let off = draft.line_of(off);
                 let parts = draft.divided(&off, if off > whole(0) { &left } else { &units });

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::bands::cut;
 use super::year::{climb, to_date, together};
 use crate::model::draft::Draft;
-use crate::model::exact::{Exact, divided, rounded, whole};
+use crate::model::exact::{Exact, Total as _, divided, rounded, whole};
 use crate::model::pool::parts;
 use crate::model::rounding::SCALE;
 use crate::model::series::{list, number, text};
@@ -26,11 +26,11 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
             slices.extend(draft.slices_of(*item).into_iter().map(|slice| (payer.clone(), *item, slice)));
         }
         slices.sort_by_key(|(payer, item, slice)| (payer.clone(), *item, tier_of(draft, *slice), *slice));
-        let units = |slices: &[usize]| slices.iter().map(|slice| &draft.lines[*slice].quantity).sum::<Exact>();
+        let units = |slices: &[usize]| slices.iter().map(|slice| &draft.lines[*slice].quantity).total();
         let ladders = ladders(draft, &slices);
         let mut left: Vec<Exact> =
-            ladders.iter().map(|ladder| ladder.iter().map(|(_, members)| units(members)).sum::<Exact>()).collect();
-        let total: Exact = left.iter().sum();
+            ladders.iter().map(|ladder| ladder.iter().map(|(_, members)| units(members)).total()).collect();
+        let total: Exact = left.iter().total();
         let (model, bound) = (text(&clause["model"], "graduated"), text(&clause["bound"], "upper"));
         let climbed = climb(draft, clause, "units", payer.as_deref(), total.clone());
         let private: Vec<(Exact, Exact)> = cut(&climbed.parts, &total, list(clause, "tiers"), model, bound)
@@ -86,7 +86,7 @@ fn meet(draft: &Draft<'_>, clause: &Value, ladder: &Ladder, mut met: Vec<(Exact,
     let mut changes = Vec::new();
     for (_, members) in ladder {
         let weights: Vec<Exact> = members.iter().map(|slice| draft.lines[*slice].quantity.clone()).collect();
-        let mut open: Exact = weights.iter().sum();
+        let mut open: Exact = weights.iter().total();
         // The cuts of this public tier, and in each the members' units.
         let mut cuts: Vec<(Vec<Exact>, Exact)> = Vec::new();
         let mut left = weights.clone();
@@ -125,7 +125,7 @@ fn meet(draft: &Draft<'_>, clause: &Value, ladder: &Ladder, mut met: Vec<(Exact,
                 let places: Vec<usize> = (0..members.len()).filter(of_rate).collect();
                 let units: Vec<Exact> = places.iter().map(|at| own[*at].clone()).collect();
                 let publics: Vec<Exact> = places.iter().map(|at| publics[*at].clone()).collect();
-                let saved = publics.iter().sum::<Exact>() - rounded(&(units.iter().sum::<Exact>() * private), SCALE);
+                let saved = publics.iter().total() - rounded(&(units.iter().total() * private), SCALE);
                 if saved > whole(0) || clause["may_raise"] == true {
                     let saved = draft.line_of(saved);
                     let parts = draft.divided(&saved, if saved > whole(0) { &publics } else { &units });

@@ -1,13 +1,12 @@
 //! Commitments on usage over several prices (decision 2): up to the commitment at the price, beyond it times a factor,
 //! and what is missing where that is due.
 
-use num_traits::Zero;
 use serde_json::Value;
 
 use super::tiered_rate::{ladders, tier_of};
-use super::year::{climb, to_date};
+use super::year::{climb, tally, to_date};
 use crate::model::draft::Draft;
-use crate::model::exact::{Exact, divided, rounded, whole};
+use crate::model::exact::{Exact, Total as _, divided, rounded, whole};
 use crate::model::line::Line;
 use crate::model::pool::parts;
 use crate::model::rounding::SCALE;
@@ -31,7 +30,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     for item in draft.chosen(clause, None) {
         let payer = draft.items[item].member.payer.clone();
         let is_price = |line: &&Line| !draft.is_by(line, &["usage_commitment"]);
-        let whole_cost = draft.lines_of(item).filter(is_price).map(|line| &line.amount).sum::<Exact>().max(whole(0));
+        let whole_cost = draft.lines_of(item).filter(is_price).map(|line| &line.amount).total().max(whole(0));
         let mut slices = draft.slices_of(item);
         slices.sort_by_key(|slice| (tier_of(draft, *slice), *slice));
         if slices.is_empty() {
@@ -69,16 +68,16 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     charges.extend(without_units);
 
     // What of each charge lies within the commitment.
-    let counted = |of: &[usize]| of.iter().map(|at| &charges[*at].counts).sum::<Exact>();
-    let sizes: Vec<Exact> = cut.iter().map(|ladder| ladder.iter().map(|tier| counted(tier)).sum()).collect();
-    let used: Exact = sizes.iter().sum();
+    let counted = |of: &[usize]| of.iter().map(|at| &charges[*at].counts).total();
+    let sizes: Vec<Exact> = cut.iter().map(|ladder| ladder.iter().map(|tier| counted(tier)).total()).collect();
+    let used: Exact = sizes.iter().total();
     let climbed = climb(draft, clause, if by_unit { "units" } else { "spend" }, None, used.clone());
     let within = climbed.parts.by_step(&[Some(committed.clone()), None], &used).remove(0);
     let mut inside = vec![whole(0); charges.len()];
     for (ladder, mut open) in cut.iter().zip(parts(&within, &sizes)) {
         for tier in ladder {
             let weights: Vec<Exact> = tier.iter().map(|at| charges[*at].counts.clone()).collect();
-            let taken = open.clone().min(weights.iter().sum());
+            let taken = open.clone().min(weights.iter().total());
             open -= &taken;
             tier.iter().zip(parts(&taken, &weights)).for_each(|(at, part)| inside[*at] = part);
         }
@@ -91,14 +90,15 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         *base = divided(&own.cost, &[inside.clone(), beyond], SCALE).map_or_else(|| whole(0), |both| both[1].clone());
     }
     let more = number(&clause["overage_factor"], "1") - whole(1);
-    let added = -draft.line_of(-rounded(&(bases.iter().sum::<Exact>() * &more), SCALE));
-    for (own, part) in charges.iter().zip(draft.divided(&added, &bases)).filter(|(_, part)| !part.is_zero()) {
+    let added = -draft.line_of(-rounded(&(bases.iter().total() * &more), SCALE));
+    for (own, part) in charges.iter().zip(draft.divided(&added, &bases)) {
+        tally(draft, clause, own.item, (own.cost.clone(), part.clone()));
         draft.add(clause, own.item, Some(own.slice), part);
     }
 
     let price = match by_unit {
         false => whole(1),
-        true if used > whole(0) => charges.iter().map(|own| &own.cost).sum::<Exact>() / &used,
+        true if used > whole(0) => charges.iter().map(|own| &own.cost).total() / &used,
         true => whole(0),
     };
     to_date(draft, clause, None, rounded(&(climbed.unseen(&used) * price), SCALE));

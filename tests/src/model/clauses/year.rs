@@ -71,7 +71,7 @@ impl Steps {
     /// What a part of the year costs more where it moves up.
     fn moved(&self, (from, to): (&Exact, &Exact), by: &Exact) -> Exact {
         let parts = LadderParts::new(vec![(from + by, to + by), (to.clone(), from.clone())]);
-        if self.is_graduated { parts.unseen(&self.ends, &self.rates, &whole(0)) } else { whole(0) }
+        if self.is_graduated { parts.unseen(&self.ends, &self.rates, &parts, &whole(0)) } else { whole(0) }
     }
 }
 
@@ -101,9 +101,12 @@ fn moved(draft: &Draft<'_>, clause: &Value, balance: &str, new: &Exact) -> Exact
 
 /// What a cycle's bills come to on a clause's ladder.
 pub struct ClimbedSteps {
+    /// Where the cycle's own lines lie.
     pub parts: LadderParts,
+    /// The same less what comes back of other cycles.
+    net: LadderParts,
     steps: Steps,
-    /// What they make later cycles cost more or less.
+    /// What they make other cycles cost more or less.
     moved: Exact,
 }
 
@@ -111,7 +114,7 @@ impl ClimbedSteps {
     /// What the year comes to beside `units`, which are shown in the steps.
     pub fn unseen(&self, units: &Exact) -> Exact {
         let Steps { is_graduated, ends, rates, .. } = &self.steps;
-        let unseen = if *is_graduated { self.parts.unseen(ends, rates, units) } else { whole(0) };
+        let unseen = if *is_graduated { self.net.unseen(ends, rates, &self.parts, units) } else { whole(0) };
         unseen + &self.moved
     }
 }
@@ -120,7 +123,12 @@ impl ClimbedSteps {
 pub fn climb(draft: &mut Draft<'_>, clause: &Value, of: &str, payer: Option<&str>, whole: Exact) -> ClimbedSteps {
     let steps = Steps::of(clause);
     if clause["period"] != "contract_year" {
-        return ClimbedSteps { parts: LadderParts::anew(&whole), steps, moved: Exact::zero() };
+        return ClimbedSteps {
+            parts: LadderParts::anew(&whole),
+            net: LadderParts::anew(&whole),
+            steps,
+            moved: Exact::zero(),
+        };
     }
     let cycle = months(draft.cycle);
     let begins = cycle - (cycle - starts(draft, clause)) % 12;
@@ -128,9 +136,28 @@ pub fn climb(draft: &mut Draft<'_>, clause: &Value, of: &str, payer: Option<&str
     let (balance, to_date) = (name(of), name("year_to_date"));
     let Draft { balances: earlier, later, drawn: own, covered, .. } = *draft;
     let bills = YearBills { earlier, later, own, covered };
-    let parts = bills.climbed(&balance, &whole);
+
+    // Spend that comes back leaves the ladder before the cycle climbs it.
+    let is_its = |counted: Cycle, by: &str| {
+        of == "spend" && (begins..begins + 12).contains(&counted) && payer.is_none_or(|payer| payer == by)
+    };
+    let [back, of_steps] =
+        ["spend", "year_to_date"].map(|kind| draft.tallies.returned_of(text(&clause["id"], ""), kind, is_its));
+    let (whole, begin) = (whole - &back, draft.used_before(&balance).max(back.clone()));
+    let net = bills.climbed(&balance, &whole);
+    let parts = net.clone().with(&begin - back, begin);
+
     let moved = bills.of_cycle(&to_date) + moved(draft, clause, &balance, &(&whole - bills.of_cycle(&balance)));
     draft.post(&balance, whole);
     draft.post(&to_date, moved.clone());
-    ClimbedSteps { parts, steps, moved }
+    let moved = if steps.is_graduated { moved + of_steps } else { moved };
+    ClimbedSteps { parts, net, steps, moved }
+}
+
+/// Notes what an item brings to a ladder of spend over a year, and what the steps made of it.
+pub fn tally(draft: &mut Draft<'_>, clause: &Value, item: usize, (spend, of_steps): (Exact, Exact)) {
+    if clause["period"] == "contract_year" && clause["measure"] != "quantity" && clause["quantity"].is_null() {
+        draft.tallies.count(item, text(&clause["id"], ""), "spend", spend);
+        draft.tallies.count(item, text(&clause["id"], ""), "year_to_date", of_steps);
+    }
 }

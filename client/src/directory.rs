@@ -8,28 +8,21 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::usage::series::SeriesKey;
 use tokio::time::Instant;
-
-use crate::client::Client;
-use crate::error::Error;
-use crate::proto;
 
 /// Accounts of one question; what a node answers within a few milliseconds.
 pub const RESOLVE_ACCOUNTS_MAX: usize = 1_000;
 /// Accounts kept; beyond, all are forgotten and asked for again as needed (about 200 bytes each).
-const ACCOUNTS_KEPT_MAX: usize = 1_000_000;
+pub(crate) const ACCOUNTS_KEPT_MAX: usize = 1_000_000;
 /// How long an answer holds: accounts move, and whoever hears of it only months later has sent too much to the wrong
 /// place.
 pub const HOMES_KEPT: Duration = Duration::from_secs(3_600);
 /// How often a node is asked again that knows a hierarchy and not yet its catalogue: two seconds in all.
-const LAGGING_TRIES: u32 = 20;
-const LAGGING_PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const LAGGING_TRIES: u32 = 20;
+pub(crate) const LAGGING_PAUSE: Duration = Duration::from_millis(100);
 /// Scale of a definition whose meter is not known: the machine refuses its records, whatever their scale.
-const SCALE_UNKNOWN: u8 = 12;
+pub(crate) const SCALE_UNKNOWN: u8 = 12;
 
 /// A time in a hierarchy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,19 +68,19 @@ impl Home {
 }
 
 #[derive(Clone, Debug)]
-struct KnownAccount {
-    members: Arc<[Member]>,
+pub(crate) struct KnownAccount {
+    pub(crate) members: Arc<[Member]>,
     /// Before the question.
-    asked: Instant,
+    pub(crate) asked: Instant,
     /// The account's own slot answered, as it was then.
-    is_fresh: bool,
+    pub(crate) is_fresh: bool,
 }
 
 /// The caches of one client.
 #[derive(Debug, Default)]
 pub struct Directory {
-    accounts: Mutex<HashMap<AccountId, KnownAccount>>,
-    catalogues: Mutex<HashMap<[u8; 32], Arc<Catalogue>>>,
+    pub(crate) accounts: Mutex<HashMap<AccountId, KnownAccount>>,
+    pub(crate) catalogues: Mutex<HashMap<[u8; 32], Arc<Catalogue>>>,
 }
 
 impl Directory {
@@ -103,155 +96,15 @@ impl Directory {
         accounts.get(account).is_none_or(|known| known.members.iter().any(|member| member.holds(at)))
     }
 
-    fn known(&self, account: &AccountId) -> Option<KnownAccount> {
+    pub(crate) fn known(&self, account: &AccountId) -> Option<KnownAccount> {
         self.accounts.lock().get(account).filter(|known| known.asked.elapsed() < HOMES_KEPT).cloned()
     }
 
-    fn keep(&self, account: AccountId, members: Arc<[Member]>, asked: Instant, is_fresh: bool) {
+    pub(crate) fn keep(&self, account: AccountId, members: Arc<[Member]>, asked: Instant, is_fresh: bool) {
         let mut accounts = self.accounts.lock();
         if accounts.len() >= ACCOUNTS_KEPT_MAX {
             accounts.clear();
         }
         accounts.insert(account, KnownAccount { members, asked, is_fresh });
     }
-}
-
-impl Client {
-    /// Memberships of many accounts at once, into the cache: one question per thousand. Those that nobody seems to know
-    /// are asked for again in their own slots, unless that was done after `since`.
-    pub async fn prefetch(&self, accounts: &[AccountId], since: Instant) -> Result<(), Error> {
-        let directory = self.directory();
-        for fresh in [false, true] {
-            let is_missing = |account: &&AccountId| match directory.known(account) {
-                Some(known) => fresh && known.members.is_empty() && !(known.is_fresh && known.asked >= since),
-                None => true,
-            };
-            let mut missing: Vec<AccountId> = accounts.iter().filter(is_missing).cloned().collect();
-            missing.sort_unstable();
-            missing.dedup();
-            for chunk in missing.chunks(RESOLVE_ACCOUNTS_MAX) {
-                self.ask_for(chunk, fresh).await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Memberships of an account, from the cache where it has any that hold at `at`. That it has none is only true of
-    /// an answer of its own slot after `since`: what was applied before then is known.
-    pub async fn members(&self, account: &AccountId, at: Timestamp, since: Instant) -> Result<Arc<[Member]>, Error> {
-        let known = self.directory().known(account);
-        if let Some(known) = &known {
-            let fits = known.members.iter().any(|member| member.holds(at));
-            if fits || known.is_fresh && known.asked >= since {
-                return Ok(known.members.clone());
-            }
-        }
-        let one = std::slice::from_ref(account);
-        if known.is_none() {
-            let members = self.ask_for(one, false).await?;
-            if members.iter().any(|member| member.holds(at)) {
-                return Ok(members);
-            }
-        }
-        self.ask_for(one, true).await
-    }
-
-    /// Where records of a series with this usage time go. An account that nobody knows goes to its own slot, and a
-    /// meter that nobody knows to its account's, where the machine refuses them. Both are asked for again unless that
-    /// was done after `since`.
-    pub async fn home(&self, key: &SeriesKey, at: Timestamp, since: Instant) -> Result<Home, Error> {
-        let members = self.members(&key.account, at, since).await?;
-        let Some(member) = members.iter().find(|member| member.holds(at)) else {
-            let slot = slot_of(key.account.as_str());
-            // Valid for this instant alone: the account may be known by the next.
-            return Ok(Home { slot, scale: SCALE_UNKNOWN, from: at, until: Some(Timestamp(at.0.saturating_add(1))) });
-        };
-        let mut scale = self.scale(member, key).await?;
-        let known = self.directory().known(&key.account);
-        let mut tries = match member.catalogue {
-            // Every hierarchy has a catalogue: the node that answered lags behind.
-            None => LAGGING_TRIES,
-            Some(_) => u32::from(known.is_none_or(|known| !known.is_fresh || known.asked < since)),
-        };
-        while scale.is_none() && tries > 0 {
-            tries -= 1;
-            // A newer catalogue may declare the meter.
-            let members = self.ask_for(std::slice::from_ref(&key.account), true).await?;
-            if let Some(member) = members.iter().find(|member| member.holds(at)) {
-                scale = self.scale(member, key).await?;
-                if member.catalogue.is_some() {
-                    break;
-                }
-            }
-            if tries > 0 {
-                tokio::time::sleep(LAGGING_PAUSE).await;
-            }
-        }
-        let (slot, from, until) = (member.slot, member.from, member.until);
-        match scale {
-            Some(scale) => Ok(Home { slot, scale, from, until }),
-            None => Ok(Home { slot, scale: SCALE_UNKNOWN, from: at, until: Some(Timestamp(at.0.saturating_add(1))) }),
-        }
-    }
-
-    /// A catalogue version by hash, compiled once.
-    pub async fn catalogue(&self, hash: &[u8; 32]) -> Result<Arc<Catalogue>, Error> {
-        if let Some(catalogue) = self.directory().catalogues.lock().get(hash) {
-            return Ok(catalogue.clone());
-        }
-        let json = self.blob(hash).await?;
-        let broken = |why: String| {
-            let hash = blake3::Hash::from_bytes(*hash);
-            Error::invalid(format!("catalogue {hash} cannot be used by this client: {why}; use a newer client"))
-        };
-        let document: CatalogueDocument = serde_json::from_slice(&json).map_err(|error| broken(error.to_string()))?;
-        let catalogue = Catalogue::read(&document)
-            .map_err(|problems| broken(problems.first().map(ToString::to_string).unwrap_or_default()))?;
-        let catalogue = Arc::new(catalogue);
-        self.directory().catalogues.lock().insert(*hash, catalogue.clone());
-        Ok(catalogue)
-    }
-
-    async fn scale(&self, member: &Member, key: &SeriesKey) -> Result<Option<u8>, Error> {
-        let Some(hash) = &member.catalogue else { return Ok(None) };
-        let catalogue = self.catalogue(hash).await?;
-        // Attributes do not choose the meter; one that it does not keep is refused by the machine.
-        let none: &[(&str, &str)] = &[];
-        let meter = catalogue.meter_of(&key.service, &key.usage_type, &key.operation, &key.region, none);
-        Ok(meter.ok().and_then(|index| u8::try_from(catalogue.meter(index).scale).ok()))
-    }
-
-    /// Asks the accounts' own slots again, whatever is known.
-    pub(crate) async fn learn_anew(&self, accounts: &[AccountId]) -> Result<(), Error> {
-        for chunk in accounts.chunks(RESOLVE_ACCOUNTS_MAX) {
-            self.ask_for(chunk, true).await?;
-        }
-        Ok(())
-    }
-
-    /// Asks for up to a thousand accounts and keeps the answers; gives back those of the last.
-    async fn ask_for(&self, accounts: &[AccountId], fresh: bool) -> Result<Arc<[Member]>, Error> {
-        let names = accounts.iter().map(ToString::to_string).collect();
-        let asked = Instant::now();
-        let reply = self.resolve(names, fresh).await?;
-        if reply.accounts.len() != accounts.len() {
-            let (asked, came) = (accounts.len(), reply.accounts.len());
-            return Err(Error::invalid(format!("asked for {asked} accounts, {came} came back")));
-        }
-        let mut last: Arc<[Member]> = Arc::new([]);
-        for (account, resolved) in accounts.iter().zip(reply.accounts) {
-            let members: Result<Vec<Member>, Error> = resolved.memberships.iter().map(member).collect();
-            last = members?.into();
-            self.directory().keep(account.clone(), last.clone(), asked, fresh);
-        }
-        Ok(last)
-    }
-}
-
-fn member(wire: &proto::Membership) -> Result<Member, Error> {
-    let root =
-        AccountId::new(&wire.root).map_err(|bad| Error::invalid(format!("a membership names no root: {bad}")))?;
-    let slot = u16::try_from(wire.slot).map_err(|_| Error::invalid(format!("slot {} does not exist", wire.slot)))?;
-    let catalogue = wire.catalogue.as_ref().and_then(|version| version.hash.as_ref().try_into().ok());
-    Ok(Member { root, slot: Slot(slot), from: Timestamp(wire.from_ns), until: wire.until_ns.map(Timestamp), catalogue })
 }

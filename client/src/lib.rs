@@ -9,6 +9,7 @@ pub mod directory;
 pub mod error;
 pub mod files;
 pub mod proto;
+mod resolve;
 pub mod retry;
 pub mod routes;
 mod stubs;

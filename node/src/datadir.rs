@@ -8,11 +8,10 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use reckoner_raft::formats::{self, Formats};
-use reckoner_raft::store::ends;
+use reckoner_raft::store::{ends, files};
 use serde::{Deserialize, Serialize};
 
 use crate::config::Member;
-use crate::store::durable;
 
 /// Says what was begun on the directory; while it is there, nobody serves from it.
 const UNFINISHED: &str = "unfinished";
@@ -321,7 +320,7 @@ impl DataDir {
     /// It has ended.
     pub fn end_work(&self, _begun: WorkInProgress) -> Result<(), DataDirError> {
         let path = self.path.join(UNFINISHED);
-        let removed = std::fs::remove_file(&path).and_then(|()| durable::sync_folder(&self.path));
+        let removed = std::fs::remove_file(&path).and_then(|()| files::sync_dir(&self.path));
         removed.map_err(|source| DataDirError::Io { path, source })
     }
 
@@ -364,15 +363,7 @@ impl DataDir {
     }
 
     fn replace(&self, name: &str, bytes: &[u8]) -> Result<(), DataDirError> {
-        let write = || -> io::Result<()> {
-            let temporary = self.path.join(format!("{name}.new"));
-            let mut file = File::create(&temporary)?;
-            file.write_all(bytes)?;
-            file.sync_all()?;
-            std::fs::rename(&temporary, self.path.join(name))?;
-            durable::sync_folder(&self.path)
-        };
-        write().map_err(|source| DataDirError::of_disk(self.path.join(name), source))
+        files::replace(&self.path, name, bytes).map_err(|source| DataDirError::of_disk(self.path.join(name), source))
     }
 }
 

@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use reckoner_client::routes::Connector;
 use reckoner_raft::formats::Formats;
-use reckoner_raft::machine::BlockingWorkers;
+use reckoner_raft::machine::{BlockingWorkers, Workers};
 use reckoner_raft::net::peer::{GrpcTransport, TcpConnector};
 use reckoner_raft::net::transport::Transport;
 use reckoner_raft::store::disk::Room;
 use reckoner_raft::store::engine::EngineJournal;
+use reckoner_raft::store::files;
 use reckoner_raft::store::generation::SledSnapshots;
 use reckoner_raft::store::journal::{Fatal, Journal};
 use reckoner_raft::store::snapshot::SnapshotStore;
@@ -25,9 +26,8 @@ use crate::net::Listener;
 use crate::store::bills::{BillStore, DiskBills};
 use crate::store::blobs::{BlobStore, SledBlobs};
 use crate::store::database::DiskAccess;
-use crate::store::durable;
 use crate::store::probe::{SmallRead, read_folder};
-use crate::workers::{ThreadWorkers, Workers};
+use crate::workers::ThreadWorkers;
 
 /// The folder of snapshots, which also says which groups were here.
 const SNAPSHOTS: &str = "snapshots";
@@ -60,7 +60,7 @@ pub struct Environment {
     /// For folds and documents.
     pub workers: Arc<dyn Workers>,
     /// For replication's own disk work, which must not wait behind folds.
-    pub replication_workers: Arc<dyn reckoner_raft::machine::Workers>,
+    pub replication_workers: Arc<dyn Workers>,
     /// When replication takes snapshots: a simulation has not the time to fill a log.
     pub limits: Limits,
     pub listener: Listener,
@@ -171,7 +171,7 @@ fn open_log(data: &DataDir, formats: &Formats, fatal: Fatal, has_others: bool) -
     data.doubt()?;
     tracing::error!(%damage, "a new log takes the place of this one; what was in it comes from the other nodes");
     if !is_gone {
-        let aside = durable::set_aside(&path).map_err(|source| DataDirError::of_disk(path.clone(), source))?;
+        let aside = files::set_aside(&path).map_err(|source| DataDirError::of_disk(path.clone(), source))?;
         tracing::info!(aside = %aside.display(), "the damaged log is kept here");
     }
     EngineJournal::open_watched(&path, formats.clone(), fatal).map_err(|source| DataDirError::of_disk(path, source))

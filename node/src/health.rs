@@ -456,7 +456,7 @@ impl Context {
             stores: self.stores.errors(),
             is_short_of_memory: self.admission.memory_is_short(),
             is_short_of_disk: self.disks.is_short(),
-            clocks: clock_sync::errors(self),
+            clocks: clock_sync::errors(self, &self.voters()),
             log_waits: self.host.log_waits(),
             lost_documents: self.lost_documents.lock().clone(),
             unreadable_bills: self.unreadable_bills.lock().clone(),

@@ -7,17 +7,22 @@
 #![recursion_limit = "256"]
 
 pub mod api;
+pub mod backfill;
 mod cgroup;
 pub mod clock;
 pub mod clock_sync;
+pub mod clock_watch;
 pub mod cluster_time;
 pub mod config;
 pub mod context;
+pub mod counts;
 pub mod data;
 pub mod datadir;
 pub mod demo;
 pub mod disk;
 mod disk_watch;
+pub mod document_sweep;
+pub mod draws;
 pub mod environment;
 pub mod fatal_error;
 pub mod health;
@@ -34,13 +39,16 @@ pub mod node;
 #[cfg(test)]
 mod node_test;
 pub mod offline;
+pub mod peer_calls;
 pub mod peer_channel;
 pub mod rebalancer;
 pub mod rebuild;
 pub mod rebuild_queue;
+pub mod recall;
 mod reconciler;
 pub mod recover;
 pub mod replica_manager;
+pub mod resources;
 pub mod restore;
 pub mod slot_migration;
 pub mod store;

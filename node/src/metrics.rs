@@ -167,7 +167,7 @@ fn node(context: &Context) {
     counter!(BATCHES).absolute(context.counts.batches.load(Ordering::Relaxed));
     counter!(RECORDS).absolute(context.counts.records.load(Ordering::Relaxed));
     counter!(FULL).absolute(context.counts.full.load(Ordering::Relaxed));
-    if let Some(reading) = clock_sync::read(context, &clock_sync::voters(context)) {
+    if let Some(reading) = clock_sync::read(context, &context.voters()) {
         gauge!(CLOCKS_TRUSTED).set(number(reading.is_trusted));
         for (node, ahead) in reading.off {
             gauge!(CLOCK_OFF, "node" => node.to_string()).set(ahead as f64 / 1e9);

@@ -16,6 +16,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tonic::transport::server::Connected;
 
+use reckoner_raft::net::peer::Io;
+
 /// Connections at once; each costs buffers of some hundred KiB when busy. More wait in the system's queue.
 pub const CONNECTIONS_MAX: usize = 4_096;
 
@@ -25,10 +27,6 @@ pub const KEEPALIVE: Duration = Duration::from_secs(10);
 /// Flow control of a stream and of a connection: a few batches of 4 MiB in flight.
 pub const STREAM_WINDOW_BYTES: u32 = 8 << 20;
 pub const CONNECTION_WINDOW_BYTES: u32 = 32 << 20;
-
-/// Reads and writes.
-pub trait Io: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Io for T {}
 
 /// An accepted connection.
 pub struct AcceptedConnection {

@@ -17,18 +17,16 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::api::server::{self, Server};
-use crate::clock_sync;
 use crate::cluster_time::ClusterTime;
 use crate::config::{BadSetting, Config, SHARDS};
-use crate::context::{Context, Counts, Draws, Shards};
+use crate::context::Context;
+use crate::counts::Counts;
 use crate::data::admission::Admission;
-use crate::data::blobs;
 use crate::data::check_results::AllChecks;
 use crate::datadir::{DataDir, DataDirError, Identity};
 use crate::disk::Disks;
-use crate::disk_watch;
+use crate::draws::Draws;
 use crate::environment::Environment;
-use crate::health;
 use crate::identity_check::{self, Fenced};
 use crate::joining::{self, JoinError};
 use crate::meta::group::{self as meta_group, Meta};
@@ -36,14 +34,14 @@ use crate::meta::job::DOCUMENT_BYTES_MAX;
 use crate::meta::waits::{Turns, Waits};
 use crate::net::Listener;
 use crate::rebuild_queue::RebuildQueue;
-use crate::replica_manager;
+use crate::resources::Resources;
 use crate::store::bills::BillStore as _;
 use crate::store::catalogues::Catalogues;
 use crate::store::probe::Probes;
 use crate::store::timed_journal::TimedJournal;
 use crate::store::write_behind::WriteBehind;
 use crate::supervisor::{self, Supervisor};
-use crate::upgrade;
+use crate::{clock_watch, disk_watch, document_sweep, health, replica_manager, upgrade};
 
 /// Largest entry: a document and what surrounds it. Two of them fit a message between peers.
 const ENTRY_BYTES_MAX: usize = DOCUMENT_BYTES_MAX + (64 << 10);
@@ -150,9 +148,9 @@ impl Node {
             .await
             .map_err(|error| StartError::Actors(error.to_string()))?;
         let server = server::serve(&context, listener);
-        tokio::spawn(clock_sync::keep_asking(Arc::downgrade(&context)));
+        tokio::spawn(clock_watch::keep_asking(Arc::downgrade(&context)));
         tokio::spawn(disk_watch::watch(Arc::downgrade(&context)));
-        tokio::spawn(blobs::keep_tidy(Arc::downgrade(&context)));
+        tokio::spawn(document_sweep::keep_tidy(Arc::downgrade(&context)));
         if is_in_doubt {
             tokio::spawn(replica_manager::find_lost_groups(Arc::downgrade(&context)));
         }
@@ -243,7 +241,7 @@ impl Node {
         self.let_go();
     }
 
-    /// Breaks the circle between the shards and what they share, so that files close.
+    /// Drops the shards, so that files close although a task may hold the context for a moment more.
     fn let_go(&self) {
         self.context.stopping.cancel();
         for shard in self.context.shards.all() {
@@ -393,7 +391,7 @@ fn share(
         .map_err(|error| StartError::Setting(BadSetting { setting: "advertise", message: error.to_string() }))?;
     let stopping = CancellationToken::new();
     let run = environment.seed.unwrap_or_else(rand::random);
-    let context = Context {
+    let resources = Resources {
         run,
         node: identity.node_id,
         cluster: identity.cluster_id()?,
@@ -406,7 +404,6 @@ fn share(
         address,
         host,
         meta,
-        shards: Shards::default(),
         client,
         catalogues: Arc::new(Catalogues::new(environment.blobs.clone())),
         stores: Probes::new(environment.small_reads),
@@ -428,5 +425,5 @@ fn share(
         disks: Disks::new(environment.room, stopping.clone()),
         stopping,
     };
-    Ok((Arc::new(context), environment.listener))
+    Ok((Arc::new(Context { resources: Arc::new(resources), shards: Arc::default() }), environment.listener))
 }

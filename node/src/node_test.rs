@@ -16,7 +16,7 @@ use reckoner_client::proto::usage_client::UsageClient;
 use reckoner_client::proto::{
     BillForm, Document, ExplainRequest, PushRequest, PushRowsRequest, ShowBillsRequest, UsageRow, VerdictKind,
 };
-use reckoner_raft::machine::InPlaceWorkers as ReplicationInPlace;
+use reckoner_raft::machine::InPlaceWorkers;
 use reckoner_raft::net::peer::{GrpcTransport, TcpConnector};
 use reckoner_raft::store::disk::Room;
 use reckoner_raft::store::memory::MemoryDisk;
@@ -42,7 +42,6 @@ use crate::local::{LocalCluster, LocalConfig};
 use crate::node::{Node, StartError, listen};
 use crate::store::bills::MemoryBills;
 use crate::store::blobs::MemoryBlobs;
-use crate::workers::InPlaceWorkers;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -414,7 +413,7 @@ async fn a_refused_flush_stops_the_node() {
         may_be_old: false,
         others: Default::default(),
         workers: Arc::new(InPlaceWorkers),
-        replication_workers: Arc::new(ReplicationInPlace),
+        replication_workers: Arc::new(InPlaceWorkers),
         limits: Limits::default(),
         listener,
         fatal_error,

@@ -19,13 +19,13 @@ use tokio::time::{Instant, timeout};
 
 use crate::api::status::ApiError;
 use crate::context::Context;
-use crate::data::{contents, shard_client};
+use crate::data::contents;
 use crate::internal::ProposeRequest;
 use crate::internal::internal_client::InternalClient;
 use crate::meta::command::{self, Command, ConfirmVoters, NodeSeen, NodeState, Outcome, PlaceReplicas, ReplicasRow};
-use crate::meta::group as meta;
-use crate::meta::plan;
 use crate::meta::state::MetaState;
+use crate::meta::{group as meta, plan};
+use crate::peer_calls;
 use crate::reconciler::{Reconcile, Wake};
 
 /// How often a node looks at its groups when the map did not change: a learner catches up meanwhile.
@@ -262,7 +262,7 @@ pub async fn propose(context: &Arc<Context>, command: Command) -> Result<Outcome
     } else {
         let leader = context.meta.leader().filter(|(node, _)| *node != context.node);
         let (_, address) = leader.ok_or_else(|| ApiError::unavailable("nobody leads the meta group now; try again"))?;
-        let mut client = InternalClient::new(shard_client::channel(context, &address)?);
+        let mut client = InternalClient::new(peer_calls::channel(context, &address)?);
         let call = client.propose(ProposeRequest { entry: command::encode(command) });
         let reply = match timeout(CHANGE_TIMEOUT, call).await {
             Err(_) => return Err(ApiError::unavailable(format!("{address} did not answer in {CHANGE_TIMEOUT:?}"))),

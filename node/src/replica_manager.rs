@@ -18,16 +18,14 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::context::Context;
-use crate::data::contents;
 use crate::data::cycle_clock::CycleClock;
 use crate::data::owner;
 use crate::data::shard::Shard;
-use crate::data::shard_client;
 use crate::meta::group::GROUP as META;
 use crate::meta::state::MetaState;
-use crate::rebuild;
 use crate::rebuild_queue::{CorruptReplica, Corruption};
 use crate::reconciler::Reconciler;
+use crate::{backfill, peer_calls, rebuild};
 
 /// How often the groups are compared with the map when nothing changed: an open that failed is tried again.
 const RECONCILE_INTERVAL: Duration = Duration::from_secs(2);
@@ -167,7 +165,7 @@ pub async fn find_lost_groups(context: Weak<Context>) {
     loop {
         tokio::time::sleep(RECONCILE_INTERVAL).await;
         let Some(context) = context.upgrade() else { return };
-        if !matches!(timeout(MAP_TIMEOUT, shard_client::latest_map(&context)).await, Ok(Ok(()))) {
+        if !matches!(timeout(MAP_TIMEOUT, peer_calls::latest_map(&context)).await, Ok(Ok(()))) {
             continue;
         }
         let state = context.meta.state();
@@ -233,7 +231,8 @@ impl OpenReplicas {
         founders: Option<BTreeMap<NodeId, String>>,
         myself: &ActorRef<Message>,
     ) -> Result<(), ActorProcessingErr> {
-        let (machine, parts) = owner::start(id, &self.context, myself.get_cell()).await?;
+        let registry = Arc::new(Arc::downgrade(&self.context.shards));
+        let (machine, parts) = owner::start(id, &self.context, registry, myself.get_cell()).await?;
         // It may have panicked while it was opened the last time.
         self.context.rebuild_queue.found(id);
         self.opening.insert(id);
@@ -258,7 +257,7 @@ impl OpenReplicas {
                 let clock = self.start_clock(shard.clone(), myself).await?;
                 let completeness = shard.completeness().clone();
                 self.context.shards.put(shard);
-                tokio::spawn(contents::complete(Arc::downgrade(&self.context), id, completeness));
+                tokio::spawn(backfill::complete(Arc::downgrade(&self.context), id, completeness));
                 self.open.insert(id, Open { machine, clock });
                 // What it applied while it was opened may have shown that its state is wrong.
                 if self.context.rebuild_queue.is_running(id) {
@@ -317,7 +316,7 @@ impl OpenReplicas {
         if self.leaving.is_empty() {
             return;
         }
-        match timeout(MAP_TIMEOUT, shard_client::latest_map(&self.context)).await {
+        match timeout(MAP_TIMEOUT, peer_calls::latest_map(&self.context)).await {
             Ok(Ok(())) => (),
             Ok(Err(error)) => return tracing::debug!(error = %error.status(), "files of replicas elsewhere stay"),
             Err(_) => return tracing::debug!("files of replicas elsewhere stay: no answer"),

@@ -8,8 +8,8 @@ use futures::future::join_all;
 use tokio::time::sleep;
 
 use crate::context::Context;
-use crate::data::shard_client;
 use crate::datadir::DataDir;
+use crate::peer_calls;
 
 /// Between two times that the others are asked.
 const ASK_INTERVAL: Duration = Duration::from_secs(5);
@@ -44,7 +44,7 @@ async fn read_by_all(context: &Context) -> Option<u32> {
     let state = context.meta.state();
     let own = context.host.formats().newest();
     let others = state.nodes().filter(|row| row.id != context.node);
-    let asked = others.map(|row| async { shard_client::greet(context, row).await.map(|reply| reply.format) });
+    let asked = others.map(|row| async { peer_calls::greet(context, row).await.map(|reply| reply.format) });
     let read: Option<Vec<u32>> = join_all(asked).await.into_iter().collect();
     // A meta group that is only starting names nobody.
     state.nodes().next()?;

@@ -4,17 +4,9 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
 use tokio::sync::{Semaphore, oneshot};
 
-/// A piece of blocking work.
-pub type Job = Box<dyn FnOnce() + Send>;
-
-/// Runs blocking work somewhere, once.
-pub trait Workers: Send + Sync + 'static {
-    /// Completes when `job` has run, or was lost because it panicked.
-    fn run(&self, job: Job) -> BoxFuture<'static, ()>;
-}
+use reckoner_raft::machine::Workers;
 
 /// Processors that this process may use.
 pub fn processors() -> usize {
@@ -40,13 +32,13 @@ impl ThreadWorkers {
 }
 
 impl Workers for ThreadWorkers {
-    fn run(&self, job: Job) -> BoxFuture<'static, ()> {
+    fn run(&self, job: Box<dyn FnOnce() + Send>) {
         let room = self.room.clone();
-        Box::pin(async move {
+        tokio::spawn(async move {
             // The semaphore is never closed.
             let _permit = room.acquire_owned().await;
             let _ = tokio::task::spawn_blocking(job).await;
-        })
+        });
     }
 }
 
@@ -80,16 +72,6 @@ impl FoldTurns {
     }
 }
 
-/// Runs each job where it is asked for.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct InPlaceWorkers;
-
-impl Workers for InPlaceWorkers {
-    fn run(&self, job: Job) -> BoxFuture<'static, ()> {
-        Box::pin(async move { job() })
-    }
-}
-
 /// Why a job has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JobLost {
@@ -106,20 +88,23 @@ pub async fn run<T: Send + 'static>(
     job: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, JobLost> {
     let (give, take) = oneshot::channel();
-    workers
-        .run(Box::new(move || {
-            // Whoever asked may have gone; then the result is nobody's.
-            let _ = give.send(catch_unwind(AssertUnwindSafe(job)).map_err(|panic| {
-                let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-                JobLost::Panicked(text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default())
-            }));
-        }))
-        .await;
+    workers.run(Box::new(move || {
+        // Whoever asked may have gone while the job waited, or goes while it runs.
+        if give.is_closed() {
+            return;
+        }
+        let _ = give.send(catch_unwind(AssertUnwindSafe(job)).map_err(|panic| {
+            let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
+            JobLost::Panicked(text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default())
+        }));
+    }));
     take.await.unwrap_or_else(|_| Err(JobLost::Stopped))
 }
 
 #[cfg(test)]
 mod tests {
+    use reckoner_raft::machine::InPlaceWorkers;
+
     use super::*;
 
     #[test]

@@ -21,7 +21,7 @@ use crate::machine::{CommittedEntry, Frozen, Halt, Machine, Position, Workers, o
 use crate::store::log::entry_bytes;
 use crate::store::pages::{ChunkReader, PageWriter};
 use crate::store::snapshot::{SnapshotStore, SnapshotWriter, StoredSnapshot};
-use crate::types::{GroupId, LogId, Outcome, Snapshot, SnapshotMeta, StoredMembers, Types};
+use crate::types::{GroupId, LogId, Outcome, SnapshotMeta, StoredMembers, Types};
 use crate::wire;
 
 /// Entries handed to the machine in one call: enough to amortise the call, few enough that answers flow.
@@ -342,3 +342,7 @@ pub(crate) fn snapshot_of(stored: Arc<dyn StoredSnapshot>) -> io::Result<Snapsho
 pub(crate) fn position(id: &LogId) -> Position {
     Position { index: id.index, term: id.leader_id.term }
 }
+
+pub(crate) type Snapshot = openraft::alias::SnapshotOf<Types, SnapshotData>;
+
+pub(crate) type Raft = openraft::Raft<Types, Applier>;

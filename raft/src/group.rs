@@ -15,14 +15,14 @@ use openraft::{ReadPolicy, ServerState};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout as within};
 
-use crate::applier::{self, index_of, position};
+use crate::applier::{self, Raft, index_of, position};
 use crate::error::Error;
 use crate::image::Image;
 use crate::machine::{Position, Workers, on_worker};
 use crate::seeds::Seeds;
 use crate::store::log::GroupLog;
 use crate::store::snapshot::SnapshotStore;
-use crate::types::{Data, GroupId, NodeId, Raft, Types, Vote};
+use crate::types::{Data, GroupId, NodeId, Types, Vote};
 
 /// How long openraft may take to note a snapshot that is already on disk.
 const NOTE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -12,21 +12,21 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::applier::Applier;
+use crate::applier::{Applier, Raft};
 use crate::error::Error;
 use crate::formats::Formats;
 use crate::group::{Group, Inner as GroupInner, Role, Status};
+use crate::incoming_snapshots::Transfers;
 use crate::machine::{Machine, Workers, on_worker};
 use crate::net::network::{Caller, Network};
 use crate::net::transport::Transport;
 use crate::pending_snapshots::PendingSnapshots;
-use crate::receive::Transfers;
 use crate::seeds::Seeds;
 use crate::store::journal::{self, Journal};
 use crate::store::log::{CacheBudget, GroupLog};
 use crate::store::snapshot::{SnapshotStore, StoredSnapshot};
 use crate::timings::{Limits, Timings};
-use crate::types::{ClusterId, GroupId, NodeId, Peer, Raft};
+use crate::types::{ClusterId, GroupId, NodeId, Peer};
 use crate::wire;
 
 /// How often the host looks whether a group wants a snapshot.

@@ -76,7 +76,7 @@ pub trait ChunkSource: Send {
     fn next(&mut self) -> io::Result<Option<(u32, Bytes)>>;
 }
 
-/// Runs blocking work: snapshot writes and verification.
+/// Runs blocking work, off the threads of the runtime.
 pub trait Workers: Send + Sync + 'static {
     /// Runs `job` once, elsewhere or in place.
     fn run(&self, job: Box<dyn FnOnce() + Send>);

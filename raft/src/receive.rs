@@ -2,14 +2,11 @@
 //!
 //! The identity of cluster and node is checked first, so that a reused address cannot join by accident.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
-use openraft::errors::{Fatal, RaftError};
 use openraft::raft::AppendEntriesResponse;
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::applier::snapshot_of;
@@ -17,96 +14,19 @@ use crate::doubt::stored_end;
 use crate::formats::Malformed;
 use crate::group::Group;
 use crate::host::Host;
+use crate::incoming_snapshots::Transfer;
 use crate::machine::on_worker;
+use crate::refused_call::RefusedCall;
 use crate::store::snapshot::{SnapshotWriter, StoredSnapshot};
-use crate::types::{GroupId, NodeId, Types, Vote};
+use crate::types::{GroupId, NodeId, Vote};
+use crate::wire;
 use crate::wire::proto::peer_reply::Answer;
 use crate::wire::proto::peer_request::Call;
-use crate::wire::proto::{PeerReply, PeerRequest, RefusalCode};
-use crate::wire::{self, proto};
+use crate::wire::proto::{self, PeerReply, PeerRequest, RefusalCode};
 
 /// Terms that a call may be ahead. Elections without end reach them in thousands of years; a damaged call that took a
 /// group to the last term there is would leave none for the next leader.
 const TERMS_AHEAD_MAX: u64 = 1 << 40;
-
-/// A snapshot on its way in; one a group, a new one replaces the old.
-struct Transfer {
-    number: u64,
-    vote: Vote,
-    manifest: proto::Manifest,
-    writer: Box<dyn SnapshotWriter>,
-    next_page: u64,
-}
-
-/// The snapshots on their way in.
-#[derive(Default)]
-pub(crate) struct Transfers {
-    /// `None` while a part is being written.
-    open: Mutex<BTreeMap<GroupId, Option<Transfer>>>,
-    numbers: AtomicU64,
-}
-
-impl Transfers {
-    pub fn clear(&self) {
-        self.open.lock().clear();
-    }
-
-    fn take(&self, group: GroupId, number: u64) -> Result<Transfer, RefusedCall> {
-        let mut open = self.open.lock();
-        match open.get_mut(&group) {
-            Some(slot) if slot.as_ref().is_some_and(|transfer| transfer.number == number) => {
-                Ok(slot.take().expect("looked at right before"))
-            }
-            _ => Err(RefusedCall(
-                RefusalCode::NoTransfer,
-                format!("no transfer {number} of group {group} is under way; begin again"),
-            )),
-        }
-    }
-
-    /// Forgets a transfer that was taken for good, unless another began meanwhile.
-    fn end(&self, group: GroupId) {
-        let mut open = self.open.lock();
-        if matches!(open.get(&group), Some(None)) {
-            open.remove(&group);
-        }
-    }
-
-    /// Puts a transfer back, unless another began meanwhile.
-    fn put_back(&self, group: GroupId, transfer: Transfer) {
-        let mut open = self.open.lock();
-        if let Some(slot @ None) = open.get_mut(&group) {
-            *slot = Some(transfer);
-        }
-    }
-}
-
-/// Why a call is not carried out.
-struct RefusedCall(RefusalCode, String);
-
-impl From<Malformed> for RefusedCall {
-    fn from(error: Malformed) -> Self {
-        RefusedCall(RefusalCode::Malformed, error.to_string())
-    }
-}
-
-impl From<io::Error> for RefusedCall {
-    fn from(error: io::Error) -> Self {
-        RefusedCall(RefusalCode::Storage, error.to_string())
-    }
-}
-
-impl From<Fatal<Types>> for RefusedCall {
-    fn from(error: Fatal<Types>) -> Self {
-        RefusedCall(RefusalCode::Stopped, error.to_string())
-    }
-}
-
-impl From<RaftError<Types>> for RefusedCall {
-    fn from(error: RaftError<Types>) -> Self {
-        RefusedCall(RefusalCode::Stopped, error.to_string())
-    }
-}
 
 impl Host {
     /// Carries out a peer's call. Never fails: what is wrong travels back as a refusal.

@@ -115,5 +115,3 @@ pub(crate) type Entry = openraft::alias::EntryOf<Types>;
 pub(crate) type Members = openraft::Membership<NodeId, Peer>;
 pub(crate) type StoredMembers = openraft::alias::StoredMembershipOf<Types>;
 pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<Types>;
-pub(crate) type Snapshot = openraft::alias::SnapshotOf<Types, crate::applier::SnapshotData>;
-pub(crate) type Raft = openraft::Raft<Types, crate::applier::Applier>;

@@ -5,7 +5,8 @@
 use reckoner_shard::billing::bill::BillBody;
 use reckoner_shard::billing::difference::after;
 use reckoner_shard::billing::fold::fold;
-use reckoner_shard::machine::query::{FoldSource, View};
+use reckoner_shard::machine::fold_source::FoldSource;
+use reckoner_shard::machine::query::View;
 
 use crate::machine::Store;
 

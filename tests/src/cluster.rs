@@ -22,8 +22,7 @@ use reckoner_node::joining;
 use reckoner_node::net::{AcceptedConnection, Listener};
 use reckoner_node::node::Node;
 use reckoner_node::store::blobs::MemoryBlobs;
-use reckoner_node::workers::InPlaceWorkers;
-use reckoner_raft::machine::InPlaceWorkers as InPlaceDiskWorkers;
+use reckoner_raft::machine::InPlaceWorkers;
 use reckoner_raft::net::peer::{Connector, GrpcTransport, Io};
 use reckoner_raft::store::disk::Room;
 use reckoner_raft::timings::Limits;
@@ -317,7 +316,7 @@ impl Machine {
             others,
             may_be_old: *self.victim.may_be_old.lock(),
             workers: Arc::new(InPlaceWorkers),
-            replication_workers: Arc::new(InPlaceDiskWorkers),
+            replication_workers: Arc::new(InPlaceWorkers),
             limits: Limits {
                 snapshot_log_bytes: settings.snapshot_bytes,
                 snapshot_interval: Duration::from_secs(5),

@@ -2,6 +2,7 @@
 //! decimals of their currency; each table sums to what is to be paid.
 
 use clap::ValueEnum;
+use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::Timestamp;
@@ -11,7 +12,6 @@ use reckoner_shard::contract::balance::BalanceKind;
 use serde::Serialize;
 
 use super::output::Out;
-use crate::files::bundle::hex;
 use crate::proto;
 
 /// What the rows of a bill's table are.

@@ -1,6 +1,7 @@
 //! `bills estimate`, `show`, `list` and `explain`; what makes bills, and what proves them, have files of their own.
 
 use clap::{Args, Subcommand};
+use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::{AccountId, GroupName};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::BillBody;
@@ -16,7 +17,6 @@ use super::summary::{SummaryRow, show_summaries, summary};
 use super::{Exit, Globals, close, export};
 use crate::client::Client;
 use crate::error::Error;
-use crate::files::bundle::hex;
 use crate::proto;
 use crate::wire::bills::body_of;
 

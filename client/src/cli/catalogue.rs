@@ -1,6 +1,7 @@
 //! `catalogue list` and `catalogue show`; `catalogue import` has a file of its own.
 
 use clap::{Args, Subcommand};
+use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::CatalogueName;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use serde::Serialize;
@@ -8,7 +9,6 @@ use serde::Serialize;
 use super::output::Out;
 use super::{Exit, Globals, import};
 use crate::error::Error;
-use crate::files::bundle::hex;
 use crate::proto;
 
 /// `catalogue ...`

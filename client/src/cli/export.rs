@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
+use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::{AccountId, BadId};
 use reckoner_shard::base::money::{BadNumber, Money};
 use reckoner_shard::base::time::CycleId;
@@ -16,7 +17,7 @@ use super::Exit;
 use super::output::Out;
 use crate::client::Client;
 use crate::error::Error;
-use crate::files::bundle::{Bundle, BundledBill, BundledTerms, FORMAT, Verdict, hex};
+use crate::files::bundle::{Bundle, BundledBill, BundledTerms, FORMAT, Verdict};
 use crate::proto::{self, PostedBefore};
 use crate::wire::bills::body_of;
 

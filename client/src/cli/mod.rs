@@ -53,6 +53,7 @@ mod payer;
 pub mod printed;
 mod problems;
 pub mod push;
+pub mod push_arguments;
 pub mod schema;
 pub mod shards;
 pub mod simulate;

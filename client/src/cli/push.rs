@@ -14,8 +14,8 @@ use serde::Serialize;
 
 use super::output::Out;
 use super::problems::{PROBLEMS_LISTED, Problem, Problems, UNREADABLE};
+use super::push_arguments::PushArguments;
 use super::survey::{KnownBy, Survey, survey};
-use super::usage::PushArguments;
 use super::{Exit, Globals};
 use crate::batch::batcher::Batcher;
 use crate::batch::gather::{BatchSettings, Totals};

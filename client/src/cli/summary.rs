@@ -1,12 +1,12 @@
 //! Bills in a row each.
 
+use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::time::Timestamp;
 use serde::Serialize;
 
 use super::bill_table::money;
 use super::output::Out;
-use crate::files::bundle::hex;
 use crate::proto;
 
 #[derive(Serialize)]

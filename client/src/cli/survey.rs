@@ -9,7 +9,7 @@ use reckoner_shard::base::id::{ShardId, Slot};
 use reckoner_shard::usage::ids::ID_BYTES;
 
 use super::problems::{PROBLEMS_LISTED, Problems, UNREADABLE};
-use super::usage::PushArguments;
+use super::push_arguments::PushArguments;
 use crate::client::Client;
 use crate::directory::RESOLVE_ACCOUNTS_MAX;
 use crate::error::Error;

@@ -1,18 +1,15 @@
 //! `usage push` and `usage get`: arguments and output. How a file is pushed lives in `push`.
 
-use std::path::PathBuf;
-
 use clap::{Args, Subcommand};
-use reckoner_shard::base::id::{AccountId, ProducerId};
+use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::output::Out;
+use super::push_arguments::PushArguments;
 use super::{Exit, Globals, push};
 use crate::error::Error;
-use crate::files::columns::ColumnName;
-use crate::files::usage::Format;
 use crate::proto;
 
 /// Counters of one answer.
@@ -26,28 +23,6 @@ pub enum UsageCommand {
     Push(PushArguments),
     /// Read the counters of a hierarchy
     Get(GetArguments),
-}
-
-/// Arguments of `usage push`.
-#[derive(Args, Clone, Debug)]
-pub struct PushArguments {
-    /// The file; - is standard input, which is read to its end before anything is sent
-    #[arg(short = 'f', long, value_name = "FILE")]
-    pub file: PathBuf,
-    /// How it is written; by default as its name or its first letter says
-    #[arg(long, value_enum)]
-    pub format: Option<Format>,
-    /// Of CSV with other names in its header: a field of the record and its column, like quantity=Menge; may be given
-    /// several times. Columns without a field are then left out
-    #[arg(long = "column", value_name = "FIELD=NAME")]
-    pub columns: Vec<ColumnName>,
-    /// Who sends the records: an id names one record of a producer and a customer. Default: usage-push. By line: a name
-    /// for a file that only grows
-    #[arg(long, value_name = "NAME")]
-    pub producer: Option<ProducerId>,
-    /// Know records by their lines although they have ids: an edited file is a new one, and all of it counts again
-    #[arg(long)]
-    pub by_line: bool,
 }
 
 /// Arguments of `usage get`.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::tree::Hierarchy;
+use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::{Money, print_scaled};
 use reckoner_shard::base::problem::Problem;
@@ -21,7 +22,7 @@ use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::contract::terms::Contract;
 use reckoner_shard::machine::archive::read_archive;
-use reckoner_shard::machine::query::{FoldContract, FoldCounter, FoldSource};
+use reckoner_shard::machine::fold_source::{FoldContract, FoldCounter, FoldSource};
 use reckoner_shard::machine::state::{CatalogueVersion, MACHINE_VERSION};
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
@@ -457,11 +458,6 @@ impl BundledCounter {
 fn said(what: &str, problems: &[Problem]) -> Error {
     let first = problems.iter().find(|problem| problem.is_error()).map_or_else(String::new, Problem::to_string);
     Error::invalid(format!("the {what} has problems: {first}"))
-}
-
-/// Bytes as hexadecimal digits.
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Hexadecimal digits as bytes.

@@ -24,7 +24,7 @@ use crate::data::shard::Shard;
 use crate::data::{contents, shard_client};
 use crate::meta::command::JobRow;
 use crate::meta::state::MetaState;
-use crate::workers;
+use crate::{peer_calls, workers};
 
 /// Format of what is told here.
 const FORMAT: u32 = 1;
@@ -43,7 +43,7 @@ type Parts<T> = BoxStream<'static, Result<T, Status>>;
 
 /// What a backup keeps of the cluster itself, as of now.
 pub async fn tables(context: &Arc<Context>) -> Result<BackupReply, ApiError> {
-    shard_client::latest_map(context).await?;
+    peer_calls::latest_map(context).await?;
     let state = context.meta.state();
     let Some(cluster) = state.cluster() else {
         return Err(ApiError::unavailable("the cluster is being founded; try again"));

@@ -16,10 +16,9 @@ use tonic::{Request, Response, Status, async_trait};
 use super::status::ApiError;
 use crate::context::Context;
 use crate::data::blobs;
-use crate::data::shard_client;
 use crate::meta::command::CatalogueRow;
 use crate::store::content::Hash;
-use crate::workers;
+use crate::{peer_calls, workers};
 
 /// The service of price lists.
 pub struct CatalogueService(pub Arc<Context>);
@@ -58,7 +57,7 @@ fn hash_in(bytes: &Bytes) -> Result<Hash, ApiError> {
 impl Catalogue for CatalogueService {
     async fn list(&self, request: Request<ListCataloguesRequest>) -> Result<Response<ListCataloguesReply>, Status> {
         let name = request.into_inner().name;
-        shard_client::latest_map(&self.0).await?;
+        peer_calls::latest_map(&self.0).await?;
         let state = self.0.meta.state();
         let mut versions = Vec::new();
         for row in state.catalogues().iter().filter(|row| name.is_empty() || row.name == name) {
@@ -69,7 +68,7 @@ impl Catalogue for CatalogueService {
 
     async fn show(&self, request: Request<ShowCatalogueRequest>) -> Result<Response<ShowCatalogueReply>, Status> {
         let request = request.into_inner();
-        shard_client::latest_map(&self.0).await?;
+        peer_calls::latest_map(&self.0).await?;
         let state = self.0.meta.state();
         let wanted =
             |row: &&CatalogueRow| row.name == request.name && (request.version == 0 || row.version == request.version);

@@ -21,14 +21,12 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::issued;
 use super::roster::{self, CycleStage, RosterQuery};
 use super::status::{ApiError, refusal_out};
-use super::wire;
-use crate::clock_sync;
+use super::{issued, wire};
 use crate::context::Context;
-use crate::data::history;
 use crate::data::shard_client::{self, Freshness};
+use crate::recall;
 
 /// How often a waiting call looks; a fold of a small hierarchy takes less.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
@@ -111,7 +109,7 @@ async fn made(
             Some(CommandOutcome::Refused(refusal))
                 if refusal.reason == Reason::ResourceExhausted && Instant::now() < deadline =>
             {
-                history::recall(context, root, cycle).await?;
+                recall::recall(context, root, cycle).await?;
             }
             Some(CommandOutcome::Refused(refusal)) => {
                 // Other bills of the hierarchy are on their way: their turn is a matter of moments, and may just have
@@ -214,7 +212,7 @@ async fn run(context: &Arc<Context>, cycle: CycleId, tell: &Tell) -> Result<(), 
         if look.issued > issued {
             (issued, issued_at) = (look.issued, Instant::now());
         }
-        let hindered = context.disks.hinders_bills(context.node, &clock_sync::voters(context));
+        let hindered = context.disks.hinders_bills(context.node, &context.voters());
         let state = hindered.as_ref().map_or_else(|| "are being computed".to_owned(), |why| format!("wait: {why}"));
         for (_, root, _) in look.open.iter().take(LEFT_MAX) {
             let why = refused

@@ -25,12 +25,13 @@ use tonic::{Request, Response, Status, async_trait};
 use super::status::{ApiError, refusal_out};
 use super::{backup, nodes, shards};
 use crate::context::Context;
-use crate::data::blobs;
-use crate::data::shard_client;
+use crate::data::{blobs, shard_client};
 use crate::health::{self, ClusterFacts, Finding, ObservedNode, Votes};
-use crate::internal::DescribeRequest;
+use crate::internal::internal_client::InternalClient;
+use crate::internal::{DescribeRequest, HealthRequest};
 use crate::meta::command::{Command, JobRow, NodeRow, NodeState, OpenJob, RangeRow, ReplicasRow, StepState};
 use crate::meta::{job, plan};
+use crate::peer_calls::{self, channel};
 use crate::peer_channel::PeerChannel;
 use crate::store::content::Hash;
 use crate::workers;
@@ -71,9 +72,9 @@ impl ClusterService {
             .leader()
             .filter(|(node, _)| *node != self.0.node)
             .ok_or_else(|| ApiError::unavailable("nobody leads the meta group now; try again"))?;
-        let client = ClusterClient::new(shard_client::channel(&self.0, &address)?)
-            .max_decoding_message_size(shard_client::MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(shard_client::MESSAGE_BYTES_MAX);
+        let client = ClusterClient::new(peer_calls::channel(&self.0, &address)?)
+            .max_decoding_message_size(peer_calls::MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(peer_calls::MESSAGE_BYTES_MAX);
         Ok(Some(client))
     }
 
@@ -87,7 +88,7 @@ impl ClusterService {
         let documents = job::parse(request.documents)?;
         let _turn = context.turns.wait();
         // A leader of late may not have applied yet what one before it recorded.
-        shard_client::latest_map(context).await?;
+        peer_calls::latest_map(context).await?;
         self.no_moves().await?;
         let map = context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is being founded; try again"))?;
         let state = context.meta.state();
@@ -282,8 +283,7 @@ impl Cluster for ClusterService {
     async fn status(&self, _request: Request<StatusRequest>) -> Result<Response<StatusReply>, Status> {
         let context = &self.0;
         // Who watches a change must not be told of the time before it.
-        let current =
-            timeout(LATEST_TIMEOUT, shard_client::latest_map(context)).await.is_ok_and(|latest| latest.is_ok());
+        let current = timeout(LATEST_TIMEOUT, peer_calls::latest_map(context)).await.is_ok_and(|latest| latest.is_ok());
         let state = context.meta.state();
         // The planner follows a change a moment later.
         let planned = plan::placement(&state);
@@ -293,8 +293,7 @@ impl Cluster for ClusterService {
             status
         });
         let nodes = state.nodes().map(|node| async move {
-            let (hello, findings) =
-                tokio::join!(shard_client::hello(context, node), shard_client::health(context, node));
+            let (hello, findings) = tokio::join!(peer_calls::hello(context, node), health(context, node));
             (node, hello, ObservedNode { node: node.id, address: node.address.clone(), findings })
         });
         let (shards, nodes) = tokio::join!(join_all(shards), join_all(nodes));
@@ -414,7 +413,7 @@ impl Cluster for ClusterService {
             return leader.job(request).await;
         }
         // A job that was opened under the leader before is no unknown one.
-        shard_client::latest_map(&self.0).await?;
+        peer_calls::latest_map(&self.0).await?;
         let deadline = Instant::now() + Duration::from_millis(request.wait_ms.into()).min(JOB_WAIT_MAX);
         let mut seen = self.0.meta.watch();
         loop {
@@ -432,4 +431,18 @@ impl Cluster for ClusterService {
             }
         }
     }
+}
+
+/// How long a node may take to say how it is: one that is busy is not lost.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// What is wrong with a node by its own word; `None` where it does not answer.
+pub async fn health(context: &Context, node: &NodeRow) -> Option<Vec<Finding>> {
+    if node.id == context.node {
+        return Some(context.findings());
+    }
+    let mut client = InternalClient::new(channel(context, &node.address).ok()?);
+    let reply = timeout(HEALTH_TIMEOUT, client.health(HealthRequest {})).await.ok()?.ok()?.into_inner();
+    let findings = reply.findings.into_iter().map(Finding::from_wire);
+    (reply.node == node.id).then(|| findings.collect())
 }

@@ -244,7 +244,7 @@ impl Internal for InternalService {
             return Err(ApiError::invalid(format!("{asked} bills and archives are asked for, at most {max}")).into());
         }
         let ids = ids.iter().map(|id| wire::content_in(id)).collect::<Result<Vec<_>, ApiError>>()?;
-        let found = contents::stream_from_here(self.0.clone(), ids);
+        let found = contents::stream_from_here(self.0.resources.clone(), ids);
         let parts = found.flat_map(|(id, content)| {
             let id = bytes::Bytes::copy_from_slice(&id.to_bytes());
             let part = move |(bytes, last)| Ok(ContentsPart { id: id.clone(), bytes, last });

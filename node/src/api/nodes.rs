@@ -18,12 +18,12 @@ use crate::internal::internal_client::InternalClient;
 use crate::meta::command::{Command, NodeRow, NodeState, ReplicasRow, SetNode, encode};
 use crate::meta::plan;
 use crate::meta::state::{MetaState, REPLICAS_MAX};
-use crate::rebalancer;
+use crate::{peer_calls, rebalancer};
 
 /// Sets what is wanted of a node, or tells what would come of it.
 pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result<PlanReply, ApiError> {
     // A node that was started just now knows of none of the others.
-    shard_client::latest_map(context).await?;
+    peer_calls::latest_map(context).await?;
     let state = context.meta.state();
     if !state.is_founded() {
         return Err(ApiError::unavailable("this node has not heard of its cluster yet; try again"));
@@ -40,7 +40,7 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
     let mut risks = Vec::new();
     if wanted == NodeState::Removed {
         let held = holds(&state, node.id);
-        let answers = held > 0 && shard_client::hello(context, node).await.is_some();
+        let answers = held > 0 && peer_calls::hello(context, node).await.is_some();
         if answers {
             let detail = format!("node {} answers and holds {held} replicas; drain it first", node.id);
             return Err(Refusal::new(Reason::InUse, detail).into());
@@ -85,7 +85,7 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
 
 /// Gives shards to the nodes that should lead them, or tells which.
 pub async fn balance_leaders(context: &Arc<Context>, plan_only: bool) -> Result<PlanReply, ApiError> {
-    shard_client::latest_map(context).await?;
+    peer_calls::latest_map(context).await?;
     let state = context.meta.state();
     let (mut moves, mut calls, mut risks) = (Vec::new(), Vec::new(), Vec::new());
     for row in state.replicas() {
@@ -124,7 +124,7 @@ async fn transfer_leadership(
 ) -> Option<String> {
     let failed = |why: String| Some(format!("shard {shard} stays with node {from}: {why}"));
     let address = state.address(from).unwrap_or_default();
-    let channel = match shard_client::channel(context, address) {
+    let channel = match peer_calls::channel(context, address) {
         Ok(channel) => channel,
         Err(error) => return failed(error.status().message().to_owned()),
     };

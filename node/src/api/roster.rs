@@ -19,7 +19,6 @@ use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
 use tokio::time::{Instant, sleep};
 
 use super::status::ApiError;
-use super::wire::phase_word;
 use crate::context::Context;
 use crate::data::history;
 use crate::data::shard_client::{self, Freshness};
@@ -359,4 +358,12 @@ fn part_in(shard: ShardId, part: RootsPart, asked: &RosterQuery) -> Result<Part,
         staying: part.staying.iter().map(span).collect::<Result<_, _>>()?,
         leaving: part.leaving.into_iter().map(slot).collect::<Result<_, _>>()?,
     })
+}
+
+/// What a cut cycle's state is called.
+pub fn phase_word(phase: &Phase) -> &'static str {
+    match phase {
+        Phase::Closing => "closing",
+        Phase::Issued { .. } => "issued",
+    }
 }

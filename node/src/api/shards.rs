@@ -21,7 +21,7 @@ use crate::data::shard_client;
 use crate::meta::command::{Command, SetLayout, encode};
 use crate::meta::layout::{self, MOVE_SLOTS_MAX, Wish};
 use crate::meta::state::MetaState;
-use crate::rebalancer;
+use crate::{peer_calls, rebalancer};
 
 /// How often a wish is planned anew when the map changed meanwhile.
 const PLANS_MAX: usize = 4;
@@ -37,7 +37,7 @@ pub async fn set_layout(context: &Arc<Context>, request: SetLayoutRequest) -> Re
             Err(OutdatedPlan { error: ApiError::Refused(refusal), planned_on })
                 if refusal.reason == Reason::InvalidValue =>
             {
-                shard_client::latest_map(context).await?;
+                peer_calls::latest_map(context).await?;
                 if *context.meta.state() == *planned_on {
                     return Err(refusal.into());
                 }
@@ -59,7 +59,7 @@ async fn plan_layout(context: &Arc<Context>, request: &SetLayoutRequest) -> Resu
         None => return Err(unplanned(ApiError::invalid("nothing is wished; scale, split, merge, move or stop"))),
     };
     // Ids follow the last one that anybody has heard of.
-    shard_client::latest_map(context).await.map_err(unplanned)?;
+    peer_calls::latest_map(context).await.map_err(unplanned)?;
     let state = context.meta.state();
     // An answer that was lost: the rest of what came of it is what there is to tell.
     let wish = if state.has_heard(&request.id) { None } else { Some(wish) };
@@ -116,7 +116,7 @@ impl From<OutdatedPlan> for ApiError {
 
 /// Begins to compare the replicas of shards, of all where none is named.
 pub async fn check(context: &Arc<Context>, shards: &[u32]) -> Result<CheckShardsReply, ApiError> {
-    shard_client::latest_map(context).await?;
+    peer_calls::latest_map(context).await?;
     let state = context.meta.state();
     let known: Vec<u32> = state.replicas().iter().map(|row| row.shard).collect();
     if let Some(unknown) = shards.iter().find(|shard| !known.contains(shard)) {

@@ -6,7 +6,6 @@ use reckoner_client::proto;
 use reckoner_raft::machine::Position;
 use reckoner_shard::base::id::{AccountId, GroupName, ShardId};
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::cycle::Phase;
 use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::placement::slot_of;
 
@@ -103,12 +102,4 @@ pub fn until_out(at: Timestamp) -> Option<i64> {
 /// A bill's or archive's id.
 pub fn content_in(bytes: &[u8]) -> Result<ContentId, ApiError> {
     ContentId::from_bytes(bytes).ok_or_else(|| ApiError::invalid("the id of a bill or an archive has 38 bytes"))
-}
-
-/// What a cut cycle's state is called.
-pub fn phase_word(phase: &Phase) -> &'static str {
-    match phase {
-        Phase::Closing => "closing",
-        Phase::Issued { .. } => "issued",
-    }
 }

@@ -16,11 +16,12 @@ use reckoner_shard::billing::kind::{Cause, Kind};
 use reckoner_shard::billing::refund::refund;
 use reckoner_shard::machine::billing_runs::KnownUsage;
 use reckoner_shard::machine::contents::ContentId;
-use reckoner_shard::machine::query::{FoldSource, NoSource, View};
+use reckoner_shard::machine::fold_source::{FoldSource, NoSource};
+use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 
 use super::{blobs, contents, history};
-use crate::context::Context;
+use crate::resources::Resources;
 use crate::store::bills::BillStore as _;
 use crate::workers;
 
@@ -87,15 +88,15 @@ impl Source {
 /// The source of a cycle's bills, once everything that it needs is here. What is known now looks at balances as they
 /// will be: after the bills of the cycles before, which are not closed yet, and of what came late for those that are.
 pub async fn source(
-    context: &Arc<Context>,
+    resources: &Arc<Resources>,
     view: &Arc<View>,
     root: &AccountId,
     cycle: CycleId,
     wanted: FoldScope,
 ) -> Result<Source, Refusal> {
-    let mut source = source_alone(context, view, root, cycle, wanted).await?;
+    let mut source = source_alone(resources, view, root, cycle, wanted).await?;
     if wanted == FoldScope::Now && source.fold.looks_at_balances() {
-        source.fold.expect(&expected(context, view, root, cycle).await?);
+        source.fold.expect(&expected(resources, view, root, cycle).await?);
     }
     Ok(source)
 }
@@ -122,19 +123,19 @@ fn to_come(cycles: &Cycles, cycle: CycleId) -> Vec<CycleId> {
 
 /// What the bills that are made before those of a cycle will post, with the cycles that they are of.
 pub async fn expected(
-    context: &Arc<Context>,
+    resources: &Arc<Resources>,
     view: &Arc<View>,
     root: &AccountId,
     cycle: CycleId,
 ) -> Result<Vec<(CycleId, Posting)>, Refusal> {
     let mut expected = Vec::new();
     for earlier in to_come(&*view.cycles(root)?, cycle) {
-        let mut source = source_alone(context, view, root, earlier, FoldScope::Now).await?;
+        let mut source = source_alone(resources, view, root, earlier, FoldScope::Now).await?;
         if !source.fold.looks_at_balances() {
             continue;
         }
         source.fold.expect(&expected);
-        let bills = workers::run(context.workers.as_ref(), move || source.estimates()).await;
+        let bills = workers::run(resources.workers.as_ref(), move || source.estimates()).await;
         let bills = bills.map_err(|lost| lost.to_string()).and_then(|bills| bills);
         let bills = bills.map_err(|why| Refusal::new(Reason::InvalidDocument, why))?;
         let postings = postings(&bills.into_iter().map(|(_, body)| body).collect::<Vec<_>>());
@@ -144,22 +145,22 @@ pub async fn expected(
 }
 
 async fn source_alone(
-    context: &Arc<Context>,
+    resources: &Arc<Resources>,
     view: &Arc<View>,
     root: &AccountId,
     cycle: CycleId,
     wanted: FoldScope,
 ) -> Result<Source, Refusal> {
-    let view = history::recalled(context, view, root, |carried| carried.until > cycle).await?;
+    let view = history::recalled(resources, view, root, |carried| carried.until > cycle).await?;
     loop {
-        let (asked, here, root) = (view.clone(), context.clone(), root.clone());
-        let gathered = workers::run(context.workers.as_ref(), move || gather(&here, &asked, &root, cycle, wanted));
+        let (asked, here, root) = (view.clone(), resources.clone(), root.clone());
+        let gathered = workers::run(resources.workers.as_ref(), move || gather(&here, &asked, &root, cycle, wanted));
         let missing = match gathered.await {
             Ok(Ok(source)) => return Ok(source),
             Ok(Err(missing)) => missing,
             Err(lost) => return Err(Refusal::new(Reason::ResourceExhausted, lost.to_string())),
         };
-        supply(context, missing).await?;
+        supply(resources, missing).await?;
     }
 }
 
@@ -167,25 +168,25 @@ async fn source_alone(
 ///
 /// # Errors
 /// There will be no source, or nobody who answers has it now.
-pub async fn supply(context: &Arc<Context>, missing: FoldUnavailable) -> Result<(), Refusal> {
+pub async fn supply(resources: &Arc<Resources>, missing: FoldUnavailable) -> Result<(), Refusal> {
     let supplied = match missing {
         FoldUnavailable::Refused(refusal) => return Err(refusal),
-        FoldUnavailable::Catalogue(hash) => blobs::catalogue(context, &hash).await,
-        FoldUnavailable::Content(id) => contents::read(context, id).await.map(drop),
+        FoldUnavailable::Catalogue(hash) => blobs::catalogue(resources, &hash).await,
+        FoldUnavailable::Content(id) => contents::read(resources, id).await.map(drop),
     };
     supplied.map_err(|why| Refusal::new(Reason::ResourceExhausted, why))
 }
 
 /// Gathers a source from this node alone. Blocks on its disk.
 pub fn gather(
-    context: &Context,
+    resources: &Resources,
     view: &View,
     root: &AccountId,
     cycle: CycleId,
     wanted: FoldScope,
 ) -> Result<Source, FoldUnavailable> {
     let joined = |hashes: Vec<Hash>| {
-        let parts = hashes.into_iter().map(|hash| content(context, root, cycle, hash));
+        let parts = hashes.into_iter().map(|hash| content(resources, root, cycle, hash));
         parts.collect::<Result<Vec<Bytes>, _>>().map(|parts| parts.concat())
     };
     let archive = view.archives_of(root, cycle).map(joined).transpose()?;
@@ -195,14 +196,14 @@ pub fn gather(
         (false, Some(archive)) => KnownUsage::WithLate(archive),
         (false, None) => KnownUsage::OnTime,
     };
-    let fold = view.known_source(root, cycle, context.catalogues.as_ref(), what)?;
-    let earlier = fold.earlier.iter().map(|bill| body(context, root, cycle, bill.body_hash));
+    let fold = view.known_source(root, cycle, resources.catalogues.as_ref(), what)?;
+    let earlier = fold.earlier.iter().map(|bill| body(resources, root, cycle, bill.body_hash));
     Ok(Source { earlier: earlier.collect::<Result<_, _>>()?, fold })
 }
 
 /// What of a bill is paid back, put beside it; no body where nothing is left of the bill.
 pub fn refunded(
-    context: &Context,
+    resources: &Resources,
     view: &View,
     root: &AccountId,
     cycle: CycleId,
@@ -217,20 +218,20 @@ pub fn refunded(
         let detail = format!("no bill of '{root}' for {cycle} is being refunded");
         return Err(FoldUnavailable::Refused(Refusal::new(Reason::NotFound, detail)));
     };
-    let earlier = earlier.into_iter().map(|hash| body(context, root, cycle, hash)).collect::<Result<Vec<_>, _>>()?;
-    Ok(refund(&body(context, root, cycle, billed)?, &earlier, &cycles.posted(), asked))
+    let earlier = earlier.into_iter().map(|hash| body(resources, root, cycle, hash)).collect::<Result<Vec<_>, _>>()?;
+    Ok(refund(&body(resources, root, cycle, billed)?, &earlier, &cycles.posted(), asked))
 }
 
 /// A bill's body from this node's disk.
-fn body(context: &Context, root: &AccountId, cycle: CycleId, hash: Hash) -> Result<BillBody, FoldUnavailable> {
-    let bytes = content(context, root, cycle, hash)?;
+fn body(resources: &Resources, root: &AccountId, cycle: CycleId, hash: Hash) -> Result<BillBody, FoldUnavailable> {
+    let bytes = content(resources, root, cycle, hash)?;
     // Its hash is right, so it was written by a program that knows more.
     codec::decode(&bytes)
         .map_err(|error| FoldUnavailable::Refused(Refusal::new(Reason::InvalidDocument, error.to_string())))
 }
 
-fn content(context: &Context, root: &AccountId, cycle: CycleId, hash: Hash) -> Result<Bytes, FoldUnavailable> {
+fn content(resources: &Resources, root: &AccountId, cycle: CycleId, hash: Hash) -> Result<Bytes, FoldUnavailable> {
     let id = ContentId { cycle, slot: slot_of(root.as_str()), hash };
     // What is damaged is fetched anew.
-    context.bills.get(&id).ok().flatten().ok_or(FoldUnavailable::Content(id))
+    resources.bills.get(&id).ok().flatten().ok_or(FoldUnavailable::Content(id))
 }

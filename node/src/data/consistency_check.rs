@@ -22,12 +22,14 @@ use reckoner_shard::machine::query::View;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::check_results::{Check, End, ShardChecks};
-use super::{contents, shard_client};
-use crate::context::Context;
+use super::completeness::Completeness;
+use super::contents;
+use super::registry::ReplicaRegistry;
 use crate::internal::internal_client::InternalClient;
 use crate::internal::{DigestReply, DigestRequest};
 use crate::rebuild_queue::{CorruptReplica, Corruption};
-use crate::workers;
+use crate::resources::Resources;
+use crate::{peer_calls, workers};
 
 /// Digests of a shard that are kept for whoever asks late: 140 KiB each at most.
 const KEPT_MAX: usize = 4;
@@ -58,18 +60,25 @@ const PATIENCE: Duration = Duration::from_secs(300);
 #[derive(Clone)]
 pub struct ConsistencyCheck {
     shard: ShardId,
-    context: Arc<Context>,
+    resources: Arc<Resources>,
+    registry: Arc<dyn ReplicaRegistry>,
+    completeness: Arc<Completeness>,
     known: Arc<Mutex<ShardChecks>>,
 }
 
 impl ConsistencyCheck {
-    pub fn new(shard: ShardId, context: &Arc<Context>) -> Self {
-        Self { shard, context: context.clone(), known: context.checks.of(shard) }
+    pub fn new(
+        shard: ShardId,
+        resources: &Arc<Resources>,
+        registry: Arc<dyn ReplicaRegistry>,
+        completeness: Arc<Completeness>,
+    ) -> Self {
+        Self { shard, resources: resources.clone(), registry, completeness, known: resources.checks.of(shard) }
     }
 
     /// Whether a leader should begin a check now. Shards take turns within the interval.
     pub fn is_due(&self) -> bool {
-        let interval = Duration::from_millis(self.context.config.check_interval_ms);
+        let interval = Duration::from_millis(self.resources.config.check_interval_ms);
         if interval.is_zero() {
             return false;
         }
@@ -108,12 +117,12 @@ impl ConsistencyCheck {
             match self.hash(view.clone()).await {
                 Ok(digest) => {
                     let digest = Arc::new(digest);
-                    let at = self.context.clock.now();
+                    let at = self.resources.clock.now();
                     let check = Check {
                         index,
                         at,
                         end: End::Running,
-                        equal: vec![self.context.node],
+                        equal: vec![self.resources.node],
                         differ: Vec::new(),
                         silent: Vec::new(),
                     };
@@ -143,7 +152,7 @@ impl ConsistencyCheck {
         while at < numbers.len() {
             let begun = Instant::now();
             let (view, numbers) = (view.clone(), numbers.clone());
-            let hashed = workers::run(self.context.workers.as_ref(), move || {
+            let hashed = workers::run(self.resources.workers.as_ref(), move || {
                 let (mut hashed, mut bytes, mut at) = (Vec::new(), 0, at);
                 while at < numbers.len() && bytes < BYTES_AT_ONCE {
                     if let Some((hash, count)) = view.slot_hash(Slot(numbers[at])) {
@@ -164,14 +173,14 @@ impl ConsistencyCheck {
 
     /// Asks the other replicas until it is clear who is right and all have answered, or a newer check is under way.
     async fn compare(self, own: Arc<Digest>, mut check: Check) {
-        let (index, node, begun, checks) = (check.index, self.context.node, Instant::now(), &self);
+        let (index, node, begun, checks) = (check.index, self.resources.node, Instant::now(), &self);
         let mut reports: BTreeMap<u64, Option<Hash>> = BTreeMap::from([(node, Some(own.whole()))]);
         let mut places: BTreeMap<u64, Difference> = BTreeMap::new();
         let mut pause = ASK_INTERVAL;
         loop {
             // It is not open before it has applied what it knew, and closed when it is rebuilt.
-            if let Some(shard) = self.context.shards.get(self.shard) {
-                let status = shard.group().status();
+            if let Some(group) = self.registry.group(self.shard) {
+                let status = group.status();
                 let voters: BTreeSet<u64> = status.voters.iter().map(|node| node.0).collect();
                 let asked = voters.iter().filter(|node| !reports.contains_key(node)).filter_map(|node| {
                     let address = status.addresses.get(&NodeId(*node))?.clone();
@@ -197,7 +206,7 @@ impl ConsistencyCheck {
                 check = self.told(&check, verdict, &reports, &places, silent);
                 match verdict {
                     Verdict::Wrong(agreed) => return self.give_up(check, agreed, &reports, &status.addresses),
-                    Verdict::Split => return self.stop(check, shard.group()).await,
+                    Verdict::Split => return self.stop(check, &group).await,
                     Verdict::Equal | Verdict::Open if is_over => return self.settle(check, verdict),
                     Verdict::Equal | Verdict::Open => {
                         // Those that answer at all have said something by then.
@@ -211,7 +220,7 @@ impl ConsistencyCheck {
                 return;
             }
             tokio::select! {
-                () = self.context.host.until_stopped() => return,
+                () = self.resources.host.until_stopped() => return,
                 () = sleep(pause) => (),
             }
             pause = (pause * 2).min(ASK_INTERVAL_MAX);
@@ -227,7 +236,7 @@ impl ConsistencyCheck {
         places: &BTreeMap<u64, Difference>,
         silent: Vec<u64>,
     ) -> Check {
-        let node = self.context.node;
+        let node = self.resources.node;
         let own = reports.get(&node).copied().flatten();
         let agreed = if let Verdict::Wrong(agreed) = verdict { Some(agreed) } else { own };
         let said = reports.iter().filter_map(|(node, hash)| Some((*node, (*hash)?)));
@@ -293,9 +302,9 @@ impl ConsistencyCheck {
         let right = reports.iter().filter(|(_, hash)| **hash == Some(agreed)).map(|(node, _)| *node);
         let address = |node: &u64| addresses.get(&NodeId(*node)).cloned();
         let sources = right.filter_map(|node| Some((node, address(&node)?))).collect();
-        self.context.shards.remove(shard);
-        self.context.counts.differences.fetch_add(1, Ordering::Relaxed);
-        self.context.rebuild_queue.add(CorruptReplica { shard, wrong: Corruption::State, reason, sources });
+        self.registry.withdraw(shard);
+        self.resources.counts.differences.fetch_add(1, Ordering::Relaxed);
+        self.resources.rebuild_queue.add(CorruptReplica { shard, wrong: Corruption::State, reason, sources });
         self.note(check);
     }
 
@@ -304,14 +313,14 @@ impl ConsistencyCheck {
         let (shard, index) = (self.shard, check.index);
         let reason = check.difference(shard).unwrap_or_default();
         tracing::error!(%shard, index, reason, "no majority of replicas is equal, this one stops");
-        self.context.shards.remove(shard);
-        self.context.counts.differences.fetch_add(1, Ordering::Relaxed);
+        self.registry.withdraw(shard);
+        self.resources.counts.differences.fetch_add(1, Ordering::Relaxed);
         self.note(check);
         group.halt(&reason).await;
     }
 
     async fn ask(&self, address: &str, index: u64, places: bool) -> Option<DigestReply> {
-        let mut client = InternalClient::new(shard_client::channel(&self.context, address).ok()?);
+        let mut client = InternalClient::new(peer_calls::channel(&self.resources, address).ok()?);
         let request = DigestRequest { shard: self.shard.0, index, places };
         Some(timeout(ASK_TIMEOUT, client.digest(request)).await.ok()?.ok()?.into_inner())
     }
@@ -325,7 +334,9 @@ impl ConsistencyCheck {
         }
         let mut read_bytes = 0;
         for cycle in cycles {
-            let Ok(contents) = contents::named(&self.context, view, cycle).await.map(|named| named.ids) else { return };
+            let Ok(contents) = contents::named(&self.resources, view, cycle).await.map(|named| named.ids) else {
+                return;
+            };
             let begin = from.map_or(0, |last| contents.partition_point(|id| *id <= last));
             for id in &contents[begin..] {
                 read_bytes += self.scrub_one(*id).await;
@@ -341,7 +352,7 @@ impl ConsistencyCheck {
     /// Reads a bill or an archive; its bytes, or 0 where it had to be mended.
     async fn scrub_one(&self, id: ContentId) -> u64 {
         let begun = Instant::now();
-        if let Some(bytes) = contents::here(&self.context, id).await {
+        if let Some(bytes) = contents::here(&self.resources, id).await {
             // A store may be careless with what it reads; the hash is not.
             if blake3::hash(&bytes).as_bytes() == &id.hash {
                 pace(begun, bytes.len() as u64).await;
@@ -349,12 +360,12 @@ impl ConsistencyCheck {
             }
         }
         // A replica that has just got its state from another has not got all bills yet.
-        if !self.context.shards.get(self.shard).is_some_and(|shard| shard.completeness().is_whole()) {
+        if !self.completeness.is_whole() {
             return 0;
         }
         let (name, cycle) = (hex(&id.hash), id.cycle);
-        self.context.counts.mended.fetch_add(1, Ordering::Relaxed);
-        match contents::mend(&self.context, id).await {
+        self.resources.counts.mended.fetch_add(1, Ordering::Relaxed);
+        match contents::mend(&self.resources, id).await {
             Ok(()) => {
                 tracing::error!(shard = %self.shard, %cycle, name, "a bill or archive was damaged or missing and is mended")
             }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -14,16 +14,13 @@ use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::contents::{ContentId, named_by_page};
 use reckoner_shard::machine::query::View;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
-use super::completeness::{Completeness, Search};
-use super::shard::Shard;
-use super::shard_client;
-use crate::context::Context;
 use crate::internal::ContentsRequest;
 use crate::internal::internal_client::InternalClient;
+use crate::resources::Resources;
 use crate::store::bills::BillStore;
-use crate::workers;
+use crate::{peer_calls, workers};
 
 /// Contents of one call between nodes.
 pub const ASKED_MAX: usize = 8_192;
@@ -33,68 +30,6 @@ const PUT_BYTES: usize = 8 << 20;
 
 /// How long another node may be silent.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
-
-/// Between two searches for what no node had, at first and at most.
-const RETRY: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(60);
-
-/// Brings everything here that a shard's state names, and again whenever its state was replaced. Ends with the shard,
-/// of which it holds nothing while it waits.
-pub async fn complete(context: Weak<Context>, shard: ShardId, completeness: Arc<Completeness>) {
-    let mut patience = RETRY;
-    loop {
-        let search = completeness.search();
-        let missing = {
-            let Some(context) = context.upgrade() else { return };
-            let own = context.shards.get(shard).filter(|own| Arc::ptr_eq(own.completeness(), &completeness));
-            let Some(own) = own.filter(|_| !context.stopping.is_cancelled()) else { return };
-            match look(&context, &own, search).await {
-                Ok(missing) => missing,
-                // The shard closed.
-                Err(reason) => return tracing::debug!(%shard, reason, "bills are not looked for any more"),
-            }
-        };
-        completeness.note(search, missing);
-        if missing == 0 {
-            patience = RETRY;
-            completeness.again().await;
-        } else {
-            // Woken or not, it is time for the next search.
-            let _ = timeout(patience, completeness.again()).await;
-            patience = (patience * 2).min(RETRY_MAX);
-        }
-    }
-}
-
-/// Looks for everything that the state names, month by month, and fetches what is missing; how many no node had.
-async fn look(context: &Arc<Context>, shard: &Shard, search: Search) -> Result<u64, String> {
-    let closed = |error: reckoner_raft::error::Error| error.to_string();
-    let view = shard.view(None).await.map_err(closed)?.view;
-    let cycles = workers::run(context.workers.as_ref(), move || view.billed_cycles()).await;
-    let mut lost = 0;
-    for cycle in cycles.map_err(|lost| lost.to_string())? {
-        let begun = Instant::now();
-        let view = shard.view(None).await.map_err(closed)?.view;
-        let NamedContents { ids, lost_pages } = named(context, &view, cycle).await?;
-        drop(view);
-        let missing = missing_of(context, ids).await;
-        // A damaged page is not missing, and hides what it names.
-        lost += lost_pages.iter().filter(|page| !missing.contains(page)).count() as u64;
-        if missing.is_empty() {
-            // No more than half of the time: others read bills, too.
-            sleep(begun.elapsed()).await;
-            continue;
-        }
-        shard.completeness().note(search, lost + missing.len() as u64);
-        let left = bring(context, missing).await;
-        if let Some(first) = left.first() {
-            let (shard, missing, example) = (shard.id(), left.len(), hex(&first.hash));
-            tracing::warn!(%shard, %cycle, missing, example, "bills or archives are on no disk of a node that answers");
-        }
-        lost += left.len() as u64;
-    }
-    Ok(lost)
-}
 
 /// What a state names of one cycle.
 pub struct NamedContents {
@@ -118,10 +53,10 @@ impl NamedContents {
 ///
 /// # Errors
 /// The node stops, or a newer program wrote a page.
-pub async fn named(context: &Arc<Context>, view: &Arc<View>, cycle: CycleId) -> Result<NamedContents, String> {
+pub async fn named(resources: &Arc<Resources>, view: &Arc<View>, cycle: CycleId) -> Result<NamedContents, String> {
     let list = || {
         let view = view.clone();
-        in_store(context, move |bills| {
+        in_store(resources, move |bills| {
             let (mut ids, mut lost_pages) = (view.contents_of(cycle), Vec::new());
             for page in view.pages_of(cycle) {
                 match bills.get(&page) {
@@ -138,10 +73,10 @@ pub async fn named(context: &Arc<Context>, view: &Arc<View>, cycle: CycleId) -> 
     if named.lost_pages.is_empty() {
         return Ok(named);
     }
-    let nowhere = bring(context, named.lost_pages.clone()).await;
+    let nowhere = bring(resources, named.lost_pages.clone()).await;
     for page in named.lost_pages.into_iter().filter(|page| !nowhere.contains(page)) {
         // Reading mends what is damaged; the next list names what is still lost.
-        let _ = read(context, page).await;
+        let _ = read(resources, page).await;
     }
     list().await
 }
@@ -150,9 +85,9 @@ pub async fn named(context: &Arc<Context>, view: &Arc<View>, cycle: CycleId) -> 
 ///
 /// # Errors
 /// As [`ensure`].
-pub async fn ensure_named(context: &Arc<Context>, view: &Arc<View>) -> Result<(), String> {
+pub async fn ensure_named(resources: &Arc<Resources>, view: &Arc<View>) -> Result<(), String> {
     for cycle in view.billed_cycles() {
-        ensure(context, named(context, view, cycle).await?.complete()?).await?;
+        ensure(resources, named(resources, view, cycle).await?.complete()?).await?;
     }
     Ok(())
 }
@@ -161,16 +96,16 @@ pub async fn ensure_named(context: &Arc<Context>, view: &Arc<View>) -> Result<()
 ///
 /// # Errors
 /// No node that answers has one of them, or this node's disk fails.
-pub async fn ensure(context: &Arc<Context>, wanted: Vec<ContentId>) -> Result<(), String> {
-    match bring(context, wanted).await.first() {
+pub async fn ensure(resources: &Arc<Resources>, wanted: Vec<ContentId>) -> Result<(), String> {
+    match bring(resources, wanted).await.first() {
         None => Ok(()),
         Some(id) => Err(nowhere(id)),
     }
 }
 
 /// Whether all of `ids` is on this node's disk.
-pub async fn are_here(context: &Arc<Context>, ids: Vec<ContentId>) -> bool {
-    missing_of(context, ids).await.is_empty()
+pub async fn are_here(resources: &Arc<Resources>, ids: Vec<ContentId>) -> bool {
+    missing_of(resources, ids).await.is_empty()
 }
 
 fn nowhere(id: &ContentId) -> String {
@@ -181,15 +116,15 @@ fn nowhere(id: &ContentId) -> String {
 ///
 /// # Errors
 /// As [`ensure`].
-pub async fn read(context: &Arc<Context>, id: ContentId) -> Result<Bytes, String> {
+pub async fn read(resources: &Arc<Resources>, id: ContentId) -> Result<Bytes, String> {
     for _ in 0..3 {
-        let bills = context.bills.clone();
-        let found = workers::run(context.workers.as_ref(), move || bills.get(&id)).await;
+        let bills = resources.bills.clone();
+        let found = workers::run(resources.workers.as_ref(), move || bills.get(&id)).await;
         match found.map_err(|lost| lost.to_string())? {
             Ok(Some(bytes)) => return Ok(bytes),
-            Ok(None) => ensure(context, vec![id]).await?,
+            Ok(None) => ensure(resources, vec![id]).await?,
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                mend(context, id).await.map_err(|nowhere| format!("{error}; {nowhere}"))?;
+                mend(resources, id).await.map_err(|nowhere| format!("{error}; {nowhere}"))?;
             }
             Err(error) => return Err(error.to_string()),
         }
@@ -198,20 +133,20 @@ pub async fn read(context: &Arc<Context>, id: ContentId) -> Result<Bytes, String
 }
 
 /// Brings what is missing here from other nodes, durably; what none of them had is left.
-async fn bring(context: &Arc<Context>, wanted: Vec<ContentId>) -> Vec<ContentId> {
-    let mut missing = missing_of(context, wanted).await;
+pub async fn bring(resources: &Arc<Resources>, wanted: Vec<ContentId>) -> Vec<ContentId> {
+    let mut missing = missing_of(resources, wanted).await;
     if missing.is_empty() {
         return missing;
     }
-    let state = context.meta.state();
-    for node in state.nodes().filter(|node| node.id != context.node) {
+    let state = resources.meta.state();
+    for node in state.nodes().filter(|node| node.id != resources.node) {
         for asked in missing.chunks(ASKED_MAX) {
-            if let Err(reason) = fetch(context, &node.address, asked).await {
+            if let Err(reason) = fetch(resources, &node.address, asked).await {
                 tracing::info!(node = node.id, reason, "the node does not send bills now");
                 break;
             }
         }
-        missing = missing_of(context, missing).await;
+        missing = missing_of(resources, missing).await;
         if missing.is_empty() {
             break;
         }
@@ -220,18 +155,18 @@ async fn bring(context: &Arc<Context>, wanted: Vec<ContentId>) -> Vec<ContentId>
 }
 
 /// Those that this disk lacks; all where it cannot say.
-async fn missing_of(context: &Arc<Context>, wanted: Vec<ContentId>) -> Vec<ContentId> {
+pub async fn missing_of(resources: &Arc<Resources>, wanted: Vec<ContentId>) -> Vec<ContentId> {
     let mut missing = Vec::new();
     for of_cycle in wanted.chunk_by(|one, next| one.cycle == next.cycle) {
         let asked = of_cycle.to_vec();
-        match in_store(context, move |bills| bills.missing(&asked)).await {
+        match in_store(resources, move |bills| bills.missing(&asked)).await {
             Ok(lacked) => {
-                *context.unreadable_bills.lock() = None;
+                *resources.unreadable_bills.lock() = None;
                 missing.extend(lacked);
             }
             Err(reason) => {
                 tracing::error!(reason, "the bills' store cannot be read");
-                *context.unreadable_bills.lock() = Some(reason);
+                *resources.unreadable_bills.lock() = Some(reason);
                 missing.extend(of_cycle);
             }
         }
@@ -241,27 +176,27 @@ async fn missing_of(context: &Arc<Context>, wanted: Vec<ContentId>) -> Vec<Conte
 
 /// Does something to the store of bills, on a worker.
 async fn in_store<T: Send + 'static>(
-    context: &Context,
+    resources: &Resources,
     work: impl FnOnce(&dyn BillStore) -> io::Result<T> + Send + 'static,
 ) -> Result<T, String> {
-    let bills = context.bills.clone();
-    let done = workers::run(context.workers.as_ref(), move || work(bills.as_ref())).await;
+    let bills = resources.bills.clone();
+    let done = workers::run(resources.workers.as_ref(), move || work(bills.as_ref())).await;
     done.map_err(|lost| lost.to_string())?.map_err(|error| error.to_string())
 }
 
 /// Gets what another node has of `asked`, and makes it durable here.
-async fn fetch(context: &Arc<Context>, address: &str, asked: &[ContentId]) -> Result<(), String> {
+async fn fetch(resources: &Arc<Resources>, address: &str, asked: &[ContentId]) -> Result<(), String> {
     let mut waiting = Vec::new();
     let mut bytes = 0;
     let put_by = async |contents: Vec<(ContentId, Bytes)>, is_last: bool| {
-        let bills = context.bills.clone();
-        let put = workers::run(context.workers.as_ref(), move || {
+        let bills = resources.bills.clone();
+        let put = workers::run(resources.workers.as_ref(), move || {
             bills.put(contents)?;
             if is_last { bills.flush() } else { Ok(()) }
         });
         put.await.map_err(|lost| lost.to_string())?.map_err(|error: io::Error| error.to_string())
     };
-    let mut parts = ask(context, address, asked).await?;
+    let mut parts = ask(resources, address, asked).await?;
     while let Some((id, content)) = parts.next().await? {
         bytes += content.len();
         waiting.push((id, content));
@@ -277,12 +212,12 @@ async fn fetch(context: &Arc<Context>, address: &str, asked: &[ContentId]) -> Re
 ///
 /// # Errors
 /// No node that answers has it, or this node's disk fails.
-pub async fn mend(context: &Arc<Context>, id: ContentId) -> Result<(), String> {
-    let state = context.meta.state();
-    for node in state.nodes().filter(|node| node.id != context.node) {
-        let Ok(mut parts) = ask(context, &node.address, &[id]).await else { continue };
+pub async fn mend(resources: &Arc<Resources>, id: ContentId) -> Result<(), String> {
+    let state = resources.meta.state();
+    for node in state.nodes().filter(|node| node.id != resources.node) {
+        let Ok(mut parts) = ask(resources, &node.address, &[id]).await else { continue };
         let Ok(Some((_, bytes))) = parts.next().await else { continue };
-        return in_store(context, move |bills| bills.mend(&id, bytes).and_then(|()| bills.flush())).await;
+        return in_store(resources, move |bills| bills.mend(&id, bytes).and_then(|()| bills.flush())).await;
     }
     Err(nowhere(&id))
 }
@@ -293,8 +228,8 @@ struct Parts {
     stream: tonic::Streaming<crate::internal::ContentsPart>,
 }
 
-async fn ask(context: &Context, address: &str, asked: &[ContentId]) -> Result<Parts, String> {
-    let channel = shard_client::channel(context, address).map_err(|error| error.status().message().to_owned())?;
+async fn ask(resources: &Resources, address: &str, asked: &[ContentId]) -> Result<Parts, String> {
+    let channel = peer_calls::channel(resources, address).map_err(|error| error.status().message().to_owned())?;
     let mut client = InternalClient::new(channel);
     let asked: BTreeMap<Bytes, ContentId> =
         asked.iter().map(|id| (Bytes::copy_from_slice(&id.to_bytes()), *id)).collect();
@@ -338,28 +273,28 @@ pub fn parts(content: Bytes) -> impl Iterator<Item = (Bytes, bool)> {
 }
 
 /// A content from this node's disk alone; what is damaged counts as missing.
-pub async fn here(context: &Context, id: ContentId) -> Option<Bytes> {
-    let bills: Arc<dyn BillStore> = context.bills.clone();
-    workers::run(context.workers.as_ref(), move || bills.get(&id).ok().flatten()).await.ok().flatten()
+pub async fn here(resources: &Resources, id: ContentId) -> Option<Bytes> {
+    let bills: Arc<dyn BillStore> = resources.bills.clone();
+    workers::run(resources.workers.as_ref(), move || bills.get(&id).ok().flatten()).await.ok().flatten()
 }
 
 /// Those of `ids` that this node's disk has, in their order. Many are read at a time.
-pub fn stream_from_here(context: Arc<Context>, ids: Vec<ContentId>) -> impl Stream<Item = (ContentId, Bytes)> {
-    let batches = stream::unfold((context, ids), |(context, mut ids)| async move {
+pub fn stream_from_here(resources: Arc<Resources>, ids: Vec<ContentId>) -> impl Stream<Item = (ContentId, Bytes)> {
+    let batches = stream::unfold((resources, ids), |(resources, mut ids)| async move {
         ids.first()?;
         let asked = ids.clone();
-        let found = in_store(&context, move |bills| Ok(bills.get_many(&asked, PART_BYTES))).await.ok()?;
+        let found = in_store(&resources, move |bills| Ok(bills.get_many(&asked, PART_BYTES))).await.ok()?;
         let batch: Vec<_> = ids.drain(..found.len()).zip(found).filter_map(|(id, bytes)| Some((id, bytes?))).collect();
-        Some((stream::iter(batch), (context, ids)))
+        Some((stream::iter(batch), (resources, ids)))
     });
     batches.flatten()
 }
 
 /// How many bills and archives a shard's replica on another node lacks; `None` where it does not say.
-pub async fn missing_at(context: &Context, address: &str, shard: ShardId) -> Option<u64> {
-    let mut client = InternalClient::new(shard_client::channel(context, address).ok()?);
+pub async fn missing_at(resources: &Resources, address: &str, shard: ShardId) -> Option<u64> {
+    let mut client = InternalClient::new(peer_calls::channel(resources, address).ok()?);
     let call = client.completeness(crate::internal::CompletenessRequest { shard: shard.0 });
-    timeout(shard_client::CALL_TIMEOUT, call).await.ok()?.ok()?.into_inner().missing
+    timeout(peer_calls::CALL_TIMEOUT, call).await.ok()?.ok()?.into_inner().missing
 }
 
 #[cfg(test)]

@@ -19,16 +19,14 @@ use tokio::time::timeout;
 
 use super::bills_due::BillsDue;
 use super::folds::{FoldOutcome, FoldTask};
-use super::history;
-use super::levels;
 use super::shard::Shard;
-use super::shard_client;
-use super::thresholds;
 use super::versions::Versions;
+use super::{levels, thresholds};
 use crate::context::Context;
 use crate::internal::internal_client::InternalClient;
 use crate::internal::{FoldId, FoldedRequest};
 use crate::reconciler::{Reconcile, Wake};
+use crate::{peer_calls, recall};
 
 /// How long a peer may take to say what it folded so far.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -158,7 +156,7 @@ impl CycleClock {
         }
         commands.extend(to_store.into_iter().take(PAGES_MAX).map(|(slot, cycle)| Command::StoreCycle { slot, cycle }));
         if !to_recall.is_empty() && self.recalls.as_ref().is_none_or(JoinHandle::is_finished) {
-            self.recalls = Some(tokio::spawn(recall(self.context.clone(), self.shard.clone(), to_recall)));
+            self.recalls = Some(tokio::spawn(recall_all(self.context.clone(), self.shard.clone(), to_recall)));
         }
 
         let is_done = !commands.is_empty() && self.propose(commands).await?;
@@ -247,7 +245,7 @@ impl CycleClock {
 
     /// What a peer has for each task; empty where it does not say.
     async fn ask(&self, address: &str, request: FoldedRequest) -> Vec<bytes::Bytes> {
-        let Ok(channel) = shard_client::channel(&self.context, address) else { return Vec::new() };
+        let Ok(channel) = peer_calls::channel(&self.context, address) else { return Vec::new() };
         match timeout(ASK_TIMEOUT, InternalClient::new(channel).folded(request)).await {
             Ok(Ok(reply)) => reply.into_inner().hashes,
             Ok(Err(_)) | Err(_) => Vec::new(),
@@ -256,8 +254,8 @@ impl CycleClock {
 }
 
 /// Brings stored cycles back, all at once, so that their entries share flushes.
-async fn recall(context: Arc<Context>, shard: Shard, cycles: Vec<(AccountId, CycleId)>) {
-    let results = join_all(cycles.iter().map(|(root, cycle)| history::recall(&context, root, *cycle))).await;
+async fn recall_all(context: Arc<Context>, shard: Shard, cycles: Vec<(AccountId, CycleId)>) {
+    let results = join_all(cycles.iter().map(|(root, cycle)| recall::recall(&context, root, *cycle))).await;
     shard.wake().notify_one();
     if let Some(((root, cycle), Err(error))) = cycles.iter().zip(results).find(|(_, result)| result.is_err()) {
         tracing::warn!(%root, %cycle, reason = error.status().message(), "a correction waits for its month");

@@ -16,6 +16,7 @@ use super::shard::Shard;
 use super::shard_client;
 use crate::api::status::ApiError;
 use crate::context::Context;
+use crate::peer_calls;
 
 /// The writers of a batch that the shard must be told of first.
 fn unknown_writers<'a>(shard: &Shard, batch: &Batch<'a>) -> Vec<(&'a str, u64)> {
@@ -114,7 +115,7 @@ fn by_home(writers: &[(ProducerId, u64)]) -> Vec<(Slot, Vec<(ProducerId, u64)>)>
 /// Tells every shard the epoch that a producer was just given, so that none counts anything more of an older writer.
 pub async fn fence(context: &Arc<Context>, producer: &ProducerId, epoch: u64) -> Result<(), ApiError> {
     // A shard that was just made is told too.
-    shard_client::latest_map(context).await?;
+    peer_calls::latest_map(context).await?;
     let map = context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is being founded; try again"))?;
     let command = [Command::FenceProducer { producer: producer.clone(), epoch }];
     let shards = map.shards();

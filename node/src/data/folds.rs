@@ -29,7 +29,7 @@ use tokio::time::Instant;
 
 use super::billing::{self, FoldScope, FoldUnavailable};
 use super::contents;
-use crate::context::Context;
+use crate::resources::Resources;
 use crate::store::bills::BillStore as _;
 use crate::workers::{self, SMALL_FOLD_MAX};
 
@@ -78,15 +78,15 @@ type Job = Vec<(FoldTask, watch::Sender<Option<FoldResult>>)>;
 #[derive(Clone)]
 pub struct Folds {
     shard: ShardId,
-    context: Arc<Context>,
+    resources: Arc<Resources>,
     tasks: Arc<Mutex<BTreeMap<FoldTask, FoldWatch>>>,
     /// Since when the shard waits for bills that its log records. It serves nobody meanwhile.
     holds_up: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Folds {
-    pub fn new(shard: ShardId, context: &Arc<Context>) -> Self {
-        Self { shard, context: context.clone(), tasks: Arc::default(), holds_up: Arc::default() }
+    pub fn new(shard: ShardId, resources: &Arc<Resources>) -> Self {
+        Self { shard, resources: resources.clone(), tasks: Arc::default(), holds_up: Arc::default() }
     }
 
     /// Begins the folds of cut cycles and billing runs in `view`, unless they were begun.
@@ -147,7 +147,7 @@ impl Folds {
         });
         let ids: Vec<ContentId> = ids.collect();
         // What left nothing on the disk cannot be found there.
-        !ids.is_empty() && contents::are_here(&self.context, ids).await
+        !ids.is_empty() && contents::are_here(&self.resources, ids).await
     }
 
     /// How long the shard has been waiting for bills that its log records.
@@ -195,18 +195,19 @@ impl Folds {
         let (folds, view) = (self.clone(), view.clone());
         tokio::spawn(async move {
             // Turns are never closed.
-            let _turn = folds.context.fold_turns.of(size).acquire().await;
+            let _turn = folds.resources.fold_turns.of(size).acquire().await;
             folds.work(&view, job).await;
         });
     }
 
     /// Folds what it can, fetches what is missing for the rest, and goes on until all have a result.
     async fn work(&self, view: &Arc<View>, mut job: Job) {
-        while !job.is_empty() && !self.context.stopping.is_cancelled() {
+        while !job.is_empty() && !self.resources.stopping.is_cancelled() {
             let tasks: Vec<FoldTask> = job.iter().map(|(task, _)| task.clone()).collect();
-            self.context.disks.room_for_bills(&format!("the bills of {} hierarchies", tasks.len())).await;
-            let (context, view) = (self.context.clone(), view.clone());
-            let folded = workers::run(self.context.workers.as_ref(), move || fold_all(&context, &view, &tasks)).await;
+            self.resources.disks.room_for_bills(&format!("the bills of {} hierarchies", tasks.len())).await;
+            let (resources, view) = (self.resources.clone(), view.clone());
+            let folded =
+                workers::run(self.resources.workers.as_ref(), move || fold_all(&resources, &view, &tasks)).await;
             let results = match folded {
                 Ok(Ok(results)) => results,
                 Ok(Err(error)) => {
@@ -231,7 +232,7 @@ impl Folds {
                         done.send_replace(Some(Err(refusal.to_string())));
                     }
                     Err(missing) => {
-                        match billing::supply(&self.context, missing).await {
+                        match billing::supply(&self.resources, missing).await {
                             Ok(()) => is_helped = true,
                             Err(refusal) => {
                                 tracing::warn!(shard = %self.shard, root = %task.root, cycle = %task.cycle, %refusal, "bills wait");
@@ -262,7 +263,7 @@ fn due_task(view: &View, root: &AccountId, cycle: CycleId) -> Option<FoldTask> {
 /// # Errors
 /// The disk's: nothing of it may be told to anybody.
 fn fold_all(
-    context: &Context,
+    resources: &Resources,
     view: &View,
     tasks: &[FoldTask],
 ) -> io::Result<Vec<Result<Arc<FoldOutcome>, FoldUnavailable>>> {
@@ -270,21 +271,21 @@ fn fold_all(
     let (mut contents, mut bytes) = (Vec::new(), 0);
     for task in tasks {
         let from = contents.len();
-        results.push(fold(context, view, task, &mut contents));
+        results.push(fold(resources, view, task, &mut contents));
         bytes += contents[from..].iter().map(|(_, content): &(ContentId, Bytes)| content.len()).sum::<usize>();
         if bytes >= PUT_BYTES {
-            context.bills.put(std::mem::take(&mut contents))?;
+            resources.bills.put(std::mem::take(&mut contents))?;
             bytes = 0;
         }
     }
-    context.bills.put(contents)?;
-    context.bills.flush()?;
+    resources.bills.put(contents)?;
+    resources.bills.flush()?;
     Ok(results)
 }
 
 /// Folds one task; its bodies and its counters go to `contents`.
 fn fold(
-    context: &Context,
+    resources: &Resources,
     view: &View,
     task: &FoldTask,
     contents: &mut Vec<(ContentId, Bytes)>,
@@ -297,9 +298,9 @@ fn fold(
     let is_refund = view.run_of(root, cycle).is_some_and(|run| matches!(run.cause, Cause::Refund(_)));
     // What bodies are made of is let go before they are written: of a large customer each is gigabytes.
     let (bodies, claimed): (Vec<BillBody>, _) = if is_refund {
-        (billing::refunded(context, view, root, cycle)?.into_iter().collect(), None)
+        (billing::refunded(resources, view, root, cycle)?.into_iter().collect(), None)
     } else {
-        let mut source = billing::gather(context, view, root, cycle, FoldScope::Due)?;
+        let mut source = billing::gather(resources, view, root, cycle, FoldScope::Due)?;
         match computed(|| source.bills()) {
             Ok(bodies) => (bodies, source.fold.run.take()),
             Err(why) => {

@@ -15,6 +15,7 @@ pub mod folds;
 pub mod history;
 mod levels;
 pub mod owner;
+pub mod registry;
 pub mod shard;
 pub mod shard_client;
 mod thresholds;

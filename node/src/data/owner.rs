@@ -31,13 +31,13 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
 use super::bills_due::BillsWaiting;
-use super::blobs;
 use super::completeness::Completeness;
 use super::consistency_check::ConsistencyCheck;
-use super::contents;
 use super::folds::{Doubt, Folds};
-use crate::context::Context;
+use super::registry::ReplicaRegistry;
+use super::{blobs, contents};
 use crate::rebuild_queue::{CorruptReplica, Corruption};
+use crate::resources::Resources;
 use crate::store::write_behind::WriteBehind;
 use crate::workers;
 
@@ -86,7 +86,7 @@ pub struct Read {
 
 struct ShardActor;
 
-struct OwnerShared {
+struct ActorState {
     id: ShardId,
     state: State,
     position: Position,
@@ -98,7 +98,8 @@ struct OwnerShared {
 /// What the actor and its handle share.
 #[derive(Clone)]
 pub struct Parts {
-    pub(super) context: Arc<Context>,
+    pub(super) resources: Arc<Resources>,
+    registry: Arc<dyn ReplicaRegistry>,
     pub(super) actor: Option<ActorRef<Message>>,
     pub(super) folds: Folds,
     pub(super) checks: ConsistencyCheck,
@@ -123,23 +124,23 @@ pub struct Parts {
 
 impl Actor for ShardActor {
     type Msg = Message;
-    type State = OwnerShared;
+    type State = ActorState;
     type Arguments = (ShardId, Parts);
 
     async fn pre_start(
         &self,
         _myself: ActorRef<Message>,
         (id, parts): (ShardId, Parts),
-    ) -> Result<OwnerShared, ActorProcessingErr> {
-        let state = State::new(id).supporting(parts.context.machine);
-        Ok(OwnerShared { id, state, position: Position::default(), counted_at: 0, parts })
+    ) -> Result<ActorState, ActorProcessingErr> {
+        let state = State::new(id).supporting(parts.resources.machine);
+        Ok(ActorState { id, state, position: Position::default(), counted_at: 0, parts })
     }
 
     async fn handle(
         &self,
         _myself: ActorRef<Message>,
         message: Message,
-        owned: &mut OwnerShared,
+        owned: &mut ActorState,
     ) -> Result<(), ActorProcessingErr> {
         // Whoever asked may have gone; then the answer is nobody's.
         match message {
@@ -158,7 +159,7 @@ impl Actor for ShardActor {
     }
 }
 
-impl OwnerShared {
+impl ActorState {
     async fn apply(&mut self, entries: Vec<CommittedEntry>) -> Result<Vec<Bytes>, Halt> {
         let mut outcomes = Vec::with_capacity(entries.len());
         let mut cut = Vec::new();
@@ -201,7 +202,7 @@ impl OwnerShared {
             self.act(effect, cut);
         }
         if has_contents {
-            tokio::spawn(write_contents(self.parts.context.clone()));
+            tokio::spawn(write_contents(self.parts.resources.clone()));
         }
         Ok(applied.outcome.into())
     }
@@ -210,9 +211,9 @@ impl OwnerShared {
     /// the replica is opened again from its own snapshot and log, and applies the entry part by part: what panics is
     /// undone and halts its hierarchy, on every replica alike.
     fn attempt(&mut self, entry: &CommittedEntry) -> Result<Result<apply::EntryResult, command::Halt>, Halt> {
-        let (id, index, context) = (self.id, entry.position.index, self.parts.context.clone());
-        let (state, catalogues) = (&mut self.state, context.catalogues.as_ref());
-        let (is_careful, version) = (context.rebuild_queue.has_panicked(id, index), state.machine());
+        let (id, index, resources) = (self.id, entry.position.index, self.parts.resources.clone());
+        let (state, catalogues) = (&mut self.state, resources.catalogues.as_ref());
+        let (is_careful, version) = (resources.rebuild_queue.has_panicked(id, index), state.machine());
         let attempt = catch_unwind(AssertUnwindSafe(|| match is_careful {
             true => state.apply_carefully(index, &entry.bytes, catalogues),
             false => {
@@ -222,8 +223,8 @@ impl OwnerShared {
             }
         }));
         let Ok(attempt) = attempt else {
-            self.state = State::new(id).supporting(context.machine);
-            let remedy = match context.rebuild_queue.panicked(id, index) {
+            self.state = State::new(id).supporting(resources.machine);
+            let remedy = match resources.rebuild_queue.panicked(id, index) {
                 true => "the replica begins anew from its snapshot and log",
                 false => "keep the data directory and ask for help",
             };
@@ -275,16 +276,16 @@ impl OwnerShared {
         match doubt {
             Doubt::Failed(reason) => Halt::new(reason),
             Doubt::Differs(reason) => {
-                let context = &self.parts.context;
-                context.shards.remove(self.id);
-                context.counts.differences.fetch_add(1, Ordering::Relaxed);
+                let resources = &self.parts.resources;
+                self.parts.registry.withdraw(self.id);
+                resources.counts.differences.fetch_add(1, Ordering::Relaxed);
                 let corrupt = CorruptReplica {
                     shard: self.id,
                     wrong: Corruption::State,
                     reason: reason.clone(),
                     sources: Vec::new(),
                 };
-                context.rebuild_queue.add(corrupt);
+                resources.rebuild_queue.add(corrupt);
                 Halt::new(reason)
             }
         }
@@ -295,16 +296,16 @@ impl OwnerShared {
     async fn wait_for_blob(&self, hash: &Hash) {
         let mut told: Option<Instant> = None;
         loop {
-            match blobs::catalogue(&self.parts.context, hash).await {
+            match blobs::catalogue(&self.parts.resources, hash).await {
                 Ok(()) => return,
                 Err(reason) => {
                     if told.is_none_or(|told| told.elapsed() >= TELL_INTERVAL) {
                         told = Some(Instant::now());
-                        let (name, context) = (hex(hash), &self.parts.context);
+                        let (name, resources) = (hex(hash), &self.parts.resources);
                         tracing::warn!(shard = %self.id, hash = name, reason, "an entry waits for a catalogue");
                         // Told as the reason while the shard is opened.
-                        let next = if context.meta.state().nodes().count() == 1 { "; restore a backup" } else { "" };
-                        context.shards.failed(self.id, format!("it waits for a price list: {reason}{next}"));
+                        let next = if resources.meta.state().nodes().count() == 1 { "; restore a backup" } else { "" };
+                        self.parts.registry.report_wait(self.id, format!("it waits for a price list: {reason}{next}"));
                     }
                     tokio::time::sleep(BLOB_RETRY).await;
                 }
@@ -315,7 +316,7 @@ impl OwnerShared {
     /// Waits until everything is here that slots name which have come.
     async fn wait_for_contents(&self, id: u64) {
         let Some(view) = self.state.arrived(id).map(Arc::new) else { return };
-        while let Err(reason) = contents::ensure_named(&self.parts.context, &view).await {
+        while let Err(reason) = contents::ensure_named(&self.parts.resources, &view).await {
             tracing::warn!(shard = %self.id, slot_move = id, reason, "slots wait for their bills");
             tokio::time::sleep(BLOB_RETRY).await;
         }
@@ -334,13 +335,13 @@ impl OwnerShared {
                 self.parts.unbillable.lock().insert((root, cycle), reason);
             }
             Effect::ContentMade { slot, cycle, hash, bytes } => {
-                self.parts.context.bills.enqueue(ContentId { cycle, slot, hash }, bytes.into());
+                self.parts.resources.bills.enqueue(ContentId { cycle, slot, hash }, bytes.into());
             }
             Effect::SlotsVerified { id } => {
                 // Ahead of the decision, so that nothing waits for them then.
                 if let Some(view) = self.state.arrived(id) {
-                    let context = self.parts.context.clone();
-                    tokio::spawn(async move { contents::ensure_named(&context, &Arc::new(view)).await });
+                    let resources = self.parts.resources.clone();
+                    tokio::spawn(async move { contents::ensure_named(&resources, &Arc::new(view)).await });
                 }
             }
             Effect::ProducerFenced => self.parts.epochs.store(Arc::new(self.state.epochs().clone())),
@@ -362,9 +363,9 @@ impl OwnerShared {
 
     /// On a worker: a large state takes a second, in which this thread serves others.
     async fn restore(&mut self, source: Box<dyn ChunkSource>) -> Result<(), Halt> {
-        let context = &self.parts.context;
-        let newest = context.machine;
-        let restored = workers::run(context.workers.as_ref(), move || restored(newest, source)).await;
+        let resources = &self.parts.resources;
+        let newest = resources.machine;
+        let restored = workers::run(resources.workers.as_ref(), move || restored(newest, source)).await;
         self.state = restored.map_err(|lost| Halt::new(format!("the snapshot cannot be restored: {lost}")))??;
         self.parts.epochs.store(Arc::new(self.state.epochs().clone()));
         self.parts.completeness.replaced();
@@ -376,9 +377,9 @@ impl OwnerShared {
 }
 
 /// Writes what machines have made. Where that fails, the next snapshot tries again.
-async fn write_contents(context: Arc<Context>) {
-    let bills = context.bills.clone();
-    if let Ok(Err(error)) = workers::run(context.workers.as_ref(), move || bills.write_queue()).await {
+async fn write_contents(resources: Arc<Resources>) {
+    let bills = resources.bills.clone();
+    if let Ok(Err(error)) = workers::run(resources.workers.as_ref(), move || bills.write_queue()).await {
         tracing::warn!(%error, "old months stay in memory until they can be written");
     }
 }
@@ -403,17 +404,20 @@ fn restored(newest: u32, mut source: Box<dyn ChunkSource>) -> Result<State, Halt
 /// Starts the actor of a shard, with an empty state, linked to `supervisor`.
 pub async fn start(
     id: ShardId,
-    context: &Arc<Context>,
+    resources: &Arc<Resources>,
+    registry: Arc<dyn ReplicaRegistry>,
     supervisor: ActorCell,
 ) -> Result<(ActorRef<Message>, Parts), ActorProcessingErr> {
-    let folds = Folds::new(id, context);
-    let checks = ConsistencyCheck::new(id, context);
+    let folds = Folds::new(id, resources);
+    let completeness = Arc::<Completeness>::default();
+    let checks = ConsistencyCheck::new(id, resources, registry.clone(), completeness.clone());
     let mut parts = Parts {
-        context: context.clone(),
+        resources: resources.clone(),
         actor: None,
         folds,
         checks,
-        completeness: Arc::default(),
+        completeness,
+        registry,
         waiting_bills: Arc::default(),
         wake: Arc::default(),
         begun: Arc::default(),

@@ -152,12 +152,12 @@ impl Shard {
     /// which it was not sure that it leads itself, as when it begins to. `None` where that is not known within
     /// `patience`, or the node stops.
     pub async fn next_leader(&self, patience: Duration) -> Option<(u64, String)> {
-        let (context, mut status) = (&self.parts.context, self.status.clone());
+        let (resources, mut status) = (&self.parts.resources, self.status.clone());
         let begun = status.borrow().clone();
         // While it hands over, this node is still named as the leader, in the term that ends.
         let is_known = |now: &Status| {
             let leader = now.leader.as_ref().map(|(node, _)| node.0);
-            leader.is_some_and(|leader| leader != context.node || now.term > begun.term || begun.leader.is_none())
+            leader.is_some_and(|leader| leader != resources.node || now.term > begun.term || begun.leader.is_none())
         };
         tokio::select! {
             biased;
@@ -165,7 +165,7 @@ impl Shard {
                 known.ok()?.ok()?.leader.as_ref().map(|(node, address)| (node.0, address.clone()))
             }
             Ok(_) = self.group.read_barrier(patience) => self.leader(),
-            () = context.stopping.cancelled() => None,
+            () = resources.stopping.cancelled() => None,
         }
     }
 
@@ -177,7 +177,7 @@ impl Shard {
             reading => reading,
         };
         let stamp = self.stamp(reading)?;
-        let entry = codec::encode_usage_entry(stamp, self.parts.context.draws.generation(), batch);
+        let entry = codec::encode_usage_entry(stamp, self.parts.resources.draws.generation(), batch);
         self.group.propose(entry.into(), PROPOSE_TIMEOUT).await
     }
 
@@ -198,24 +198,24 @@ impl Shard {
         if let Some(reason) = reading.as_ref().filter(|_| cuts).and_then(TimeReading::doubt) {
             return Err(Error::Unavailable { reason });
         }
-        let entry = codec::encode_commands(self.stamp(reading)?, self.parts.context.draws.generation(), commands);
+        let entry = codec::encode_commands(self.stamp(reading)?, self.parts.resources.draws.generation(), commands);
         self.group.propose(entry.into(), PROPOSE_TIMEOUT).await
     }
 
     /// Whether every replica can answer these commands at once; what takes longer is done here, before they enter the
     /// log.
     async fn check_admissible(&self, commands: &[Command], proposer: Proposer) -> Result<Result<(), Refusal>, Error> {
-        let context = &self.parts.context;
-        if let Err(refusal) = admissible::check(commands, proposer, context.machine) {
+        let resources = &self.parts.resources;
+        if let Err(refusal) = admissible::check(commands, proposer, resources.machine) {
             return Ok(Err(refusal));
         }
 
         // An entry that names a catalogue waits until it is compiled here: it must be one that can be had.
         for command in commands {
             let Command::ActivateCatalogue { name, hash, .. } = command else { continue };
-            let is_registered = context.meta.state().catalogues().iter().any(|row| row.hash[..] == hash[..]);
+            let is_registered = resources.meta.state().catalogues().iter().any(|row| row.hash[..] == hash[..]);
             let known = match is_registered {
-                true => blobs::catalogue(context, hash).await,
+                true => blobs::catalogue(resources, hash).await,
                 false => Err("it is not registered, as far as this node knows".to_owned()),
             };
             known.map_err(|why| Error::Unavailable { reason: format!("catalogue {name}: {why}") })?;
@@ -228,9 +228,9 @@ impl Shard {
         }
         self.group.read_barrier(PROPOSE_TIMEOUT).await?;
         let view = self.view(None).await?.view;
-        let (commands, catalogues) = (commands.to_vec(), context.catalogues.clone());
+        let (commands, catalogues) = (commands.to_vec(), resources.catalogues.clone());
         let check = move || view.check_contracts(&commands, catalogues.as_ref());
-        let checked = workers::run(context.workers.as_ref(), check).await;
+        let checked = workers::run(resources.workers.as_ref(), check).await;
         checked.map_err(|lost| Error::Unavailable { reason: lost.to_string() })
     }
 
@@ -265,12 +265,12 @@ impl Shard {
 
     /// The time by the clocks of those who vote; `None` while those of no majority are known.
     pub fn reading(&self) -> Option<TimeReading> {
-        clock_sync::read(&self.parts.context, &self.voters())
+        clock_sync::read(&self.parts.resources, &self.voters())
     }
 
     /// The same, asking the others again where this node's clock is in doubt.
     pub async fn reading_closely(&self) -> Option<TimeReading> {
-        clock_sync::read_closely(&self.parts.context, &self.voters()).await
+        clock_sync::read_closely(&self.parts.resources, &self.voters()).await
     }
 
     /// max(last stamp, median of the clocks). The machine takes the maximum with the log's last stamp as well, so a new

@@ -19,35 +19,19 @@ use super::owner::Read;
 use super::shard::{Shard, outcomes_of};
 use crate::api::status::ApiError;
 use crate::context::Context;
-use crate::health::Finding;
 use crate::internal::internal_client::InternalClient;
-use crate::internal::{ExecuteRequest, HealthRequest, HelloReply, HelloRequest, ReadIndexRequest};
-use crate::meta::command::NodeRow;
-use crate::peer_channel::{CallerIdentity, PeerChannel};
+use crate::internal::{ExecuteRequest, ReadIndexRequest};
+use crate::peer_calls::{CALL_TIMEOUT, MESSAGE_BYTES_MAX, READ_PATIENCE, channel};
+use crate::peer_channel::PeerChannel;
 
 /// How long a command may look for its leader: an election and its retry.
 pub const PATIENCE: Duration = Duration::from_secs(10);
 
-/// How long a read may wait for its leader or its position.
-const READ_PATIENCE: Duration = Duration::from_secs(5);
-
-/// One call between nodes.
-pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-
 /// Between two attempts.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// Largest message between nodes, in either direction.
-pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
-
 /// Largest answer of another node about all hierarchies of a shard: about a hundred bytes each.
 const ANSWER_BYTES_MAX: usize = 1 << 30;
-
-/// How long a node may take to say who it is.
-const HELLO_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// How long a node may take to say how it is: one that is busy is not lost.
-const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How fresh a read must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -280,61 +264,4 @@ async fn ask_read_index(context: &Arc<Context>, shard: &Shard) -> Result<Positio
     let waited = shard.group().wait_applied(position.index, READ_PATIENCE).await;
     waited.map_err(|error| ApiError::of_group(error, id.0, epoch))?;
     Ok(position)
-}
-
-/// Returns once this node knows the map as it was when this was called, or later.
-pub async fn latest_map(context: &Arc<Context>) -> Result<(), ApiError> {
-    let (meta, epoch) = (&context.meta, context.meta.state().epoch());
-    let of_group = |error| ApiError::of_group(error, 0, epoch);
-    if meta.leads() {
-        return meta.group().read_barrier(READ_PATIENCE).await.map(drop).map_err(of_group);
-    }
-    let Some((_, address)) = meta.leader() else {
-        return Err(ApiError::unavailable("nobody leads the meta group now; try again"));
-    };
-    let mut client = InternalClient::new(channel(context, &address)?);
-    let reply = match timeout(CALL_TIMEOUT, client.read_index(ReadIndexRequest { shard: 0 })).await {
-        Err(_) => return Err(ApiError::unavailable(format!("{address} did not answer in {CALL_TIMEOUT:?}"))),
-        Ok(Err(status)) => return Err(ApiError::unavailable(format!("{address}: {}", status.message()))),
-        Ok(Ok(reply)) => reply.into_inner(),
-    };
-    meta.group().wait_applied(reply.index, READ_PATIENCE).await.map_err(of_group)
-}
-
-/// What a node says of itself, and its clock against this one's in milliseconds, half the way taken off; `None` where
-/// it does not answer.
-pub async fn hello(context: &Context, node: &NodeRow) -> Option<(String, i64)> {
-    if node.id == context.node {
-        return Some((env!("CARGO_PKG_VERSION").to_owned(), 0));
-    }
-    let before = context.clock.now().0;
-    let reply = greet(context, node).await?;
-    let middle = before + (context.clock.now().0 - before) / 2;
-    Some((reply.version, (reply.now_ns - middle) / 1_000_000))
-}
-
-/// What is wrong with a node by its own word; `None` where it does not answer.
-pub async fn health(context: &Context, node: &NodeRow) -> Option<Vec<Finding>> {
-    if node.id == context.node {
-        return Some(context.findings());
-    }
-    let mut client = InternalClient::new(channel(context, &node.address).ok()?);
-    let reply = timeout(HEALTH_TIMEOUT, client.health(HealthRequest {})).await.ok()?.ok()?.into_inner();
-    let findings = reply.findings.into_iter().map(Finding::from_wire);
-    (reply.node == node.id).then(|| findings.collect())
-}
-
-/// The answer of another node to a greeting.
-pub async fn greet(context: &Context, node: &NodeRow) -> Option<HelloReply> {
-    let mut client = InternalClient::new(channel(context, &node.address).ok()?);
-    let reply = timeout(HELLO_TIMEOUT, client.hello(HelloRequest {})).await.ok()?.ok()?.into_inner();
-    // Another node under this address is not the one that was asked for.
-    (reply.node == node.id).then_some(reply)
-}
-
-/// A channel to another node.
-pub fn channel(context: &Context, address: &str) -> Result<PeerChannel, ApiError> {
-    let channel = context.client.routes().channel(address);
-    let channel = channel.map_err(|error| ApiError::unavailable(error.to_string()))?;
-    Ok(PeerChannel::new(channel, CallerIdentity::new(context.cluster, context.node)))
 }

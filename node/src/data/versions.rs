@@ -11,8 +11,8 @@ use reckoner_shard::machine::command::Command;
 use tokio::time::Instant;
 
 use super::shard::Shard;
-use super::shard_client;
 use crate::context::Context;
+use crate::peer_calls;
 
 /// Between two times that the members of a group are asked.
 const ASK_INTERVAL: Duration = Duration::from_secs(5);
@@ -46,7 +46,7 @@ impl Versions {
         let asked = members.iter().filter(|node| **node != context.node).map(|node| {
             let row = state.nodes().find(|row| row.id == *node).cloned();
             async move {
-                let reply = shard_client::greet(context, &row?).await?;
+                let reply = peer_calls::greet(context, &row?).await?;
                 Some(reply.machine.max(FIRST_MACHINE))
             }
         });

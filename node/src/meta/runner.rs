@@ -12,10 +12,10 @@ use super::state::{MetaState, founding};
 use super::step::{self, StepResult};
 use crate::config::Member;
 use crate::context::Context;
-use crate::data::shard_client;
 use crate::identity_check::refuse_twin;
 use crate::internal::ProposeRequest;
 use crate::internal::internal_client::InternalClient;
+use crate::peer_calls;
 use crate::reconciler::{Reconcile, Wake};
 
 /// How often the runner looks when nobody woke it: a step that waits is tried again.
@@ -101,7 +101,7 @@ impl JobRunner {
     async fn propose_through_others(&self, state: &MetaState, command: Command) -> bool {
         let entry = command::encode(command);
         for node in state.nodes().filter(|node| node.id != self.context.node) {
-            let Ok(channel) = shard_client::channel(&self.context, &node.address) else { continue };
+            let Ok(channel) = peer_calls::channel(&self.context, &node.address) else { continue };
             let mut client = InternalClient::new(channel);
             let call = client.propose(ProposeRequest { entry: entry.clone() });
             if matches!(timeout(PROPOSE_TIMEOUT, call).await, Ok(Ok(_))) {

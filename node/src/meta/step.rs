@@ -18,11 +18,10 @@ use super::command::{self as meta, JobRow, StepKind, StepRow};
 use super::job::{self, Content};
 use crate::api::status::ApiError;
 use crate::context::Context;
-use crate::data::blobs;
-use crate::data::shard_client;
+use crate::data::{blobs, shard_client};
 use crate::internal::StageBlobRequest;
 use crate::internal::internal_client::InternalClient;
-use crate::workers;
+use crate::{peer_calls, workers};
 
 /// How long one node may take to put a document on disk.
 const STAGE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -92,8 +91,8 @@ async fn stage(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Result<S
     let bytes = blobs::blob(context, &hash).await.map_err(ApiError::unavailable)?;
     let state = context.meta.state();
     let calls = state.nodes().filter(|node| node.id != context.node).map(|node| async {
-        let mut client = InternalClient::new(shard_client::channel(context, &node.address)?)
-            .max_encoding_message_size(shard_client::MESSAGE_BYTES_MAX);
+        let mut client = InternalClient::new(peer_calls::channel(context, &node.address)?)
+            .max_encoding_message_size(peer_calls::MESSAGE_BYTES_MAX);
         let request = StageBlobRequest { hash: hash.to_vec().into(), json: bytes.clone() };
         match timeout(STAGE_TIMEOUT, client.stage_blob(request)).await {
             Ok(Ok(_)) => Ok(()),

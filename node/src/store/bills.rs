@@ -9,13 +9,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
+use reckoner_raft::store::files;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::contents::ContentId;
 
 use super::database::DiskAccess;
-use super::durable;
 use super::packs::PackStore;
 
 /// Files that are open at a time: the month that is closed, its corrections, and what readers look up. So memory does
@@ -103,7 +103,7 @@ impl DiskBills {
         }
         let opened = Arc::new(PackStore::open(&path, self.disk.clone())?);
         // Its name may be as new as the file, or made by a process that was killed right after.
-        durable::sync_folder(&self.folder)?;
+        files::sync_dir(&self.folder)?;
         *store = Some(opened.clone());
         drop(store);
         self.close_unused()?;

@@ -7,11 +7,9 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use reckoner_raft::formats::Formats;
-use reckoner_raft::store::database;
 use reckoner_raft::store::disk::Room;
 use reckoner_raft::store::journal::Fatal;
-
-use super::durable;
+use reckoner_raft::store::{database, files};
 
 /// sled takes 1.4 times the bytes at values of 32 to 64 KiB, and keeps larger ones in files that it does not give back.
 pub const PAGE_BYTES: usize = 32 << 10;
@@ -67,7 +65,7 @@ impl Database {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => error,
             opened => return opened,
         };
-        let aside = durable::set_aside(path)?;
+        let aside = files::set_aside(path)?;
         tracing::error!(%damaged, aside = %aside.display(), "a database is set aside; what it held is asked of other nodes");
         Self::open(path, disk)
     }

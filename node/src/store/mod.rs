@@ -6,7 +6,6 @@ pub mod blobs;
 pub mod catalogues;
 pub mod content;
 pub mod database;
-pub mod durable;
 mod packs;
 pub mod probe;
 pub mod timed_journal;

@@ -18,14 +18,14 @@ use openraft::raft::{
 };
 use parking_lot::Mutex;
 
-use crate::applier::SnapshotData;
+use super::transport::{Lane, Transport, TransportError};
+use crate::applier::{Snapshot, SnapshotData};
 use crate::formats::{Formats, Malformed};
 use crate::machine::{Workers, on_worker};
-use crate::net::transport::{Lane, Transport, TransportError};
 use crate::store::log::READ_BYTES_MAX;
 use crate::store::snapshot::PageSource;
 use crate::timings::Timings;
-use crate::types::{ClusterId, Entry, GroupId, NodeId, Peer, Snapshot, Types, Vote};
+use crate::types::{ClusterId, Entry, GroupId, NodeId, Peer, Types, Vote};
 use crate::wire::proto::peer_reply::Answer;
 use crate::wire::proto::peer_request::Call;
 use crate::wire::{self, proto};

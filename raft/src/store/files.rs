@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// What kind of error a disk had. Too many open files, of the process or of the machine, are told like anything that is
 /// busy: the system has no kind for them.
@@ -31,12 +31,12 @@ pub(crate) fn sync_all(dir: &Path) -> io::Result<()> {
 }
 
 /// Makes the names in `dir` durable.
-pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
+pub fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
 /// Replaces `name` in `dir` as one step: either the old content is there after a crash or the new.
-pub(crate) fn replace(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
+pub fn replace(dir: &Path, name: &str, content: &[u8]) -> io::Result<()> {
     replace_with(dir, name, |file| file.write_all(content))
 }
 
@@ -84,6 +84,20 @@ pub(crate) fn discard_dir(dir: &Path) -> io::Result<()> {
         }
     }
     remove_dir(dir)
+}
+
+/// Renames a damaged file or folder, so that a new one can take its place; nothing of it is lost. Its new name.
+///
+/// # Errors
+/// The disk's.
+pub fn set_aside(path: &Path) -> io::Result<PathBuf> {
+    let mut names = (1..).map(|number| path.with_extension(format!("damaged-{number}")));
+    let aside = names.find(|aside| !aside.exists()).expect("numbers do not end");
+    std::fs::rename(path, &aside)?;
+    if let Some(folder) = path.parent() {
+        sync_dir(folder)?;
+    }
+    Ok(aside)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ pub mod database;
 pub mod disk;
 pub mod ends;
 pub mod engine;
-pub(crate) mod files;
+pub mod files;
 pub mod generation;
 pub mod journal;
 pub(crate) mod log;

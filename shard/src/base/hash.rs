@@ -4,6 +4,6 @@
 pub type Hash = [u8; 32];
 
 /// A hash as 64 hexadecimal digits.
-pub fn hex(hash: &Hash) -> String {
+pub fn hex(hash: &[u8]) -> String {
     hash.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::bill::{BalanceChange, BillBody, CounterValue, Line, PricePart, SharedPool, Source, Tier, UnpricedUsage};
 use super::blend::{Subtotals, Sums};
+use crate::base::hash::hex;
 use crate::base::id::{AccountId, ClauseId, Currency, GroupName, MeterId, PriceId, SkuId};
 use crate::base::money::{Money, Quantity, Rate};
 use crate::base::time::{CycleId, Timestamp};
@@ -335,7 +336,7 @@ impl BillView {
             stages: body.stages.clone(),
             difference: body.difference.as_ref().map(|difference| DifferenceView {
                 interim: difference.interim,
-                earlier: difference.earlier.iter().map(hex).collect(),
+                earlier: difference.earlier.iter().map(|hash| hex(hash)).collect(),
             }),
             refund: body.refund.as_ref().map(|refund| RefundView {
                 number: refund.number,
@@ -493,9 +494,4 @@ impl SubtotalsView {
             skus: skus.collect(),
         }
     }
-}
-
-/// A hash as people compare it.
-pub fn hex(hash: &[u8; 32]) -> String {
-    blake3::Hash::from_bytes(*hash).to_hex().to_string()
 }

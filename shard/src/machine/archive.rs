@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use prost::Message;
 
-use super::query::{FoldCounter, View};
+use super::fold_source::FoldCounter;
+use super::query::View;
 use super::state::{RootRow, SlotData, join_of};
 use super::{snapshot_rows, wire_state, wire_values};
 use crate::base::id::AccountId;

@@ -7,7 +7,8 @@ use prost::Message;
 
 use super::archive::{archive, read_archive, with_late};
 use super::command::{Done, Effect};
-use super::query::{FoldCounter, FoldSource, NoSource, View};
+use super::fold_source::{FoldCounter, FoldSource, NoSource};
+use super::query::View;
 use super::state::{Blobs, FrozenCounters, RootRow, SlotData, State};
 use super::wire_state;
 use crate::base::hash::Hash;

@@ -271,7 +271,7 @@ fn a_fold_takes_what_was_counted_and_the_archive_gives_it_back() {
     assert_eq!(kit.send("acme", "p", SEQUENCED, &sent), "3 accepted");
     let (root, september) = (account("acme"), cycle("2024-09"));
     let estimate = kit.state.view().fold_source(&root, september, &kit.blobs).unwrap();
-    let seen = |counters: &[super::query::FoldCounter]| {
+    let seen = |counters: &[super::fold_source::FoldCounter]| {
         counters.iter().map(|counter| (counter.series.account.to_string(), counter.value)).collect::<Vec<_>>()
     };
     let expected = [("a".to_owned(), 2), ("acme".to_owned(), 4), ("b".to_owned(), 1)];

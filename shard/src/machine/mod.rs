@@ -15,6 +15,7 @@ pub mod cycles;
 pub mod digest;
 pub mod due;
 pub mod epochs;
+pub mod fold_source;
 pub mod halted;
 pub mod hierarchies;
 pub mod history;

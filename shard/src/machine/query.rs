@@ -5,32 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::epochs::Epochs;
+use super::fold_source::{FoldContract, FoldCounter, FoldSource, NoSource};
 use super::migration_table::SlotMigrations;
 use super::state::{
-    Blobs, CatalogueVersion, ContractVersion, Home, Identity, MeterRow, PendingCatalogue, RootRow, SlotData,
+    Blobs, CatalogueVersion, ContractVersion, Home, Identity, MeterRow, PendingCatalogue, RootRow, SlotData, State,
     check_owned, governing, unknown_root,
 };
 use crate::account::tree::Hierarchy;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, MeterId, ProducerId, ShardId, Slot};
-use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
-use crate::billing::bill::BillBody;
-use crate::billing::choose::purchases;
-use crate::billing::cycle::{BillHash, BillingRun, Cycles, Inputs, Posting, Status, post};
-use crate::billing::difference::{after, further};
-use crate::billing::fold::fold;
-use crate::billing::input::{Counter, FoldError, FoldInput};
+use crate::billing::cycle::{BillingRun, Cycles, Inputs, Status};
 use crate::billing::kind::Kind;
-use crate::billing::year_ladders::note_heights;
 use crate::billing::year_terms::{BilledTerms, YearTerms};
-use crate::contract::balance::BalanceKey;
 use crate::contract::document::ContractDocument;
 use crate::contract::terms::Contract;
 use crate::placement::slot_of;
-use crate::pricing::catalogue::{Catalogue, MeterIndex};
-use crate::pricing::document::{Aggregation, PoolPeriod};
+use crate::pricing::document::Aggregation;
 use crate::usage::counter::{SideCell, SideKey, lane_of};
 use crate::usage::deduplication::Producer;
 use crate::usage::observation::{self, Entry, Join, Observation, entries_of, joined};
@@ -73,135 +65,35 @@ pub struct UsageLine {
     pub late_records: u64,
 }
 
-/// A counter as a fold takes it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FoldCounter {
-    pub series: SeriesKey,
-    pub meter: MeterIndex,
-    pub bucket: Option<u16>,
-    pub value: i128,
-    pub records: u64,
-    /// What its meter keeps beside a sum, in order of what the entries are of.
-    pub observations: Vec<Entry>,
-}
+impl State {
+    /// A cheap, immutable picture of the whole shard: what was not written since the last one is shared with it.
+    pub fn view(&mut self) -> View {
+        let slots = self.slots.iter_mut().flatten().map(|live| (live.data.slot.0, live.freeze())).collect();
+        self.view_with(slots)
+    }
 
-/// Everything that a fold of one cycle needs, owned.
-#[derive(Clone, Debug)]
-pub struct FoldSource {
-    pub hierarchy: Arc<Hierarchy>,
-    pub cycle: CycleId,
-    /// Of the machine.
-    pub machine: u32,
-    pub version: CatalogueVersion,
-    pub catalogue: Arc<Catalogue>,
-    pub contract: Option<FoldContract>,
-    /// Sorted by account, then dimensions, then bucket.
-    pub counters: Vec<FoldCounter>,
-    /// What was used of the contract's lasting balances before the cycle.
-    pub balances: BTreeMap<BalanceKey, Money>,
-    /// What bills of later cycles drew of them.
-    pub drawn_later: BTreeMap<BalanceKey, Money>,
-    /// The price lists of those bills, where they are not all the cycle's own.
-    pub year_terms: Vec<YearTerms>,
-    /// The bills that the cycle has so far, oldest first, then its refunds: what is billed is the difference to them.
-    pub earlier: Vec<BillHash>,
-    /// What is made.
-    pub kind: Kind,
-    /// Of purchases: those that were made by then.
-    pub until: Timestamp,
-    /// Only payers of whom so much is not billed yet have a bill.
-    pub least: Option<Money>,
-    /// Of a billing run its entry, and the archive of its counters.
-    pub run: Option<(u64, Vec<u8>)>,
-}
+    /// The same with one slot alone, for a question about one hierarchy.
+    pub fn view_of(&mut self, slot: Slot) -> View {
+        let live = self.slots.get_mut(usize::from(slot.0)).and_then(Option::as_mut);
+        let slots = live.map(|live| (slot.0, live.freeze())).into_iter().collect();
+        self.view_with(slots)
+    }
 
-impl FoldSource {
-    /// The same, borrowed as a fold wants it.
-    pub fn input(&self) -> FoldInput<'_> {
-        FoldInput {
-            hierarchy: &self.hierarchy,
-            cycle: self.cycle,
-            catalogue: &self.catalogue,
-            contract: self.contract.as_ref().map(|contract| &*contract.contract),
-            counters: self
-                .counters
-                .iter()
-                .map(|counter| Counter {
-                    series: &counter.series,
-                    meter: counter.meter,
-                    bucket: counter.bucket,
-                    value: counter.value,
-                    records: counter.records,
-                    observations: &counter.observations,
-                })
-                .collect(),
-            balances: self.balances.clone(),
-            drawn_later: self.drawn_later.clone(),
-            year_terms: &self.year_terms,
-            interim: self.kind.is_early(),
-            until: if self.kind.is_early() { self.until } else { Timestamp(i64::MAX) },
-            without_history: false,
-            own_shortfalls: self.kind.has_shortfalls(),
-            settled: BTreeMap::new(),
-            drawn: BTreeMap::new(),
-            ladder_spans: BTreeMap::new(),
+    pub(super) fn view_with(&self, slots: BTreeMap<u16, Arc<SlotData>>) -> View {
+        View {
+            shard: self.shard,
+            identity: self.identity.clone(),
+            index: self.index,
+            stamp: self.stamp,
+            machine: self.machine,
+            catalogues: self.catalogues.clone(),
+            pending: self.pending.clone(),
+            epochs: self.epochs.clone(),
+            migrations: self.migrations.clone(),
+            slots,
+            recalled: None,
         }
     }
-}
-
-impl FoldSource {
-    /// Whether anything that it bills looks at balances, or adds to them.
-    pub fn looks_at_balances(&self) -> bool {
-        let contract = self.contract.as_ref().map(|own| &own.contract);
-        let mut prices = self.catalogue.skus().iter().map(|sku| self.catalogue.price(sku.price));
-        !self.balances.is_empty()
-            || contract.is_some_and(|own| !own.subscriptions.is_empty())
-            || contract.is_some_and(|own| !own.balances(self.hierarchy.payers(), 1).is_empty())
-            || prices.any(|price| price.period == PoolPeriod::ContractYear)
-    }
-
-    /// Adds what bills that are made before these will post, each with the cycle that it is of.
-    pub fn expect(&mut self, postings: &[(CycleId, Posting)]) {
-        for (cycle, own) in postings {
-            let balances = if *cycle < self.cycle { &mut self.balances } else { &mut self.drawn_later };
-            post(balances, &own.balance, own.amount);
-        }
-    }
-
-    /// The bills of the source: the one function behind estimates, closes, interim bills and corrections. `earlier`:
-    /// the bodies of [`FoldSource::earlier`], in any order; a payer to whom nothing new is billed has no bill.
-    pub fn bills(&self, earlier: &[BillBody]) -> Result<Vec<BillBody>, FoldError> {
-        let input = after(self.input(), earlier);
-        let mut bodies = further(&input, fold(&input)?, earlier)?;
-        if self.kind == Kind::Purchase {
-            bodies = purchases(&input, bodies, self.until)?;
-        }
-        // What is noted for later bills is never lost, also where nothing is charged.
-        let is_new = |body: &BillBody| !body.lines.is_empty() || !body.balances.is_empty();
-        bodies.retain(|body| body.difference.is_none() || is_new(body));
-        bodies.retain(|body| self.least.is_none_or(|least| body.total >= least));
-        note_heights(&input, &mut bodies);
-        bodies.iter_mut().for_each(|body| body.machine = self.machine);
-        Ok(bodies)
-    }
-}
-
-/// The contract version of a fold.
-#[derive(Clone, Debug)]
-pub struct FoldContract {
-    pub version: u32,
-    pub hash: Hash,
-    pub contract: Arc<Contract>,
-}
-
-/// Why a fold has no input.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoSource {
-    #[error(transparent)]
-    Refused(#[from] Refusal),
-    /// The blob is not here yet.
-    #[error("catalogue blob {} is not here; fetch it from a peer", crate::base::hash::hex(.0))]
-    BlobMissing(Hash),
 }
 
 impl SlotData {

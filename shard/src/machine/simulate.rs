@@ -10,7 +10,7 @@ use hashbrown::HashMap;
 
 use super::codec::{decode_outcome, encode_commands, encode_usage_entry};
 use super::command::{BatchVerdict, Command, CommandOutcome, Outcome, Verdict};
-use super::query::{FoldSource, NoSource};
+use super::fold_source::{FoldSource, NoSource};
 use super::state::{Blobs, State};
 use crate::account::document::HierarchyDocument;
 use crate::account::tree::Hierarchy;

@@ -503,35 +503,6 @@ impl State {
         let is_used = |hash: &Hash| self.catalogues.values().flatten().any(|version| version.hash == *hash);
         self.compiled.retain(|hash, _| is_used(hash));
     }
-
-    /// A cheap, immutable picture of the whole shard: what was not written since the last one is shared with it.
-    pub fn view(&mut self) -> super::query::View {
-        let slots = self.slots.iter_mut().flatten().map(|live| (live.data.slot.0, live.freeze())).collect();
-        self.view_with(slots)
-    }
-
-    /// The same with one slot alone, for a question about one hierarchy.
-    pub fn view_of(&mut self, slot: Slot) -> super::query::View {
-        let live = self.slots.get_mut(usize::from(slot.0)).and_then(Option::as_mut);
-        let slots = live.map(|live| (slot.0, live.freeze())).into_iter().collect();
-        self.view_with(slots)
-    }
-
-    pub(super) fn view_with(&self, slots: BTreeMap<u16, Arc<SlotData>>) -> super::query::View {
-        super::query::View {
-            shard: self.shard,
-            identity: self.identity.clone(),
-            index: self.index,
-            stamp: self.stamp,
-            machine: self.machine,
-            catalogues: self.catalogues.clone(),
-            pending: self.pending.clone(),
-            epochs: self.epochs.clone(),
-            migrations: self.migrations.clone(),
-            slots,
-            recalled: None,
-        }
-    }
 }
 
 /// A catalogue version that is about to come into force.

@@ -26,7 +26,6 @@ use crate::base::problem::{DocumentPath, Problem, Problems};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, HOUR, Timestamp};
 use crate::base::wide::{Rounding, divide, power_of_ten};
-use crate::base::work::Work;
 use crate::usage::series::SeriesKey;
 
 /// Index of a meter in one version of a catalogue. Another version may number its meters differently: what outlives a
@@ -361,23 +360,6 @@ pub struct Catalogue {
 }
 
 impl Catalogue {
-    /// Checks a document and makes it ready for use; all problems are told, warnings included if there is an error.
-    pub fn compile(document: &CatalogueDocument) -> Result<Catalogue, Vec<Problem>> {
-        Catalogue::compile_within(document, &document.allowance())
-    }
-
-    /// Makes a stored document ready for use: it was checked when it came in, so it is never refused for the work it
-    /// takes.
-    pub fn read(document: &CatalogueDocument) -> Result<Catalogue, Vec<Problem>> {
-        Catalogue::compile_within(document, &Work::trusting(u64::MAX))
-    }
-
-    /// As [`Catalogue::compile`], with as much work as is stated.
-    pub fn compile_within(document: &CatalogueDocument, work: &Work) -> Result<Catalogue, Vec<Problem>> {
-        let (catalogue, problems) = super::compile::compile(document, work);
-        catalogue.ok_or(problems)
-    }
-
     /// The one meter that measures such a record.
     pub fn meter_of<N: AsRef<str>, V: AsRef<str>>(
         &self,
@@ -534,7 +516,7 @@ impl Catalogue {
             let place = top.key("meters").index(index);
             let mut attributes = after.attributes.clone();
             attributes.sort();
-            let scale = super::compile::meter_scale(after);
+            let scale = meter_scale(after);
             let fields = [
                 ("service", before.service.to_string(), after.service.clone()),
                 ("usage_type", before.usage_type.to_string(), after.usage_type.clone()),
@@ -591,4 +573,10 @@ fn words(value: &impl serde::Serialize) -> String {
 fn word(value: &impl serde::Serialize) -> String {
     let text = serde_json::to_string(value).expect("a word serializes");
     text.trim_matches('"').to_owned()
+}
+
+/// The scale that a meter's document means: a number of things has no decimals.
+pub fn meter_scale(meter: &MeterDocument) -> u32 {
+    let is_number = matches!(meter.aggregation, Aggregation::Count | Aggregation::Unique);
+    meter.scale.unwrap_or(if is_number { 0 } else { SCALE })
 }

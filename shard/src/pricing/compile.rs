@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::catalogue::{
     Catalogue, Convert, Lookup, Meter, MeterIndex, PoolIndex, Price, PriceIndex, RoundingRule, SeriesPattern, Sku,
-    SkuIndex,
+    SkuIndex, meter_scale,
 };
 use super::document::{
     Aggregation, Bucket, CatalogueDocument, ConvertDocument, CountedOf, LevelDocument, MatchDocument, MeterDocument,
@@ -40,10 +40,23 @@ const STEPS_PER_SKU: u64 = 1_000;
 /// What it costs to make the hours of one week, in steps.
 const WEEK_STEPS: usize = 200;
 
-/// The scale that a meter's document means: a number of things has no decimals.
-pub fn meter_scale(meter: &MeterDocument) -> u32 {
-    let is_number = matches!(meter.aggregation, Aggregation::Count | Aggregation::Unique);
-    meter.scale.unwrap_or(if is_number { 0 } else { SCALE })
+impl Catalogue {
+    /// Checks a document and makes it ready for use; all problems are told, warnings included if there is an error.
+    pub fn compile(document: &CatalogueDocument) -> Result<Catalogue, Vec<Problem>> {
+        Catalogue::compile_within(document, &document.allowance())
+    }
+
+    /// Makes a stored document ready for use: it was checked when it came in, so it is never refused for the work it
+    /// takes.
+    pub fn read(document: &CatalogueDocument) -> Result<Catalogue, Vec<Problem>> {
+        Catalogue::compile_within(document, &Work::trusting(u64::MAX))
+    }
+
+    /// As [`Catalogue::compile`], with as much work as is stated.
+    pub fn compile_within(document: &CatalogueDocument, work: &Work) -> Result<Catalogue, Vec<Problem>> {
+        let (catalogue, problems) = compile(document, work);
+        catalogue.ok_or(problems)
+    }
 }
 
 /// Compiles a document; the catalogue is there unless a problem is an error.

@@ -5,15 +5,13 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::segment::ATTRIBUTES_MAX;
 use super::series::SeriesKey;
 use crate::base::id::{AccountId, NAME_BYTES_MAX, check_name};
 use crate::base::money::{Money, Quantity, SCALE};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{DAY, Timestamp, YEARS};
 use crate::base::wide::power_of_ten;
-
-/// Attributes of one record: as many billing dimensions as peers keep; each multiplies the series.
-pub const ATTRIBUTES_MAX: usize = 16;
 
 /// Longest time of one record, ten years: what is longer than any reservation has a wrong date.
 pub const RECORD_TIME_MAX: i64 = 3_653 * DAY;

@@ -34,7 +34,6 @@ use crate::base::id::{NAME_BYTES_MAX, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
 use crate::placement::SLOTS;
-use crate::usage::record::ATTRIBUTES_MAX;
 
 /// Records of one batch: larger ones cost latency and gain nothing (6 ns a record an entry at 8,000).
 pub const BATCH_RECORDS_MAX: usize = 10_000;
@@ -506,3 +505,6 @@ fn too_large(what: &str, count: usize, max: usize) -> Refusal {
         format!("the batch has {count} {what}, at most {max} are taken; send smaller ones"),
     )
 }
+
+/// Attributes of one record: as many billing dimensions as peers keep; each multiplies the series.
+pub const ATTRIBUTES_MAX: usize = 16;

@@ -15,7 +15,7 @@ use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 use reckoner_shard::contract::subscription::SubscribedItem;
 use reckoner_shard::contract::terms::Contract;
 use reckoner_shard::machine::billing_runs::KnownUsage;
-use reckoner_shard::machine::query::FoldCounter;
+use reckoner_shard::machine::fold_source::FoldCounter;
 use reckoner_shard::machine::state::{Blobs, governing};
 
 use super::life::live;

@@ -18,7 +18,7 @@ const STAGES: &[&str] = &["private_rates", "attribute_percent", "service_percent
 
 /// An order of stages, some of them perhaps off.
 pub fn stages(rng: &mut SmallRng) -> Value {
-    let mut order = model::contract::STAGES.to_vec();
+    let mut order = model::draft::STAGES.to_vec();
     order.shuffle(rng);
     order.truncate(if chance(rng, 60) { order.len() } else { rng.random_range(1..=order.len()) });
     order.insert(0, "usage");

@@ -11,12 +11,11 @@ use super::case::Case;
 use super::fault::{Fault, clauses, each, mechanism, mutated, remove};
 use super::{injected_charge_bugs, injected_measure_bugs};
 use crate::compare::ComparedBills;
-use crate::model::balance;
 use crate::model::calendar::{cycle_name, hours_of};
-use crate::model::contract::STAGES;
+use crate::model::draft::STAGES;
 use crate::model::exact::{Exact, Total as _, exact, rounded_by, text, whole};
 use crate::model::rounding::{SCALE, payable_of};
-use crate::model::series;
+use crate::model::{balance, series};
 
 /// Cases within which every fault must be found.
 pub const CASES_MAX: u64 = 2_000;

@@ -17,7 +17,7 @@ use super::measure::{Measure, Span, aggregation, carries, divisor, measure, scal
 use super::paid_terms::return_taxes;
 use super::pool::{PricedUse, netted};
 use super::pool_payments::{note_charges, note_payments, returned_parts};
-use super::pool_year::{Year, YearTerms, add_ends};
+use super::pool_year::{Year, add_ends};
 use super::record::Record;
 use super::refunds::Others;
 use super::returned::{ReturnedCharges, give_back};
@@ -25,7 +25,7 @@ use super::rounding::payable_of;
 use super::series::{Counter, Member, Series, in_force, list, selects, text, without_attributes};
 use super::subscriptions::{Fees, add_subscribed, fees, paid_ahead};
 use super::usage::usage_lines;
-use super::year_bills::{CoveredParts, YearBills};
+use super::year_bills::{CoveredParts, YearBills, YearTerms};
 
 /// All bills of a hierarchy's cycle: the lines, and for each payer the exact total and the payable.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -7,26 +7,8 @@ use super::clauses::{
     commitment, credit, fees, fixed_discount, limits, percent, prepayment, private_rate, tax, tiered_rate,
     usage_commitment, volume, waiver,
 };
-use super::draft::Draft;
-use super::series::{in_force, list, names, text};
-
-/// The usual order of what contracts add to.
-pub const STAGES: &[&str] = &[
-    "private_rates",
-    "usage_commitment",
-    "usage_waiver",
-    "attribute_percent",
-    "service_percent",
-    "volume",
-    "credits_before",
-    "cross_service_percent",
-    "limits",
-    "prepayment",
-    "fees",
-    "credits_after",
-    "shortfall",
-    "tax",
-];
+use super::draft::{Draft, stages_of};
+use super::series::{in_force, list, text};
 
 /// The stage that a clause belongs to; of a commitment that of its percentage.
 fn stage_of(clause: &Value) -> String {
@@ -49,16 +31,6 @@ fn rank(clause: &Value) -> u8 {
         "custom_line" => 2,
         _ => 0,
     }
-}
-
-/// The stages of a bill, as the contract or the catalogue has them.
-fn stages_of<'a>(draft: &Draft<'a>) -> Vec<&'a str> {
-    let stated = [draft.contract, draft.catalogue].into_iter().find(|document| !document["stages"].is_null());
-    stated.map_or(STAGES.to_vec(), |document| names(&document["stages"]))
-}
-
-pub fn has_stage(draft: &Draft<'_>, stage: &str) -> bool {
-    stages_of(draft).contains(&stage)
 }
 
 /// Applies all clauses that are in force, stage by stage.

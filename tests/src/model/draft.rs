@@ -10,11 +10,10 @@ use super::balance::paid_by;
 use super::currency::Exchange;
 use super::exact::{Exact, Total as _, divided, rounded, rounded_by, whole};
 use super::line::{Line, ReturnedCharge};
-use super::pool_year::YearTerms;
 use super::rounding::{SCALE, decimals, is_by_line, payable_of};
-use super::series::{Member, Series, in_force, list, matches, text};
+use super::series::{Member, Series, in_force, list, matches, names, text};
 use super::tallies::Tallies;
-use super::year_bills::CoveredParts;
+use super::year_bills::{CoveredParts, YearTerms};
 
 /// What lines belong to: usage of a series, or what a clause itself charges.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -355,4 +354,32 @@ impl Draft<'_> {
         self.add(clause, at, None, amount.clone());
         amount
     }
+}
+
+/// The usual order of what contracts add to.
+pub const STAGES: &[&str] = &[
+    "private_rates",
+    "usage_commitment",
+    "usage_waiver",
+    "attribute_percent",
+    "service_percent",
+    "volume",
+    "credits_before",
+    "cross_service_percent",
+    "limits",
+    "prepayment",
+    "fees",
+    "credits_after",
+    "shortfall",
+    "tax",
+];
+
+/// The stages of a bill, as the contract or the catalogue has them.
+pub fn stages_of<'a>(draft: &Draft<'a>) -> Vec<&'a str> {
+    let stated = [draft.contract, draft.catalogue].into_iter().find(|document| !document["stages"].is_null());
+    stated.map_or(STAGES.to_vec(), |document| names(&document["stages"]))
+}
+
+pub fn has_stage(draft: &Draft<'_>, stage: &str) -> bool {
+    stages_of(draft).contains(&stage)
 }

@@ -7,9 +7,8 @@ use num_traits::Zero;
 use serde_json::{Value, json};
 
 use super::balance::parts;
-use super::contract::has_stage;
 use super::currency::Exchange;
-use super::draft::{Draft, in_scope};
+use super::draft::{Draft, has_stage, in_scope};
 use super::exact::{Exact, Total as _, rounded, text as shown, whole};
 use super::rounding::{SCALE, payable_of};
 use super::series::{in_force, list, number, text};

@@ -17,7 +17,7 @@ use super::pool_payments::{TakenBack, posted_for_others, take};
 use super::rounding::{SCALE, is_by_line, payable_of};
 use super::series::{Member, list, names, number, text};
 use super::subscriptions::standing_for;
-use super::year_bills::{LadderParts, YearBills};
+use super::year_bills::{LadderParts, YearBills, YearTerms};
 
 /// The contract year that a cycle is in.
 pub struct Year<'a> {
@@ -34,15 +34,6 @@ pub struct Year<'a> {
     pub posted: BTreeMap<String, Exact>,
     /// What other cycles were charged and have back now.
     pub taken_back: Vec<TakenBack>,
-}
-
-/// A price list and a contract of other cycles, and what their bills posted by them.
-pub struct YearTerms<'a> {
-    pub catalogue: &'a Value,
-    pub contract: Option<&'a Value>,
-    /// They come after the one that is billed.
-    pub is_later: bool,
-    pub posted: BTreeMap<String, Exact>,
 }
 
 impl<'a> Year<'a> {

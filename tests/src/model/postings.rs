@@ -10,10 +10,10 @@ use super::currency::exchange_of;
 use super::exact::{Exact, Total as _, rounded, whole};
 use super::ledger::Root;
 use super::paid_terms::taxes_of;
-use super::pool_year::YearTerms;
 use super::refunds::{of, refunded};
 use super::rounding::SCALE;
 use super::series::in_force;
+use super::year_bills::YearTerms;
 
 /// What bills charge, as far as refunds have to know it.
 #[derive(Default)]

@@ -1,6 +1,8 @@
 //! The bills of a contract year, one after the other (decision 4): each begins where all before it have come, whatever
 //! months they are of, and costs what the year's ladder costs at its end less what it costs at its beginning.
 
+use serde_json::Value;
+
 use std::collections::BTreeMap;
 
 use super::exact::{Exact, Total as _, rounded, whole};
@@ -116,4 +118,13 @@ impl LadderParts {
         }
         parts
     }
+}
+
+/// A price list and a contract of other cycles, and what their bills posted by them.
+pub struct YearTerms<'a> {
+    pub catalogue: &'a Value,
+    pub contract: Option<&'a Value>,
+    /// They come after the one that is billed.
+    pub is_later: bool,
+    pub posted: BTreeMap<String, Exact>,
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use reckoner_client::client::Client;
-use reckoner_node::config::Config;
+use reckoner_node::base::config::Config;
 use reckoner_node::node::Node;
 use tracing_subscriber::EnvFilter;
 

@@ -10,11 +10,11 @@ use reckoner_shard::base::id::ShardId;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
-use crate::clock::Clock;
-use crate::config::{Config, Member};
-use crate::datadir::{DataDir, DataDirError};
-use crate::environment::Environment;
+use crate::base::clock::Clock;
+use crate::base::config::{Config, Member};
+use crate::base::datadir::{DataDir, DataDirError};
 use crate::node::{Node, StartError, listen};
+use crate::start::environment::Environment;
 
 /// How long a node may take to be ready; on a busy machine elections take a few turns.
 const READY_PATIENCE: Duration = Duration::from_secs(30);
@@ -276,7 +276,7 @@ fn node_folder(folder: &Path, id: u64) -> PathBuf {
 /// A free port; on a directory that was used before, the port of then, since peers know it.
 fn address_of(folder: &Path, id: u64) -> std::net::SocketAddr {
     let known = std::fs::read_to_string(node_folder(folder, id).join("identity.json")).ok();
-    let identity = known.and_then(|text| serde_json::from_str::<crate::datadir::Identity>(&text).ok());
+    let identity = known.and_then(|text| serde_json::from_str::<crate::base::datadir::Identity>(&text).ok());
     let member = identity.and_then(|identity| identity.members.into_iter().find(|member| member.id == id));
     let address = member.and_then(|member| member.address.parse().ok());
     address.unwrap_or_else(|| std::net::SocketAddr::from(([127, 0, 0, 1], 0)))

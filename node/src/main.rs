@@ -9,13 +9,13 @@ use anstream::{AutoStream, ColorChoice};
 use clap::{Args, Parser, Subcommand};
 use reckoner_client::cli::output::Out;
 use reckoner_client::cli::{self, Exit, Globals};
-use reckoner_node::config::{Config, Flags};
-use reckoner_node::datadir::DataDirError;
-use reckoner_node::identity_check::Fenced;
-use reckoner_node::joining::JoinError;
-use reckoner_node::memory;
+use reckoner_node::base::config::{Config, Flags};
+use reckoner_node::base::datadir::DataDirError;
+use reckoner_node::base::memory;
 use reckoner_node::node::{Node, StartError};
-use reckoner_node::offline::{self, NodeCommand};
+use reckoner_node::offline::command::{self, NodeCommand};
+use reckoner_node::routing::identity_check::Fenced;
+use reckoner_node::start::joining::JoinError;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
@@ -120,7 +120,7 @@ fn main() -> ExitCode {
         Verb::Demo => runtime.block_on(demo()),
         Verb::Serve(flags) => runtime.block_on(serve(flags)),
         Verb::Config(ConfigVerb::Show { serve, origin }) => show_config(serve, origin, &arguments.globals),
-        Verb::Node(command) => offline::run(command, &arguments.globals).into(),
+        Verb::Node(command) => command::run(command, &arguments.globals).into(),
         Verb::Client(command) => runtime.block_on(cli::run(command, &arguments.globals)).into(),
     };
     runtime.shutdown_timeout(Duration::from_millis(500));

@@ -16,32 +16,33 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::api::health;
 use crate::api::server::{self, Server};
-use crate::cluster_time::ClusterTime;
-use crate::config::{BadSetting, Config, SHARDS};
-use crate::context::Context;
-use crate::counts::Counts;
-use crate::data::admission::Admission;
-use crate::data::check_results::AllChecks;
-use crate::datadir::{DataDir, DataDirError, Identity};
-use crate::disk::Disks;
-use crate::draws::Draws;
-use crate::environment::Environment;
-use crate::identity_check::{self, Fenced};
-use crate::joining::{self, JoinError};
-use crate::meta::group::{self as meta_group, Meta};
-use crate::meta::job::DOCUMENT_BYTES_MAX;
-use crate::meta::waits::{Turns, Waits};
-use crate::net::Listener;
-use crate::rebuild_queue::RebuildQueue;
-use crate::resources::Resources;
+use crate::apply::job::DOCUMENT_BYTES_MAX;
+use crate::base::admission::Admission;
+use crate::base::config::{BadSetting, Config, SHARDS};
+use crate::base::counts::Counts;
+use crate::base::datadir::{DataDir, DataDirError, Identity};
+use crate::base::disk::Disks;
+use crate::base::draws::Draws;
+use crate::base::net::Listener;
+use crate::drive::supervisor::{self, Supervisor};
+use crate::drive::{clock_watch, disk_watch, document_sweep, replica_manager, upgrade};
+use crate::peers::check_results::AllChecks;
+use crate::peers::cluster_time::ClusterTime;
+use crate::peers::rebuild_queue::RebuildQueue;
+use crate::peers::resources::Resources;
+use crate::routing::context::Context;
+use crate::routing::identity_check::{self, Fenced};
+use crate::start::environment::Environment;
+use crate::start::joining::{self, JoinError};
 use crate::store::bills::BillStore as _;
 use crate::store::catalogues::Catalogues;
 use crate::store::probe::Probes;
 use crate::store::timed_journal::TimedJournal;
 use crate::store::write_behind::WriteBehind;
-use crate::supervisor::{self, Supervisor};
-use crate::{clock_watch, disk_watch, document_sweep, health, replica_manager, upgrade};
+use crate::tables::group::{self as meta_group, Meta};
+use crate::tables::waits::{Turns, Waits};
 
 /// Largest entry: a document and what surrounds it. Two of them fit a message between peers.
 const ENTRY_BYTES_MAX: usize = DOCUMENT_BYTES_MAX + (64 << 10);
@@ -322,12 +323,13 @@ fn identity(known: Option<Identity>, config: &Config, data: &DataDir, address: &
 
 /// A cluster's id: random for a node alone. Founding members start apart and must agree without talking, so theirs
 /// comes from what they have in common.
-fn new_cluster(config: &Config, founders: &[crate::config::Member]) -> u128 {
+fn new_cluster(config: &Config, founders: &[crate::base::config::Member]) -> u128 {
     if config.members.is_empty() {
         return rand::random();
     }
     let mut hasher = blake3::Hasher::new();
-    let founders: BTreeMap<u64, &crate::config::Member> = founders.iter().map(|member| (member.id, member)).collect();
+    let founders: BTreeMap<u64, &crate::base::config::Member> =
+        founders.iter().map(|member| (member.id, member)).collect();
     for member in founders.into_values() {
         hasher.update(&member.id.to_be_bytes()).update(member.address.as_bytes()).update(&[0]);
     }
@@ -412,7 +414,7 @@ fn share(
         clock: environment.clock,
         cluster_time: ClusterTime::new(environment.trusts_own_clock),
         workers: environment.workers,
-        fold_turns: crate::workers::FoldTurns::default(),
+        fold_turns: crate::base::workers::FoldTurns::default(),
         machine: environment.machine,
         draws: Draws::new(environment.seed),
         fatal_error: environment.fatal_error,

@@ -32,14 +32,14 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::api::usage::CONFIRM_MAX;
-use crate::clock::{ManualClock, SystemClock};
-use crate::config::{Config, Member};
-use crate::data::owner::fault;
-use crate::datadir::{DataDirError, Identity};
-use crate::environment::Environment;
-use crate::fatal_error::FatalError;
+use crate::base::clock::{ManualClock, SystemClock};
+use crate::base::config::{Config, Member};
+use crate::base::datadir::{DataDirError, Identity};
+use crate::base::fatal_error::FatalError;
 use crate::local::{LocalCluster, LocalConfig};
 use crate::node::{Node, StartError, listen};
+use crate::replica::actor::fault;
+use crate::start::environment::Environment;
 use crate::store::bills::MemoryBills;
 use crate::store::blobs::MemoryBlobs;
 

@@ -12,10 +12,10 @@ use reckoner_client::backup::check::Backup;
 use reckoner_client::backup::layout::{MANIFEST, Manifest, UNFINISHED};
 use reckoner_client::backup::take::{BackupEvent, take};
 use reckoner_client::client::{Client, ClientConfig};
-use reckoner_node::config::Config;
+use reckoner_node::base::config::Config;
 use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_node::node::Node;
-use reckoner_node::restore::restore;
+use reckoner_node::offline::restore::restore;
 use reckoner_tests::roots::{Pusher, apply, bills, close, counted, estimates, expected, hierarchy, set_up};
 
 const PATIENCE: Duration = Duration::from_secs(60);

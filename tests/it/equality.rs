@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
 use reckoner_client::client::Client;
 use reckoner_client::proto::{ShardCheck, StatusReply};
-use reckoner_node::config::Config;
+use reckoner_node::base::config::Config;
 use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_raft::types::{GroupId, NodeId};
 use reckoner_shard::base::id::ShardId;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use reckoner_client::cli::Exit;
 use reckoner_client::files::bundle::Bundle;
-use reckoner_node::clock::ManualClock;
+use reckoner_node::base::clock::ManualClock;
 use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::money::Money;
 use reckoner_tests::cli::reckoner;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use reckoner_node::config::Config;
+use reckoner_node::base::config::Config;
 use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::placement::{ShardMap, slot_of};

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use reckoner_client::proto::SetNodeRequest;
-use reckoner_node::config::Config;
+use reckoner_node::base::config::Config;
 use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_node::node::{Node, StartError};
 use reckoner_raft::types::NodeId;

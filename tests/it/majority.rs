@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use reckoner_client::client::{Client, ClientConfig};
-use reckoner_node::config::Config;
+use reckoner_node::base::config::Config;
 use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_node::node::Node;
-use reckoner_node::recover::{examine, recover};
+use reckoner_node::offline::recover::{examine, recover};
 use reckoner_shard::base::id::ShardId;
 use reckoner_tests::replicas::replicas_agree;
 use reckoner_tests::roots::{Pusher, bills, close, counted, estimates, expected, set_up};
@@ -79,7 +79,7 @@ async fn one_of_three_goes_on_when_the_others_are_lost() -> anyhow::Result<()> {
     assert_eq!(report.groups.iter().map(|group| group.shard).collect::<Vec<_>>(), [0, 1, 2]);
     assert!(report.groups.iter().all(|group| group.voters == [1, 2, 3] && group.votes && group.last_index > 3));
     assert_eq!((&report.others[..], &report.missing[..], report.changes), (&[2, 3][..], &[][..], true));
-    let marks = |report: &reckoner_node::recover::Report| {
+    let marks = |report: &reckoner_node::offline::recover::Report| {
         report.groups.iter().map(|group| (group.last_term, group.last_index)).collect::<Vec<_>>()
     };
     assert_eq!(marks(&examine(&one)?), marks(&report));

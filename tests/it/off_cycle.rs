@@ -9,7 +9,7 @@ use reckoner_client::client::Client;
 use reckoner_client::error::Error;
 use reckoner_client::files::bundle::Bundle;
 use reckoner_client::proto;
-use reckoner_node::clock::ManualClock;
+use reckoner_node::base::clock::ManualClock;
 use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;

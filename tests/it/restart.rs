@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use reckoner_client::client::Client;
 use reckoner_client::proto;
-use reckoner_node::clock::ManualClock;
-use reckoner_node::document_sweep::sweep;
+use reckoner_node::base::clock::ManualClock;
+use reckoner_node::drive::document_sweep::sweep;
 use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;

@@ -8,37 +8,26 @@ use std::path::{Path, PathBuf};
 /// Longest file in lines; above it a reader no longer holds it in mind, so it wants a split.
 const LINES_MAX: usize = 600;
 
-/// Files that are longer, with their own limit and the reason why they were not split.
-const LONG: &[(&str, usize, &str)] = &[
-    ("shard/src/usage/segment.rs", 900, "one byte format, its writer and its reader side by side"),
-    ("shard/src/machine/ingest.rs", 900, "the path of one record, from batch to counter"),
-    ("shard/src/machine/codec.rs", 660, "commands and outcomes, written and read side by side"),
-    ("shard/src/account/tree.rs", 700, "one tree, how it changes, and its two written forms"),
-    ("client/src/batch/driver.rs", 700, "one loop and what it knows"),
-    ("tests/src/groups.rs", 700, "one simulation, its faults and its checks"),
-];
-
 /// Files that may start threads or blocking tasks: they own a disk, or spread work over cores.
 const THREADS_IN: &[&str] = &[
     "raft/src/machine.rs",
     "raft/src/store/database_test.rs",
     "raft/src/store/engine.rs",
-    "node/src/workers.rs",
+    "node/src/base/workers.rs",
     "node/tests/binary.rs",
 ];
 
 /// Module files with more in them than `mod` lines, each with its reason.
 const DOORS_WITH_LOGIC: &[(&str, &str)] = &[("client/src/cli/mod.rs", "the switchboard of all verbs")];
 
-/// Files that still import each other. The list may only get shorter: a pair that is gone must leave it.
-const CIRCLES: &[(&str, &str)] = &[
-    ("client/src/client.rs", "client/src/directory.rs"),
-    ("raft/src/host.rs", "raft/src/receive.rs"),
-    ("shard/src/machine/query.rs", "shard/src/machine/state.rs"),
-];
-
 /// The floors inside shard, from the ground up: a file may import from its own floor and from those below.
-const FLOORS: &[&str] = &["base", "placement", "account", "usage", "pricing", "contract", "billing", "machine"];
+const SHARD_FLOORS: &[&str] = &["base", "placement", "account", "usage", "pricing", "contract", "billing", "machine"];
+
+/// The same inside node.
+const NODE_FLOORS: &[&str] = &[
+    "base", "store", "tables", "peers", "replica", "routing", "apply", "drive", "api", "start", "offline", "node",
+    "local", "demo",
+];
 
 /// Single words that look like participles and are nouns or adjectives of the field.
 const NOUNS: &[&str] = &[
@@ -75,7 +64,12 @@ impl Source {
 
     /// Lines of code (not comments) outside `mod tests`, with their numbers.
     fn product(&self) -> impl Iterator<Item = (usize, &str)> {
-        let end = self.code.iter().position(|line| line == "#[cfg(test)]").unwrap_or(self.code.len());
+        let end = self
+            .code
+            .iter()
+            .zip(&self.code[1..])
+            .position(|(line, next)| line == "#[cfg(test)]" && !next.starts_with("use "))
+            .unwrap_or(self.code.len());
         self.code[..end].iter().enumerate().map(|(at, line)| (at + 1, line.as_str()))
     }
 }
@@ -159,7 +153,7 @@ fn the_shard_is_pure() {
         ("f64", "no float on a path to a bill; use scaled integers"),
         ("f32", "no float on a path to a bill; use scaled integers"),
         ("rand", "what must be drawn is drawn by the leader into the entry"),
-        ("thread", "the machine is one thread's; node/src/workers.rs spreads folds"),
+        ("thread", "the machine is one thread's; node/src/base/workers.rs spreads folds"),
     ];
     let mut found = Vec::new();
     // A measurement, and a limit of it, ask for the time; they are compiled for tests alone.
@@ -214,73 +208,80 @@ fn arrows_between_packages_point_down() {
     expect_none("tests -> bench -> node -> { client, raft, shard } and client -> shard", found);
 }
 
-#[test]
-fn floors_inside_the_shard_are_kept() {
-    let floor = |name: &str| FLOORS.iter().position(|floor| *floor == name);
-    let mut found = Vec::new();
-    for source in sources().iter().filter(|source| source.under("shard/src")) {
-        let own = source.path.trim_start_matches("shard/src/").trim_end_matches(".rs");
-        let Some(own) = floor(own.split('/').next().unwrap_or("")) else { continue };
-        for (at, line) in source.product() {
-            for (start, _) in line.match_indices("crate::") {
-                let name: String = line[start + 7..].chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
-                if floor(&name).is_some_and(|other| other > own) {
-                    found
-                        .push(format!("{}:{at}: imports {name}, a floor above; hand the data in instead", source.path));
-                }
-            }
+/// The paths that a text begins with: `a::{b, c::D}` has `a::b` and `a::c::D`.
+fn paths_at(text: &str) -> Vec<String> {
+    let end = text.find(|letter: char| !(letter.is_alphanumeric() || "_:".contains(letter))).unwrap_or(text.len());
+    let (path, rest) = text.split_at(end);
+    match rest.strip_prefix('{').and_then(|rest| rest.split_once('}')) {
+        Some((list, _)) => {
+            list.split(',').flat_map(|own| paths_at(own.trim())).map(|own| format!("{path}{own}")).collect()
         }
+        None => vec![path.to_owned()],
     }
-    expect_none(&format!("inside shard arrows point down: {}", FLOORS.join(" < ")), found);
 }
 
-/// Where an imported path lives: the longest prefix of `crate::a::b::c` that is a file.
-fn file_of(path: &[String], package: &str, files: &BTreeSet<&str>) -> Option<String> {
-    (1..=path.len()).rev().find_map(|count| {
-        let file = format!("{package}/src/{}.rs", path[..count].join("/"));
-        files.contains(file.as_str()).then_some(file)
-    })
-}
-
-#[test]
-fn no_two_files_import_each_other() {
+/// The files of its own crate that each file names, in `use` lines or in code.
+fn imports() -> BTreeMap<String, BTreeSet<String>> {
     let sources = sources();
     let files: BTreeSet<&str> = sources.iter().map(|source| source.path.as_str()).collect();
-    let mut imports: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
-    for source in &sources {
+    let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for source in sources.iter().filter(|source| !source.path.ends_with("_test.rs")) {
         let Some((package, inside)) = source.path.split_once("/src/") else { continue };
-        let own: Vec<String> = inside.trim_end_matches(".rs").split('/').map(str::to_owned).collect();
-        for (_, line) in source.product() {
-            let line = line.trim().trim_start_matches("pub ").trim_start_matches("use ");
-            let mut path: Vec<String> = match line.split("::").next() {
-                Some("crate") => Vec::new(),
-                Some("super") => own[..own.len() - 1].to_vec(),
-                _ => continue,
-            };
-            let word = |part: &str| part.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect::<String>();
-            path.extend(line.split("::").skip(1).map(word).take_while(|part| !part.is_empty()));
-            if let Some(file) = file_of(&path, package, &files) {
-                imports.entry(&source.path).or_default().insert(file);
+        let code: String = source.product().flat_map(|(_, line)| [line, " "]).collect();
+        let starts = code.match_indices("crate::").chain(code.match_indices("super::"));
+        for path in starts.filter(|(at, _)| !code[..*at].ends_with(':')).flat_map(|(at, _)| paths_at(&code[at..])) {
+            let mut module: Vec<&str> = inside.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
+            for part in path.split("::") {
+                match part {
+                    "crate" => module.clear(),
+                    "super" => drop(module.pop()),
+                    name => module.push(name),
+                }
             }
+
+            // The longest beginning of the path that is a file.
+            let mut prefixes =
+                (1..=module.len()).rev().map(|count| format!("{package}/src/{}.rs", module[..count].join("/")));
+            let file = prefixes.find(|file| files.contains(file.as_str())).filter(|file| *file != source.path);
+            imports.entry(source.path.clone()).or_default().extend(file);
         }
     }
-    let imports_it = |from: &str, to: &str| imports.get(from).is_some_and(|targets| targets.contains(to));
-    let mut found = Vec::new();
-    for (file, targets) in &imports {
-        for target in targets.iter().filter(|target| *file < target.as_str() && imports_it(target, file)) {
-            if !CIRCLES.contains(&(*file, target)) {
-                found.push(format!(
-                    "{file} <-> {target}: move what both need to a file of its own, or into the lower one"
-                ));
-            }
+    assert!(imports["node/src/replica/actor.rs"].contains("node/src/peers/contents.rs"), "imports are not read");
+    imports
+}
+
+#[test]
+fn floors_inside_shard_and_node_are_kept() {
+    let imports = imports();
+    for (folder, floors) in [("shard/src/", SHARD_FLOORS), ("node/src/", NODE_FLOORS)] {
+        let floor = |file: &str| {
+            let name = file.strip_prefix(folder)?.split(['/', '.']).next()?;
+            floors.iter().position(|floor| *floor == name)
+        };
+        let mut found = Vec::new();
+        for (file, targets) in imports.iter().filter(|(file, _)| floor(file).is_some()) {
+            let above = targets.iter().filter(|target| floor(target) > floor(file));
+            found.extend(
+                above.map(|target| format!("{file} imports {target}, a floor above; hand the data in instead")),
+            );
+        }
+        expect_none(&format!("inside {folder} arrows point down: {}", floors.join(" < ")), found);
+    }
+}
+
+#[test]
+fn imports_form_no_circle() {
+    // Take away what imports nothing and what nothing imports, until only circles are left.
+    let mut imports = imports();
+    loop {
+        let (left, imported): (BTreeSet<String>, BTreeSet<String>) =
+            (imports.keys().cloned().collect(), imports.values().flatten().cloned().collect());
+        imports.retain(|file, targets| imported.contains(file) && !targets.is_disjoint(&left));
+        if imports.len() == left.len() {
+            break;
         }
     }
-    for (one, other) in CIRCLES {
-        if !imports_it(one, other) || !imports_it(other, one) {
-            found.push(format!("{one} <-> {other} is a circle no more: take it off the list in tests/it/tidy.rs"));
-        }
-    }
-    expect_none("no two files import each other", found);
+    expect_none("these files import each other; move what they share to a lower one", imports.into_keys().collect());
 }
 
 #[test]
@@ -297,7 +298,7 @@ fn threads_stay_where_they_are_owned() {
                 .any(|call| line.contains(call))
             {
                 found.push(format!(
-                    "{}:{at}: hand the work to node/src/workers.rs or to the file that owns the disk",
+                    "{}:{at}: hand the work to node/src/base/workers.rs or to the file that owns the disk",
                     source.path
                 ));
             }
@@ -313,7 +314,7 @@ fn threads_stay_where_they_are_owned() {
 fn one_place_asks_for_the_time() {
     let mut found = Vec::new();
     for source in sources().iter().filter(|source| source.under("node/src") || source.under("raft/src")) {
-        if source.path == "node/src/clock.rs" {
+        if source.path == "node/src/base/clock.rs" {
             continue;
         }
         for (at, line) in source.product() {
@@ -322,12 +323,12 @@ fn one_place_asks_for_the_time() {
             }
         }
     }
-    expect_none("wall-clock time is read in node/src/clock.rs alone", found);
+    expect_none("wall-clock time is read in node/src/base/clock.rs alone", found);
 }
 
 #[test]
 fn a_machine_meets_raft_in_two_files() {
-    let allowed = ["node/src/data/owner.rs", "node/src/meta/group.rs"];
+    let allowed = ["node/src/replica/actor.rs", "node/src/tables/group.rs"];
     let mut found = Vec::new();
     for source in sources().iter().filter(|source| source.under("node/src") || source.under("client/src")) {
         for (at, line) in source.product() {
@@ -358,11 +359,9 @@ fn files_open_with_what_lives_in_them() {
 fn files_stay_readable_in_one_sitting() {
     // Tests are not counted, beside the code or in a file of their own.
     let length = |source: &Source| source.product().count();
-    let limit =
-        |source: &Source| LONG.iter().find(|(path, ..)| *path == source.path).map_or(LINES_MAX, |(_, limit, _)| *limit);
     let found: Vec<String> = sources()
         .iter()
-        .filter(|source| !source.path.ends_with("_test.rs") && length(source) > limit(source))
+        .filter(|source| !source.path.ends_with("_test.rs") && length(source) > LINES_MAX)
         .map(|source| format!("{}: {} lines; split it by idea", source.path, length(source)))
         .collect();
     expect_none(&format!("a file holds one idea, at most {LINES_MAX} lines"), found);

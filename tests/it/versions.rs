@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
-use reckoner_node::config::Config;
-use reckoner_node::datadir::DataDirError;
+use reckoner_node::base::config::Config;
+use reckoner_node::base::datadir::DataDirError;
 use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_node::node::StartError;
 use reckoner_raft::formats::NEWEST;

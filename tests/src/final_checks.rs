@@ -223,7 +223,7 @@ pub(crate) async fn judge_replicas(world: &World) {
         let mut same = false;
         let mut seen = String::new();
         for look in 0..LOOKS {
-            let applied = |shards: &[reckoner_node::data::shard::Shard]| -> Vec<Option<u64>> {
+            let applied = |shards: &[reckoner_node::replica::shard::Shard]| -> Vec<Option<u64>> {
                 shards.iter().map(|shard| shard.group().status().applied.map(|at| at.index)).collect()
             };
             let shards: Vec<_> =

@@ -18,7 +18,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::proto;
-use reckoner_node::clock::{Clock as _, SystemClock};
+use reckoner_node::base::clock::{Clock as _, SystemClock};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::Timestamp;
 use serde_json::json;

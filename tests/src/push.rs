@@ -11,7 +11,7 @@ use reckoner_client::batch::gather::BatchSettings;
 use reckoner_client::batch::records::SettledRecords;
 use reckoner_client::client::Client;
 use reckoner_client::proto;
-use reckoner_node::clock::ManualClock;
+use reckoner_node::base::clock::ManualClock;
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::machine::command::Verdict;

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use reckoner_node::config::{Config, Flags};
-use reckoner_node::datadir::{DataDir, Identity};
-use reckoner_node::environment::Environment;
+use reckoner_node::base::config::{Config, Flags};
+use reckoner_node::base::datadir::{DataDir, Identity};
 use reckoner_node::node::{Node, listen};
+use reckoner_node::start::environment::Environment;
 
 /// What the process is told.
 #[derive(Debug, Clone, clap::Args)]

@@ -17,8 +17,7 @@ use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::cycle::CarryForward;
-use reckoner_shard::billing::cycle::post;
+use reckoner_shard::billing::cycle::{CarryForward, post};
 use reckoner_shard::billing::year_terms::BilledTerms;
 use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::machine::query::View;
@@ -26,15 +25,15 @@ use reckoner_shard::machine::state::{CatalogueVersion, ContractVersion};
 use reckoner_shard::placement::slot_of;
 use tonic::{Request, Response, Status, async_trait};
 
-use super::counters;
-use super::roster::{self, Page, RosterQuery};
-use super::status::ApiError;
-use super::wire;
-use crate::context::Context;
-use crate::data::history;
-use crate::data::shard_client::{self, Freshness};
-use crate::data::{billing, directory};
-use crate::workers;
+use super::{counters, wire};
+use crate::base::error::ApiError;
+use crate::base::workers;
+use crate::peers::history;
+use crate::replica::billing;
+use crate::routing::context::Context;
+use crate::routing::directory;
+use crate::routing::roster::{self, Page, RosterQuery};
+use crate::routing::shard_client::{self, Freshness};
 
 /// Accounts of one question.
 const RESOLVE_ACCOUNTS_MAX: usize = 1_000;

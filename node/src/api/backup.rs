@@ -17,14 +17,15 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::status::ApiError;
 use super::wire;
-use crate::context::Context;
-use crate::data::shard::Shard;
-use crate::data::{contents, shard_client};
-use crate::meta::command::JobRow;
-use crate::meta::state::MetaState;
-use crate::{peer_calls, workers};
+use crate::base::error::ApiError;
+use crate::base::workers;
+use crate::peers::{calls, contents};
+use crate::replica::shard::Shard;
+use crate::routing::context::Context;
+use crate::routing::shard_client;
+use crate::tables::command::JobRow;
+use crate::tables::state::MetaState;
 
 /// Format of what is told here.
 const FORMAT: u32 = 1;
@@ -43,7 +44,7 @@ type Parts<T> = BoxStream<'static, Result<T, Status>>;
 
 /// What a backup keeps of the cluster itself, as of now.
 pub async fn tables(context: &Arc<Context>) -> Result<BackupReply, ApiError> {
-    peer_calls::latest_map(context).await?;
+    calls::latest_map(context).await?;
     let state = context.meta.state();
     let Some(cluster) = state.cluster() else {
         return Err(ApiError::unavailable("the cluster is being founded; try again"));

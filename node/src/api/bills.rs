@@ -20,16 +20,14 @@ use tokio_stream::StreamExt as _;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, async_trait};
 
-use super::close;
-use super::explain;
 use super::issued::{
     IssuedBillRow, body_of, by_number, cycles_of, estimate, estimate_out, issued_out, number_of, of_cycle, page,
     pro_forma, summary,
 };
-use super::status::ApiError;
-use super::wire;
-use crate::context::Context;
-use crate::data::owner::Read;
+use super::{close, explain, wire};
+use crate::base::error::ApiError;
+use crate::replica::actor::Read;
+use crate::routing::context::Context;
 
 /// The longest that a close waits for its bills in one call.
 const CLOSE_WAIT: Duration = Duration::from_secs(50);

@@ -13,12 +13,12 @@ use reckoner_shard::base::time::CycleId;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use tonic::{Request, Response, Status, async_trait};
 
-use super::status::ApiError;
-use crate::context::Context;
-use crate::data::blobs;
-use crate::meta::command::CatalogueRow;
+use crate::base::error::ApiError;
+use crate::base::workers;
+use crate::peers::{blobs, calls};
+use crate::routing::context::Context;
 use crate::store::content::Hash;
-use crate::{peer_calls, workers};
+use crate::tables::command::CatalogueRow;
 
 /// The service of price lists.
 pub struct CatalogueService(pub Arc<Context>);
@@ -57,7 +57,7 @@ fn hash_in(bytes: &Bytes) -> Result<Hash, ApiError> {
 impl Catalogue for CatalogueService {
     async fn list(&self, request: Request<ListCataloguesRequest>) -> Result<Response<ListCataloguesReply>, Status> {
         let name = request.into_inner().name;
-        peer_calls::latest_map(&self.0).await?;
+        calls::latest_map(&self.0).await?;
         let state = self.0.meta.state();
         let mut versions = Vec::new();
         for row in state.catalogues().iter().filter(|row| name.is_empty() || row.name == name) {
@@ -68,7 +68,7 @@ impl Catalogue for CatalogueService {
 
     async fn show(&self, request: Request<ShowCatalogueRequest>) -> Result<Response<ShowCatalogueReply>, Status> {
         let request = request.into_inner();
-        peer_calls::latest_map(&self.0).await?;
+        calls::latest_map(&self.0).await?;
         let state = self.0.meta.state();
         let wanted =
             |row: &&CatalogueRow| row.name == request.name && (request.version == 0 || row.version == request.version);

@@ -21,12 +21,12 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::roster::{self, CycleStage, RosterQuery};
-use super::status::{ApiError, refusal_out};
 use super::{issued, wire};
-use crate::context::Context;
-use crate::data::shard_client::{self, Freshness};
-use crate::recall;
+use crate::base::error::{ApiError, refusal_out};
+use crate::routing::context::Context;
+use crate::routing::recall;
+use crate::routing::roster::{self, CycleStage, RosterQuery};
+use crate::routing::shard_client::{self, Freshness};
 
 /// How often a waiting call looks; a fold of a small hierarchy takes less.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);

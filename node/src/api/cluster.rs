@@ -22,19 +22,21 @@ use reckoner_shard::usage::ids::ID_BYTES;
 use tokio::time::{Instant, timeout};
 use tonic::{Request, Response, Status, async_trait};
 
-use super::status::{ApiError, refusal_out};
+use super::health::{self, ClusterFacts, Finding, ObservedNode, Votes};
 use super::{backup, nodes, shards};
-use crate::context::Context;
-use crate::data::{blobs, shard_client};
-use crate::health::{self, ClusterFacts, Finding, ObservedNode, Votes};
-use crate::internal::internal_client::InternalClient;
-use crate::internal::{DescribeRequest, HealthRequest};
-use crate::meta::command::{Command, JobRow, NodeRow, NodeState, OpenJob, RangeRow, ReplicasRow, StepState};
-use crate::meta::{job, plan};
-use crate::peer_calls::{self, channel};
-use crate::peer_channel::PeerChannel;
+use crate::apply::job;
+use crate::base::error::{ApiError, refusal_out};
+use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::{DescribeRequest, HealthRequest};
+use crate::base::workers;
+use crate::peers::blobs;
+use crate::peers::calls::{self, channel};
+use crate::peers::channel::PeerChannel;
+use crate::routing::context::Context;
+use crate::routing::shard_client;
 use crate::store::content::Hash;
-use crate::workers;
+use crate::tables::command::{Command, JobRow, NodeRow, NodeState, OpenJob, RangeRow, ReplicasRow, StepState};
+use crate::tables::plan;
 
 /// The longest that a job is waited for in one call.
 const JOB_WAIT_MAX: Duration = Duration::from_secs(50);
@@ -72,9 +74,9 @@ impl ClusterService {
             .leader()
             .filter(|(node, _)| *node != self.0.node)
             .ok_or_else(|| ApiError::unavailable("nobody leads the meta group now; try again"))?;
-        let client = ClusterClient::new(peer_calls::channel(&self.0, &address)?)
-            .max_decoding_message_size(peer_calls::MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(peer_calls::MESSAGE_BYTES_MAX);
+        let client = ClusterClient::new(calls::channel(&self.0, &address)?)
+            .max_decoding_message_size(calls::MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(calls::MESSAGE_BYTES_MAX);
         Ok(Some(client))
     }
 
@@ -88,7 +90,7 @@ impl ClusterService {
         let documents = job::parse(request.documents)?;
         let _turn = context.turns.wait();
         // A leader of late may not have applied yet what one before it recorded.
-        peer_calls::latest_map(context).await?;
+        calls::latest_map(context).await?;
         self.no_moves().await?;
         let map = context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is being founded; try again"))?;
         let state = context.meta.state();
@@ -283,7 +285,7 @@ impl Cluster for ClusterService {
     async fn status(&self, _request: Request<StatusRequest>) -> Result<Response<StatusReply>, Status> {
         let context = &self.0;
         // Who watches a change must not be told of the time before it.
-        let current = timeout(LATEST_TIMEOUT, peer_calls::latest_map(context)).await.is_ok_and(|latest| latest.is_ok());
+        let current = timeout(LATEST_TIMEOUT, calls::latest_map(context)).await.is_ok_and(|latest| latest.is_ok());
         let state = context.meta.state();
         // The planner follows a change a moment later.
         let planned = plan::placement(&state);
@@ -293,7 +295,7 @@ impl Cluster for ClusterService {
             status
         });
         let nodes = state.nodes().map(|node| async move {
-            let (hello, findings) = tokio::join!(peer_calls::hello(context, node), health(context, node));
+            let (hello, findings) = tokio::join!(calls::hello(context, node), health(context, node));
             (node, hello, ObservedNode { node: node.id, address: node.address.clone(), findings })
         });
         let (shards, nodes) = tokio::join!(join_all(shards), join_all(nodes));
@@ -413,7 +415,7 @@ impl Cluster for ClusterService {
             return leader.job(request).await;
         }
         // A job that was opened under the leader before is no unknown one.
-        peer_calls::latest_map(&self.0).await?;
+        calls::latest_map(&self.0).await?;
         let deadline = Instant::now() + Duration::from_millis(request.wait_ms.into()).min(JOB_WAIT_MAX);
         let mut seen = self.0.meta.watch();
         loop {

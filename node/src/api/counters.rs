@@ -16,11 +16,11 @@ use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::{Aggregation, Bucket};
 
-use super::status::ApiError;
 use super::wire;
-use crate::context::Context;
-use crate::data::{blobs, contents, history};
-use crate::workers;
+use crate::base::error::ApiError;
+use crate::base::workers;
+use crate::peers::{blobs, contents, history};
+use crate::routing::context::Context;
 
 /// Reads counters of one cycle: on time first, what came late beside it.
 pub async fn get(context: &Arc<Context>, request: GetUsageRequest) -> Result<GetUsageReply, ApiError> {

@@ -11,11 +11,11 @@ use reckoner_shard::billing::kind::Kind;
 use serde_json::Value;
 
 use super::issued::{self, IssuedBillRow};
-use super::status::ApiError;
 use super::wire;
-use crate::context::Context;
-use crate::data::blobs;
-use crate::data::owner::Read;
+use crate::base::error::ApiError;
+use crate::peers::blobs;
+use crate::replica::actor::Read;
+use crate::routing::context::Context;
 
 /// Payers that a refusal names: all of a large hierarchy's do not fit an answer.
 const PAYERS_NAMED: usize = 10;

@@ -16,12 +16,12 @@ use axum::response::{IntoResponse as _, Response};
 use reckoner_client::routes::CLUSTER_KEY;
 use tonic::{Code, Status};
 
-use super::status::ApiError;
-use crate::config::Config;
-use crate::context::Context;
-use crate::meta::command::NodeState;
-use crate::meta::survival::Former;
-use crate::peer_channel::NODE_KEY;
+use crate::base::config::Config;
+use crate::base::error::ApiError;
+use crate::peers::channel::NODE_KEY;
+use crate::routing::context::Context;
+use crate::tables::command::NodeState;
+use crate::tables::survival::Former;
 
 /// Ends of names that no public server of names answers for: a page of a stranger cannot have come from there.
 const PRIVATE_DOMAINS: [&str; 6] = ["localhost", "local", "internal", "svc", "lan", "home.arpa"];

@@ -9,10 +9,8 @@ use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
 
-use super::guard;
-use crate::context::Context;
-use crate::health;
-use crate::metrics;
+use super::{guard, health, metrics};
+use crate::routing::context::Context;
 
 /// Prometheus' text form.
 const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";

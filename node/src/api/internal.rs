@@ -16,28 +16,27 @@ use reckoner_shard::machine::admissible::Proposer;
 use reckoner_shard::machine::codec::{self, Entry};
 use tonic::{Request, Response, Status, async_trait};
 
-use super::cluster;
-use super::roster::{self, Page, RosterQuery};
-use super::status::ApiError;
-use super::wire;
-use crate::context::Context;
-use crate::data::folds::FoldTask;
-use crate::data::shard_client::{self, Freshness};
-use crate::data::{blobs, contents, directory, epochs};
-use crate::health::Finding;
-use crate::identity_check;
-use crate::internal::internal_server::Internal;
-use crate::internal::{
+use super::health::Finding;
+use super::{cluster, wire};
+use crate::apply::job::DOCUMENT_BYTES_MAX;
+use crate::base::error::ApiError;
+use crate::base::internal::internal_server::Internal;
+use crate::base::internal::{
     CheckIdentityReply, CheckIdentityRequest, CompletenessReply, CompletenessRequest, ContentsPart, ContentsRequest,
     DescribeReply, DescribeRequest, DigestReply, DigestRequest, ExecuteReply, ExecuteRequest, FoldId, FoldedReply,
     FoldedRequest, HealthReply, HealthRequest, HelloReply, HelloRequest, JoinReply, JoinRequest, MembersReply,
     MembersRequest, ProposeReply, ProposeRequest, ReadIndexReply, ReadIndexRequest, RootsPart, RootsRequest, SlotHash,
     StageBlobReply, StageBlobRequest, TransferLeadershipReply, TransferLeadershipRequest,
 };
-use crate::meta::command::{self as meta, Command as MetaCommand, NodeState};
-use crate::meta::job::DOCUMENT_BYTES_MAX;
-use crate::meta::survival::Former;
-use crate::rebalancer;
+use crate::drive::rebalancer;
+use crate::peers::{blobs, contents};
+use crate::replica::folds::FoldTask;
+use crate::routing::context::Context;
+use crate::routing::roster::{self, Page, RosterQuery};
+use crate::routing::shard_client::{self, Freshness};
+use crate::routing::{directory, epochs, identity_check};
+use crate::tables::command::{self as meta, Command as MetaCommand, NodeState};
+use crate::tables::survival::Former;
 
 /// How long the leader may look for its majority.
 const BARRIER_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);

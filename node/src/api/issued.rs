@@ -18,12 +18,12 @@ use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 
-use super::status::ApiError;
-use crate::context::Context;
-use crate::data::billing::{self, FoldScope, Source};
-use crate::data::owner::Read;
-use crate::data::{contents, history};
-use crate::workers;
+use crate::base::error::ApiError;
+use crate::base::workers;
+use crate::peers::{contents, history};
+use crate::replica::actor::Read;
+use crate::replica::billing::{self, FoldScope, Source};
+use crate::routing::context::Context;
 
 /// A bill that has its number.
 pub struct IssuedBillRow {

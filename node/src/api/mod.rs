@@ -1,5 +1,4 @@
-//! The services: each of the contract has its file, which takes calls from the wire, asks, and answers on the
-//! wire; nothing else happens here. What a service needs more than a page for lies beside it.
+//! The services: each takes calls from the wire, asks, and answers on the wire. Health and metrics are among them.
 
 pub mod accounts;
 pub mod backup;
@@ -10,15 +9,14 @@ pub mod cluster;
 mod counters;
 mod explain;
 pub mod guard;
+pub mod health;
 mod http;
 pub mod internal;
 pub mod issued;
+pub mod metrics;
 pub mod nodes;
-pub mod roster;
-pub mod rows;
 pub mod server;
 mod shards;
-pub mod status;
 #[cfg(test)]
 mod strangers_test;
 pub mod usage;

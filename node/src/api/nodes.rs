@@ -1,5 +1,5 @@
 //! Changing which nodes there are and who leads: plans, what they risk, and their word to the meta group. The calls
-//! arrive in [`super::cluster`]; who follows a plan is [`crate::rebalancer`].
+//! arrive in [`super::cluster`]; who follows a plan is [`crate::drive::rebalancer`].
 
 use std::sync::Arc;
 
@@ -10,20 +10,21 @@ use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use tokio::time::timeout;
 
-use super::status::ApiError;
-use crate::context::Context;
-use crate::data::shard_client;
-use crate::internal::TransferLeadershipRequest;
-use crate::internal::internal_client::InternalClient;
-use crate::meta::command::{Command, NodeRow, NodeState, ReplicasRow, SetNode, encode};
-use crate::meta::plan;
-use crate::meta::state::{MetaState, REPLICAS_MAX};
-use crate::{peer_calls, rebalancer};
+use crate::base::error::ApiError;
+use crate::base::internal::TransferLeadershipRequest;
+use crate::base::internal::internal_client::InternalClient;
+use crate::drive::rebalancer;
+use crate::peers::calls;
+use crate::routing::context::Context;
+use crate::routing::shard_client;
+use crate::tables::command::{Command, NodeRow, NodeState, ReplicasRow, SetNode, encode};
+use crate::tables::plan;
+use crate::tables::state::{MetaState, REPLICAS_MAX};
 
 /// Sets what is wanted of a node, or tells what would come of it.
 pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result<PlanReply, ApiError> {
     // A node that was started just now knows of none of the others.
-    peer_calls::latest_map(context).await?;
+    calls::latest_map(context).await?;
     let state = context.meta.state();
     if !state.is_founded() {
         return Err(ApiError::unavailable("this node has not heard of its cluster yet; try again"));
@@ -40,7 +41,7 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
     let mut risks = Vec::new();
     if wanted == NodeState::Removed {
         let held = holds(&state, node.id);
-        let answers = held > 0 && peer_calls::hello(context, node).await.is_some();
+        let answers = held > 0 && calls::hello(context, node).await.is_some();
         if answers {
             let detail = format!("node {} answers and holds {held} replicas; drain it first", node.id);
             return Err(Refusal::new(Reason::InUse, detail).into());
@@ -85,7 +86,7 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
 
 /// Gives shards to the nodes that should lead them, or tells which.
 pub async fn balance_leaders(context: &Arc<Context>, plan_only: bool) -> Result<PlanReply, ApiError> {
-    peer_calls::latest_map(context).await?;
+    calls::latest_map(context).await?;
     let state = context.meta.state();
     let (mut moves, mut calls, mut risks) = (Vec::new(), Vec::new(), Vec::new());
     for row in state.replicas() {
@@ -124,7 +125,7 @@ async fn transfer_leadership(
 ) -> Option<String> {
     let failed = |why: String| Some(format!("shard {shard} stays with node {from}: {why}"));
     let address = state.address(from).unwrap_or_default();
-    let channel = match peer_calls::channel(context, address) {
+    let channel = match calls::channel(context, address) {
         Ok(channel) => channel,
         Err(error) => return failed(error.status().message().to_owned()),
     };

@@ -22,12 +22,11 @@ use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
 use super::guard::{self, Guard, Hosts};
-use super::{accounts, bills, catalogue, cluster, http, internal, usage};
-use crate::context::Context;
-use crate::health;
-use crate::internal::internal_server::InternalServer;
-use crate::net::{CONNECTION_WINDOW_BYTES, KEEPALIVE, Listener, STREAM_WINDOW_BYTES};
-use crate::peer_calls::MESSAGE_BYTES_MAX;
+use super::{accounts, bills, catalogue, cluster, health, http, internal, usage};
+use crate::base::internal::internal_server::InternalServer;
+use crate::base::net::{CONNECTION_WINDOW_BYTES, KEEPALIVE, Listener, STREAM_WINDOW_BYTES};
+use crate::peers::calls::MESSAGE_BYTES_MAX;
+use crate::routing::context::Context;
 
 /// Calls at once on a connection; a client that wants more opens another.
 const STREAMS_MAX: u32 = 1_024;

@@ -1,5 +1,5 @@
 //! Changing how many shards there are and which slots they have: plans, what they risk, and their word to the meta
-//! group; and comparing the replicas of shards. Who follows a plan is [`crate::slot_migration`].
+//! group; and comparing the replicas of shards. Who follows a plan is [`crate::drive::slot_migration`].
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,14 +14,15 @@ use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::command as shard_command;
 
-use super::status::ApiError;
-use crate::context::Context;
-use crate::data::check_results::{Check, End};
-use crate::data::shard_client;
-use crate::meta::command::{Command, SetLayout, encode};
-use crate::meta::layout::{self, MOVE_SLOTS_MAX, Wish};
-use crate::meta::state::MetaState;
-use crate::{peer_calls, rebalancer};
+use crate::base::error::ApiError;
+use crate::drive::rebalancer;
+use crate::peers::calls;
+use crate::peers::check_results::{Check, End};
+use crate::routing::context::Context;
+use crate::routing::shard_client;
+use crate::tables::command::{Command, SetLayout, encode};
+use crate::tables::layout::{self, MOVE_SLOTS_MAX, Wish};
+use crate::tables::state::MetaState;
 
 /// How often a wish is planned anew when the map changed meanwhile.
 const PLANS_MAX: usize = 4;
@@ -37,7 +38,7 @@ pub async fn set_layout(context: &Arc<Context>, request: SetLayoutRequest) -> Re
             Err(OutdatedPlan { error: ApiError::Refused(refusal), planned_on })
                 if refusal.reason == Reason::InvalidValue =>
             {
-                peer_calls::latest_map(context).await?;
+                calls::latest_map(context).await?;
                 if *context.meta.state() == *planned_on {
                     return Err(refusal.into());
                 }
@@ -59,7 +60,7 @@ async fn plan_layout(context: &Arc<Context>, request: &SetLayoutRequest) -> Resu
         None => return Err(unplanned(ApiError::invalid("nothing is wished; scale, split, merge, move or stop"))),
     };
     // Ids follow the last one that anybody has heard of.
-    peer_calls::latest_map(context).await.map_err(unplanned)?;
+    calls::latest_map(context).await.map_err(unplanned)?;
     let state = context.meta.state();
     // An answer that was lost: the rest of what came of it is what there is to tell.
     let wish = if state.has_heard(&request.id) { None } else { Some(wish) };
@@ -116,7 +117,7 @@ impl From<OutdatedPlan> for ApiError {
 
 /// Begins to compare the replicas of shards, of all where none is named.
 pub async fn check(context: &Arc<Context>, shards: &[u32]) -> Result<CheckShardsReply, ApiError> {
-    peer_calls::latest_map(context).await?;
+    calls::latest_map(context).await?;
     let state = context.meta.state();
     let known: Vec<u32> = state.replicas().iter().map(|row| row.shard).collect();
     if let Some(unknown) = shards.iter().find(|shard| !known.contains(shard)) {

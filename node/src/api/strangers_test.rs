@@ -14,12 +14,12 @@ use tokio::net::TcpStream;
 use tonic::Code;
 use tonic::transport::Channel;
 
-use crate::data::shard::outcomes_of;
-use crate::internal::internal_client::InternalClient;
-use crate::internal::{ExecuteRequest, HelloRequest, ProposeRequest, StageBlobRequest};
+use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::{ExecuteRequest, HelloRequest, ProposeRequest, StageBlobRequest};
 use crate::local::{LocalCluster, LocalConfig};
-use crate::meta::command as meta;
-use crate::peer_channel::{CallerIdentity, PeerChannel};
+use crate::peers::channel::{CallerIdentity, PeerChannel};
+use crate::replica::shard::outcomes_of;
+use crate::tables::command as meta;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 

@@ -22,10 +22,10 @@ use reckoner_shard::usage::segment::Batch;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
-use super::status::{ApiError, STOPPING, UNAVAILABLE_RETRY};
 use super::wire;
-use crate::context::Context;
-use crate::data::{epochs, shard_client};
+use crate::base::error::{ApiError, STOPPING, UNAVAILABLE_RETRY};
+use crate::routing::context::Context;
+use crate::routing::{epochs, shard_client};
 
 /// Batches of one stream that are under way at once: enough to keep the log busy over a round trip, little enough that
 /// one stream does not take all the room.
@@ -148,7 +148,7 @@ impl Usage for UsageService {
         let rows = u32::try_from(request.rows.len()).unwrap_or(u32::MAX);
         let bytes = prost::Message::encoded_len(&request);
         let _permit = self.0.admission_of_rows.admit(rows, bytes, None).map_err(ApiError::from)?;
-        Ok(Response::new(super::rows::push(&self.0, request).await?))
+        Ok(Response::new(crate::routing::rows::push(&self.0, request).await?))
     }
 
     async fn open_producer(

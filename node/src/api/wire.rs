@@ -9,10 +9,10 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::placement::slot_of;
 
-use super::status::ApiError;
-use crate::context::Context;
-use crate::data::owner::Read;
-use crate::data::shard_client::{self, Freshness};
+use crate::base::error::ApiError;
+use crate::replica::actor::Read;
+use crate::routing::context::Context;
+use crate::routing::shard_client::{self, Freshness};
 
 /// Rows of a page, unless the caller asks for fewer; and at most.
 const PAGE_DEFAULT: u32 = 1_000;

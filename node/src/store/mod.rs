@@ -1,5 +1,4 @@
-//! What a node keeps beside its log and snapshots: catalogue documents and bills, each behind a trait with a twin in
-//! memory.
+//! Documents, bills and archives on this node's disk, by hash. Each store is a trait with an in-memory fake.
 
 pub mod bills;
 pub mod blobs;

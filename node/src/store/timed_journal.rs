@@ -9,7 +9,7 @@ use reckoner_raft::store::journal::{Change, Done, Journal, Record, StoredGroup};
 use reckoner_raft::types::GroupId;
 use tokio::time::Instant;
 
-use crate::histogram::Histogram;
+use crate::base::histogram::Histogram;
 
 pub struct TimedJournal {
     pub inner: Arc<dyn Journal>,

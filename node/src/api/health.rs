@@ -1,0 +1,527 @@
+//! What is wrong, as one list of sentences that `/readyz`, the metrics, `cluster status` and its exit code all follow.
+//!
+//! Each node answers for itself, and for the other members of the groups that it leads; `cluster status` joins the
+//! lists of all nodes ([`of_cluster`]). Both are pure functions of facts. Who adds a fact adds a sentence and its
+//! severity here.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+use reckoner_raft::group::{Group, Role, Status};
+use reckoner_raft::types::NodeId;
+use reckoner_shard::base::id::ShardId;
+
+use crate::base::internal;
+use crate::peers::clock_sync;
+use crate::routing::context::Context;
+use crate::tables::command::ReplicasRow;
+
+/// A member that lacks more entries than this is not called a full replica: what it lacks is more than on its way.
+const ENTRIES_BEHIND_MAX: u64 = 1_000;
+
+/// A shard that waits for its bills for longer is told of.
+const HOLD_UP_MAX: Duration = Duration::from_secs(1);
+
+const NOT_FOUNDED: &str = "the cluster is not founded; are a majority of its members running?";
+
+/// How much a finding matters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// Nobody is served from these shards: `/readyz` fails.
+    Stopped,
+    /// The node does not serve all that it should: `/readyz` fails.
+    NotReady,
+    /// All is served, with fewer replicas than there should be.
+    Unprotected,
+    /// All is served, and somebody should look.
+    Warning,
+}
+
+/// Something that is not as it should be.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Finding {
+    pub severity: Severity,
+    /// A sentence: what, on which node, and what to do where somebody has to.
+    text: String,
+    /// The shards that it is true of, which end the sentence; empty where it is not about shards. 0 is the meta group.
+    shards: BTreeSet<u32>,
+}
+
+impl Finding {
+    fn new(severity: Severity, text: impl Into<String>) -> Finding {
+        Finding { severity, text: text.into(), shards: BTreeSet::new() }
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.shards.is_empty() {
+            true => f.write_str(&self.text),
+            false => write!(f, "{}: {}", self.text, listed(&self.shards)),
+        }
+    }
+}
+
+/// Findings that are told once, whoever tells them: of the same words, for all shards together.
+#[derive(Default)]
+struct Findings(BTreeMap<(Severity, String), BTreeSet<u32>>);
+
+impl Findings {
+    fn add(&mut self, finding: Finding) {
+        self.0.entry((finding.severity, finding.text)).or_default().extend(finding.shards);
+    }
+
+    fn add_text(&mut self, severity: Severity, text: impl Into<String>) {
+        self.add(Finding::new(severity, text));
+    }
+
+    fn add_of_shard(&mut self, severity: Severity, text: String, shard: u32) {
+        self.add(Finding { severity, text, shards: BTreeSet::from([shard]) });
+    }
+
+    /// The worst first.
+    fn list(self) -> Vec<Finding> {
+        self.0.into_iter().map(|((severity, text), shards)| Finding { severity, text, shards }).collect()
+    }
+}
+
+/// Findings as they travel between nodes.
+impl Finding {
+    pub fn to_wire(&self) -> internal::Finding {
+        let shards = self.shards.iter().copied().collect();
+        internal::Finding { severity: self.severity as u32, text: self.text.clone(), shards }
+    }
+
+    pub fn from_wire(wire: internal::Finding) -> Finding {
+        let severity = match wire.severity {
+            0 => Severity::Stopped,
+            1 => Severity::NotReady,
+            2 => Severity::Unprotected,
+            _ => Severity::Warning,
+        };
+        Finding { severity, text: wire.text, shards: wire.shards.into_iter().collect() }
+    }
+}
+
+/// How the replica of a shard on this node is.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum ReplicaState {
+    /// It takes part, knows its slots and who leads.
+    #[default]
+    Serves,
+    /// It is being opened, or waits for its turn.
+    Opens,
+    /// It could not be opened, and is tried again.
+    Fails(String),
+    /// Its state comes from a peer.
+    IsRebuilt(String),
+    /// It stopped by itself.
+    Stopped(String),
+    /// It leads, and fewer than a majority take part.
+    HasNoMajority,
+    /// It may lack a part of its log.
+    IsInDoubt,
+    /// It knows of nobody who leads.
+    HasNoLeader,
+    /// Nobody has told the shard its slots yet.
+    HasNoSlots,
+    /// It waits for bills that its log records, with the reason.
+    LacksBills(String),
+}
+
+/// What a group's leader finds of another member that is no full replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lack {
+    /// It does not answer.
+    Silent,
+    /// It lacks many entries.
+    Behind,
+}
+
+/// A replica that should be on this node; shard 0 is the meta group.
+#[derive(Clone, Debug, Default)]
+pub struct Replica {
+    pub shard: u32,
+    pub state: ReplicaState,
+    /// Where it leads: members that are no full replicas, and are needed for that.
+    pub lacking: Vec<(u64, Lack)>,
+    /// Hierarchies that an error of the program halted, with the entries at which it did.
+    pub halted: Vec<(String, u64)>,
+    /// Hierarchies and cycles whose bills could not be made, with the reasons.
+    pub unbillable: Vec<(String, String, String)>,
+    /// What the last comparison of the shard's replicas found, as a sentence.
+    pub difference: Option<String>,
+    /// Bills and archives that its state names and this node's disk lacks.
+    pub missing_bills: u64,
+    /// Where it leads: bills that have been due for more than a minute, and why they wait.
+    pub waiting_bills: Option<String>,
+}
+
+/// What a node knows of itself.
+#[derive(Clone, Debug, Default)]
+pub struct NodeFacts {
+    pub node: u64,
+    pub is_founded: bool,
+    /// The cluster has no other node.
+    pub is_alone: bool,
+    pub is_stopping: bool,
+    pub replicas: Vec<Replica>,
+    /// Stores that do not answer, as sentences.
+    pub stores: Vec<String>,
+    pub is_short_of_memory: bool,
+    pub is_short_of_disk: bool,
+    /// Clocks of the cluster that are wrong, as sentences: each node compares all of them.
+    pub clocks: Vec<String>,
+    /// What the log waits for, while the disk is full.
+    pub log_waits: Option<String>,
+    /// Price lists whose documents no node that answers has.
+    pub lost_documents: Vec<String>,
+    /// Why the bills on its disk cannot be read, if they cannot.
+    pub unreadable_bills: Option<String>,
+}
+
+/// What is wrong with a node, the worst first.
+pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
+    let node = facts.node;
+    let mut findings = Findings::default();
+
+    if facts.is_stopping {
+        findings.add_text(Severity::NotReady, format!("node {node} is stopping"));
+    }
+    if !facts.is_founded {
+        findings.add_text(Severity::NotReady, NOT_FOUNDED);
+    }
+    for store in &facts.stores {
+        findings.add_text(Severity::NotReady, format!("{store} on node {node}; look at its disk"));
+    }
+    for name in &facts.lost_documents {
+        let next = "apply the same files again, or restore a backup";
+        findings.add_text(
+            Severity::NotReady,
+            format!("no node that answers has the document of price list {name}; {next}"),
+        );
+    }
+    if facts.is_short_of_memory {
+        let why =
+            "refuses usage with a delay, since its process has more memory than it may; give it more, or move shards";
+        findings.add_text(Severity::Warning, format!("node {node} {why}"));
+    }
+
+    facts.clocks.iter().for_each(|clock| findings.add_text(Severity::Warning, clock));
+    if facts.is_short_of_disk {
+        let why = "refuses usage and documents with a delay, since its disk is nearly full; make room";
+        findings.add_text(Severity::Warning, format!("node {node} {why}"));
+    }
+    if let Some(why) = &facts.log_waits {
+        findings.add_text(Severity::NotReady, format!("{why} on node {node}"));
+    }
+
+    for replica in &facts.replicas {
+        let Replica { shard, state, lacking, halted, unbillable, difference, missing_bills, waiting_bills } = replica;
+        if let Some(words) = words_of(state) {
+            let severity = match state {
+                ReplicaState::HasNoMajority => Severity::Stopped,
+                _ => Severity::NotReady,
+            };
+            findings.add_of_shard(severity, format!("{words} on node {node}"), *shard);
+        }
+        for (member, lack) in lacking {
+            let words = match lack {
+                Lack::Silent => "does not answer the leaders of",
+                Lack::Behind => "is being filled, and still far behind in",
+            };
+            findings.add_of_shard(Severity::Unprotected, format!("node {member} {words}"), *shard);
+        }
+        if *missing_bills > 0 {
+            let text = format!("{missing_bills} bills or archives of shard {shard} are not on node {node}");
+            let next = match (&facts.unreadable_bills, facts.is_alone) {
+                (Some(why), _) => &format!("they cannot be read now: {why}"),
+                (None, true) => "no other node has them: restore a backup",
+                (None, false) => "they are fetched from the other nodes",
+            };
+            findings.add_text(Severity::Unprotected, format!("{text}; {next}"));
+        }
+        if let Some(why) = waiting_bills {
+            findings.add_text(Severity::Warning, format!("bills of shard {shard} wait: {why}"));
+        }
+        for (root, index) in halted {
+            let text = format!("an error of the program halted hierarchy '{root}' at entry {index} of shard {shard}");
+            findings.add_text(Severity::Warning, format!("{text}; start a newer program"));
+        }
+        for (root, cycle, why) in unbillable {
+            let text = format!("the bills of '{root}' for {cycle} cannot be made: {why}");
+            findings.add_text(Severity::Warning, format!("{text}; apply what mends it, and close the cycle again"));
+        }
+        if let Some(difference) = difference {
+            findings.add_text(Severity::Unprotected, difference);
+        }
+    }
+    findings.list()
+}
+
+/// Whether a node with these findings serves all that it should.
+pub fn is_ready(findings: &[Finding]) -> bool {
+    findings.iter().all(|finding| finding.severity > Severity::NotReady)
+}
+
+/// All of them in one line.
+pub fn in_words(findings: &[Finding]) -> String {
+    findings.iter().map(Finding::to_string).collect::<Vec<_>>().join("; ")
+}
+
+fn words_of(state: &ReplicaState) -> Option<String> {
+    let words = match state {
+        ReplicaState::Serves => return None,
+        ReplicaState::Opens => "not open yet",
+        ReplicaState::Fails(why) => return Some(format!("cannot be opened ({why})")),
+        ReplicaState::IsRebuilt(why) => return Some(format!("being rebuilt ({why})")),
+        ReplicaState::Stopped(why) => return Some(format!("stopped ({why})")),
+        ReplicaState::HasNoMajority => "serving nobody, since no majority of voters takes part, and led",
+        ReplicaState::IsInDoubt => {
+            "maybe old, since the --data-dir is a copy or was damaged, and waiting until all other voters run,"
+        }
+        ReplicaState::HasNoLeader => "without a leader",
+        ReplicaState::HasNoSlots => "not told its slots yet",
+        ReplicaState::LacksBills(why) => return Some(format!("serving nobody until its bills are here ({why})")),
+    };
+    Some(words.to_owned())
+}
+
+/// Shards as words, such as `shards 1-4, 7`; 0 is the meta group.
+fn listed(shards: &BTreeSet<u32>) -> String {
+    let mut spans: Vec<(u32, u32)> = Vec::new();
+    for shard in shards.iter().copied().filter(|shard| *shard > 0) {
+        match spans.last_mut() {
+            Some((_, last)) if *last + 1 == shard => *last = shard,
+            _ => spans.push((shard, shard)),
+        }
+    }
+    let span = |(first, last): &(u32, u32)| match first == last {
+        true => first.to_string(),
+        false => format!("{first}-{last}"),
+    };
+    let ids = spans.iter().map(span).collect::<Vec<_>>().join(", ");
+    let meta = shards.contains(&0).then(|| "the meta group".to_owned());
+    let shards = match spans[..] {
+        [] => None,
+        [(first, last)] if first == last => Some(format!("shard {ids}")),
+        _ => Some(format!("shards {ids}")),
+    };
+    meta.into_iter().chain(shards).collect::<Vec<_>>().join(" and ")
+}
+
+/// Members that must become full replicas before the group has as many as it should: voters that are none, and nodes
+/// that should hold a replica while there are too few.
+pub fn lacking(own: u64, wanted: &[u64], status: &Status, answering: &BTreeSet<NodeId>) -> Vec<(u64, Lack)> {
+    let full_from = status.committed.unwrap_or(0).saturating_sub(ENTRIES_BEHIND_MAX);
+    let lack = |node: u64| {
+        let matched = status.matched.get(&NodeId(node)).copied().flatten();
+        match answering.contains(&NodeId(node)) {
+            _ if node == own => None,
+            false => Some(Lack::Silent),
+            true => matched.is_none_or(|matched| matched < full_from).then_some(Lack::Behind),
+        }
+    };
+    let voters: BTreeSet<u64> = status.voters.iter().map(|node| node.0).collect();
+    let is_short = voters.iter().filter(|node| lack(**node).is_none()).count() < wanted.len();
+    let needed = wanted.iter().copied().filter(|_| is_short);
+    let all: BTreeSet<u64> = voters.iter().copied().chain(needed).collect();
+    all.into_iter().filter_map(|node| Some((node, lack(node)?))).collect()
+}
+
+/// A node as the one that is asked for the cluster's health sees it.
+#[derive(Clone, Debug, Default)]
+pub struct ObservedNode {
+    pub node: u64,
+    pub address: String,
+    /// What is wrong with it by its own word; `None` where it does not answer.
+    pub findings: Option<Vec<Finding>>,
+}
+
+/// Who votes in a shard, and who leads it.
+#[derive(Clone, Debug, Default)]
+pub struct Votes {
+    pub shard: u32,
+    pub voters: Vec<u64>,
+    /// 0 where nobody does.
+    pub leader: u64,
+}
+
+/// What is known of a cluster.
+#[derive(Clone, Debug, Default)]
+pub struct ClusterFacts {
+    pub is_founded: bool,
+    pub nodes: Vec<ObservedNode>,
+    pub shards: Vec<Votes>,
+    /// Why slots stay where they should not be; empty where nothing went wrong.
+    pub slots_halted: String,
+}
+
+/// How a cluster is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Health {
+    /// `healthy`, `degraded` or `unavailable`.
+    pub grade: &'static str,
+    /// Why, the worst first.
+    pub findings: Vec<Finding>,
+}
+
+impl Health {
+    /// Whether every shard has all its replicas, open on their nodes and close behind.
+    pub fn is_complete(&self) -> bool {
+        self.findings.iter().all(|finding| finding.severity == Severity::Warning)
+    }
+}
+
+/// What is wrong with a cluster.
+pub fn of_cluster(facts: &ClusterFacts) -> Health {
+    let ClusterFacts { is_founded, nodes, shards, slots_halted } = facts;
+    let mut findings = Findings::default();
+
+    // What each node says of itself and of the groups that it leads.
+    for ObservedNode { node, address, findings: own } in nodes {
+        match own {
+            Some(own) => own.iter().cloned().for_each(|finding| findings.add(finding)),
+            None => {
+                findings.add_text(Severity::Unprotected, format!("node {node} at {address} does not answer"));
+            }
+        }
+    }
+
+    // Who led last may not have noticed yet that it decides nothing any more.
+    let answers = |node: &u64| nodes.iter().any(|seen| seen.node == *node && seen.findings.is_some());
+    let serves = |node: &u64, shard: &u32| {
+        let hinders = |finding: &Finding| finding.severity <= Severity::NotReady && finding.shards.contains(shard);
+        let own = nodes.iter().find(|seen| seen.node == *node).and_then(|seen| seen.findings.as_ref());
+        own.is_some_and(|own| !own.iter().any(hinders))
+    };
+    let mut stopped: BTreeSet<u32> = BTreeSet::new();
+    let own = nodes.iter().flat_map(|seen| seen.findings.iter().flatten());
+    for finding in own.filter(|finding| finding.severity == Severity::Stopped) {
+        stopped.extend(&finding.shards);
+    }
+    for Votes { shard, voters, leader } in shards {
+        let lost: Vec<u64> = voters.iter().copied().filter(|node| !answers(node)).collect();
+        let text = if lost.len() * 2 >= voters.len().max(1) {
+            format!("shard {shard} has no majority: nodes {lost:?} do not answer")
+        } else if !voters.iter().any(|node| serves(node, shard)) {
+            let is_led = *leader != 0 && answers(leader);
+            format!("{} shard {shard}", if is_led { "no node serves" } else { "nobody leads" })
+        } else {
+            // A leader that only this node cannot reach leads all the same: others follow it.
+            continue;
+        };
+        stopped.insert(*shard);
+        findings.add_text(Severity::Stopped, text);
+    }
+
+    if !is_founded {
+        findings.add_text(Severity::NotReady, NOT_FOUNDED);
+    }
+    if !slots_halted.is_empty() {
+        findings.add_text(Severity::Warning, format!("slots stay where they should not be: {slots_halted}"));
+    }
+
+    let findings = findings.list();
+    let grade = match (findings.is_empty(), *is_founded && !shards.iter().all(|votes| stopped.contains(&votes.shard))) {
+        (true, _) => "healthy",
+        (false, true) => "degraded",
+        (false, false) => "unavailable",
+    };
+    Health { grade, findings }
+}
+
+impl Context {
+    /// What is wrong with this node, the worst first.
+    pub fn findings(&self) -> Vec<Finding> {
+        of_node(&self.facts())
+    }
+
+    fn facts(&self) -> NodeFacts {
+        let state = self.meta.state();
+        let own = state.replicas().iter().filter(|row| row.nodes.contains(&self.node));
+        let meta_members: Vec<u64> = self.meta.group().status().voters.iter().map(|node| node.0).collect();
+        let meta = Replica {
+            state: self.state_of(self.meta.group()),
+            lacking: self.lacking_in(self.meta.group(), &meta_members),
+            ..Replica::default()
+        };
+        NodeFacts {
+            node: self.node,
+            is_founded: state.is_founded(),
+            is_alone: state.nodes().count() == 1,
+            is_stopping: self.stopping.is_cancelled(),
+            replicas: std::iter::once(meta).chain(own.map(|row| self.replica(row))).collect(),
+            stores: self.stores.errors(),
+            is_short_of_memory: self.admission.memory_is_short(),
+            is_short_of_disk: self.disks.is_short(),
+            clocks: clock_sync::errors(self, &self.voters()),
+            log_waits: self.host.log_waits(),
+            lost_documents: self.lost_documents.lock().clone(),
+            unreadable_bills: self.unreadable_bills.lock().clone(),
+        }
+    }
+
+    fn replica(&self, row: &ReplicasRow) -> Replica {
+        let id = ShardId(row.shard);
+        let difference = self.checks.last(id).and_then(|check| check.difference(id));
+        let rebuilt = self.rebuild_queue.running().into_iter().find(|(shard, _)| *shard == id);
+        let Some(shard) = self.shards.get(id) else {
+            let state = match (rebuilt, self.shards.why_not(id)) {
+                (Some((_, why)), _) => ReplicaState::IsRebuilt(why),
+                (None, Some(why)) => ReplicaState::Fails(why),
+                (None, None) => ReplicaState::Opens,
+            };
+            return Replica { shard: row.shard, state, difference, ..Replica::default() };
+        };
+        let state = match self.state_of(shard.group()) {
+            ReplicaState::Serves if shard.folds().hold_up_for().is_some_and(|waited| waited > HOLD_UP_MAX) => {
+                let why = self.disks.hinders_bills(self.node, &BTreeSet::from([self.node]));
+                ReplicaState::LacksBills(why.unwrap_or_else(|| "they are being computed".to_owned()))
+            }
+            ReplicaState::Serves if !shard.has_begun() => ReplicaState::HasNoSlots,
+            state => state,
+        };
+        Replica {
+            shard: row.shard,
+            state,
+            lacking: self.lacking_in(shard.group(), &row.nodes),
+            halted: shard.halted().into_iter().map(|(root, index)| (root.to_string(), index)).collect(),
+            unbillable: {
+                let all = shard.unbillable().into_iter();
+                all.map(|((root, cycle), why)| (root.to_string(), cycle.to_string(), why)).collect()
+            },
+            difference,
+            missing_bills: shard.completeness().missing().unwrap_or(0),
+            waiting_bills: shard.waiting_bills().load().for_long(),
+        }
+    }
+
+    fn state_of(&self, group: &Group) -> ReplicaState {
+        let status = group.watch();
+        let status = status.borrow();
+        match status.role {
+            Role::Stopped => {
+                ReplicaState::Stopped(status.failure.clone().unwrap_or_else(|| "it was closed".to_owned()))
+            }
+            _ if group.is_in_doubt() => ReplicaState::IsInDoubt,
+            _ if !group.has_leader(&status) => ReplicaState::HasNoLeader,
+            Role::Leader if !group.has_majority(&status) => ReplicaState::HasNoMajority,
+            _ => ReplicaState::Serves,
+        }
+    }
+
+    fn lacking_in(&self, group: &Group, wanted: &[u64]) -> Vec<(u64, Lack)> {
+        let status = group.watch();
+        let status = status.borrow();
+        match status.role {
+            Role::Leader => lacking(self.node, wanted, &status, &group.answering()),
+            _ => Vec::new(),
+        }
+    }
+}
+
+#[cfg(test)]
+#[path = "health_test.rs"]
+mod tests;

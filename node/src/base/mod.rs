@@ -1,0 +1,17 @@
+//! What every part of a node stands on. It knows no shard and no other node.
+
+pub mod admission;
+pub(crate) mod cgroup;
+pub mod clock;
+pub mod config;
+pub mod counts;
+pub mod datadir;
+pub mod disk;
+pub mod draws;
+pub mod error;
+pub mod fatal_error;
+pub(crate) mod histogram;
+pub(crate) mod internal;
+pub mod memory;
+pub mod net;
+pub mod workers;

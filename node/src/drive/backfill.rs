@@ -1,0 +1,78 @@
+//! Fetches in the background the bills and archives that a shard names and this disk lacks.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use reckoner_shard::base::hash::hex;
+use reckoner_shard::base::id::ShardId;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::base::workers;
+use crate::peers::contents::{NamedContents, bring, missing_of, named};
+use crate::replica::completeness::{Completeness, Search};
+use crate::replica::shard::Shard;
+use crate::routing::context::Context;
+
+/// Between two searches for what no node had, at first and at most.
+const RETRY: Duration = Duration::from_secs(1);
+
+const RETRY_MAX: Duration = Duration::from_secs(60);
+
+/// Brings everything here that a shard's state names, and again whenever its state was replaced. Ends with the shard,
+/// of which it holds nothing while it waits.
+pub async fn complete(context: Weak<Context>, shard: ShardId, completeness: Arc<Completeness>) {
+    let mut patience = RETRY;
+    loop {
+        let search = completeness.search();
+        let missing = {
+            let Some(context) = context.upgrade() else { return };
+            let own = context.shards.get(shard).filter(|own| Arc::ptr_eq(own.completeness(), &completeness));
+            let Some(own) = own.filter(|_| !context.stopping.is_cancelled()) else { return };
+            match look(&context, &own, search).await {
+                Ok(missing) => missing,
+                // The shard closed.
+                Err(reason) => return tracing::debug!(%shard, reason, "bills are not looked for any more"),
+            }
+        };
+        completeness.note(search, missing);
+        if missing == 0 {
+            patience = RETRY;
+            completeness.again().await;
+        } else {
+            // Woken or not, it is time for the next search.
+            let _ = timeout(patience, completeness.again()).await;
+            patience = (patience * 2).min(RETRY_MAX);
+        }
+    }
+}
+
+/// Looks for everything that the state names, month by month, and fetches what is missing; how many no node had.
+async fn look(context: &Arc<Context>, shard: &Shard, search: Search) -> Result<u64, String> {
+    let closed = |error: reckoner_raft::error::Error| error.to_string();
+    let view = shard.view(None).await.map_err(closed)?.view;
+    let cycles = workers::run(context.workers.as_ref(), move || view.billed_cycles()).await;
+    let mut lost = 0;
+    for cycle in cycles.map_err(|lost| lost.to_string())? {
+        let begun = Instant::now();
+        let view = shard.view(None).await.map_err(closed)?.view;
+        let NamedContents { ids, lost_pages } = named(context, &view, cycle).await?;
+        drop(view);
+        let missing = missing_of(context, ids).await;
+        // A damaged page is not missing, and hides what it names.
+        lost += lost_pages.iter().filter(|page| !missing.contains(page)).count() as u64;
+        if missing.is_empty() {
+            // No more than half of the time: others read bills, too.
+            sleep(begun.elapsed()).await;
+            continue;
+        }
+        shard.completeness().note(search, lost + missing.len() as u64);
+        let left = bring(context, missing).await;
+        if let Some(first) = left.first() {
+            let (shard, missing, example) = (shard.id(), left.len(), hex(&first.hash));
+            tracing::warn!(%shard, %cycle, missing, example, "bills or archives are on no disk of a node that answers");
+        }
+        lost += left.len() as u64;
+    }
+    Ok(lost)
+}

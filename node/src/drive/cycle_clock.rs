@@ -1,0 +1,363 @@
+//! The cycle clock: a loop beside each shard that works only on its leader. It gives a new shard its genesis, sees
+//! which cycles are due, and proposes the next step of each: cut, then billed. Every step is a small entry and harmless
+//! when repeated, so the next leader simply goes on. It also begins the comparisons of replicas that are due.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use reckoner_raft::error::Error;
+use reckoner_shard::base::id::{AccountId, Slot};
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::billing::kind::Cause;
+use reckoner_shard::machine::command::{BilledRoot, Command, CommandOutcome};
+use reckoner_shard::machine::due::DueStep;
+use reckoner_shard::placement::slot_of;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use super::reconciler::{Reconcile, Wake};
+use super::versions::Versions;
+use super::{levels, thresholds};
+use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::{FoldId, FoldedRequest};
+use crate::peers::calls;
+use crate::replica::bills_due::BillsDue;
+use crate::replica::folds::{FoldOutcome, FoldTask};
+use crate::replica::shard::Shard;
+use crate::routing::context::Context;
+use crate::routing::recall;
+
+/// How long a peer may take to say what it folded so far.
+const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How soon to look again while folds run here or at peers.
+const FOLD_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Steps of one look.
+const STEPS_MAX: usize = 1_024;
+
+/// Pages of history that one entry makes: usage waits behind it.
+const PAGES_MAX: usize = 32;
+
+/// How long corrections wait after a page of history could not be had.
+const RECALL_RETRY: Duration = Duration::from_secs(5);
+
+/// Bytes of bills in one entry, about: usage waits behind an entry, so it stays small. One hierarchy's bills are never
+/// divided.
+const ENTRY_BYTES: usize = 1 << 20;
+
+pub struct CycleClock {
+    context: Arc<Context>,
+    shard: Shard,
+    versions: Versions,
+    due: BillsDue,
+    /// Looks which payers have come to their threshold.
+    thresholds: Option<JoinHandle<()>>,
+    /// Carries levels to where their accounts went.
+    levels: Option<JoinHandle<()>>,
+    /// Brings stored cycles back that have to be corrected.
+    recalls: Option<JoinHandle<()>>,
+}
+
+impl Reconcile for CycleClock {
+    type Arguments = (Arc<Context>, Shard);
+
+    fn begin((context, shard): Self::Arguments) -> (Self, Wake) {
+        let wake = Wake { asked: shard.wake().clone(), tables: None };
+        let due = BillsDue::new(shard.waiting_bills().clone());
+        (
+            Self { context, shard, versions: Versions::default(), due, thresholds: None, levels: None, recalls: None },
+            wake,
+        )
+    }
+
+    async fn look(&mut self) -> Duration {
+        let interval = Duration::from_millis(self.context.config.cycle_interval_ms);
+        match self.take_steps().await {
+            Ok(LookResult::Nothing) => interval,
+            Ok(LookResult::Waiting) => FOLD_INTERVAL.min(interval),
+            Ok(LookResult::Done) => Duration::ZERO,
+            Err(error) => {
+                // Without a leader nothing is proposed; anything else is told.
+                match &error {
+                    Error::NotLeader { .. } => tracing::debug!(shard = %self.shard.id(), %error, "a step waits"),
+                    _ => tracing::warn!(shard = %self.shard.id(), %error, "a step of the cycle clock waits"),
+                }
+                FOLD_INTERVAL.min(interval)
+            }
+        }
+    }
+}
+
+/// What a look found.
+enum LookResult {
+    Nothing,
+    /// Folds run; their results come soon.
+    Waiting,
+    /// Steps were taken; there may be more.
+    Done,
+}
+
+impl CycleClock {
+    async fn take_steps(&mut self) -> Result<LookResult, Error> {
+        if !self.shard.has_begun() && self.shard.view(Some(Slot(0))).await?.view.identity.is_some() {
+            self.shard.note_begun();
+        }
+        if !self.shard.leads() {
+            self.due.forget();
+        }
+        match (self.shard.leads(), self.shard.has_begun()) {
+            // An election or the leader's first entry comes soon.
+            (false, false) => return Ok(LookResult::Waiting),
+            (false, true) => return Ok(LookResult::Nothing),
+            (true, false) => return self.genesis().await,
+            (true, true) => (),
+        }
+        // The others are asked within moments.
+        let Some(time) = self.shard.reading_closely().await else { return Ok(LookResult::Waiting) };
+
+        // Not by stamps: one that a wrong clock made stays ahead, and must not end a cycle.
+        let is_idle = self.thresholds.as_ref().is_none_or(JoinHandle::is_finished);
+        let mut found = self.shard.due(time.now, STEPS_MAX, is_idle).await?;
+        let is_all = found.due.len() < STEPS_MAX;
+        if !time.is_trusted {
+            // What follows from the time alone waits until a majority of clocks agrees what time it is.
+            found.due.retain(|due| {
+                !matches!(due.step, DueStep::Cut | DueStep::BillingRun(Cause::Day(_) | Cause::Shortfall))
+            });
+        }
+        let (ended_levels, level_records) = found.levels;
+        if !level_records.is_empty() && self.levels.as_ref().is_none_or(JoinHandle::is_finished) {
+            let (context, shard) = (self.context.clone(), self.shard.clone());
+            self.levels = Some(tokio::spawn(levels::carry(context, shard, level_records)));
+        }
+        if !found.thresholds.is_empty() {
+            let (context, shard) = (self.context.clone(), self.shard.clone());
+            self.thresholds = Some(tokio::spawn(thresholds::start_run(context, shard, found.thresholds)));
+        }
+
+        let mut commands: Vec<Command> = Vec::new();
+        commands.extend(self.versions.raise(&self.context, &self.shard, found.machine).await);
+        commands.extend(self.shard.checks().is_due().then_some(Command::Digest));
+        if time.is_trusted {
+            commands.extend(ended_levels);
+        }
+        let (mut tasks, mut to_store, mut to_recall) = (Vec::new(), BTreeSet::new(), Vec::new());
+        for due in found.due {
+            let (root, cycle) = (due.root, due.cycle);
+            match due.step {
+                DueStep::Cut => commands.push(Command::Cut { root, cycle, manual: false }),
+                DueStep::BillingRun(cause) => commands.push(Command::StartBillingRun { root, cycle, cause }),
+                DueStep::Bill { run } => tasks.push(FoldTask { root, cycle, run }),
+                DueStep::Store => drop(to_store.insert((due.slot, cycle))),
+                DueStep::Recall => to_recall.push((root, cycle)),
+            }
+        }
+        commands.extend(to_store.into_iter().take(PAGES_MAX).map(|(slot, cycle)| Command::StoreCycle { slot, cycle }));
+        if !to_recall.is_empty() && self.recalls.as_ref().is_none_or(JoinHandle::is_finished) {
+            self.recalls = Some(tokio::spawn(recall_all(self.context.clone(), self.shard.clone(), to_recall)));
+        }
+
+        let is_done = !commands.is_empty() && self.propose(commands).await?;
+        let is_billed = self.bill(&tasks, is_all).await?;
+        Ok(match (is_done || is_billed, tasks.is_empty()) {
+            (true, _) => LookResult::Done,
+            (false, false) => LookResult::Waiting,
+            // Refused steps would be refused again at once.
+            (false, true) => LookResult::Nothing,
+        })
+    }
+
+    /// Proposes commands; whether any was done.
+    async fn propose(&self, commands: Vec<Command>) -> Result<bool, Error> {
+        let (outcomes, _) = self.shard.command(&commands).await?;
+        let mut is_done = false;
+        for (command, outcome) in commands.iter().zip(&outcomes) {
+            match outcome {
+                CommandOutcome::Done(_) => is_done = true,
+                CommandOutcome::Refused(refusal) => {
+                    let name = format!("{command:?}").chars().take(COMMAND_WORDS).collect::<String>();
+                    tracing::warn!(shard = %self.shard.id(), command = name, %refusal, "a cycle's step is refused");
+                }
+            }
+        }
+        Ok(is_done)
+    }
+
+    async fn genesis(&self) -> Result<LookResult, Error> {
+        let Some(map) = self.context.meta.map() else { return Ok(LookResult::Waiting) };
+        let shards = map.shards().len().max(1) as u64;
+        let genesis = Command::Genesis {
+            shard: self.shard.id(),
+            slots: map.slots_of(self.shard.id()),
+            epoch: map.epoch,
+            ids_bytes_max: self.context.config.ids_bytes_max / shards,
+        };
+        self.shard.command(&[genesis]).await?;
+        Ok(LookResult::Done)
+    }
+
+    /// Proposes the bills of those tasks whose folds a majority of voters agrees on, this leader among them; whether
+    /// any were recorded. What is not folded yet is begun.
+    async fn bill(&mut self, tasks: &[FoldTask], is_all: bool) -> Result<bool, Error> {
+        self.due.seen(tasks, is_all);
+        let folds = self.shard.folds();
+        if tasks.iter().any(|task| folds.result(task).is_none()) {
+            let view = self.shard.view(None).await?.view;
+            folds.begin(&view, tasks.iter().map(|task| (&task.root, task.cycle)));
+        }
+        let folded: Vec<Arc<FoldOutcome>> = tasks.iter().filter_map(|task| folds.result(task)??.ok()).collect();
+        let answers = if folded.is_empty() { Answers::default() } else { self.ask_others(&folded).await };
+
+        let mut is_done = false;
+        for part in entries(folded.iter().enumerate().filter(|(at, own)| answers.agree(*at, own)).map(|(_, own)| own)) {
+            is_done |= self.propose(billed_by_slot(&part)).await?;
+            for BilledRoot { root, cycle, run, .. } in part {
+                self.due.billed(&FoldTask { root: root.clone(), cycle: *cycle, run: *run });
+            }
+        }
+        let hindered = self.context.disks.hinders_bills(self.context.node, &self.shard.voters());
+        self.due.show(self.shard.id(), |task| match folds.result(task) {
+            None | Some(None) => hindered.clone().unwrap_or_else(|| "they are being computed here".to_owned()),
+            Some(Some(Err(why))) => why,
+            Some(Some(Ok(own))) => {
+                let at = folded.iter().position(|other| Arc::ptr_eq(other, &own));
+                at.map_or_else(|| "they are computed".to_owned(), |at| answers.doubt(at, &own))
+            }
+        });
+        Ok(is_done)
+    }
+
+    /// What the other voters say of these folds.
+    async fn ask_others(&self, folded: &[Arc<FoldOutcome>]) -> Answers {
+        let task = |own: &Arc<FoldOutcome>| {
+            let BilledRoot { root, cycle, run, .. } = &own.billed;
+            FoldId { root: root.to_string(), cycle: cycle.ordinal(), run: *run }
+        };
+        let request = FoldedRequest { shard: self.shard.id().0, tasks: folded.iter().map(task).collect() };
+        let status = self.shard.group().status();
+        let node = self.context.node;
+        let others = status.addresses.iter().filter(|(id, _)| id.0 != node && status.voters.contains(id));
+        let asked = others.map(|(id, address)| async { (id.0, self.ask(address, request.clone()).await) });
+        Answers { hashes: join_all(asked).await.into_iter().collect(), voters: status.voters.len() }
+    }
+
+    /// What a peer has for each task; empty where it does not say.
+    async fn ask(&self, address: &str, request: FoldedRequest) -> Vec<bytes::Bytes> {
+        let Ok(channel) = calls::channel(&self.context, address) else { return Vec::new() };
+        match timeout(ASK_TIMEOUT, InternalClient::new(channel).folded(request)).await {
+            Ok(Ok(reply)) => reply.into_inner().hashes,
+            Ok(Err(_)) | Err(_) => Vec::new(),
+        }
+    }
+}
+
+/// Brings stored cycles back, all at once, so that their entries share flushes.
+async fn recall_all(context: Arc<Context>, shard: Shard, cycles: Vec<(AccountId, CycleId)>) {
+    let results = join_all(cycles.iter().map(|(root, cycle)| recall::recall(&context, root, *cycle))).await;
+    shard.wake().notify_one();
+    if let Some(((root, cycle), Err(error))) = cycles.iter().zip(results).find(|(_, result)| result.is_err()) {
+        tracing::warn!(%root, %cycle, reason = error.status().message(), "a correction waits for its month");
+        drop((context, shard));
+        tokio::time::sleep(RECALL_RETRY).await;
+    }
+}
+
+/// Characters of a command in a log line: one may carry thousands of bills.
+const COMMAND_WORDS: usize = 300;
+
+/// What the other voters have, by node: a hash for each task, empty where there is none yet.
+#[derive(Default)]
+struct Answers {
+    hashes: BTreeMap<u64, Vec<bytes::Bytes>>,
+    voters: usize,
+}
+
+impl Answers {
+    fn of(&self, at: usize) -> impl Iterator<Item = (u64, Option<&bytes::Bytes>)> {
+        self.hashes.iter().map(move |(node, hashes)| (*node, hashes.get(at).filter(|hash| !hash.is_empty())))
+    }
+
+    /// Whether a majority of voters has the same as this leader.
+    fn agree(&self, at: usize, own: &FoldOutcome) -> bool {
+        for (node, hash) in self.of(at) {
+            if hash.is_some_and(|hash| hash[..] != own.digest) {
+                let BilledRoot { root, cycle, .. } = &own.billed;
+                tracing::error!(%root, %cycle, node, "a replica folded different bills");
+            }
+        }
+        let same = self.of(at).filter(|(_, hash)| hash.is_some_and(|hash| hash[..] == own.digest)).count();
+        (same + 1) * 2 > self.voters
+    }
+
+    /// Why they do not.
+    fn doubt(&self, at: usize, own: &FoldOutcome) -> String {
+        let nodes = |wanted: fn(Option<&bytes::Bytes>, &FoldOutcome) -> bool| {
+            self.of(at).filter(|(_, hash)| wanted(*hash, own)).map(|(node, _)| node).collect::<Vec<u64>>()
+        };
+        let without = nodes(|hash, _| hash.is_none());
+        let different = nodes(|hash, own| hash.is_some_and(|hash| hash[..] != own.digest));
+        format!("no majority has the same; nodes without a result: {without:?}, with another one: {different:?}")
+    }
+}
+
+/// Cuts bills into entries.
+fn entries<'a>(folded: impl Iterator<Item = &'a Arc<FoldOutcome>>) -> Vec<Vec<&'a BilledRoot>> {
+    let mut entries: Vec<Vec<&BilledRoot>> = Vec::new();
+    let mut bytes = ENTRY_BYTES;
+    for own in folded {
+        let size = size_of(&own.billed);
+        if bytes + size > ENTRY_BYTES {
+            entries.push(Vec::new());
+            bytes = 0;
+        }
+        bytes += size;
+        entries.last_mut().expect("one was pushed before the first").push(&own.billed);
+    }
+    entries
+}
+
+/// Bytes of a hierarchy's bills in an entry, about.
+fn size_of(billed: &BilledRoot) -> usize {
+    let bills: usize = billed.bills.iter().map(|bill| bill.payer.as_str().len() + 48).sum();
+    let postings: usize = billed.postings.iter().map(|posting| posting.balance.of.len() + 64).sum();
+    billed.root.as_str().len() + 64 + bills + postings
+}
+
+/// A command for each slot.
+fn billed_by_slot(billed: &[&BilledRoot]) -> Vec<Command> {
+    let mut by_slot: BTreeMap<Slot, Vec<BilledRoot>> = BTreeMap::new();
+    for own in billed {
+        by_slot.entry(slot_of(own.root.as_str())).or_default().push(BilledRoot::clone(own));
+    }
+    by_slot.into_iter().map(|(slot, roots)| Command::Billed { slot, roots }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use reckoner_shard::billing::cycle::BillHash;
+
+    use super::*;
+
+    #[test]
+    fn an_entry_has_many_small_hierarchies_or_one_large() {
+        let folded = |bills: usize| {
+            let bill = |at| BillHash {
+                payer: format!("payer-{at}").parse().unwrap(),
+                currency: "USD".parse().unwrap(),
+                body_hash: [0; 32],
+            };
+            let (root, cycle) = ("acme".parse().unwrap(), "2024-09".parse().unwrap());
+            let bills = (0..bills).map(bill).collect();
+            let billed =
+                BilledRoot { root, cycle, bills, postings: Vec::new(), run: None, archive: None, failure: None };
+            Arc::new(FoldOutcome { billed, digest: [0; 32] })
+        };
+        let all = [vec![folded(60_000)], (0..10_000).map(|_| folded(1)).collect(), vec![folded(60_000)]].concat();
+        let entries = entries(all.iter());
+        assert_eq!((entries[0].len(), entries.last().unwrap().len()), (1, 1));
+        assert!(entries.len() < 6 && entries.iter().map(Vec::len).sum::<usize>() == all.len());
+    }
+}

@@ -1,0 +1,59 @@
+//! Levels on their way to where their accounts went. The slot that an account left makes a record for each; the leader
+//! carries them to the hierarchy that has the account now as any caller would, and they count there once, however often
+//! they come.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use reckoner_client::proto::{PushRowsRequest, VerdictKind};
+use reckoner_client::wire::usage::row;
+use reckoner_shard::base::id::Slot;
+use reckoner_shard::machine::command::Command;
+use reckoner_shard::machine::level_outbox::LevelRecord;
+use tokio::time::timeout;
+
+use crate::replica::shard::Shard;
+use crate::routing::context::Context;
+use crate::routing::rows;
+
+/// Whose records they are.
+const PRODUCER: &str = "reckoner/levels";
+
+/// How long their new hierarchies may take; what has not come by then is carried again.
+const CARRY_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Carries records, and lets those be forgotten that need not come again.
+pub async fn carry(context: Arc<Context>, shard: Shard, records: Vec<LevelRecord>) {
+    let rows = records.iter().map(|own| row(&own.record, 0)).collect();
+    let request = PushRowsRequest { producer: PRODUCER.to_owned(), epoch: None, rows };
+    let reply = match timeout(CARRY_TIMEOUT, rows::push(&context, request)).await {
+        Ok(Ok(reply)) => reply,
+        Ok(Err(error)) => return tracing::info!(shard = %shard.id(), ?error, "levels of moved accounts wait"),
+        Err(_) => return tracing::info!(shard = %shard.id(), "levels of moved accounts wait: no answer in time"),
+    };
+
+    let mut settled: BTreeMap<Slot, Vec<u64>> = BTreeMap::new();
+    for verdict in &reply.verdicts {
+        if verdict.kind() == VerdictKind::Retry {
+            continue;
+        }
+        for own in records.iter().skip(verdict.first as usize).take(verdict.count as usize) {
+            if let Some(refusal) = &verdict.refusal {
+                let (record, reason) = (&own.record, &refusal.reason);
+                tracing::warn!(
+                    account = %record.account, usage_type = record.usage_type, at = %record.start, reason,
+                    detail = refusal.detail, "a level ends with its account's move"
+                );
+            }
+            settled.entry(own.slot).or_default().push(own.number);
+        }
+    }
+    let forget = settled.into_iter().map(|(slot, numbers)| Command::ForgetLevelRecords { slot, numbers });
+    let forget: Vec<Command> = forget.collect();
+    if !forget.is_empty()
+        && let Err(error) = shard.command(&forget).await
+    {
+        tracing::info!(shard = %shard.id(), %error, "levels that have come are carried again");
+    }
+}

@@ -1,0 +1,46 @@
+//! Which payers have come to their threshold: a leader folds what is not billed yet of hierarchies that state an
+//! amount, once a minute at most and only where something changed. It only proposes; who really has a bill is decided
+//! by the fold of the billing run, alike on every replica, and what is missed here is on a later bill of the cycle.
+
+use std::sync::Arc;
+
+use reckoner_shard::billing::kind::{Cause, Kind};
+use reckoner_shard::machine::command::Command;
+use reckoner_shard::machine::due::Threshold;
+
+use crate::base::workers;
+use crate::replica::billing::{self, FoldScope};
+use crate::replica::shard::Shard;
+use crate::routing::context::Context;
+
+/// Starts billing runs for hierarchies with a payer who came to the threshold, one after the other.
+pub async fn start_run(context: Arc<Context>, shard: Shard, thresholds: Vec<Threshold>) {
+    for threshold in thresholds {
+        match is_reached(&context, &shard, &threshold).await {
+            Ok(false) => (),
+            Ok(true) => {
+                let Threshold { root, cycle, spend, .. } = threshold;
+                let run = Command::StartBillingRun { root, cycle, cause: Cause::Spend(spend) };
+                if let Err(error) = shard.command(&[run]).await {
+                    // The next leader looks, too.
+                    return tracing::info!(shard = %shard.id(), %error, "bills at a threshold wait");
+                }
+            }
+            Err(why) => {
+                let Threshold { root, cycle, .. } = &threshold;
+                tracing::warn!(%root, %cycle, why, "a threshold cannot be looked at");
+            }
+        }
+    }
+}
+
+async fn is_reached(context: &Arc<Context>, shard: &Shard, threshold: &Threshold) -> Result<bool, String> {
+    let Threshold { slot, root, cycle, spend } = threshold;
+    let view = shard.view(Some(*slot)).await.map_err(|error| error.to_string())?.view;
+    let source = billing::source(context, &view, root, *cycle, FoldScope::Now).await;
+    let mut source = source.map_err(|refusal| refusal.to_string())?;
+    (source.fold.kind, source.fold.least) = (Kind::Interim, Some(*spend));
+    source.fold.until = context.clock.now();
+    let bodies = workers::run(context.workers.as_ref(), move || source.bills()).await;
+    Ok(!bodies.map_err(|lost| lost.to_string())??.is_empty())
+}

@@ -1,0 +1,5 @@
+//! Work on the data directory of a node that does not run.
+
+pub mod command;
+pub mod recover;
+pub mod restore;

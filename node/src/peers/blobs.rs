@@ -1,0 +1,66 @@
+//! Documents by hash: from this node's disk, or else from a peer's.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use reckoner_client::proto::BlobRequest;
+use reckoner_client::proto::catalogue_client::CatalogueClient;
+use tokio::time::timeout;
+
+use super::calls::{CALL_TIMEOUT, MESSAGE_BYTES_MAX};
+use super::resources::Resources;
+use crate::base::error::ApiError;
+use crate::base::workers;
+use crate::store::content::Hash;
+
+/// Makes sure that the catalogue under `hash` is compiled here, from this node's disk or a peer's.
+pub async fn catalogue(resources: &Arc<Resources>, hash: &Hash) -> Result<(), String> {
+    blob(resources, hash).await?;
+    let (catalogues, hash) = (resources.catalogues.clone(), *hash);
+    let loaded = workers::run(resources.workers.as_ref(), move || catalogues.load(&hash)).await;
+    match loaded.map_err(|error| error.to_string())?.map_err(|error| error.to_string())? {
+        Some(_) => Ok(()),
+        None => Err("its document is not here".to_owned()),
+    }
+}
+
+/// The document under `hash`, from this node's disk or else from a peer's, and then kept here.
+pub async fn blob(resources: &Arc<Resources>, hash: &Hash) -> Result<Bytes, String> {
+    let (blobs, wanted) = (resources.blobs.clone(), *hash);
+    let here = workers::run(resources.workers.as_ref(), move || blobs.get(&wanted)).await;
+    match here.map_err(|error| error.to_string())? {
+        Ok(Some(bytes)) => return Ok(bytes),
+        Ok(None) => (),
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            tracing::error!(%error, "a document is damaged here and asked of other nodes");
+        }
+        Err(error) => return Err(error.to_string()),
+    }
+    let state = resources.meta.state();
+    for node in state.nodes().filter(|node| node.id != resources.node) {
+        let Ok(channel) = resources.client.routes().channel(&node.address) else { continue };
+        let mut client = CatalogueClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        let call = client.blob(BlobRequest { hash: Bytes::copy_from_slice(hash) });
+        let Ok(Ok(reply)) = timeout(CALL_TIMEOUT, call).await else { continue };
+        let (blobs, wanted, bytes) = (resources.blobs.clone(), *hash, reply.into_inner().json);
+        let kept = bytes.clone();
+        let put = workers::run(resources.workers.as_ref(), move || blobs.put(&wanted, kept)).await;
+        if let Ok(Ok(())) = put {
+            return Ok(bytes);
+        }
+    }
+    Err("no node that answers has its document".to_owned())
+}
+
+/// Puts a document on this node's disk.
+pub async fn keep(resources: &Resources, hash: Hash, bytes: Bytes) -> Result<(), ApiError> {
+    let blobs = resources.blobs.clone();
+    let kept = workers::run(resources.workers.as_ref(), move || blobs.put(&hash, bytes)).await;
+    let kept = kept.map_err(|lost| ApiError::unavailable(lost.to_string()))?;
+    kept.map_err(|error| match error.kind() {
+        io::ErrorKind::InvalidData => ApiError::invalid(error.to_string()),
+        io::ErrorKind::StorageFull => ApiError::unavailable(error.to_string()),
+        _ => ApiError::Broken { message: error.to_string() },
+    })
+}

@@ -1,0 +1,12 @@
+//! A node's shared resources, and what it gets from other nodes: documents, bills, the time.
+
+pub mod blobs;
+pub mod calls;
+pub mod channel;
+pub mod check_results;
+pub mod clock_sync;
+pub mod cluster_time;
+pub mod contents;
+pub mod history;
+pub mod rebuild_queue;
+pub mod resources;

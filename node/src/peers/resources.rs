@@ -1,0 +1,81 @@
+//! What the parts of one node share: its settings, its stores, its groups, and the way to other nodes.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use reckoner_client::client::Client;
+use reckoner_raft::host::Host;
+use reckoner_raft::machine::Workers;
+use tokio_util::sync::CancellationToken;
+
+use super::check_results::AllChecks;
+use super::cluster_time::ClusterTime;
+use super::rebuild_queue::RebuildQueue;
+use crate::base::admission::Admission;
+use crate::base::clock::Clock;
+use crate::base::config::{Config, Member};
+use crate::base::counts::Counts;
+use crate::base::disk::Disks;
+use crate::base::draws::Draws;
+use crate::base::fatal_error::FatalError;
+use crate::base::workers::FoldTurns;
+use crate::store::blobs::BlobStore;
+use crate::store::catalogues::Catalogues;
+use crate::store::probe::Probes;
+use crate::store::write_behind::WriteBehind;
+use crate::tables::group::Meta;
+use crate::tables::waits::{Turns, Waits};
+
+/// What all parts of a node share, but its shards: a shard holds this, so this must hold no shard.
+pub struct Resources {
+    pub node: u64,
+    pub cluster: u128,
+    /// Shards at the cluster's founding.
+    pub shards_founded: u32,
+    /// The founding members.
+    pub members: Vec<Member>,
+    pub config: Config,
+    /// The address that others are told.
+    pub address: String,
+    pub host: Host,
+    pub meta: Meta,
+    /// The client library of this node: routes rows of simple callers, and holds the channels to other nodes.
+    pub client: Client,
+    pub admission: Admission,
+    /// The same for calls with rows, whose records then need room as packed ones: they must not wait for themselves.
+    pub admission_of_rows: Admission,
+    pub counts: Counts,
+    /// Whether the stores answer.
+    pub stores: Arc<Probes>,
+    pub blobs: Arc<dyn BlobStore>,
+    pub bills: Arc<WriteBehind>,
+    pub catalogues: Arc<Catalogues>,
+    /// Whether there is room on the disks of this node and of others.
+    pub disks: Disks,
+    pub clock: Arc<dyn Clock>,
+    /// The clocks of other nodes.
+    pub cluster_time: ClusterTime,
+    pub workers: Arc<dyn Workers>,
+    /// Who may fold bills now.
+    pub fold_turns: FoldTurns,
+    /// The newest version of the shards' machine that this node supports.
+    pub machine: u32,
+    pub draws: Draws,
+    pub fatal_error: FatalError,
+    /// Tells this process from another one under the same identity.
+    pub run: u64,
+    /// What is known of whether replicas are equal.
+    pub checks: AllChecks,
+    /// Replicas whose state is wrong or lost.
+    pub rebuild_queue: RebuildQueue,
+    /// Price lists whose documents no node that answers has.
+    pub lost_documents: Mutex<Vec<String>>,
+    /// Why the bills on this node's disk cannot be read, if they cannot.
+    pub unreadable_bills: Mutex<Option<String>>,
+    /// What the steps of jobs wait for.
+    pub waits: Waits,
+    /// Jobs that wait for their turn between slot moves.
+    pub turns: Turns,
+    /// Cancelled when the node begins to stop: no new usage is taken.
+    pub stopping: CancellationToken,
+}

@@ -1,0 +1,508 @@
+//! The actor that owns one shard's state: it applies committed entries, a message for a batch of them, and hands out
+//! views. With `meta::group` the only place that joins a machine to a group.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef};
+use reckoner_raft::machine::{ChunkSink, ChunkSource, CommittedEntry, Frozen, Halt, Machine, Position};
+use reckoner_shard::base::hash::{Hash, hex};
+use reckoner_shard::base::id::{AccountId, ShardId, Slot};
+use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::machine::apply;
+use reckoner_shard::machine::codec::{self, Entry};
+use reckoner_shard::machine::command::{self, Command, Effect, UndonePart};
+use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::due::{Due, Threshold};
+use reckoner_shard::machine::epochs::Epochs;
+use reckoner_shard::machine::level_outbox::LevelRecord;
+use reckoner_shard::machine::limits::Limit;
+use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::state::State;
+use tokio::sync::{Notify, oneshot};
+use tokio::time::Instant;
+
+use super::bills_due::BillsWaiting;
+use super::completeness::Completeness;
+use super::consistency_check::ConsistencyCheck;
+use super::folds::{Doubt, Folds};
+use super::registry::ReplicaRegistry;
+use crate::base::workers;
+use crate::peers::rebuild_queue::{CorruptReplica, Corruption};
+use crate::peers::resources::Resources;
+use crate::peers::{blobs, contents};
+use crate::store::write_behind::WriteBehind;
+
+/// Entries after which it is looked how full the machine is: a walk over all its slots.
+const LIMITS_EVERY: u64 = 1_000;
+
+/// Between two rounds of asking peers for a blob that an entry names.
+const BLOB_RETRY: Duration = Duration::from_millis(200);
+
+/// What an entry waits for is told again after this.
+const TELL_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Writers of so many groups are told of beside each other.
+pub(super) const TURNS: usize = 64;
+
+/// What the actor is asked.
+pub enum Message {
+    /// Apply committed entries and answer one outcome each.
+    Apply { entries: Vec<CommittedEntry>, reply: oneshot::Sender<Result<Vec<Bytes>, Halt>> },
+    /// A view at the last applied entry: of one slot, or of all.
+    View { slot: Option<Slot>, reply: oneshot::Sender<Read> },
+    /// Replace the state by a snapshot.
+    Restore { source: Box<dyn ChunkSource>, reply: oneshot::Sender<Result<(), Halt>> },
+    /// The hash of the state.
+    Hash { reply: oneshot::Sender<(Position, Hash)> },
+    /// What is due at a time, `max` steps at most, and where asked for the thresholds to look at.
+    Due { now: Timestamp, max: usize, with_thresholds: bool, reply: oneshot::Sender<DueNow> },
+}
+
+/// What a leader has to do.
+pub struct DueNow {
+    pub due: Vec<Due>,
+    pub thresholds: Vec<Threshold>,
+    /// Levels that end where their accounts were, and records that begin them where those are now.
+    pub levels: (Vec<Command>, Vec<LevelRecord>),
+    /// Version of the machine.
+    pub machine: u32,
+}
+
+/// A view with the place in the log that it contains.
+#[derive(Clone)]
+pub struct Read {
+    pub view: Arc<View>,
+    pub position: Position,
+}
+
+struct ShardActor;
+
+struct ActorState {
+    id: ShardId,
+    state: State,
+    position: Position,
+    /// The entry at which its limits were last looked at.
+    counted_at: u64,
+    parts: Parts,
+}
+
+/// What the actor and its handle share.
+#[derive(Clone)]
+pub struct Parts {
+    pub(super) resources: Arc<Resources>,
+    registry: Arc<dyn ReplicaRegistry>,
+    pub(super) actor: Option<ActorRef<Message>>,
+    pub(super) folds: Folds,
+    pub(super) checks: ConsistencyCheck,
+    pub(super) completeness: Arc<Completeness>,
+    /// What its leader still has to bill.
+    pub(super) waiting_bills: Arc<ArcSwap<BillsWaiting>>,
+    /// Told when a cycle took a step, for the cycle clock.
+    pub(super) wake: Arc<Notify>,
+    /// Whether the shard was seen to know its slots.
+    pub(super) begun: Arc<AtomicBool>,
+    /// Writers that the machine knows, as of the latest entry that told it of one.
+    pub(super) epochs: Arc<ArcSwap<Epochs>>,
+    /// How much of the machine's limits is used, as of some entries ago.
+    pub(super) limits: Arc<ArcSwap<Vec<Limit>>>,
+    /// Whose turn it is to tell it of more.
+    pub(super) telling: Arc<[tokio::sync::Mutex<()>; TURNS]>,
+    /// Hierarchies that an error of the program halted, with the entries at which it did.
+    pub(super) halted: Arc<Mutex<Vec<(AccountId, u64)>>>,
+    /// Cycles whose bills could not be made, with the reasons.
+    pub(super) unbillable: Arc<Mutex<BTreeMap<(AccountId, CycleId), String>>>,
+}
+
+impl Actor for ShardActor {
+    type Msg = Message;
+    type State = ActorState;
+    type Arguments = (ShardId, Parts);
+
+    async fn pre_start(
+        &self,
+        _myself: ActorRef<Message>,
+        (id, parts): (ShardId, Parts),
+    ) -> Result<ActorState, ActorProcessingErr> {
+        let state = State::new(id).supporting(parts.resources.machine);
+        Ok(ActorState { id, state, position: Position::default(), counted_at: 0, parts })
+    }
+
+    async fn handle(
+        &self,
+        _myself: ActorRef<Message>,
+        message: Message,
+        owned: &mut ActorState,
+    ) -> Result<(), ActorProcessingErr> {
+        // Whoever asked may have gone; then the answer is nobody's.
+        match message {
+            Message::Apply { entries, reply } => drop(reply.send(owned.apply(entries).await)),
+            Message::View { slot, reply } => drop(reply.send(owned.read(slot))),
+            Message::Restore { source, reply } => drop(reply.send(owned.restore(source).await)),
+            Message::Hash { reply } => drop(reply.send((owned.position, owned.state.hash()))),
+            Message::Due { now, max, with_thresholds, reply } => {
+                let due = owned.state.due(now, max);
+                let thresholds = if with_thresholds { owned.state.thresholds(now) } else { Vec::new() };
+                let levels = owned.state.levels_due(now, max);
+                drop(reply.send(DueNow { due, thresholds, levels, machine: owned.state.machine() }));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl ActorState {
+    async fn apply(&mut self, entries: Vec<CommittedEntry>) -> Result<Vec<Bytes>, Halt> {
+        let mut outcomes = Vec::with_capacity(entries.len());
+        let mut cut = Vec::new();
+        for entry in entries {
+            outcomes.push(self.apply_one(&entry, &mut cut).await?);
+        }
+        self.begin_folds(&cut);
+        if self.position.index >= self.counted_at + LIMITS_EVERY || self.parts.limits.load().is_empty() {
+            self.counted_at = self.position.index;
+            self.parts.limits.store(Arc::new(self.state.limits()));
+        }
+        Ok(outcomes)
+    }
+
+    /// Begins to fold cut cycles and billing runs.
+    fn begin_folds(&mut self, cut: &[(Slot, AccountId, CycleId)]) {
+        let Some((first, ..)) = cut.first() else { return };
+        let slot = cut.iter().all(|(slot, ..)| slot == first).then_some(*first);
+        let view = self.read(slot).view;
+        self.parts.folds.begin(&view, cut.iter().map(|(_, root, cycle)| (root, *cycle)));
+    }
+
+    /// Applies an entry; cut cycles and billing runs are added to `cut`.
+    async fn apply_one(
+        &mut self,
+        entry: &CommittedEntry,
+        cut: &mut Vec<(Slot, AccountId, CycleId)>,
+    ) -> Result<Bytes, Halt> {
+        self.prepare(&entry.bytes, cut).await?;
+        let applied = loop {
+            match self.attempt(entry)? {
+                Ok(applied) => break applied,
+                Err(command::Halt::BlobMissing { hash }) => self.wait_for_blob(&hash).await,
+                Err(halt) => return Err(Halt::new(halt.to_string())),
+            }
+        };
+        self.position = entry.position;
+        let has_contents = applied.effects.iter().any(|effect| matches!(effect, Effect::ContentMade { .. }));
+        for effect in applied.effects {
+            self.act(effect, cut);
+        }
+        if has_contents {
+            tokio::spawn(write_contents(self.parts.resources.clone()));
+        }
+        Ok(applied.outcome.into())
+    }
+
+    /// Applies an entry. No entry may make the machine panic; should one do so after all, its state is lost here. Then
+    /// the replica is opened again from its own snapshot and log, and applies the entry part by part: what panics is
+    /// undone and halts its hierarchy, on every replica alike.
+    fn attempt(&mut self, entry: &CommittedEntry) -> Result<Result<apply::EntryResult, command::Halt>, Halt> {
+        let (id, index, resources) = (self.id, entry.position.index, self.parts.resources.clone());
+        let (state, catalogues) = (&mut self.state, resources.catalogues.as_ref());
+        let (is_careful, version) = (resources.rebuild_queue.has_panicked(id, index), state.machine());
+        let attempt = catch_unwind(AssertUnwindSafe(|| match is_careful {
+            true => state.apply_carefully(index, &entry.bytes, catalogues),
+            false => {
+                #[cfg(test)]
+                fault::meet(&entry.bytes);
+                state.apply(index, &entry.bytes, catalogues).map(|applied| (applied, Vec::new()))
+            }
+        }));
+        let Ok(attempt) = attempt else {
+            self.state = State::new(id).supporting(resources.machine);
+            let remedy = match resources.rebuild_queue.panicked(id, index) {
+                true => "the replica begins anew from its snapshot and log",
+                false => "keep the data directory and ask for help",
+            };
+            return Err(Halt::new(format!("an error of the program broke entry {index} of shard {id} off; {remedy}")));
+        };
+        for UndonePart { roots, panic } in attempt.iter().flat_map(|(_, undone)| undone) {
+            tracing::error!(shard = %id, index, ?roots, panic, "an error of the program: these hierarchies are halted");
+        }
+        if is_careful || self.state.machine() != version {
+            self.note_halted();
+        }
+        Ok(attempt.map(|(applied, _)| applied))
+    }
+
+    /// Looks for halted hierarchies: where one may have been added, or all may go on.
+    fn note_halted(&mut self) {
+        let halted = self.state.view().halted();
+        *self.parts.halted.lock() = halted.into_iter().map(|(_, root, index)| (root, index)).collect();
+    }
+
+    /// Before bills are recorded, this replica's own folds must have given the same and be on disk; one that differs
+    /// stops rather than record what it cannot answer for. Before slots are taken in, their bills must be here.
+    ///
+    /// `cut` is what entries before it cut, and nobody folds yet: all of that is folded together. One by one, each
+    /// would cost a flush, and a replica that reads the log of a month's end would be as slow as the disk is at that.
+    async fn prepare(&mut self, entry: &[u8], cut: &mut Vec<(Slot, AccountId, CycleId)>) -> Result<(), Halt> {
+        let Ok(Entry::Commands { commands, .. }) = codec::decode_entry(entry) else {
+            // Usage records nothing of this kind, and the machine itself says what it cannot read.
+            return Ok(());
+        };
+        for command in commands {
+            match command {
+                // Read again after a start: it was compared then.
+                Command::Billed { roots, .. } if self.parts.folds.are_recorded(&roots).await => (),
+                Command::Billed { slot, roots } => {
+                    self.begin_folds(&std::mem::take(cut));
+                    let view = self.read(Some(slot)).view;
+                    self.parts.folds.compare(&view, &roots).await.map_err(|doubt| self.doubt(doubt))?;
+                }
+                Command::FinishMigration { id, epoch: Some(_), .. } => self.wait_for_contents(id).await,
+                _ => (),
+            }
+        }
+        Ok(())
+    }
+
+    /// What a majority agreed on is not so here: the replica stops, and is rebuilt where that is for its state.
+    fn doubt(&self, doubt: Doubt) -> Halt {
+        match doubt {
+            Doubt::Failed(reason) => Halt::new(reason),
+            Doubt::Differs(reason) => {
+                let resources = &self.parts.resources;
+                self.parts.registry.withdraw(self.id);
+                resources.counts.differences.fetch_add(1, Ordering::Relaxed);
+                let corrupt = CorruptReplica {
+                    shard: self.id,
+                    wrong: Corruption::State,
+                    reason: reason.clone(),
+                    sources: Vec::new(),
+                };
+                resources.rebuild_queue.add(corrupt);
+                Halt::new(reason)
+            }
+        }
+    }
+
+    /// Compiles the catalogue under `hash`, from this node's disk or a peer's. An entry that names it is never skipped:
+    /// the group waits here, and says so.
+    async fn wait_for_blob(&self, hash: &Hash) {
+        let mut told: Option<Instant> = None;
+        loop {
+            match blobs::catalogue(&self.parts.resources, hash).await {
+                Ok(()) => return,
+                Err(reason) => {
+                    if told.is_none_or(|told| told.elapsed() >= TELL_INTERVAL) {
+                        told = Some(Instant::now());
+                        let (name, resources) = (hex(hash), &self.parts.resources);
+                        tracing::warn!(shard = %self.id, hash = name, reason, "an entry waits for a catalogue");
+                        // Told as the reason while the shard is opened.
+                        let next = if resources.meta.state().nodes().count() == 1 { "; restore a backup" } else { "" };
+                        self.parts.registry.report_wait(self.id, format!("it waits for a price list: {reason}{next}"));
+                    }
+                    tokio::time::sleep(BLOB_RETRY).await;
+                }
+            }
+        }
+    }
+
+    /// Waits until everything is here that slots name which have come.
+    async fn wait_for_contents(&self, id: u64) {
+        let Some(view) = self.state.arrived(id).map(Arc::new) else { return };
+        while let Err(reason) = contents::ensure_named(&self.parts.resources, &view).await {
+            tracing::warn!(shard = %self.id, slot_move = id, reason, "slots wait for their bills");
+            tokio::time::sleep(BLOB_RETRY).await;
+        }
+    }
+
+    fn act(&mut self, effect: Effect, cut: &mut Vec<(Slot, AccountId, CycleId)>) {
+        self.parts.wake.notify_one();
+        match effect {
+            Effect::CycleCut { slot, root, cycle } => cut.push((slot, root, cycle)),
+            Effect::CycleBilled { root, cycle } => {
+                self.parts.folds.forget(&root, cycle);
+                self.parts.unbillable.lock().remove(&(root, cycle));
+            }
+            Effect::CycleUnbillable { root, cycle, reason } => {
+                self.parts.folds.forget(&root, cycle);
+                self.parts.unbillable.lock().insert((root, cycle), reason);
+            }
+            Effect::ContentMade { slot, cycle, hash, bytes } => {
+                self.parts.resources.bills.enqueue(ContentId { cycle, slot, hash }, bytes.into());
+            }
+            Effect::SlotsVerified { id } => {
+                // Ahead of the decision, so that nothing waits for them then.
+                if let Some(view) = self.state.arrived(id) {
+                    let resources = self.parts.resources.clone();
+                    tokio::spawn(async move { contents::ensure_named(&resources, &Arc::new(view)).await });
+                }
+            }
+            Effect::ProducerFenced => self.parts.epochs.store(Arc::new(self.state.epochs().clone())),
+            Effect::CatalogueActivated { .. } | Effect::AccountLeft => (),
+            Effect::Digest { .. } => {
+                let read = self.read(None);
+                self.parts.checks.begin(read.view, read.position.index);
+            }
+        }
+    }
+
+    fn read(&mut self, slot: Option<Slot>) -> Read {
+        let view = match slot {
+            Some(slot) => self.state.view_of(slot),
+            None => self.state.view(),
+        };
+        Read { view: Arc::new(view), position: self.position }
+    }
+
+    /// On a worker: a large state takes a second, in which this thread serves others.
+    async fn restore(&mut self, source: Box<dyn ChunkSource>) -> Result<(), Halt> {
+        let resources = &self.parts.resources;
+        let newest = resources.machine;
+        let restored = workers::run(resources.workers.as_ref(), move || restored(newest, source)).await;
+        self.state = restored.map_err(|lost| Halt::new(format!("the snapshot cannot be restored: {lost}")))??;
+        self.parts.epochs.store(Arc::new(self.state.epochs().clone()));
+        self.parts.completeness.replaced();
+        self.note_halted();
+        let unbillable = self.state.view().unbillable().into_iter();
+        *self.parts.unbillable.lock() = unbillable.map(|(root, cycle, reason)| ((root, cycle), reason)).collect();
+        Ok(())
+    }
+}
+
+/// Writes what machines have made. Where that fails, the next snapshot tries again.
+async fn write_contents(resources: Arc<Resources>) {
+    let bills = resources.bills.clone();
+    if let Ok(Err(error)) = workers::run(resources.workers.as_ref(), move || bills.write_queue()).await {
+        tracing::warn!(%error, "old months stay in memory until they can be written");
+    }
+}
+
+/// The state that a snapshot holds, for a program that supports versions of the machine up to `newest`.
+fn restored(newest: u32, mut source: Box<dyn ChunkSource>) -> Result<State, Halt> {
+    let mut failed: Option<io::Error> = None;
+    let parts = std::iter::from_fn(|| match source.next() {
+        Ok(part) => part.map(|(section, bytes)| (section, bytes.to_vec())),
+        Err(error) => {
+            failed = Some(error);
+            None
+        }
+    });
+    let restored = State::restore_supporting(newest, parts);
+    if let Some(error) = failed {
+        return Err(Halt::new(format!("the snapshot cannot be read: {error}")));
+    }
+    restored.map_err(|error| Halt::new(format!("the snapshot cannot be restored: {error}")))
+}
+
+/// Starts the actor of a shard, with an empty state, linked to `supervisor`.
+pub async fn start(
+    id: ShardId,
+    resources: &Arc<Resources>,
+    registry: Arc<dyn ReplicaRegistry>,
+    supervisor: ActorCell,
+) -> Result<(ActorRef<Message>, Parts), ActorProcessingErr> {
+    let folds = Folds::new(id, resources);
+    let completeness = Arc::<Completeness>::default();
+    let checks = ConsistencyCheck::new(id, resources, registry.clone(), completeness.clone());
+    let mut parts = Parts {
+        resources: resources.clone(),
+        actor: None,
+        folds,
+        checks,
+        completeness,
+        registry,
+        waiting_bills: Arc::default(),
+        wake: Arc::default(),
+        begun: Arc::default(),
+        epochs: Arc::default(),
+        limits: Arc::default(),
+        telling: Arc::new(std::array::from_fn(|_| tokio::sync::Mutex::default())),
+        halted: Arc::default(),
+        unbillable: Arc::default(),
+    };
+    let (actor, _) = Actor::spawn_linked(None, ShardActor, (id, parts.clone()), supervisor).await?;
+    parts.actor = Some(actor.clone());
+    Ok((actor, parts))
+}
+
+/// The actor as a machine of replication.
+pub fn machine(actor: &ActorRef<Message>, bills: &Arc<WriteBehind>) -> Box<dyn Machine> {
+    Box::new(ShardMachine { actor: actor.clone(), bills: bills.clone() })
+}
+
+struct ShardMachine {
+    actor: ActorRef<Message>,
+    bills: Arc<WriteBehind>,
+}
+
+impl ShardMachine {
+    async fn ask<T>(&self, message: impl FnOnce(oneshot::Sender<T>) -> Message) -> Result<T, Halt> {
+        let gone = || Halt::new("the shard's actor is gone");
+        let (reply, answer) = oneshot::channel();
+        self.actor.send_message(message(reply)).map_err(|_| gone())?;
+        answer.await.map_err(|_| gone())
+    }
+}
+
+impl Machine for ShardMachine {
+    fn apply(&mut self, entries: Vec<CommittedEntry>) -> BoxFuture<'_, Result<Vec<Bytes>, Halt>> {
+        Box::pin(async move { self.ask(|reply| Message::Apply { entries, reply }).await? })
+    }
+
+    fn freeze(&mut self) -> BoxFuture<'_, Result<Box<dyn Frozen>, Halt>> {
+        Box::pin(async move {
+            let read = self.ask(|reply| Message::View { slot: None, reply }).await?;
+            let frozen: Box<dyn Frozen> = Box::new(FrozenShard { view: read.view, bills: self.bills.clone() });
+            Ok(frozen)
+        })
+    }
+
+    fn restore(&mut self, source: Box<dyn ChunkSource>) -> BoxFuture<'_, Result<(), Halt>> {
+        Box::pin(async move { self.ask(|reply| Message::Restore { source, reply }).await? })
+    }
+}
+
+struct FrozenShard {
+    view: Arc<View>,
+    bills: Arc<WriteBehind>,
+}
+
+impl Frozen for FrozenShard {
+    fn write(self: Box<Self>, sink: &mut dyn ChunkSink) -> io::Result<()> {
+        // After this snapshot the log no longer makes the pages that it names.
+        self.bills.write_queue()?;
+        let mut result = Ok(());
+        self.view.write(&mut |section, bytes| {
+            if result.is_ok() {
+                result = sink.put(section, bytes);
+            }
+        });
+        result
+    }
+}
+
+/// A fault that a test plants: the machine panics at the first entry with these bytes.
+#[cfg(test)]
+pub mod fault {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    /// A name that no other test uses.
+    pub const NAME: &str = "odd-one-that-panics";
+    static IS_MET: AtomicBool = AtomicBool::new(false);
+
+    pub fn meet(entry: &[u8]) {
+        let is_it = entry.windows(NAME.len()).any(|bytes| bytes == NAME.as_bytes());
+        assert!(!is_it || IS_MET.swap(true, Ordering::SeqCst), "a fault was planted");
+    }
+
+    pub fn is_met() -> bool {
+        IS_MET.load(Ordering::SeqCst)
+    }
+}

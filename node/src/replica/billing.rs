@@ -1,0 +1,237 @@
+//! Computing bills: from a view of a shard to bodies. What a fold needs beside the view, the catalogue, counters that
+//! have left memory and earlier bills of the cycle, is fetched first where this node lacks it. Estimates, thresholds
+//! and what is issued all go this way; what a replica folds in the background is in [`super::folds`].
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use reckoner_shard::base::hash::Hash;
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::billing::bill::{BillBody, postings};
+use reckoner_shard::billing::codec;
+use reckoner_shard::billing::cycle::{Cycles, Late, Posting};
+use reckoner_shard::billing::kind::{Cause, Kind};
+use reckoner_shard::billing::refund::refund;
+use reckoner_shard::machine::billing_runs::KnownUsage;
+use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::fold_source::{FoldSource, NoSource};
+use reckoner_shard::machine::query::View;
+use reckoner_shard::placement::slot_of;
+
+use crate::base::workers;
+use crate::peers::resources::Resources;
+use crate::peers::{blobs, contents, history};
+use crate::store::bills::BillStore as _;
+
+/// What of a cycle is to be folded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FoldScope {
+    /// Cut cycles and billing runs.
+    Due,
+    /// What is known now.
+    Now,
+}
+
+/// Everything that the bills of a cycle are computed from.
+pub struct Source {
+    pub fold: FoldSource,
+    /// The bills that the cycle has so far.
+    earlier: Vec<BillBody>,
+}
+
+/// Why there is no source.
+#[derive(Clone, Debug)]
+pub enum FoldUnavailable {
+    /// There will be none.
+    Refused(Refusal),
+    Catalogue(Hash),
+    Content(ContentId),
+}
+
+impl From<NoSource> for FoldUnavailable {
+    fn from(why: NoSource) -> Self {
+        match why {
+            NoSource::Refused(refusal) => FoldUnavailable::Refused(refusal),
+            NoSource::BlobMissing(hash) => FoldUnavailable::Catalogue(hash),
+        }
+    }
+}
+
+impl Source {
+    /// The bills that are due: the one function behind estimates and everything that is issued.
+    ///
+    /// # Errors
+    /// The fold's.
+    pub fn bills(&self) -> Result<Vec<BillBody>, String> {
+        self.fold.bills(&self.earlier).map_err(|error| error.to_string())
+    }
+
+    /// The bills that would come next: of the close, and where the contract has it so, of what a year is short of.
+    ///
+    /// # Errors
+    /// The fold's.
+    pub fn estimates(mut self) -> Result<Vec<(Kind, BillBody)>, String> {
+        let bodies = self.bills()?;
+        let mut estimates: Vec<(Kind, BillBody)> = bodies.into_iter().map(|body| (self.fold.kind, body)).collect();
+        let bills_shortfalls = self.fold.contract.as_ref().is_some_and(|own| own.contract.bills_shortfalls());
+        if self.fold.kind == Kind::Anniversary && bills_shortfalls {
+            self.fold.kind = Kind::Shortfall;
+            self.earlier.extend(estimates.iter().map(|(_, body)| body.clone()));
+            estimates.extend(self.bills()?.into_iter().map(|body| (Kind::Shortfall, body)));
+        }
+        Ok(estimates)
+    }
+}
+
+/// The source of a cycle's bills, once everything that it needs is here. What is known now looks at balances as they
+/// will be: after the bills of the cycles before, which are not closed yet, and of what came late for those that are.
+pub async fn source(
+    resources: &Arc<Resources>,
+    view: &Arc<View>,
+    root: &AccountId,
+    cycle: CycleId,
+    wanted: FoldScope,
+) -> Result<Source, Refusal> {
+    let mut source = source_alone(resources, view, root, cycle, wanted).await?;
+    if wanted == FoldScope::Now && source.fold.looks_at_balances() {
+        source.fold.expect(&expected(resources, view, root, cycle).await?);
+    }
+    Ok(source)
+}
+
+/// The bills that are to be made before those of a cycle, in their order: a correction that is being made now, closes,
+/// and behind the next one what came late for cycles that were closed before.
+fn to_come(cycles: &Cycles, cycle: CycleId) -> Vec<CycleId> {
+    let first = cycles.closing().unwrap_or(cycles.open);
+    let corrected = cycles.run.as_ref().filter(|run| run.kind() == Kind::Correction).map(|run| run.cycle);
+    let is_due = |late: &Late| late.due && cycles.closing().is_none();
+    let (mut order, mut rest): (Vec<_>, Vec<_>) = cycles
+        .late
+        .iter()
+        .filter(|(own, _)| **own < first && Some(**own) != corrected)
+        .partition(|(_, late)| is_due(late));
+    let closes = std::iter::successors(Some(first), |cycle| Some(cycle.next())).take_while(|own| *own < cycle);
+    let mut order: Vec<CycleId> = corrected.into_iter().chain(order.drain(..).map(|(own, _)| *own)).collect();
+    for close in closes {
+        order.push(close);
+        order.extend(rest.drain(..).map(|(own, _)| *own));
+    }
+    order
+}
+
+/// What the bills that are made before those of a cycle will post, with the cycles that they are of.
+pub async fn expected(
+    resources: &Arc<Resources>,
+    view: &Arc<View>,
+    root: &AccountId,
+    cycle: CycleId,
+) -> Result<Vec<(CycleId, Posting)>, Refusal> {
+    let mut expected = Vec::new();
+    for earlier in to_come(&*view.cycles(root)?, cycle) {
+        let mut source = source_alone(resources, view, root, earlier, FoldScope::Now).await?;
+        if !source.fold.looks_at_balances() {
+            continue;
+        }
+        source.fold.expect(&expected);
+        let bills = workers::run(resources.workers.as_ref(), move || source.estimates()).await;
+        let bills = bills.map_err(|lost| lost.to_string()).and_then(|bills| bills);
+        let bills = bills.map_err(|why| Refusal::new(Reason::InvalidDocument, why))?;
+        let postings = postings(&bills.into_iter().map(|(_, body)| body).collect::<Vec<_>>());
+        expected.extend(postings.into_iter().map(|own| (earlier, own)));
+    }
+    Ok(expected)
+}
+
+async fn source_alone(
+    resources: &Arc<Resources>,
+    view: &Arc<View>,
+    root: &AccountId,
+    cycle: CycleId,
+    wanted: FoldScope,
+) -> Result<Source, Refusal> {
+    let view = history::recalled(resources, view, root, |carried| carried.until > cycle).await?;
+    loop {
+        let (asked, here, root) = (view.clone(), resources.clone(), root.clone());
+        let gathered = workers::run(resources.workers.as_ref(), move || gather(&here, &asked, &root, cycle, wanted));
+        let missing = match gathered.await {
+            Ok(Ok(source)) => return Ok(source),
+            Ok(Err(missing)) => missing,
+            Err(lost) => return Err(Refusal::new(Reason::ResourceExhausted, lost.to_string())),
+        };
+        supply(resources, missing).await?;
+    }
+}
+
+/// Fetches what a source lacks.
+///
+/// # Errors
+/// There will be no source, or nobody who answers has it now.
+pub async fn supply(resources: &Arc<Resources>, missing: FoldUnavailable) -> Result<(), Refusal> {
+    let supplied = match missing {
+        FoldUnavailable::Refused(refusal) => return Err(refusal),
+        FoldUnavailable::Catalogue(hash) => blobs::catalogue(resources, &hash).await,
+        FoldUnavailable::Content(id) => contents::read(resources, id).await.map(drop),
+    };
+    supplied.map_err(|why| Refusal::new(Reason::ResourceExhausted, why))
+}
+
+/// Gathers a source from this node alone. Blocks on its disk.
+pub fn gather(
+    resources: &Resources,
+    view: &View,
+    root: &AccountId,
+    cycle: CycleId,
+    wanted: FoldScope,
+) -> Result<Source, FoldUnavailable> {
+    let joined = |hashes: Vec<Hash>| {
+        let parts = hashes.into_iter().map(|hash| content(resources, root, cycle, hash));
+        parts.collect::<Result<Vec<Bytes>, _>>().map(|parts| parts.concat())
+    };
+    let archive = view.archives_of(root, cycle).map(joined).transpose()?;
+    let is_run = wanted == FoldScope::Due && view.run_of(root, cycle).is_some();
+    let what = match (is_run, archive.as_deref()) {
+        (true, archive) => KnownUsage::AtRun(archive),
+        (false, Some(archive)) => KnownUsage::WithLate(archive),
+        (false, None) => KnownUsage::OnTime,
+    };
+    let fold = view.known_source(root, cycle, resources.catalogues.as_ref(), what)?;
+    let earlier = fold.earlier.iter().map(|bill| body(resources, root, cycle, bill.body_hash));
+    Ok(Source { earlier: earlier.collect::<Result<_, _>>()?, fold })
+}
+
+/// What of a bill is paid back, put beside it; no body where nothing is left of the bill.
+pub fn refunded(
+    resources: &Resources,
+    view: &View,
+    root: &AccountId,
+    cycle: CycleId,
+) -> Result<Option<BillBody>, FoldUnavailable> {
+    let cycles = view.cycles(root).map_err(FoldUnavailable::Refused)?;
+    let cause = cycles.run.as_ref().map(|run| &run.cause);
+    let found = match cause {
+        Some(Cause::Refund(asked)) => cycles.refund_of(cycle, asked).map(|(billed, earlier)| (asked, billed, earlier)),
+        _ => None,
+    };
+    let Some((asked, billed, earlier)) = found else {
+        let detail = format!("no bill of '{root}' for {cycle} is being refunded");
+        return Err(FoldUnavailable::Refused(Refusal::new(Reason::NotFound, detail)));
+    };
+    let earlier = earlier.into_iter().map(|hash| body(resources, root, cycle, hash)).collect::<Result<Vec<_>, _>>()?;
+    Ok(refund(&body(resources, root, cycle, billed)?, &earlier, &cycles.posted(), asked))
+}
+
+/// A bill's body from this node's disk.
+fn body(resources: &Resources, root: &AccountId, cycle: CycleId, hash: Hash) -> Result<BillBody, FoldUnavailable> {
+    let bytes = content(resources, root, cycle, hash)?;
+    // Its hash is right, so it was written by a program that knows more.
+    codec::decode(&bytes)
+        .map_err(|error| FoldUnavailable::Refused(Refusal::new(Reason::InvalidDocument, error.to_string())))
+}
+
+fn content(resources: &Resources, root: &AccountId, cycle: CycleId, hash: Hash) -> Result<Bytes, FoldUnavailable> {
+    let id = ContentId { cycle, slot: slot_of(root.as_str()), hash };
+    // What is damaged is fetched anew.
+    resources.bills.get(&id).ok().flatten().ok_or(FoldUnavailable::Content(id))
+}

@@ -1,0 +1,63 @@
+//! How many of the bills and archives that a replica's state names its node's disk lacks. They are looked for and
+//! fetched in [`crate::peers::contents`].
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+/// What one replica's disk lacks of the bills and archives that its state names.
+#[derive(Default)]
+pub struct Completeness {
+    known: Mutex<State>,
+    again: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    /// `None` before all were looked for.
+    missing: Option<u64>,
+    /// How often the state was replaced by another replica's.
+    replaced: u64,
+}
+
+/// A search through one state.
+#[derive(Clone, Copy)]
+pub struct Search(u64);
+
+impl Completeness {
+    /// How many bills and archives are missing here; `None` before all were looked for.
+    pub fn missing(&self) -> Option<u64> {
+        self.known.lock().missing
+    }
+
+    /// Whether all are here, so that one that is not was lost.
+    pub fn is_whole(&self) -> bool {
+        self.missing() == Some(0)
+    }
+
+    /// Begins a search; the state is looked at afterwards.
+    pub fn search(&self) -> Search {
+        Search(self.known.lock().replaced)
+    }
+
+    /// So many are known to be missing by now. A search through a state that was replaced since says nothing.
+    pub fn note(&self, search: Search, missing: u64) {
+        let mut known = self.known.lock();
+        if known.replaced == search.0 {
+            known.missing = Some(missing);
+        }
+    }
+
+    /// Returns when the state was replaced.
+    pub async fn again(&self) {
+        self.again.notified().await;
+    }
+
+    /// The state was replaced by another replica's: all are looked for again.
+    pub fn replaced(&self) {
+        {
+            let mut known = self.known.lock();
+            (known.missing, known.replaced) = (None, known.replaced + 1);
+        }
+        self.again.notify_one();
+    }
+}

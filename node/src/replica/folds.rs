@@ -1,0 +1,371 @@
+//! What a replica folds by itself: the bills of cut cycles and billing runs, with the counters that they are made of,
+//! put on this node's disk before their hashes are told to anybody. What a majority agrees on is compared with them
+//! here before the machine records it. A fold is a function of what the cut froze, so every step is safe to repeat.
+//!
+//! Many small hierarchies are one job, with one flush. A large one is a job by itself and waits for those of its own
+//! size only, so that it holds up nobody else.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use reckoner_shard::base::hash::{Hash, hex};
+use reckoner_shard::base::id::{AccountId, ShardId};
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::billing::bill::{BillBody, postings};
+use reckoner_shard::billing::codec;
+use reckoner_shard::billing::cycle::BillHash;
+use reckoner_shard::billing::kind::Cause;
+use reckoner_shard::machine::command::BilledRoot;
+use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::query::View;
+use reckoner_shard::placement::slot_of;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::billing::{self, FoldScope, FoldUnavailable};
+use crate::base::workers::{self, SMALL_FOLD_MAX};
+use crate::peers::contents;
+use crate::peers::resources::Resources;
+use crate::store::bills::BillStore as _;
+
+/// Hierarchies of one job.
+const RUNS_MAX: usize = 1_024;
+
+/// Bytes that are gathered before they are put on disk.
+const PUT_BYTES: usize = 8 << 20;
+
+/// How long a job waits for what it lacks: a disk with room, a node that has an older bill.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// What is billed at once: a cut cycle, or the billing run at an entry.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FoldTask {
+    pub root: AccountId,
+    pub cycle: CycleId,
+    pub run: Option<u64>,
+}
+
+/// What a fold came to: bills, or why there can be none.
+#[derive(Debug)]
+pub struct FoldOutcome {
+    /// What the leader will propose.
+    pub billed: BilledRoot,
+    /// One hash over all of it, for comparing replicas.
+    pub digest: Hash,
+}
+
+/// A fold's end: its result, or why there is none.
+pub type FoldResult = Result<Arc<FoldOutcome>, String>;
+
+/// Why what a majority agreed on is not recorded here.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Doubt {
+    /// This replica's own is another one: its state is wrong.
+    Differs(String),
+    /// This replica has none of its own.
+    Failed(String),
+}
+
+type FoldWatch = watch::Receiver<Option<FoldResult>>;
+type Job = Vec<(FoldTask, watch::Sender<Option<FoldResult>>)>;
+
+/// The folds of one shard on this replica.
+#[derive(Clone)]
+pub struct Folds {
+    shard: ShardId,
+    resources: Arc<Resources>,
+    tasks: Arc<Mutex<BTreeMap<FoldTask, FoldWatch>>>,
+    /// Since when the shard waits for bills that its log records. It serves nobody meanwhile.
+    holds_up: Arc<Mutex<Option<Instant>>>,
+}
+
+impl Folds {
+    pub fn new(shard: ShardId, resources: &Arc<Resources>) -> Self {
+        Self { shard, resources: resources.clone(), tasks: Arc::default(), holds_up: Arc::default() }
+    }
+
+    /// Begins the folds of cut cycles and billing runs in `view`, unless they were begun.
+    pub fn begin<'a>(&self, view: &Arc<View>, cycles: impl IntoIterator<Item = (&'a AccountId, CycleId)>) {
+        let mut tasks = self.tasks.lock();
+        let (mut small, mut size) = (Job::new(), 0);
+        for (root, cycle) in cycles {
+            let Some(task) = due_task(view, root, cycle).filter(|task| !tasks.contains_key(task)) else { continue };
+            let (done, result) = watch::channel(None);
+            tasks.insert(task.clone(), result);
+            let own = view.fold_size(root);
+            if own > SMALL_FOLD_MAX {
+                self.spawn(view, vec![(task, done)], own);
+                continue;
+            }
+            if small.len() >= RUNS_MAX || size + own > SMALL_FOLD_MAX {
+                self.spawn(view, std::mem::take(&mut small), size);
+                size = 0;
+            }
+            small.push((task, done));
+            size += own;
+        }
+        if !small.is_empty() {
+            self.spawn(view, small, size);
+        }
+    }
+
+    /// What is known of a fold: `None` where it was not begun, else its end, once it has one.
+    pub fn result(&self, task: &FoldTask) -> Option<Option<FoldResult>> {
+        self.tasks.lock().get(task).map(|waiting| waiting.borrow().clone())
+    }
+
+    /// Lets go of results that are recorded.
+    pub fn forget(&self, root: &AccountId, cycle: CycleId) {
+        let first = FoldTask { root: root.clone(), cycle, run: None };
+        let mut tasks = self.tasks.lock();
+        let of_cycle =
+            tasks.range(first..).map(|(task, _)| task).take_while(|task| (&task.root, task.cycle) == (root, cycle));
+        for task in of_cycle.cloned().collect::<Vec<_>>() {
+            tasks.remove(&task);
+        }
+    }
+
+    /// Whether all of `agreed` is on this disk, and no fold of it was begun since the start: then this replica, or the
+    /// one that it got its bills from, has folded it before. That its state is the others' is checked beside that.
+    pub async fn are_recorded(&self, agreed: &[BilledRoot]) -> bool {
+        let is_begun = {
+            let tasks = self.tasks.lock();
+            let task = |own: &BilledRoot| FoldTask { root: own.root.clone(), cycle: own.cycle, run: own.run };
+            agreed.iter().any(|own| tasks.contains_key(&task(own)))
+        };
+        if is_begun {
+            return false;
+        }
+        let ids = agreed.iter().flat_map(|own| {
+            let hashes = own.bills.iter().map(|bill| bill.body_hash).chain(own.archive);
+            hashes.map(|hash| ContentId { cycle: own.cycle, slot: slot_of(own.root.as_str()), hash })
+        });
+        let ids: Vec<ContentId> = ids.collect();
+        // What left nothing on the disk cannot be found there.
+        !ids.is_empty() && contents::are_here(&self.resources, ids).await
+    }
+
+    /// How long the shard has been waiting for bills that its log records.
+    pub fn hold_up_for(&self) -> Option<Duration> {
+        self.holds_up.lock().map(|since| since.elapsed())
+    }
+
+    /// Waits for this replica's own folds and compares them with what is about to be recorded.
+    ///
+    /// # Errors
+    /// One differs, or has no result: this replica must stop.
+    pub async fn compare(&self, view: &Arc<View>, agreed: &[BilledRoot]) -> Result<(), Doubt> {
+        *self.holds_up.lock() = Some(Instant::now());
+        let compared = self.compare_all(view, agreed).await;
+        *self.holds_up.lock() = None;
+        compared
+    }
+
+    async fn compare_all(&self, view: &Arc<View>, agreed: &[BilledRoot]) -> Result<(), Doubt> {
+        self.begin(view, agreed.iter().map(|own| (&own.root, own.cycle)));
+        for agreed in agreed {
+            let task = due_task(view, &agreed.root, agreed.cycle).filter(|task| task.run == agreed.run);
+            // Others were recorded before, or the machine refuses them.
+            let Some(task) = task else { continue };
+            let waiting = self.tasks.lock().get(&task).cloned();
+            let mut waiting = waiting.ok_or_else(|| Doubt::Failed("the fold was forgotten".to_owned()))?;
+            let own = waiting.wait_for(Option::is_some).await.ok().and_then(|result| result.clone());
+            let own =
+                own.unwrap_or_else(|| Err("the fold ended without a result".to_owned())).map_err(Doubt::Failed)?;
+            if own.digest != digest(agreed) {
+                return Err(Doubt::Differs(format!(
+                    "the bills of {} for {} differ: {} agreed, {} folded here",
+                    agreed.root,
+                    agreed.cycle,
+                    hex(&digest(agreed)),
+                    hex(&own.digest)
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// `size` is of the whole job: series and accounts.
+    fn spawn(&self, view: &Arc<View>, job: Job, size: usize) {
+        let (folds, view) = (self.clone(), view.clone());
+        tokio::spawn(async move {
+            // Turns are never closed.
+            let _turn = folds.resources.fold_turns.of(size).acquire().await;
+            folds.work(&view, job).await;
+        });
+    }
+
+    /// Folds what it can, fetches what is missing for the rest, and goes on until all have a result.
+    async fn work(&self, view: &Arc<View>, mut job: Job) {
+        while !job.is_empty() && !self.resources.stopping.is_cancelled() {
+            let tasks: Vec<FoldTask> = job.iter().map(|(task, _)| task.clone()).collect();
+            self.resources.disks.room_for_bills(&format!("the bills of {} hierarchies", tasks.len())).await;
+            let (resources, view) = (self.resources.clone(), view.clone());
+            let folded =
+                workers::run(self.resources.workers.as_ref(), move || fold_all(&resources, &view, &tasks)).await;
+            let results = match folded {
+                Ok(Ok(results)) => results,
+                Ok(Err(error)) => {
+                    tracing::error!(shard = %self.shard, %error, "bills cannot be stored; it is tried again");
+                    tokio::time::sleep(RETRY).await;
+                    continue;
+                }
+                // The node stops, or the job's panic is in the log.
+                Err(lost) => {
+                    return job.into_iter().for_each(|(_, done)| drop(done.send_replace(Some(Err(lost.to_string())))));
+                }
+            };
+
+            let mut waiting = Job::new();
+            let mut is_helped = false;
+            for ((task, done), result) in job.into_iter().zip(results) {
+                match result {
+                    Ok(folded) => drop(done.send_replace(Some(Ok(folded)))),
+                    Err(FoldUnavailable::Refused(refusal)) => {
+                        let (root, cycle) = (&task.root, task.cycle);
+                        tracing::error!(shard = %self.shard, %root, %cycle, %refusal, "a cycle cannot be folded");
+                        done.send_replace(Some(Err(refusal.to_string())));
+                    }
+                    Err(missing) => {
+                        match billing::supply(&self.resources, missing).await {
+                            Ok(()) => is_helped = true,
+                            Err(refusal) => {
+                                tracing::warn!(shard = %self.shard, root = %task.root, cycle = %task.cycle, %refusal, "bills wait");
+                            }
+                        }
+                        waiting.push((task, done));
+                    }
+                }
+            }
+            job = waiting;
+            if !job.is_empty() && !is_helped {
+                tokio::time::sleep(RETRY).await;
+            }
+        }
+    }
+}
+
+/// The task of a cycle that is to be billed in a view; `None` where it is not.
+fn due_task(view: &View, root: &AccountId, cycle: CycleId) -> Option<FoldTask> {
+    let cycles = view.cycles(root).ok()?;
+    let run = cycles.run.as_ref().filter(|run| run.cycle == cycle).map(|run| run.index);
+    let is_due = cycles.closing() == Some(cycle) || run.is_some();
+    is_due.then(|| FoldTask { root: root.clone(), cycle, run })
+}
+
+/// Folds tasks in their order, and stores what they came to with one flush. Blocks.
+///
+/// # Errors
+/// The disk's: nothing of it may be told to anybody.
+fn fold_all(
+    resources: &Resources,
+    view: &View,
+    tasks: &[FoldTask],
+) -> io::Result<Vec<Result<Arc<FoldOutcome>, FoldUnavailable>>> {
+    let mut results = Vec::with_capacity(tasks.len());
+    let (mut contents, mut bytes) = (Vec::new(), 0);
+    for task in tasks {
+        let from = contents.len();
+        results.push(fold(resources, view, task, &mut contents));
+        bytes += contents[from..].iter().map(|(_, content): &(ContentId, Bytes)| content.len()).sum::<usize>();
+        if bytes >= PUT_BYTES {
+            resources.bills.put(std::mem::take(&mut contents))?;
+            bytes = 0;
+        }
+    }
+    resources.bills.put(contents)?;
+    resources.bills.flush()?;
+    Ok(results)
+}
+
+/// Folds one task; its bodies and its counters go to `contents`.
+fn fold(
+    resources: &Resources,
+    view: &View,
+    task: &FoldTask,
+    contents: &mut Vec<(ContentId, Bytes)>,
+) -> Result<Arc<FoldOutcome>, FoldUnavailable> {
+    let (root, cycle) = (&task.root, task.cycle);
+    let mut keep = |bytes: Vec<u8>, hash: Hash| {
+        contents.push((ContentId { cycle, slot: slot_of(root.as_str()), hash }, bytes.into()));
+        hash
+    };
+    let is_refund = view.run_of(root, cycle).is_some_and(|run| matches!(run.cause, Cause::Refund(_)));
+    // What bodies are made of is let go before they are written: of a large customer each is gigabytes.
+    let (bodies, claimed): (Vec<BillBody>, _) = if is_refund {
+        (billing::refunded(resources, view, root, cycle)?.into_iter().collect(), None)
+    } else {
+        let mut source = billing::gather(resources, view, root, cycle, FoldScope::Due)?;
+        match computed(|| source.bills()) {
+            Ok(bodies) => (bodies, source.fold.run.take()),
+            Err(why) => {
+                tracing::error!(%root, %cycle, why, "bills cannot be made");
+                return Ok(failed(task, why));
+            }
+        }
+    };
+
+    let (run, postings) = (task.run, postings(&bodies));
+    let mut bills: Vec<BillHash> = Vec::with_capacity(bodies.len());
+    for body in bodies {
+        let bytes = codec::encode(&body);
+        let body_hash = codec::body_hash(&bytes);
+        bills.push(BillHash { payer: body.payer, currency: body.currency, body_hash: keep(bytes, body_hash) });
+    }
+    bills.sort();
+    let archive = match claimed {
+        _ if is_refund => None,
+        Some((_, archive)) => Some(archive),
+        None => Some(view.archive(root, cycle).map_err(FoldUnavailable::Refused)?),
+    };
+    let archive = archive.map(|archive| {
+        let hash = *blake3::hash(&archive).as_bytes();
+        keep(archive, hash)
+    });
+    let billed = BilledRoot { root: root.clone(), cycle, bills, postings, run, archive, failure: None };
+    Ok(Arc::new(FoldOutcome { digest: digest(&billed), billed }))
+}
+
+/// A panic in one fold is a failure of that one alone.
+fn computed<T>(compute: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    let panicked = |_| Err("an error of the program ends the computation; a newer program may not have it".to_owned());
+    catch_unwind(AssertUnwindSafe(compute)).unwrap_or_else(panicked)
+}
+
+/// That a task has no bills, which a majority agrees on like on bills.
+fn failed(task: &FoldTask, why: String) -> Arc<FoldOutcome> {
+    let (bills, postings) = Default::default();
+    let (root, cycle, run) = (task.root.clone(), task.cycle, task.run);
+    let billed = BilledRoot { root, cycle, bills, postings, run, archive: None, failure: Some(why) };
+    Arc::new(FoldOutcome { digest: digest(&billed), billed })
+}
+
+/// One hash over all that a fold came to.
+fn digest(billed: &BilledRoot) -> Hash {
+    let mut hasher = blake3::Hasher::new();
+    let mut text = |value: &str| {
+        hasher.update(&(value.len() as u64).to_be_bytes());
+        hasher.update(value.as_bytes());
+    };
+    text(billed.root.as_str());
+    text(&billed.cycle.to_string());
+    for bill in &billed.bills {
+        text(bill.payer.as_str());
+        text(bill.currency.as_str());
+        text(&hex(&bill.body_hash));
+    }
+    for posting in &billed.postings {
+        text(&posting.balance.to_string());
+        text(&posting.amount.to_string());
+    }
+    text(&billed.run.map_or(String::new(), |index| index.to_string()));
+    text(&billed.archive.map_or(String::new(), |hash| hex(&hash)));
+    // Another version of the program may say it in other words.
+    text(if billed.failure.is_some() { "failed" } else { "" });
+    *hasher.finalize().as_bytes()
+}

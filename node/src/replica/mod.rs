@@ -1,0 +1,10 @@
+//! One replica of one shard: its state, the bills that it folds, and whether it equals the others.
+
+pub mod actor;
+pub mod billing;
+pub mod bills_due;
+pub mod completeness;
+pub mod consistency_check;
+pub mod folds;
+pub mod registry;
+pub mod shard;

@@ -1,0 +1,297 @@
+//! A shard on this node, through which the rest of it proposes and reads.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use reckoner_raft::error::Error;
+use reckoner_raft::group::{AppliedProposal, Group, Role, Status};
+use reckoner_raft::machine::Position;
+use reckoner_shard::base::hash::Hash;
+use reckoner_shard::base::id::{AccountId, ShardId, Slot};
+use reckoner_shard::base::refusal::Refusal;
+use reckoner_shard::base::time::{CycleId, HOUR, Timestamp};
+use reckoner_shard::machine::admissible::{self, Proposer};
+use reckoner_shard::machine::codec;
+use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome, Outcome};
+use reckoner_shard::machine::epochs::TOLD_FOR;
+use reckoner_shard::machine::limits::Limit;
+use reckoner_shard::placement::slot_of;
+use tokio::sync::{Notify, oneshot, watch};
+use tokio::time::timeout;
+
+use super::actor::{DueNow, Message, Parts, Read, TURNS};
+use super::bills_due::BillsWaiting;
+use super::completeness::Completeness;
+use super::consistency_check::ConsistencyCheck;
+use super::folds::Folds;
+use crate::base::workers;
+use crate::peers::cluster_time::TimeReading;
+use crate::peers::{blobs, clock_sync};
+
+/// How long a proposal may take: a few elections. After it the outcome is unknown and the sender repeats.
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A shard on this node. Clones are the same shard.
+#[derive(Clone)]
+pub struct Shard {
+    id: ShardId,
+    group: Group,
+    /// The group's status as it was last published: asked for with every batch, so it must cost nothing.
+    status: watch::Receiver<Status>,
+    parts: Parts,
+    /// The last stamp that was given here, so that a clock that goes back does not show in the log.
+    stamped: Arc<AtomicI64>,
+}
+
+impl Shard {
+    pub fn new(id: ShardId, group: Group, parts: Parts) -> Self {
+        Self { id, status: group.watch(), group, parts, stamped: Arc::new(AtomicI64::new(i64::MIN)) }
+    }
+
+    pub fn id(&self) -> ShardId {
+        self.id
+    }
+
+    pub fn group(&self) -> &Group {
+        &self.group
+    }
+
+    /// What this replica folds for cycles that are cut.
+    pub fn folds(&self) -> &Folds {
+        &self.parts.folds
+    }
+
+    /// What is due at a time, `max` steps at most, and where asked for the thresholds to look at.
+    pub async fn due(&self, now: Timestamp, max: usize, with_thresholds: bool) -> Result<DueNow, Error> {
+        self.ask(|reply| Message::Due { now, max, with_thresholds, reply }).await
+    }
+
+    /// What of the bills and archives that the state names is missing on this disk.
+    pub fn completeness(&self) -> &Arc<Completeness> {
+        &self.parts.completeness
+    }
+
+    /// What the leader here still has to bill.
+    pub fn waiting_bills(&self) -> &Arc<ArcSwap<BillsWaiting>> {
+        &self.parts.waiting_bills
+    }
+
+    /// Whether this replica is equal to the others.
+    pub fn checks(&self) -> &ConsistencyCheck {
+        &self.parts.checks
+    }
+
+    /// Told when a cycle took a step here.
+    pub fn wake(&self) -> &Arc<Notify> {
+        &self.parts.wake
+    }
+
+    /// Whether the shard was seen here to know its slots; before it refuses everything.
+    pub fn has_begun(&self) -> bool {
+        self.parts.begun.load(Ordering::Relaxed)
+    }
+
+    /// Hierarchies that an error of the program halted, with the entries at which it did.
+    pub fn halted(&self) -> Vec<(AccountId, u64)> {
+        self.parts.halted.lock().clone()
+    }
+
+    /// Cycles whose bills could not be made, with the reasons.
+    pub fn unbillable(&self) -> BTreeMap<(AccountId, CycleId), String> {
+        self.parts.unbillable.lock().clone()
+    }
+
+    /// Remembers that the shard knows its slots.
+    pub fn note_begun(&self) {
+        self.parts.begun.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the machine knows what to make of a writer: its epoch is the latest, or a later one was opened. What it
+    /// was told some time ago is told again, before it forgets.
+    pub fn knows_writer(&self, producer: &str, epoch: u64) -> bool {
+        self.was_told_within(TOLD_FOR / 2, producer, epoch)
+    }
+
+    /// Whether the machine still counts a writer, though it is time to tell it again.
+    pub fn counts_writer(&self, producer: &str, epoch: u64) -> bool {
+        self.was_told_within(TOLD_FOR - HOUR, producer, epoch)
+    }
+
+    fn was_told_within(&self, time: i64, producer: &str, epoch: u64) -> bool {
+        // A replica that gave no stamp yet does not know what the machine has forgotten meanwhile.
+        let now = Timestamp(self.stamped.load(Ordering::Relaxed));
+        let told = self.parts.epochs.load().get(producer, now).filter(|_| now.0 > i64::MIN);
+        told.is_some_and(|told| epoch < told.epoch || epoch == told.epoch && now.0.saturating_sub(told.at.0) < time)
+    }
+
+    /// How much of the machine's limits is used, as of some entries ago.
+    pub fn limits(&self) -> Arc<Vec<Limit>> {
+        self.parts.limits.load_full()
+    }
+
+    /// Held while the machine is told of a writer, so that its batches keep their order and ask once. A home that does
+    /// not answer holds up few others.
+    pub fn telling(&self, producer: &str) -> &tokio::sync::Mutex<()> {
+        &self.parts.telling[usize::from(slot_of(producer).0) % TURNS]
+    }
+
+    pub fn leads(&self) -> bool {
+        self.status.borrow().role == Role::Leader
+    }
+
+    /// Who leads, with the address.
+    pub fn leader(&self) -> Option<(u64, String)> {
+        self.status.borrow().leader.as_ref().map(|(node, address)| (node.0, address.clone()))
+    }
+
+    /// Who leads once this replica, which took no proposal, knows it: after a hand-over, an election, or a moment in
+    /// which it was not sure that it leads itself, as when it begins to. `None` where that is not known within
+    /// `patience`, or the node stops.
+    pub async fn next_leader(&self, patience: Duration) -> Option<(u64, String)> {
+        let (resources, mut status) = (&self.parts.resources, self.status.clone());
+        let begun = status.borrow().clone();
+        // While it hands over, this node is still named as the leader, in the term that ends.
+        let is_known = |now: &Status| {
+            let leader = now.leader.as_ref().map(|(node, _)| node.0);
+            leader.is_some_and(|leader| leader != resources.node || now.term > begun.term || begun.leader.is_none())
+        };
+        tokio::select! {
+            biased;
+            known = timeout(patience, status.wait_for(is_known)) => {
+                known.ok()?.ok()?.leader.as_ref().map(|(node, address)| (node.0, address.clone()))
+            }
+            Ok(_) = self.group.read_barrier(patience) => self.leader(),
+            () = resources.stopping.cancelled() => None,
+        }
+    }
+
+    /// Proposes a batch of usage as it came. Only the leader can.
+    pub async fn push(&self, batch: &[u8]) -> Result<AppliedProposal, Error> {
+        let reading = match self.reading() {
+            // A clock jumped: usage waits no longer than it takes to ask.
+            None if self.leads() => self.reading_closely().await,
+            reading => reading,
+        };
+        let stamp = self.stamp(reading)?;
+        let entry = codec::encode_usage_entry(stamp, self.parts.resources.draws.generation(), batch);
+        self.group.propose(entry.into(), PROPOSE_TIMEOUT).await
+    }
+
+    /// Proposes commands under this node's stamp. Where they may not enter the log, the answer is why.
+    pub async fn propose(&self, commands: &[Command], proposer: Proposer) -> Result<AppliedProposal, Error> {
+        if self.leads()
+            && let Err(refusal) = self.check_admissible(commands, proposer).await?
+        {
+            let outcomes = vec![CommandOutcome::Refused(refusal); commands.len().min(COMMANDS_MAX)];
+            let position = self.group.status().applied.unwrap_or_default();
+            return Ok(AppliedProposal {
+                outcome: codec::encode_outcome(&Outcome::Commands(outcomes)).into(),
+                position,
+            });
+        }
+        let reading = self.reading_closely().await;
+        let cuts = commands.iter().any(|command| matches!(command, Command::Cut { .. }));
+        if let Some(reason) = reading.as_ref().filter(|_| cuts).and_then(TimeReading::doubt) {
+            return Err(Error::Unavailable { reason });
+        }
+        let entry = codec::encode_commands(self.stamp(reading)?, self.parts.resources.draws.generation(), commands);
+        self.group.propose(entry.into(), PROPOSE_TIMEOUT).await
+    }
+
+    /// Whether every replica can answer these commands at once; what takes longer is done here, before they enter the
+    /// log.
+    async fn check_admissible(&self, commands: &[Command], proposer: Proposer) -> Result<Result<(), Refusal>, Error> {
+        let resources = &self.parts.resources;
+        if let Err(refusal) = admissible::check(commands, proposer, resources.machine) {
+            return Ok(Err(refusal));
+        }
+
+        // An entry that names a catalogue waits until it is compiled here: it must be one that can be had.
+        for command in commands {
+            let Command::ActivateCatalogue { name, hash, .. } = command else { continue };
+            let is_registered = resources.meta.state().catalogues().iter().any(|row| row.hash[..] == hash[..]);
+            let known = match is_registered {
+                true => blobs::catalogue(resources, hash).await,
+                false => Err("it is not registered, as far as this node knows".to_owned()),
+            };
+            known.map_err(|why| Error::Unavailable { reason: format!("catalogue {name}: {why}") })?;
+        }
+
+        // Clauses are compared with each other and with the price list, as all that was acknowledged before has left
+        // them.
+        if !commands.iter().any(|command| matches!(command, Command::PutContract { .. })) {
+            return Ok(Ok(()));
+        }
+        self.group.read_barrier(PROPOSE_TIMEOUT).await?;
+        let view = self.view(None).await?.view;
+        let (commands, catalogues) = (commands.to_vec(), resources.catalogues.clone());
+        let check = move || view.check_contracts(&commands, catalogues.as_ref());
+        let checked = workers::run(resources.workers.as_ref(), check).await;
+        checked.map_err(|lost| Error::Unavailable { reason: lost.to_string() })
+    }
+
+    /// Proposes commands and reads what came of each. Only the leader can.
+    pub async fn command(&self, commands: &[Command]) -> Result<(Vec<CommandOutcome>, Position), Error> {
+        let applied = self.propose(commands, Proposer::Leader).await?;
+        Ok((outcomes_of(&applied.outcome)?, applied.position))
+    }
+
+    /// A view at the last entry applied here, however old that is: of one slot, which is cheap, or of all.
+    pub async fn view(&self, slot: Option<Slot>) -> Result<Read, Error> {
+        self.ask(|reply| Message::View { slot, reply }).await
+    }
+
+    /// The hash of this replica's state, with the entry that it contains.
+    pub async fn hash(&self) -> Result<(Position, Hash), Error> {
+        self.ask(|reply| Message::Hash { reply }).await
+    }
+
+    async fn ask<T>(&self, message: impl FnOnce(oneshot::Sender<T>) -> Message) -> Result<T, Error> {
+        let gone = || Error::Stopped { reason: "the shard's actor is gone".to_owned() };
+        let actor = self.parts.actor.as_ref().ok_or_else(gone)?;
+        let (reply, answer) = oneshot::channel();
+        actor.send_message(message(reply)).map_err(|_| gone())?;
+        answer.await.map_err(|_| gone())
+    }
+
+    /// Who votes here.
+    pub fn voters(&self) -> BTreeSet<u64> {
+        self.status.borrow().voters.iter().map(|node| node.0).collect()
+    }
+
+    /// The time by the clocks of those who vote; `None` while those of no majority are known.
+    pub fn reading(&self) -> Option<TimeReading> {
+        clock_sync::read(&self.parts.resources, &self.voters())
+    }
+
+    /// The same, asking the others again where this node's clock is in doubt.
+    pub async fn reading_closely(&self) -> Option<TimeReading> {
+        clock_sync::read_closely(&self.parts.resources, &self.voters()).await
+    }
+
+    /// max(last stamp, median of the clocks). The machine takes the maximum with the log's last stamp as well, so a new
+    /// leader with a slow clock cannot turn time back. Only a leader's stamp goes anywhere.
+    fn stamp(&self, reading: Option<TimeReading>) -> Result<Timestamp, Error> {
+        let now = match reading {
+            Some(reading) => reading.now.0,
+            None if !self.leads() => i64::MIN,
+            None => {
+                let reason = "the clocks of a majority of the shard's nodes are not known yet".to_owned();
+                return Err(Error::Unavailable { reason });
+            }
+        };
+        Ok(Timestamp(self.stamped.fetch_max(now, Ordering::SeqCst).max(now)))
+    }
+}
+
+/// Reads the answer to commands.
+pub fn outcomes_of(outcome: &[u8]) -> Result<Vec<CommandOutcome>, Error> {
+    let unreadable = |why: String| Error::Unknown { reason: format!("the shard's answer cannot be read: {why}") };
+    match codec::decode_outcome(outcome).map_err(|error| unreadable(error.to_string()))? {
+        Outcome::Commands(outcomes) => Ok(outcomes),
+        Outcome::Usage(_) => Err(unreadable("it answers usage".to_owned())),
+    }
+}

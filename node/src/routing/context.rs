@@ -1,0 +1,92 @@
+//! A node as its services and loops see it: its resources, and the shards that are open on it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
+use std::sync::{Arc, Weak};
+
+use parking_lot::RwLock;
+use reckoner_raft::group::Group;
+use reckoner_shard::base::id::ShardId;
+
+use crate::peers::resources::Resources;
+use crate::replica::registry::ReplicaRegistry;
+use crate::replica::shard::Shard;
+use crate::store::blobs::BlobStore;
+
+/// A node's resources and shards. It stands wherever resources alone are asked for.
+pub struct Context {
+    pub resources: Arc<Resources>,
+    pub shards: Arc<Shards>,
+}
+
+impl Deref for Context {
+    type Target = Arc<Resources>;
+
+    fn deref(&self) -> &Arc<Resources> {
+        &self.resources
+    }
+}
+
+impl Context {
+    /// Everybody who votes in a shard of this node.
+    pub fn voters(&self) -> BTreeSet<u64> {
+        self.shards.all().iter().flat_map(Shard::voters).collect()
+    }
+}
+
+/// The shards that are open here, and why others are not.
+#[derive(Default)]
+pub struct Shards(RwLock<BTreeMap<ShardId, Shard>>, RwLock<BTreeMap<ShardId, String>>);
+
+impl Shards {
+    pub fn get(&self, shard: ShardId) -> Option<Shard> {
+        self.0.read().get(&shard).cloned()
+    }
+
+    /// All of them, by id.
+    pub fn all(&self) -> Vec<Shard> {
+        self.0.read().values().cloned().collect()
+    }
+
+    /// A shard could not be opened.
+    pub fn failed(&self, shard: ShardId, why: String) {
+        self.1.write().insert(shard, why);
+    }
+
+    /// Why a shard could not be opened when that was last tried.
+    pub fn why_not(&self, shard: ShardId) -> Option<String> {
+        self.1.read().get(&shard).cloned()
+    }
+
+    /// Every shard that could not be opened, and why.
+    pub fn all_failed(&self) -> Vec<(ShardId, String)> {
+        self.1.read().iter().map(|(shard, why)| (*shard, why.clone())).collect()
+    }
+
+    pub fn put(&self, shard: Shard) {
+        self.1.write().remove(&shard.id());
+        self.0.write().insert(shard.id(), shard);
+    }
+
+    pub fn remove(&self, shard: ShardId) -> Option<Shard> {
+        self.0.write().remove(&shard)
+    }
+}
+
+impl ReplicaRegistry for Weak<Shards> {
+    fn group(&self, shard: ShardId) -> Option<Group> {
+        Some(self.upgrade()?.get(shard)?.group().clone())
+    }
+
+    fn withdraw(&self, shard: ShardId) {
+        if let Some(shards) = self.upgrade() {
+            shards.remove(shard);
+        }
+    }
+
+    fn report_wait(&self, shard: ShardId, why: String) {
+        if let Some(shards) = self.upgrade() {
+            shards.failed(shard, why);
+        }
+    }
+}

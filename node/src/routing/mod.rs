@@ -1,0 +1,10 @@
+//! The open shards of a node, and the way to any shard of the cluster, wherever it is led.
+
+pub mod context;
+pub mod directory;
+pub mod epochs;
+pub mod identity_check;
+pub mod recall;
+pub mod roster;
+pub mod rows;
+pub mod shard_client;

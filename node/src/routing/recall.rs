@@ -1,0 +1,43 @@
+//! Brings stored cycles back through the log, where one is to be corrected or refunded.
+
+use std::sync::Arc;
+
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::refusal::Reason;
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::machine::command::{Command, CommandOutcome};
+use reckoner_shard::machine::query::View;
+use reckoner_shard::placement::slot_of;
+
+use super::context::Context;
+use super::shard_client::{self, Freshness};
+use crate::base::error::ApiError;
+use crate::peers::history::record;
+
+/// Brings a cycle and all later ones back into the memory of every replica, until the hierarchy's next close.
+///
+/// # Errors
+/// No node that answers has a page, or the shard takes no commands.
+pub async fn recall(context: &Arc<Context>, root: &AccountId, cycle: CycleId) -> Result<(), ApiError> {
+    let slot = slot_of(root.as_str());
+    loop {
+        let shard = shard_client::shard_of(context, slot)?;
+        let view = shard_client::read(context, shard, Some(slot), Freshness::Linearizable).await?.view;
+        let cycles = view.cycles(root)?;
+        if !cycles.is_stored(cycle) {
+            return Ok(());
+        }
+
+        let newest = cycles.oldest_in_memory().previous();
+        let record = record(context, &view, root, newest).await?;
+        // A record that the machine would refuse for good must not be proposed again and again.
+        View::clone(&view).recall(root, &record)?;
+        let command = Command::RecallCycle { root: root.clone(), cycle: newest, record };
+        let (_, mut outcomes, _) = shard_client::execute_in(context, slot, &[command]).await?;
+        if let Some(CommandOutcome::Refused(refusal)) = outcomes.pop()
+            && refusal.reason != Reason::VersionConflict
+        {
+            return Err(refusal.into());
+        }
+    }
+}

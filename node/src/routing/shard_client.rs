@@ -1,0 +1,267 @@
+//! Reaching a shard from any node: commands to whoever leads it, reads as fresh as asked, documents from whoever has
+//! them. Every command here is safe to repeat, so what is unknown is simply sent again.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use reckoner_client::proto::Redirect;
+use reckoner_raft::error::Error;
+use reckoner_raft::machine::Position;
+use reckoner_shard::base::id::{ShardId, Slot};
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::machine::codec;
+use reckoner_shard::machine::command::{Command, CommandOutcome};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::Status;
+
+use super::context::Context;
+use crate::base::error::ApiError;
+use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::{ExecuteRequest, ReadIndexRequest};
+use crate::peers::calls::{CALL_TIMEOUT, MESSAGE_BYTES_MAX, READ_PATIENCE, channel};
+use crate::peers::channel::PeerChannel;
+use crate::replica::actor::Read;
+use crate::replica::shard::{Shard, outcomes_of};
+
+/// How long a command may look for its leader: an election and its retry.
+pub const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Between two attempts.
+const RETRY: Duration = Duration::from_millis(50);
+
+/// Largest answer of another node about all hierarchies of a shard: about a hundred bytes each.
+const ANSWER_BYTES_MAX: usize = 1 << 30;
+
+/// How fresh a read must be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Freshness {
+    /// It sees everything acknowledged before it began.
+    Linearizable,
+    /// It sees at least this index of the shard's log.
+    AtLeast(u64),
+}
+
+/// The shard that owns `slot`.
+pub fn shard_of(context: &Context, slot: Slot) -> Result<ShardId, ApiError> {
+    let map = context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is being founded; try again"))?;
+    Ok(map.shard_of(slot))
+}
+
+/// The shard's replica here.
+pub fn replica(context: &Context, shard: ShardId) -> Result<Shard, ApiError> {
+    if let Some(found) = context.shards.get(shard) {
+        return Ok(found);
+    }
+    let state = context.meta.state();
+    let Some(row) = state.replicas().iter().find(|row| row.shard == shard.0) else {
+        return Err(match state.is_founded() {
+            // It was given up, or this node has not heard of it yet.
+            true => {
+                let epoch = state.epoch();
+                let redirect =
+                    Redirect { shard: shard.0, leader_node: 0, leader_address: String::new(), map_epoch: epoch };
+                ApiError::wrong_shard(format!("node {} knows no shard {shard}", context.node), redirect)
+            }
+            false => ApiError::unavailable("the cluster is being founded; try again"),
+        });
+    };
+    if row.nodes.contains(&context.node) {
+        return Err(ApiError::unavailable(format!("shard {shard} is not open on this node yet; try again")));
+    }
+    let other = row.nodes.first().copied().unwrap_or_default();
+    let redirect = Redirect {
+        shard: shard.0,
+        leader_node: other,
+        leader_address: state.address(other).unwrap_or_default().to_owned(),
+        map_epoch: state.epoch(),
+    };
+    Err(ApiError::wrong_shard(format!("node {} has no replica of shard {shard}", context.node), redirect))
+}
+
+/// Carries out `commands` in `shard`, wherever it is led.
+pub async fn execute(
+    context: &Arc<Context>,
+    shard: ShardId,
+    commands: &[Command],
+) -> Result<(Vec<CommandOutcome>, Position), ApiError> {
+    let deadline = Instant::now() + PATIENCE;
+    for attempt in 0.. {
+        let error = match execute_once(context, shard, commands, attempt).await {
+            Ok(done) => return Ok(done),
+            Err(error @ (ApiError::Refused(_) | ApiError::Invalid { .. })) => return Err(error),
+            Err(error) => error,
+        };
+        let over = context.stopping.is_cancelled() || context.fatal_error.reason().is_some();
+        if Instant::now() + RETRY >= deadline || over {
+            return Err(error);
+        }
+        sleep(RETRY).await;
+    }
+    unreachable!("it ends with an answer or at its deadline")
+}
+
+/// The same in the shard that owns `slot`, wherever it goes meanwhile.
+pub async fn execute_in(
+    context: &Arc<Context>,
+    slot: Slot,
+    commands: &[Command],
+) -> Result<(ShardId, Vec<CommandOutcome>, Position), ApiError> {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let shard = shard_of(context, slot)?;
+        let (outcomes, position) = execute(context, shard, commands).await?;
+        let moved = outcomes.iter().any(|outcome| match outcome {
+            CommandOutcome::Refused(refusal) => matches!(refusal.reason, Reason::SlotMoving | Reason::WrongShard),
+            CommandOutcome::Done(_) => false,
+        });
+        if !moved || Instant::now() + RETRY >= deadline || context.stopping.is_cancelled() {
+            return Ok((shard, outcomes, position));
+        }
+        sleep(RETRY).await;
+    }
+}
+
+async fn execute_once(
+    context: &Arc<Context>,
+    id: ShardId,
+    commands: &[Command],
+    attempt: usize,
+) -> Result<(Vec<CommandOutcome>, Position), ApiError> {
+    let epoch = context.meta.state().epoch();
+    let of_group = |error| ApiError::of_group(error, id.0, epoch);
+    let leader = match context.shards.get(id) {
+        Some(shard) if shard.leads() => return shard.command(commands).await.map_err(of_group),
+        Some(shard) => shard.leader().map(|(_, address)| address),
+        None => {
+            let state = context.meta.state();
+            let row = state.replicas().iter().find(|row| row.shard == id.0);
+            // Nobody says here who leads: each of its nodes in turn.
+            row.and_then(|row| state.address(*row.nodes.get(attempt % row.nodes.len().max(1))?)).map(str::to_owned)
+        }
+    };
+    let Some(address) = leader else {
+        return Err(ApiError::unavailable(format!("nobody leads shard {id} now; try again")));
+    };
+    let mut client = InternalClient::new(channel(context, &address)?)
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX);
+    let commands = codec::encode_commands(Timestamp(0), 0, commands).into();
+    let request = ExecuteRequest { shard: id.0, commands };
+    let reply = match timeout(CALL_TIMEOUT, client.execute(request)).await {
+        Err(_) => return Err(ApiError::Unknown { message: format!("{address} did not answer in {CALL_TIMEOUT:?}") }),
+        Ok(Err(status)) => return Err(refused_by(&address, &status)),
+        Ok(Ok(reply)) => reply.into_inner(),
+    };
+    let outcomes = outcomes_of(&reply.outcome).map_err(of_group)?;
+    Ok((outcomes, Position { index: reply.index, term: reply.term }))
+}
+
+/// What another node says is no, or leaves open.
+fn refused_by(address: &str, status: &Status) -> ApiError {
+    if let reckoner_client::error::Error::Refused { code, detail } = reckoner_client::error::Error::from_status(status)
+        && let Some(reason) = reckoner_client::error::reason_of(&code)
+    {
+        return Refusal::new(reason, detail).into();
+    }
+    ApiError::Unknown { message: format!("{address}: {}", status.message()) }
+}
+
+/// A view of a shard, or of one slot of it, that is as fresh as asked. Any replica can serve it: one that does not lead
+/// asks the leader how far a linearizable read must see, and waits until it is there.
+pub async fn read(
+    context: &Arc<Context>,
+    id: ShardId,
+    slot: Option<Slot>,
+    freshness: Freshness,
+) -> Result<Read, ApiError> {
+    let shard = replica(context, id)?;
+    let epoch = context.meta.state().epoch();
+    let of_group = |error| ApiError::of_group(error, id.0, epoch);
+    let seen = match freshness {
+        Freshness::AtLeast(index) => {
+            shard.group().wait_applied(index, READ_PATIENCE).await.map_err(of_group)?;
+            None
+        }
+        Freshness::Linearizable => Some(read_index(context, &shard).await?),
+    };
+    let mut read = shard.view(slot).await.map_err(of_group)?;
+    if let Some(slot) = slot {
+        // What left this shard may be older here than where it went.
+        read.view.check_owned(slot)?;
+    }
+    // After a restore or a blank entry the machine's own last entry lies before what it contains.
+    read.position = read.position.max(seen.unwrap_or_default());
+    Ok(read)
+}
+
+/// Asks a node that should have a replica of a shard, one after the other until one answers.
+pub async fn ask_holder<T, Fut>(
+    context: &Arc<Context>,
+    shard: ShardId,
+    ask: impl Fn(InternalClient<PeerChannel>) -> Fut,
+) -> Result<T, ApiError>
+where
+    Fut: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+{
+    let state = context.meta.state();
+    let row = state.replicas().iter().find(|row| row.shard == shard.0);
+    let mut last = ApiError::unavailable(format!("no node has a replica of shard {shard}; try again"));
+    for node in row.map_or(&[][..], |row| &row.nodes) {
+        let Some(address) = state.address(*node).filter(|_| *node != context.node) else { continue };
+        let client = InternalClient::new(channel(context, address)?)
+            .max_decoding_message_size(ANSWER_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX);
+        last = match timeout(READ_PATIENCE, ask(client)).await {
+            Ok(Ok(reply)) => return Ok(reply.into_inner()),
+            Ok(Err(status)) => ApiError::unavailable(format!("{address}: {}", status.message())),
+            Err(_) => ApiError::unavailable(format!("{address} did not answer in {READ_PATIENCE:?}")),
+        };
+    }
+    Err(last)
+}
+
+/// How far a linearizable read must see; the replica here has seen it once this returns.
+pub async fn read_index(context: &Arc<Context>, shard: &Shard) -> Result<Position, ApiError> {
+    let deadline = Instant::now() + READ_PATIENCE;
+    let epoch = context.meta.state().epoch();
+    loop {
+        let error = if shard.leads() {
+            match shard.group().read_barrier(READ_PATIENCE).await {
+                Ok(position) => return Ok(position),
+                Err(error @ (Error::NotLeader { .. } | Error::Unavailable { .. })) => {
+                    ApiError::of_group(error, shard.id().0, epoch)
+                }
+                Err(error) => return Err(ApiError::of_group(error, shard.id().0, epoch)),
+            }
+        } else {
+            match ask_read_index(context, shard).await {
+                Ok(position) => return Ok(position),
+                Err(error) => error,
+            }
+        };
+        if Instant::now() + RETRY >= deadline {
+            return Err(error);
+        }
+        sleep(RETRY).await;
+    }
+}
+
+async fn ask_read_index(context: &Arc<Context>, shard: &Shard) -> Result<Position, ApiError> {
+    let id = shard.id();
+    let Some((_, address)) = shard.leader() else {
+        return Err(ApiError::unavailable(format!("nobody leads shard {id} now; try again")));
+    };
+    let mut client = InternalClient::new(channel(context, &address)?);
+    let call = client.read_index(ReadIndexRequest { shard: id.0 });
+    let reply = match timeout(CALL_TIMEOUT, call).await {
+        Err(_) => return Err(ApiError::unavailable(format!("{address} did not answer in {CALL_TIMEOUT:?}"))),
+        Ok(Err(status)) => return Err(ApiError::unavailable(format!("{address}: {}", status.message()))),
+        Ok(Ok(reply)) => reply.into_inner(),
+    };
+    let position = Position { index: reply.index, term: reply.term };
+    let epoch = context.meta.state().epoch();
+    let waited = shard.group().wait_applied(position.index, READ_PATIENCE).await;
+    waited.map_err(|error| ApiError::of_group(error, id.0, epoch))?;
+    Ok(position)
+}

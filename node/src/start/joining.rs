@@ -1,0 +1,277 @@
+//! A node without a cluster: it serves one call and waits until it is told to found one (`cluster init`), and asks the
+//! nodes that it was told of until one gives it an id. What comes of either is its identity, kept before anything else
+//! is.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::channel::mpsc as connections;
+use futures::future::join_all;
+use futures::stream::BoxStream;
+use futures::{SinkExt as _, StreamExt as _};
+use reckoner_client::client::{Client, ClientConfig};
+use reckoner_client::error::NO_CLUSTER;
+use reckoner_client::proto::cluster_server::{Cluster, ClusterServer};
+use reckoner_client::proto::{
+    ApplyReply, ApplyRequest, BackupReply, BackupRequest, BalanceLeadersRequest, CheckShardsReply, CheckShardsRequest,
+    ContentsPart, ContentsRequest, ImagePart, ImageRequest, InitReply, InitRequest, JobReply, JobRequest, LayoutReply,
+    PlanReply, RoutesReply, RoutesRequest, SetLayoutRequest, SetNodeRequest, StatusReply, StatusRequest,
+};
+use reckoner_client::routes::Connector;
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
+use tonic::{Request, Response, Status, async_trait};
+
+use crate::api::guard::{self, Guard, Hosts};
+use crate::base::config::{Config, Member, SHARDS, SHARDS_MAX};
+use crate::base::datadir::{DataDir, DataDirError, Identity};
+use crate::base::error::{ApiError, UNAVAILABLE_RETRY};
+use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::{HelloRequest, JoinRequest};
+use crate::base::net::Listener;
+
+/// Between two rounds of asking.
+const ASK_INTERVAL: Duration = Duration::from_millis(300);
+
+/// How long a node may take to give an id: an election of the meta group.
+const ASK_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long a node may take to say whether it has a cluster.
+const HELLO_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long open calls may go on once the node has its identity.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// Answers that asking again does not change: the node was removed, its address is another's, there are too many.
+const REFUSED: [tonic::Code; 4] =
+    [tonic::Code::NotFound, tonic::Code::AlreadyExists, tonic::Code::ResourceExhausted, tonic::Code::InvalidArgument];
+
+/// Somebody who founds, and where the answer goes.
+type InitCall = (InitRequest, oneshot::Sender<Result<InitReply, ApiError>>);
+
+/// Why a node got no identity.
+#[derive(Debug, thiserror::Error)]
+pub enum JoinError {
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    #[error("--join: {0}")]
+    Refused(String),
+    /// Another node has its address, or it was removed: starting it again would not help.
+    #[error("--join: {0}")]
+    Fenced(String),
+}
+
+/// The identity that a new node gets, from an operator or from a cluster; kept in the data directory. `connector` is
+/// the way to the nodes that are asked, TCP when absent.
+///
+/// # Errors
+/// When the cluster refuses the node for good, or the directory cannot be written.
+pub async fn identity(
+    config: &Config,
+    data: &DataDir,
+    address: &str,
+    listener: &mut Listener,
+    connector: Option<Connector>,
+) -> Result<Identity, JoinError> {
+    let ticket = Bytes::copy_from_slice(&data.ticket()?);
+    let seeds: Vec<String> = config.join.iter().filter(|seed| *seed != address).cloned().collect();
+    tracing::info!(%address, ?seeds, "waiting for `cluster init` here, or for one of these nodes to answer");
+    let (mut arrive, incoming) = connections::channel(16);
+    let (found, mut founding) = mpsc::channel::<InitCall>(1);
+    let close = CancellationToken::new();
+    let service = ClusterServer::new(JoiningService { found, address: address.to_owned() });
+    // Clients that were told of this node ask it for everything; they are to try another one.
+    let not_yet = waiting(address);
+    let everything_else = move || std::future::ready(not_yet.clone().into_http::<axum::body::Body>());
+    let routes = guard::services(Routes::new(service).into_axum_router()).fallback(everything_else);
+    let guard = Guard { hosts: Hosts::new(config, address), context: None };
+    let routes = Routes::from(guard::everything(routes, guard));
+    let closed = close.clone().cancelled_owned();
+    let server = tonic::transport::Server::builder().add_routes(routes).serve_with_incoming_shutdown(incoming, closed);
+    let mut server = tokio::spawn(server);
+    let request = JoinRequest { address: address.to_owned(), ticket, format: data.formats()?.newest() };
+    let asked = ask(&seeds, request, connector.clone());
+    tokio::pin!(asked);
+    let identity = loop {
+        tokio::select! {
+            Some(accepted) = listener.incoming.next() => {
+                // The server ends only after this loop.
+                let _ = arrive.send(accepted).await;
+            }
+            Some((request, answer)) = founding.recv() => match founded(config, address, &request, &seeds, &connector).await {
+                Err(error) => {
+                    let _ = answer.send(Err(error));
+                }
+                Ok(identity) => {
+                    data.write_identity(&identity)?;
+                    let reply = InitReply { cluster: identity.cluster.clone(), node: identity.node_id, already: false };
+                    // Whoever asked may be gone; the cluster is founded all the same.
+                    let _ = answer.send(Ok(reply));
+                    break identity;
+                }
+            },
+            joined = &mut asked => {
+                let identity = joined?;
+                data.write_identity(&identity)?;
+                break identity;
+            }
+        }
+    };
+    close.cancel();
+    if timeout(DRAIN_TIMEOUT, &mut server).await.is_err() {
+        server.abort();
+    }
+    Ok(identity)
+}
+
+async fn founded(
+    config: &Config,
+    address: &str,
+    request: &InitRequest,
+    seeds: &[String],
+    connector: &Option<Connector>,
+) -> Result<Identity, ApiError> {
+    let shards = match request.shards {
+        0 => config.shards.unwrap_or(SHARDS),
+        asked if asked <= SHARDS_MAX => asked,
+        asked => return Err(ApiError::invalid(format!("{asked} shards are not between 1 and {SHARDS_MAX}"))),
+    };
+    if let Some(member) = member_of_a_cluster(seeds, connector).await {
+        let message = format!(
+            "{member} belongs to a cluster already, which this node joins by itself; where most of its nodes are lost, stop \
+             {member} and run `reckoner node recover` on its directory"
+        );
+        return Err(Refusal::new(Reason::VersionConflict, message).into());
+    }
+    let founder = Member { id: 1, address: address.to_owned() };
+    Ok(Identity::new(rand::random(), 1, shards, vec![founder]))
+}
+
+/// The first of the seeds that serves in a cluster, with a majority of it or without.
+async fn member_of_a_cluster(seeds: &[String], connector: &Option<Connector>) -> Option<String> {
+    let config = ClientConfig { connector: connector.clone(), ..ClientConfig::default() };
+    let client = Client::lazy(seeds, config).ok()?;
+    let hello = async |seed: &String| {
+        let channel = client.routes().channel(seed).ok()?;
+        let reply = timeout(HELLO_TIMEOUT, InternalClient::new(channel).hello(HelloRequest {})).await.ok()?.ok()?;
+        (!reply.into_inner().cluster.is_empty()).then(|| seed.clone())
+    };
+    join_all(seeds.iter().map(hello)).await.into_iter().flatten().next()
+}
+
+/// Asks the seeds in turn until one gives an id.
+async fn ask(seeds: &[String], request: JoinRequest, connector: Option<Connector>) -> Result<Identity, JoinError> {
+    if seeds.is_empty() {
+        // Only an operator can help.
+        return std::future::pending().await;
+    }
+    let config = ClientConfig { connector, ..ClientConfig::default() };
+    let client = Client::lazy(seeds, config).map_err(|error| JoinError::Refused(error.to_string()))?;
+    loop {
+        for seed in seeds {
+            let Ok(channel) = client.routes().channel(seed) else { continue };
+            match timeout(ASK_TIMEOUT, InternalClient::new(channel).join(request.clone())).await {
+                Ok(Ok(reply)) => {
+                    let reply = reply.into_inner();
+                    let cluster: Result<[u8; 16], _> = reply.cluster.as_ref().try_into();
+                    let cluster =
+                        cluster.map_err(|_| JoinError::Refused(format!("{seed} does not name its cluster")))?;
+                    return Ok(Identity::new(u128::from_be_bytes(cluster), reply.node, reply.shards, Vec::new()));
+                }
+                Ok(Err(status)) if REFUSED.contains(&status.code()) => {
+                    let why = format!("{seed} refuses: {}", status.message());
+                    let is_full = status.code() == tonic::Code::ResourceExhausted;
+                    return Err(if is_full { JoinError::Refused(why) } else { JoinError::Fenced(why) });
+                }
+                Ok(Err(status)) => tracing::debug!(seed, message = status.message(), "no id yet"),
+                Err(_) => tracing::debug!(seed, "no answer yet"),
+            }
+        }
+        sleep(ASK_INTERVAL).await;
+    }
+}
+
+/// The service of a node without a cluster.
+struct JoiningService {
+    found: mpsc::Sender<InitCall>,
+    address: String,
+}
+
+impl JoiningService {
+    fn not_yet<T>(&self) -> Result<Response<T>, Status> {
+        Err(waiting(&self.address))
+    }
+}
+
+fn waiting(address: &str) -> Status {
+    let message = format!(
+        "{address} waits for its cluster: run `reckoner cluster init --endpoint {address}` on one of the nodes, once"
+    );
+    ApiError::Unavailable { reason: NO_CLUSTER, message, retry_after: UNAVAILABLE_RETRY }.into()
+}
+
+#[async_trait]
+impl Cluster for JoiningService {
+    async fn init(&self, request: Request<InitRequest>) -> Result<Response<InitReply>, Status> {
+        let (answer, answered) = oneshot::channel();
+        if self.found.send((request.into_inner(), answer)).await.is_err() {
+            return self.not_yet();
+        }
+        match answered.await {
+            Ok(reply) => Ok(Response::new(reply?)),
+            // It got its identity in this moment.
+            Err(_) => self.not_yet(),
+        }
+    }
+
+    async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusReply>, Status> {
+        self.not_yet()
+    }
+
+    async fn routes(&self, _: Request<RoutesRequest>) -> Result<Response<RoutesReply>, Status> {
+        self.not_yet()
+    }
+
+    async fn set_node(&self, _: Request<SetNodeRequest>) -> Result<Response<PlanReply>, Status> {
+        self.not_yet()
+    }
+
+    async fn balance_leaders(&self, _: Request<BalanceLeadersRequest>) -> Result<Response<PlanReply>, Status> {
+        self.not_yet()
+    }
+
+    async fn set_layout(&self, _: Request<SetLayoutRequest>) -> Result<Response<LayoutReply>, Status> {
+        self.not_yet()
+    }
+
+    async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<BackupReply>, Status> {
+        self.not_yet()
+    }
+
+    type ImageStream = BoxStream<'static, Result<ImagePart, Status>>;
+
+    async fn image(&self, _: Request<ImageRequest>) -> Result<Response<Self::ImageStream>, Status> {
+        self.not_yet()
+    }
+
+    type ContentsStream = BoxStream<'static, Result<ContentsPart, Status>>;
+
+    async fn contents(&self, _: Request<ContentsRequest>) -> Result<Response<Self::ContentsStream>, Status> {
+        self.not_yet()
+    }
+
+    async fn check_shards(&self, _: Request<CheckShardsRequest>) -> Result<Response<CheckShardsReply>, Status> {
+        self.not_yet()
+    }
+
+    async fn apply(&self, _: Request<ApplyRequest>) -> Result<Response<ApplyReply>, Status> {
+        self.not_yet()
+    }
+
+    async fn job(&self, _: Request<JobRequest>) -> Result<Response<JobReply>, Status> {
+        self.not_yet()
+    }
+}

@@ -1,0 +1,4 @@
+//! How a process becomes a node: its disks and sockets, and its way into a cluster.
+
+pub mod environment;
+pub mod joining;

@@ -1,0 +1,249 @@
+//! Layouts from their wish to the last slot that moved.
+
+use super::*;
+use crate::tables::command::{Command, ConfirmVoters, NodeRow, OpenJob, encode};
+use crate::tables::state::founding;
+
+fn founded_with(shards: u32) -> MetaState {
+    let row = |id| NodeRow { id, address: format!("h:{id}"), ..NodeRow::default() };
+    let mut state = MetaState::default();
+    state.apply(&encode(founding(9, (1..=3).map(row).collect(), shards))).unwrap();
+    settle_replicas(&mut state);
+    state
+}
+
+fn settle_replicas(state: &mut MetaState) {
+    for row in state.replicas().to_vec() {
+        state
+            .apply(&encode(Command::Held(ConfirmVoters { shard: row.shard, nodes: row.nodes, changes: row.changes })))
+            .unwrap();
+    }
+}
+
+fn apply(state: &mut MetaState, command: Command) -> Outcome {
+    state.apply(&encode(command)).unwrap()
+}
+
+fn wish(state: &mut MetaState, wish: Wish) {
+    let layout = layout(state, wish).unwrap();
+    let outcome = apply(state, Command::SetLayout(layout));
+    assert_eq!(outcome.refusal, 0, "{outcome:?}");
+    settle_replicas(state);
+}
+
+fn sizes(state: &MetaState) -> BTreeMap<u32, usize> {
+    let mut sizes = BTreeMap::new();
+    owners(state.ranges()).into_iter().for_each(|shard| *sizes.entry(shard).or_default() += 1);
+    sizes
+}
+
+/// Follows the wishes to their end; answers how many slots moved.
+fn follow(state: &mut MetaState) -> usize {
+    let mut moved = 0;
+    loop {
+        for shard in next_retired(state) {
+            apply(state, Command::Retire(Retire { shard }));
+        }
+        let next = next_moves(state);
+        if next.is_empty() {
+            assert_eq!(state.slots_to_move(), 0);
+            assert!(state.tables.wanted.is_empty() && state.moves().is_empty());
+            assert!(next_retired(state).is_empty());
+            return moved;
+        }
+        for start in next {
+            assert_eq!(apply(state, Command::StartMove(start)).refusal, 0);
+        }
+        assert!(next_moves(state).is_empty() || state.moves().len() < MOVES_MAX);
+        for row in state.moves().to_vec() {
+            moved += (row.last - row.first) as usize + 1;
+            apply(state, Command::Decide(Decide { id: row.id, commit: true, halt: String::new() }));
+            for shard in [row.from, row.to] {
+                apply(state, Command::Settled(MoveSettled { id: row.id, shard }));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_move_that_is_not_wanted_any_more_does_not_begin() {
+    let mut state = founded_with(2);
+    wish(&mut state, Wish::Scale(4));
+    let late = next_moves(&state);
+    assert!(!late.is_empty());
+    wish(&mut state, Wish::Scale(2));
+    for start in late {
+        assert_ne!(apply(&mut state, Command::StartMove(start)).refusal, 0);
+    }
+    assert_eq!(follow(&mut state), 0);
+    assert_eq!(sizes(&state), BTreeMap::from([(1, 2048), (2, 2048)]));
+}
+
+#[test]
+fn from_8_shards_to_32_and_back() {
+    let mut state = founded_with(8);
+    assert_eq!((next_moves(&state), next_retired(&state)), (Vec::new(), Vec::new()));
+    wish(&mut state, Wish::Scale(32));
+    assert_eq!(state.slots_to_move(), 3072);
+    assert_eq!(follow(&mut state), 3072, "each shard keeps 128 of its 512, and nothing moves twice");
+    assert_eq!((sizes(&state).len(), state.ranges().len()), (32, 32), "each shard has one range");
+    assert!(sizes(&state).values().all(|slots| *slots == 128));
+    wish(&mut state, Wish::Scale(32));
+    assert_eq!(follow(&mut state), 0);
+    wish(&mut state, Wish::Scale(8));
+    assert_eq!(follow(&mut state), 3072);
+    assert_eq!(sizes(&state), (1..=8).map(|shard| (shard, 512)).collect());
+    assert_eq!(state.replicas().len(), 8, "shards without slots are given up");
+    wish(&mut state, Wish::Scale(9));
+    assert_eq!(state.replicas().last().unwrap().shard, 33, "an id is never used again");
+    assert_eq!(follow(&mut state), 455);
+    let mut counts: Vec<usize> = sizes(&state).into_values().collect();
+    counts.sort_unstable();
+    assert_eq!(counts, [455, 455, 455, 455, 455, 455, 455, 455, 456]);
+}
+
+#[test]
+fn shards_are_split_merged_and_slots_moved() {
+    let mut state = founded_with(3);
+    wish(&mut state, Wish::Split(2));
+    assert_eq!(follow(&mut state), 682);
+    assert_eq!(sizes(&state), BTreeMap::from([(1, 1365), (2, 683), (3, 1366), (4, 682)]));
+    wish(&mut state, Wish::Merge { from: 4, into: 2 });
+    follow(&mut state);
+    assert_eq!(sizes(&state), BTreeMap::from([(1, 1365), (2, 1365), (3, 1366)]));
+    wish(&mut state, Wish::Move { first: 0, last: 9, to: 3 });
+    assert_eq!(follow(&mut state), 10);
+    assert_eq!(sizes(&state), BTreeMap::from([(1, 1355), (2, 1365), (3, 1376)]));
+    let refused = |wish| layout(&state, wish).unwrap_err().reason;
+    assert_eq!(refused(Wish::Scale(0)), Reason::InvalidValue);
+    assert_eq!(refused(Wish::Scale(257)), Reason::InvalidValue);
+    assert_eq!(refused(Wish::Split(4)), Reason::NotFound);
+    assert_eq!(refused(Wish::Merge { from: 1, into: 1 }), Reason::InvalidValue);
+    assert_eq!(refused(Wish::Move { first: 9, last: 4096, to: 1 }), Reason::InvalidValue);
+    assert_eq!(refused(Wish::Move { first: 9, last: 8, to: 1 }), Reason::InvalidValue);
+}
+
+#[test]
+fn a_wish_that_is_sent_again_is_the_same_one() {
+    let mut state = founded_with(2);
+    let split =
+        |state: &MetaState, id: &str| SetLayout { wish: id.to_owned(), ..layout(state, Wish::Split(1)).unwrap() };
+    let first = split(&state, "a");
+    assert!(!apply(&mut state, Command::SetLayout(first.clone())).unchanged);
+    let again = split(&state, "a");
+    assert!(state.has_heard("a") && again != first, "planned anew it would split once more");
+    assert!(apply(&mut state, Command::SetLayout(again)).unchanged);
+    assert_eq!(state.replicas().len(), 3);
+    let other = split(&state, "b");
+    assert!(!apply(&mut state, Command::SetLayout(other)).unchanged);
+    assert_eq!(state.replicas().len(), 4);
+    for number in 0..WISHES_KEPT_MAX {
+        let stop = SetLayout { wish: number.to_string(), ..layout(&state, Wish::Stop).unwrap() };
+        apply(&mut state, Command::SetLayout(stop));
+    }
+    assert!(!state.has_heard("a") && !state.has_heard("b") && state.has_heard("63"));
+}
+
+#[test]
+fn a_shard_that_was_merged_is_merged() {
+    let mut state = founded_with(3);
+    wish(&mut state, Wish::Merge { from: 3, into: 2 });
+    follow(&mut state);
+    assert_eq!(state.replicas().len(), 2);
+    let again = layout(&state, Wish::Merge { from: 3, into: 2 }).unwrap();
+    assert!(apply(&mut state, Command::SetLayout(again)).unchanged);
+    assert_eq!(layout(&state, Wish::Merge { from: 4, into: 2 }).unwrap_err().reason, Reason::NotFound);
+    assert_eq!(layout(&state, Wish::Merge { from: 0, into: 2 }).unwrap_err().reason, Reason::NotFound);
+}
+
+#[test]
+fn one_entry_decides() {
+    let mut state = founded_with(2);
+    wish(&mut state, Wish::Move { first: 0, last: 0, to: 2 });
+    let start = next_moves(&state).remove(0);
+    assert_eq!(start, StartMove { first: 0, last: 0, from: 1, to: 2 });
+    apply(&mut state, Command::StartMove(start));
+    assert_ne!(apply(&mut state, Command::StartMove(start)).refusal, 0, "its shards are taken");
+    let open = |job: &str| Command::OpenJob(OpenJob { job: Some(JobRow { id: job.into(), ..JobRow::default() }) });
+    let moving = u32::from(Reason::SlotMoving.number());
+    assert_eq!(apply(&mut state, open("j")).refusal, moving, "documents wait for slots");
+    let (epoch, decide) = (state.epoch(), |commit| Command::Decide(Decide { id: 1, commit, halt: String::new() }));
+    let settled = |shard| Command::Settled(MoveSettled { id: 1, shard });
+    assert!(apply(&mut state, settled(1)).unchanged, "nothing is decided");
+    assert!(!apply(&mut state, decide(true)).unchanged);
+    assert_eq!((owners(state.ranges())[0], state.epoch()), (2, epoch + 1));
+    assert!(apply(&mut state, decide(false)).unchanged, "the first decision stands");
+    assert_eq!(owners(state.ranges())[0], 2);
+    assert!(!apply(&mut state, settled(2)).unchanged);
+    assert!(apply(&mut state, settled(2)).unchanged && apply(&mut state, settled(7)).unchanged);
+    assert_eq!(state.moves().len(), 1);
+    apply(&mut state, settled(1));
+    assert!(state.moves().is_empty());
+    assert_eq!(apply(&mut state, open("j")).refusal, 0);
+    // A cancelled move is tried again, one that cannot be waits for an operator.
+    wish(&mut state, Wish::Move { first: 0, last: 0, to: 1 });
+    for (id, halt) in [(2, ""), (3, "shard 1 has another catalogue")] {
+        let start = next_moves(&state).remove(0);
+        apply(&mut state, Command::StartMove(start));
+        apply(&mut state, Command::Decide(Decide { id, commit: false, halt: halt.into() }));
+        for shard in [1, 2] {
+            apply(&mut state, Command::Settled(MoveSettled { id, shard }));
+        }
+    }
+    assert!(next_moves(&state).is_empty());
+    assert_eq!(
+        (state.halted(), state.slots_to_move(), owners(state.ranges())[0]),
+        ("shard 1 has another catalogue", 0, 2)
+    );
+    assert_eq!(MetaState::decode(&state.encode()).unwrap(), state);
+}
+
+#[test]
+fn a_later_wish_holds_whatever_is_under_way() {
+    let mut state = founded_with(2);
+    let there = |to| Wish::Move { first: 0, last: 0, to };
+    let decide = |id, commit| Command::Decide(Decide { id, commit, halt: String::new() });
+    wish(&mut state, there(2));
+    let next = next_moves(&state).remove(0);
+    apply(&mut state, Command::StartMove(next));
+    // It is on its way, and is to come back.
+    wish(&mut state, there(1));
+    apply(&mut state, decide(1, true));
+    for shard in [1, 2] {
+        apply(&mut state, Command::Settled(MoveSettled { id: 1, shard }));
+    }
+    assert_eq!(follow(&mut state), 1);
+    assert_eq!(owners(state.ranges())[0], 1);
+    // What is being carried when an operator stops arrives, and stays.
+    wish(&mut state, Wish::Scale(1));
+    let next = next_moves(&state).remove(0);
+    let count = (next.last - next.first + 1) as usize;
+    apply(&mut state, Command::StartMove(next));
+    wish(&mut state, Wish::Stop);
+    apply(&mut state, decide(3, true));
+    for shard in [1, 2] {
+        apply(&mut state, Command::Settled(MoveSettled { id: 3, shard }));
+    }
+    assert_eq!((follow(&mut state), sizes(&state)[&1]), (0, 2048 + count));
+}
+
+#[test]
+fn layouts_that_leave_slots_out_are_refused() {
+    let mut state = founded_with(2);
+    let good = layout(&state, Wish::Scale(3)).unwrap();
+    let spoil = |change: fn(&mut SetLayout)| {
+        let mut layout = good.clone();
+        change(&mut layout);
+        layout
+    };
+    for bad in [
+        spoil(|layout| layout.ranges.truncate(1)),
+        spoil(|layout| layout.ranges[1].first += 1),
+        spoil(|layout| layout.ranges[0].shard = 9),
+        spoil(|layout| layout.shards[0].shard = 4),
+        spoil(|layout| layout.shards[0].nodes.clear()),
+    ] {
+        assert_ne!(apply(&mut state, Command::SetLayout(bad)).refusal, 0);
+    }
+    assert_eq!(apply(&mut state, Command::SetLayout(good)).refusal, 0);
+}

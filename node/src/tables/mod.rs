@@ -1,0 +1,9 @@
+//! What the cluster knows of itself: nodes, shard map, catalogue versions, jobs. Pure, but for the meta group.
+
+pub mod command;
+pub mod group;
+pub mod layout;
+pub mod plan;
+pub mod state;
+pub mod survival;
+pub mod waits;

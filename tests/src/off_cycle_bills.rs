@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use num_traits::Zero;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
@@ -65,7 +64,7 @@ impl Pair {
             assert!(matches!(again, CommandOutcome::Refused(refusal) if refusal.reason == Reason::CycleRunning));
         }
         let now = self.billed(root, cycle);
-        let nothing = (Exact::zero(), Exact::zero());
+        let nothing = (Exact::ZERO, Exact::ZERO);
         if cause == Cause::Purchases {
             // What it comes to is the fold's matter; all bills of the cycle come to one, whatever was bought before.
             let grows = now.iter().all(|(payer, now)| now.0 >= before.get(payer).unwrap_or(&nothing).0);
@@ -100,7 +99,7 @@ impl Pair {
     fn billed(&self, root: &str, cycle: Cycle) -> BTreeMap<String, (Exact, Exact)> {
         let mut sums: BTreeMap<String, (Exact, Exact)> = BTreeMap::new();
         for body in self.issued.get(&(root.to_owned(), cycle)).into_iter().flatten() {
-            let sum = sums.entry(body.payer.to_string()).or_insert_with(|| (Exact::zero(), Exact::zero()));
+            let sum = sums.entry(body.payer.to_string()).or_insert_with(|| (Exact::ZERO, Exact::ZERO));
             sum.0 += exact(&body.total.to_string());
             sum.1 += exact(&body.charged().to_string());
         }
@@ -130,7 +129,7 @@ impl Pair {
             let refunds = self.refunds_of(root, cycle).filter(|refund| refund.payer == body.payer);
             let refunded: Exact = refunds.map(|refund| exact(&refund.payable.to_string())).total();
             let cost = billed[body.payer.as_str()].1.clone();
-            let expected = (&cost + refunded).max(cost.min(Exact::zero()));
+            let expected = (&cost + refunded).max(cost.min(Exact::ZERO));
             assert_eq!(now[&body.payer], expected, "what {} paid to {root} for {}", body.payer, cycle_name(cycle));
         }
     }
@@ -182,7 +181,7 @@ impl Pair {
         let known = self.ledger.roots.get_mut(root).expect("a known root");
         let given_back = known.given_back(&facts);
         let expected = exact(&amount).min(left.min(of_cycle - &given_back));
-        let noted = match expected > Exact::zero() {
+        let noted = match expected > Exact::ZERO {
             true => known.refund(&facts, &expected),
             false => BTreeMap::new(),
         };
@@ -190,7 +189,7 @@ impl Pair {
         let balances = balances.map(|own| (own.key.to_string(), exact(&own.change.to_string())));
         assert_eq!(balances.collect::<BTreeMap<String, Exact>>(), noted, "what a refund of {of:?} notes");
         let back = body.as_ref().map(|body| -exact(&body.payable.to_string()));
-        assert_eq!(back, Some(expected.clone()).filter(|back| *back > Exact::zero()), "of {of:?}");
+        assert_eq!(back, Some(expected.clone()).filter(|back| *back > Exact::ZERO), "of {of:?}");
         self.meet(match &back {
             Some(back) if *back < exact(&amount) => "refund cut",
             Some(_) => "refund",

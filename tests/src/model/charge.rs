@@ -3,7 +3,6 @@
 
 use std::ops::Range;
 
-use num_traits::Zero;
 use serde_json::Value;
 
 use super::calendar::time_of;

@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 
 use dashu_int::IBig;
 use dashu_ratio::RBig;
-use num_traits::{Signed, Zero};
+use num_traits::Signed;
 
 /// A number without limits and without error.
 pub type Exact = RBig;

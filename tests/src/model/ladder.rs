@@ -1,6 +1,5 @@
 //! What a quantity costs under a price: its slices (decisions 2, 5 and 8).
 
-use num_traits::Zero;
 use serde_json::{Value, json};
 
 use super::exact::{Exact, Total as _, exact, rounded, whole};

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use num_traits::Zero;
 use serde_json::{Value, json};
 
 use super::balance::parts;

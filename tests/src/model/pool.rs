@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use num_traits::Zero;
 use serde_json::Value;
 
 use super::exact::{Exact, Total as _, divided, rounded, rounded_by, whole};
@@ -113,7 +112,7 @@ impl PricedUse {
     pub fn alone(&self) -> Exact {
         match aggregation(&self.meter) {
             "sum" | "count" => self.lots.iter().map(|(_, size)| size).total(),
-            "maximum" => self.measure.buckets.iter().map(|(_, size)| size.clone()).max().unwrap_or_else(Exact::zero),
+            "maximum" => self.measure.buckets.iter().map(|(_, size)| size.clone()).max().unwrap_or_else(Exact::default),
             _ => self.measure.alone.clone(),
         }
     }

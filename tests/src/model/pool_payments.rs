@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use num_traits::Zero;
 use serde_json::Value;
 
 use super::balance::{of_months, parts as parts_of, payment_of};

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use num_traits::Zero;
 use serde_json::Value;
 
 use super::balance::{of_months, of_payer, of_year};

@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use num_traits::Zero;
-
 use super::balance::{of_year, parts};
 use super::calendar::{Cycle, cycle_name, months};
 use super::currency::exchange_of;

@@ -1,7 +1,6 @@
 //! What of an amount for a whole cycle holds where only a part of the cycle counts: limits that are prorated (decision
 //! 2). Fees, which have periods of their own, live in `subscriptions.rs`.
 
-use num_traits::Zero;
 use serde_json::Value;
 
 use super::calendar::{DAY, time_of};

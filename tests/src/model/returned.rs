@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use num_traits::Zero;
 use serde_json::Value;
 
 use super::balance::paid_by;

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use num_traits::Zero;
 use serde_json::Value;
 
 use super::calendar::{Cycle, DAY, cycle_of, start_of};

@@ -1,7 +1,6 @@
 //! A spend commitment by contract year: what a cycle retires of it, and what is missing when the year closes (section
 //! 3).
 
-use num_traits::Zero;
 use serde_json::Value;
 
 use super::limits::before_credits;

@@ -1,6 +1,5 @@
 //! Ladders that go on over a contract year of twelve cycles, from bill to bill.
 
-use num_traits::Zero;
 use serde_json::Value;
 
 use crate::model::balance::{of_payer, of_year};
@@ -127,7 +126,7 @@ pub fn climb(draft: &mut Draft<'_>, clause: &Value, of: &str, payer: Option<&str
             parts: LadderParts::anew(&whole),
             net: LadderParts::anew(&whole),
             steps,
-            moved: Exact::zero(),
+            moved: Exact::ZERO,
         };
     }
     let cycle = months(draft.cycle);

@@ -303,6 +303,8 @@ impl HierarchyDocument {
         let mut seen: BTreeMap<&AccountId, Vec<&AccountDocument>> = BTreeMap::new();
         for (index, account) in self.accounts.iter().enumerate() {
             let place = rows.index(index);
+
+            // A row may name only declared payers and groups.
             if let Some(payer) = account.payer.as_ref().filter(|payer| !payers.contains(payer)) {
                 let message = format!("payer '{payer}' of account '{}' is not a payer here", account.id);
                 let known = payers.iter().map(AccountId::as_str);
@@ -317,6 +319,8 @@ impl HierarchyDocument {
                 let known = groups.iter().map(|group| group.as_str());
                 problems.error(&place.key("group"), message, spelling.help(group.as_str(), known, "add it to groups"));
             }
+
+            // Its dates must be in order, and a change cannot precede the first cycle.
             let period = account.period();
             if period.from >= period.until {
                 let message = format!("membership of account '{}' ends before it begins", account.id);
@@ -326,6 +330,8 @@ impl HierarchyDocument {
                 let message = format!("cycle is before the hierarchy's first, {}", self.cycles.first);
                 problems.error(&place.key("since"), message, "name that cycle or a later one");
             }
+
+            // The rows of one account must agree with each other.
             let earlier = seen.entry(&account.id).or_default();
             if earlier.len() > PERIODS_PER_ACCOUNT_MAX {
                 // Told already, and each further row would be compared with all of them.

@@ -91,6 +91,8 @@ impl Hierarchy {
                 format!("'{root}' begins with {}; the earliest possible date is {}", self.first, self.first.start());
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         }
+
+        // The payer and the group must exist in this hierarchy.
         let named = payer.unwrap_or_else(|| if self.payers.contains(root) { root } else { &self.payers[0] });
         let missing = |what: &str, name: &str| {
             let detail = format!("'{root}' has no {what} '{name}'; add it to its hierarchy first, or name another");
@@ -107,6 +109,8 @@ impl Hierarchy {
         };
         let term = Term { since, payer: payer as u16, group };
         let begun = Period { from: at, until: OPEN };
+
+        // A new account has no history to conflict with.
         let place = match self.accounts.binary_search_by(|account| account.id.cmp(id)) {
             Err(place) => {
                 let account = Account { id: id.clone(), periods: Some([begun].into()), terms: Terms::One(term) };
@@ -115,12 +119,16 @@ impl Hierarchy {
             }
             Ok(place) => place,
         };
+
+        // A returning account must have ended its last membership.
         let account = &self.accounts[place];
         let mut periods = account.periods().map_or_else(|| vec![ALWAYS], <[Period]>::to_vec);
         if let Some(last) = periods.last().filter(|last| at < last.until) {
             let detail = format!("account '{id}' belongs to '{root}' from {} to {} already", last.from, last.until);
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
+
+        // Another payer or group must not rewrite a cut cycle or precede the latest term.
         let latest = *account.terms.as_slice().last().expect("an account has a term");
         if (latest.payer, latest.group) != (term.payer, term.group) {
             let earliest = open.max(latest.since);
@@ -136,6 +144,7 @@ impl Hierarchy {
             terms.push(term);
             self.accounts[place].terms = Terms::Many(terms.into());
         }
+
         periods.push(begun);
         self.accounts[place].periods = Some(periods.into());
         Ok(())

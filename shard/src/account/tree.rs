@@ -366,12 +366,16 @@ impl Hierarchy {
         };
         let payer_of = |account: &Account| &self.payers[usize::from(term_of(account).payer)];
         let group_of = |account: &Account| self.groups.get(usize::from(term_of(account).group));
+
+        // The document declares only the payers and groups in use.
         let payers: Vec<AccountId> =
             self.accounts.iter().filter(|own| *payer_of(own) == own.id).map(|own| own.id.clone()).collect();
         let default = if payers.contains(&self.root) { Some(&self.root) } else { payers.first() };
         let mut groups: Vec<GroupName> = self.accounts.iter().filter_map(group_of).cloned().collect();
         groups.sort();
         groups.dedup();
+
+        // Each membership period gets a row, unless the rest of the document implies it.
         let mut accounts = Vec::with_capacity(self.accounts.len());
         for account in &self.accounts {
             let (payer, group) = (payer_of(account), group_of(account));
@@ -395,6 +399,7 @@ impl Hierarchy {
                 ),
             }
         }
+
         HierarchyDocument {
             kind: HierarchyKind::Hierarchy,
             root: self.root.clone(),

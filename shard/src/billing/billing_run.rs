@@ -48,6 +48,8 @@ impl Cycles {
         let refuse = |reason, detail: String| Err(Refusal::new(reason, detail));
         let cycle = run.cycle;
         self.check_in_memory(cycle)?;
+
+        // A repeated request gets its first answer; any other waits for the run in progress.
         if let Some(running) = &self.run {
             if running.cycle == cycle && running.cause == run.cause {
                 return Ok(Step { now: running.clone(), changed: false });
@@ -60,6 +62,7 @@ impl Cycles {
         {
             return Ok(Step { now: known, changed: false });
         }
+
         // What was bought in the running cycle does not wait until the one before is closed.
         let last = if run.cause == Cause::Purchases { self.open.next() } else { self.open };
         if cycle < self.first || cycle > last {
@@ -79,6 +82,8 @@ impl Cycles {
             let detail = format!("recent months have {OFF_CYCLE_MAX} bills outside closes; later closes make room");
             return refuse(Reason::LimitReached, detail);
         }
+
+        // Record the progress, so that the same cause does not start a second run.
         match run.cause {
             // A cycle whose cut was taken back counts again, and what came late meanwhile is billed after its close.
             Cause::Asked | Cause::Late if run.interim => {}

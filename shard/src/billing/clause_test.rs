@@ -52,6 +52,8 @@ fn every_clause_says_what_it_did() {
         assert_eq!(sentences(&clauses(list).usage(usage).fold()), expected);
     }
     let box100 = &["a ec2 box - 100"];
+
+    // These clauses change what usage costs.
     check(
         json!({"mechanism": "private_rate", "scope": {"service": "ec2"}, "tiers": [{"up_to": "60", "rate": "0.5"}, {"rate": "2"}]}),
         box100,
@@ -83,6 +85,8 @@ fn every_clause_says_what_it_did() {
             "USD -2: clause c1 \"bigger is cheaper\" takes off 2 percent of USD 100 left of box by the lines below, band 2 above 100",
         ],
     );
+
+    // Balances, fees and tax follow each other on one bill.
     check(
         json!([
             {"mechanism": "credit", "amount": "5"},
@@ -108,6 +112,8 @@ fn every_clause_says_what_it_did() {
             "USD 2: clause c8 \"VAT\" charges 10 percent tax on USD 20 of support",
         ],
     );
+
+    // The maximum applies before the minimum, whatever their order in the contract.
     check(
         json!([{"mechanism": "minimum", "amount": "120"}, {"mechanism": "maximum", "amount": "90"}]),
         box100,

@@ -351,6 +351,8 @@ impl Reader<'_> {
         }
         let unpriced = wire.unpriced.iter().map(|own| self.unpriced(own, &dimensions)).collect::<Result<_, _>>()?;
         let balances = wire.balances.iter().map(|own| self.balance(own)).collect::<Result<_, _>>()?;
+
+        // Only some bills have the following parts.
         let contract = match &wire.contract {
             Some(version) => Some(ContractVersion { effective: cycle(version.effective)?, hash: hash(&version.hash)? }),
             None => None,
@@ -519,6 +521,8 @@ impl Reader<'_> {
             }
             _ => return Err(malformed("an unknown source")),
         };
+
+        // References must stay inside the body, and a slice must name an earlier line.
         let inside = |place: Option<u32>, count: usize| place.is_none_or(|place| (place as usize) < count);
         let good = inside(wire.item, self.wire.items.len())
             && inside(wire.pool, self.wire.pools.len())

@@ -128,6 +128,8 @@ impl UsageStage<'_> {
                 }
             }
         };
+
+        // Group the members that can be added up before they are converted.
         let mut kinds: BTreeMap<(Convert, u32, Aggregation, Option<Bucket>), Vec<usize>> = BTreeMap::new();
         for (place, index) in members.iter().enumerate() {
             let used = &self.used[*index];
@@ -142,6 +144,8 @@ impl UsageStage<'_> {
             let kind = (self.catalogue.sku(used.sku).convert, meter.scale, aggregation, bucket);
             kinds.entry(kind).or_default().push(place);
         }
+
+        // Plain sums only change scale. Any other group is converted as a whole and then shared out.
         let mut units = vec![0; members.len()];
         for ((convert, scale, aggregation, _), places) in &kinds {
             let series: Vec<_> = places.iter().map(|place| &self.used[members[*place]].measured).collect();
@@ -164,6 +168,8 @@ impl UsageStage<'_> {
                 units[*place] = part;
             }
         }
+
+        // The price rounds the total, and the members share the result pro rata.
         if let Some((decimals, mode)) = price.round_units {
             let total = units.iter().try_fold(0i128, |sum, part| sum.checked_add(*part)).ok_or_else(overflow)?;
             if total != 0 {

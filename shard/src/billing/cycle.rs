@@ -411,6 +411,8 @@ impl Cycles {
     /// Why a cycle that is not cut cannot be.
     pub fn check_cut(&self, cycle: CycleId, asked: &CutRequest) -> Result<(), Refusal> {
         let refuse = |reason, detail: String| Err(Refusal::new(reason, detail));
+
+        // Only a cycle of this hierarchy can be cut, and only after its end.
         if cycle < self.first {
             return refuse(
                 Reason::CycleNotOpen,
@@ -427,6 +429,8 @@ impl Cycles {
         if cycle == CycleId::LAST {
             return refuse(Reason::LimitReached, format!("cycle {cycle} is the last that is kept; none follows it"));
         }
+
+        // Cycles close oldest first, and never while other bills are being made.
         if cycle > self.open {
             return refuse(
                 Reason::CloseOldestFirst,
@@ -442,6 +446,8 @@ impl Cycles {
             return refuse(Reason::CloseOldestFirst, detail);
         }
         self.check_billable(cycle, asked.stamp)?;
+
+        // Only an automatic close waits for the grace period.
         if asked.manual {
             return Ok(());
         }

@@ -133,6 +133,8 @@ fn nothing_left(billed: &BillBody, input: &FoldInput<'_>) -> BillBody {
 /// Charges that did not change have no line. Shared pools are those of the whole cycle and are left out.
 pub fn difference(now: &BillBody, earlier: &[&BillBody], interim: bool) -> Result<BillBody, FoldError> {
     let overflow = || FoldError::Overflow { what: format!("the difference for payer {}", now.payer) };
+
+    // Subtract the earlier bills from the new one, charge by charge and item by item.
     let mut order: Vec<Charge> = Vec::new();
     let mut numbers: BTreeMap<Charge, Numbers> = BTreeMap::new();
     let mut slices: BTreeMap<Charge, Charge> = BTreeMap::new();
@@ -169,12 +171,15 @@ pub fn difference(now: &BillBody, earlier: &[&BillBody], interim: bool) -> Resul
             }
         }
     }
+
     // Stable: within a stage the new bill's order, then what only earlier bills had.
     order.sort_by_key(|charge| now.stages.iter().position(|stage| *stage == charge.stage).unwrap_or(usize::MAX));
     order.retain(|charge| {
         let sum = &numbers[charge];
         !sum.amount.is_zero() || sum.quantity.is_some_and(|quantity| !quantity.is_zero())
     });
+
+    // The remaining charges become lines, with new numbers for lines, items and slices.
     let used: Vec<&(SeriesKey, SkuId)> = {
         let mut used: Vec<_> = order.iter().filter_map(|charge| charge.item.as_ref()).collect();
         used.sort_by(|a, b| (&a.0.account, &a.1, &a.0.dimensions).cmp(&(&b.0.account, &b.1, &b.0.dimensions)));
@@ -208,6 +213,8 @@ pub fn difference(now: &BillBody, earlier: &[&BillBody], interim: bool) -> Resul
             slice: slice.filter(|slice| *slice < id),
         }
     });
+
+    // A balance moves only by what the earlier bills have not posted.
     let mut balances = now.balances.clone();
     for own in earlier.iter().flat_map(|body| &body.balances) {
         let known = balances.iter_mut().find(|balance| balance.key == own.key);
@@ -221,6 +228,7 @@ pub fn difference(now: &BillBody, earlier: &[&BillBody], interim: bool) -> Resul
     }
     balances.retain(|balance| !balance.change.is_zero());
     balances.sort_by(|one, other| one.key.cmp(&other.key));
+
     let unpriced = unpriced(now, earlier).ok_or_else(overflow)?;
     let body = BillBody {
         difference: Some(Difference {
@@ -236,6 +244,7 @@ pub fn difference(now: &BillBody, earlier: &[&BillBody], interim: bool) -> Resul
         payable,
         ..now.clone()
     };
+
     let whole = checked_sum(body.lines.iter().map(|line| line.amount)).ok_or_else(overflow)?;
     let due = if body.exchange.is_some() { total } else { payable };
     assert!(whole == due, "all lines of a difference sum to its payable, or to what is converted");

@@ -159,6 +159,7 @@ fn sentence(body: &BillBody, line: &Line) -> String {
     let catalogue = format!("catalogue {} from {}", body.catalogue.name, body.catalogue.effective);
     let start = format!("line {}: {currency} {amount}", line.id);
     match &line.source {
+        // Usage lines cite their price or pool.
         Source::FreeUnits { price } => {
             format!("{start}: {quantity} {unit} of {sku} are free units of price {price} ({catalogue})")
         }
@@ -196,6 +197,8 @@ fn sentence(body: &BillBody, line: &Line) -> String {
                 format!("{start} of what {sku} was beyond the maximum {currency} {most} of price {price} ({catalogue})")
             }
         },
+
+        // Fees and clauses come from the contract.
         Source::Fee { fee, subscription, of, part } => {
             let days = |period: &Period| (period.until.0 - period.from.0) / DAY;
             let span = match (of == part, of.from == of.until) {
@@ -232,6 +235,8 @@ fn sentence(body: &BillBody, line: &Line) -> String {
             let what = if text.as_ref() == clause.as_str() { String::new() } else { format!(" \"{text}\"") };
             format!("{start}: clause {clause}{what} {} ({contract})", clause_sentence(body, line))
         }
+
+        // Rounding and refunds concern a whole bill.
         Source::Rounding => format!(
             "{start}: rounds the exact total {currency} {} to the payable {currency} {}",
             body.total,
@@ -258,6 +263,8 @@ fn contract_of(body: &BillBody) -> String {
 /// What a clause does, from its verb on.
 fn clause_sentence(body: &BillBody, line: &Line) -> String {
     let Source::Clause { base, tier, drawn, text, .. } = &line.source else { return String::new() };
+
+    // A reserved text marks an adjustment to earlier bills, whatever the stage.
     if text.as_ref() == ALREADY_REFUNDED {
         return format!("keeps what refunds have paid back before of {} {base} that come back", body.priced_in());
     }
@@ -273,6 +280,7 @@ fn clause_sentence(body: &BillBody, line: &Line) -> String {
     if text.as_ref() == AT_RATE_OF_THEN {
         return format!("makes {} {base} worth what was paid, {text}", body.priced_in());
     }
+
     let (currency, item) = (body.priced_in(), body.item(line));
     let unit = item.map_or("", |item| &*item.unit);
     let sku = item.map_or("", |item| item.sku.as_str());
@@ -282,6 +290,7 @@ fn clause_sentence(body: &BillBody, line: &Line) -> String {
     let verb = if line.amount > Money::ZERO { "adds" } else { "takes off" };
     let tier = tier.as_ref();
     match (line.stage, line.quantity) {
+        // Usage commitments and lines with a quantity come first.
         (Stage::UsageCommitment, quantity) => match (tier, quantity) {
             (Some(tier), quantity) => {
                 let units = quantity.map(|quantity| format!("{quantity} {unit} of ")).unwrap_or_default();
@@ -306,6 +315,8 @@ fn clause_sentence(body: &BillBody, line: &Line) -> String {
             let before = year_sentence(body, line);
             format!("{verb} {quantity} {unit} of {sku} at {rate} each{range} in place of {base}{before}")
         }
+
+        // The other lines have only an amount, so their stage chooses the wording.
         (Stage::Volume, None) => {
             let range = tier.map(|tier| range(tier, "band")).unwrap_or_default();
             let before = year_sentence(body, line);
@@ -344,6 +355,8 @@ fn clause_sentence(body: &BillBody, line: &Line) -> String {
             let service = item.map_or("", |item| item.series.service.as_str());
             format!("charges {share} percent tax on {base} of {service}")
         }
+
+        // Any remaining line is a fixed amount or a percentage.
         (_, None) if line.rate.is_none() => {
             format!("{verb} a part of a fixed amount; {base} was left of {sku} by the lines below")
         }

@@ -109,6 +109,7 @@ pub(super) fn idle_series<'a>(input: &FoldInput<'a>, contract: &'a Contract) -> 
     for subscription in &contract.subscriptions {
         let Some(taker) = taker(input, subscription) else { continue };
         let account = &taker.entry.id;
+
         // A later catalogue may have dropped what an earlier one had; then nothing is due.
         let (sku, reason, parts) = match &subscription.what {
             SubscribedItem::Fee(id, quantity) => {
@@ -128,6 +129,7 @@ pub(super) fn idle_series<'a>(input: &FoldInput<'a>, contract: &'a Contract) -> 
         let Some((meter, place)) = places.entry(sku).or_insert_with(|| catalogue.series_of(sku, account)) else {
             continue;
         };
+
         // What comes back stands apart, so that no discount looks at it a second time.
         let back = parts.iter().filter(|part| part.returned.is_some());
         let back = back.flat_map(|part| match input.without_history {
@@ -137,6 +139,8 @@ pub(super) fn idle_series<'a>(input: &FoldInput<'a>, contract: &'a Contract) -> 
             }
         });
         let back = back.map(|payer| (ChargeReason::Returned, payer));
+
+        // Several subscriptions to the same item share one series.
         for (reason, payer) in std::iter::once((reason, taker.payer)).chain(back) {
             if known.insert((reason, sku, account, taker.group, payer)) {
                 let series = SeriesKey { account: account.clone(), dimensions: place.dimensions.clone() };

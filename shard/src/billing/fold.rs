@@ -137,6 +137,7 @@ fn drafts<'a>(
     charged: &mut UsageCharges<'a>,
     others: impl Iterator<Item = &'a AccountId>,
 ) -> Result<Vec<Draft<'a>>, FoldError> {
+    // Count each payer's usage lines first, so that one allocation holds them.
     let mut lines: BTreeMap<&'a AccountId, usize> = BTreeMap::new();
     charged.charges.iter().for_each(|charge| *lines.entry(used[charge.item].payer).or_default() += 1);
     let with_room = |(payer, lines)| {
@@ -145,6 +146,8 @@ fn drafts<'a>(
         (payer, draft)
     };
     let mut drafts: BTreeMap<&'a AccountId, Draft<'a>> = lines.into_iter().map(with_room).collect();
+
+    // Charges come in the order of their series, so one pass turns them into lines.
     let mut charges = std::mem::take(&mut charged.charges).into_iter().peekable();
     for (index, used) in used.iter().enumerate() {
         let is_idle = (!used.measured.is_used() || charged.dropped.contains_key(&index))
@@ -169,12 +172,15 @@ fn drafts<'a>(
             draft.add(item, line)?;
         }
     }
+
+    // A payer without usage may still need a bill.
     for own in std::mem::take(&mut charged.returned) {
         drafts.entry(own.payer).or_insert_with(|| Draft::new(own.payer)).returned.push(own);
     }
     for payer in others {
         drafts.entry(payer).or_insert_with(|| Draft::new(payer));
     }
+
     // That a year is settled is noted also where its last cycle charges nothing: on any bill that there is.
     let is_note = |draw: &&Draw<'_>| draw.balance.kind == BalanceKind::PoolMinimum;
     let (notes, others): (Vec<_>, Vec<_>) = charged.draws.iter().partition(is_note);
@@ -205,6 +211,8 @@ impl BillBuilder<'_> {
         let FoldInput { hierarchy, cycle, catalogue, .. } = *self.input;
         let Draft { payer, items, charges, mut lines, net, balances, .. } = draft;
         let overflow = || FoldError::Overflow { what: format!("the bill of payer {payer}") };
+
+        // The exact total becomes the payable by conversion or by rounding.
         let total = checked_sum(lines.iter().map(|line| line.amount)).ok_or_else(overflow)?;
         let by_item = checked_sum(net).ok_or_else(overflow)?;
         assert!(total == by_item, "lines and items sum to the same total");
@@ -216,6 +224,8 @@ impl BillBuilder<'_> {
         let whole = checked_sum(lines.iter().map(|line| line.amount)).ok_or_else(overflow)?;
         let due = if exchange.is_some() { total } else { payable };
         assert!(whole == due, "all lines sum to the payable, or to what is converted");
+
+        // The bill lists only the pools of its own lines, numbered in order of first use.
         let mut pools = Vec::new();
         let mut places = BTreeMap::new();
         for line in &mut lines {
@@ -226,6 +236,7 @@ impl BillBuilder<'_> {
                 })
             });
         }
+
         Ok(BillBody {
             root: hierarchy.root.clone(),
             payer: payer.clone(),

@@ -394,17 +394,20 @@ proptest! {
             }
         }
         let list = case.fold().remove(0);
+
         // Quantities come back whole, each account's within a step a line.
         let counted: i128 = case.usage.iter().map(|row| row.2.0).sum();
         let billed: i128 = list.lines.iter().filter_map(|line| line.quantity).map(|q| q.0).sum();
         prop_assert_eq!(counted, billed);
         prop_assert!(list.lines.iter().all(|line| line.amount >= Money::ZERO || line.kind() == LineKind::Rounding));
+
         // Any order of counters gives the same bill.
         let turn = shuffle as usize % case.usage.len();
         case.usage.rotate_left(turn);
         prop_assert_eq!(&case.fold()[0], &list);
         case.usage.reverse();
         prop_assert_eq!(&case.fold()[0], &list);
+
         // A contract only lowers, and never below zero, for every series.
         let case = case.clauses(json!([
             {"id": "flat", "mechanism": "private_rate", "scope": {}, "rate": format!("0.{private:03}")},

@@ -74,6 +74,8 @@ impl MeasuredSeries {
             _ if sum < 0 && meter.aggregation != Aggregation::Level => {
                 Err((whole(0, sum, 0), UnpricedReason::BelowZero))
             }
+
+            // The counters alone answer these aggregations.
             Aggregation::Sum | Aggregation::Count => plain(sum),
             Aggregation::Maximum => plain(counters.iter().map(|counter| counter.value).max().unwrap_or(0)),
             Aggregation::Percentile95 => {
@@ -82,6 +84,8 @@ impl MeasuredSeries {
                 let value = i128::try_from(percentile_95(values, intervals(cycle, meter.bucket))).unwrap_or(i128::MAX);
                 Ok(whole(value, value, sum))
             }
+
+            // The others need the observations of single records.
             Aggregation::Latest => plain(observations().last().map_or(0, |entry| entry.value)),
             Aggregation::Unique => plain(observation::values(&observations()).count() as i128),
             Aggregation::Level => {
@@ -102,6 +106,8 @@ impl MeasuredSeries {
                     };
                     (whole(0, sum, 0), reason)
                 })?;
+
+                // The bill shows the average level over the cycle.
                 let length = I256::from(cycle.end().0 - cycle.start().0);
                 let shown = divide(I256::from(integral), length, Rounding::HalfUp);
                 Ok(whole(integral, i128::try_from(shown).unwrap_or(i128::MAX), integral))

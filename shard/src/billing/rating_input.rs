@@ -30,12 +30,14 @@ pub(super) fn gather<'a>(input: &FoldInput<'a>, counters: &mut [Counter<'a>]) ->
     let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
     // By value too, so that the order in which two counters of one bucket come cannot matter.
     counters.sort_by(|a, b| a.series.cmp(b.series).then(a.bucket.cmp(&b.bucket)).then(a.value.cmp(&b.value)));
+
     let mut used: Vec<PricedSeries<'a>> = Vec::with_capacity(counters.len());
     let mut selectors = Vec::new();
     let mut unpriced = UnpricedByPayer::new();
     let mut known: Option<(&AccountId, &'a AccountId, Option<_>, Option<&[Period]>)> = None;
     let mut at = 0;
     while at < counters.len() {
+        // Take the counters of one series. Series of one account share one lookup in the hierarchy.
         let first = counters[at];
         let end = at + counters[at..].iter().take_while(|counter| counter.series == first.series).count();
         let account = &first.series.account;
@@ -47,6 +49,8 @@ pub(super) fn gather<'a>(input: &FoldInput<'a>, counters: &mut [Counter<'a>]) ->
             }
         };
         known = Some((account, payer, group, periods));
+
+        // Measure the series over the whole cycle.
         let mut sum = (0i128, 0u64);
         for counter in &counters[at..end] {
             let value = sum.0.checked_add(counter.value);
@@ -64,6 +68,8 @@ pub(super) fn gather<'a>(input: &FoldInput<'a>, counters: &mut [Counter<'a>]) ->
         if meter.chooses_tiers && wrong.is_none() {
             selectors.push(TierSelector { account: account.as_str(), payer, group, measured: measured.clone() });
         }
+
+        // Usage without a SKU or a valid measure is reported as unpriced.
         let series = first.series;
         let mut settle = |sku: Option<SkuIndex>, measured: MeasuredSeries, records: u64| {
             let reason = match sku {
@@ -87,6 +93,8 @@ pub(super) fn gather<'a>(input: &FoldInput<'a>, counters: &mut [Counter<'a>]) ->
                 _ => {}
             }
         };
+
+        // SKUs for certain hours split the series; otherwise one SKU prices all of it.
         if meter.names_hours && wrong.is_none() {
             for (sku, part) in by_hours(catalogue, cycle, &mut counters[at..end]) {
                 let part = at + part.start..at + part.end;

@@ -56,6 +56,8 @@ impl UsageStage<'_> {
             .iter()
             .map(|series| power_of_ten(crate::base::money::SCALE - self.catalogue.meter(series.meter).scale))
             .collect();
+
+        // Each record first uses up the free allowance; its rest is priced within the limits per record.
         let mut left = Allowance { records: rule.free, amount: rule.free_amount.map(|amount| amount.0) };
         let mut sums = vec![Sum::default(); members.len()];
         // An amount in steps of 10^-12, in those of a product with a rate.
@@ -74,6 +76,8 @@ impl UsageStage<'_> {
             own.charged += charged;
             own.exact += rule.maximum.map_or(cost, |most| cost.min(exact(most)));
         }
+
+        // Rounding happens once a member, not once a record.
         let first = self.charges.len();
         let mut slice = Slice { tier: 0, quantity: Quantity::ZERO, amount: Money::ZERO };
         let mut amounts = Vec::with_capacity(sums.len());
@@ -84,6 +88,8 @@ impl UsageStage<'_> {
             slice.amount = slice.amount.checked_add(amount).ok_or_else(overflow)?;
             amounts.push(amount);
         }
+
+        // Free and charged units get separate lines.
         let (source, rate) = self.priced((price, &price.ladder), &slice, pool);
         for ((item, own), amount) in members.iter().copied().zip(&sums).zip(amounts) {
             if own.free != 0 {
@@ -95,6 +101,8 @@ impl UsageStage<'_> {
                 self.charges.push(ChargePart { item, source, quantity, rate, amount: amount.0, pool });
             }
         }
+
+        // The price's own minimum and maximum apply to the whole pool.
         let brought = self.amounts(members, None);
         sum(&brought).ok_or_else(overflow)?;
         let charged: Vec<i128> = sums.iter().map(|own| own.charged).collect();

@@ -37,6 +37,8 @@ pub fn refund(billed: &BillBody, others: &[BillBody], posted: &Balances, asked: 
     if amount <= Money::ZERO {
         return None;
     }
+
+    // The refund takes the header of the bill and has one negative line.
     let line = Line {
         id: 1,
         stage: Stage::Rounding,

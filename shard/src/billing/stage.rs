@@ -51,6 +51,7 @@ impl<'a> Terms<'a> {
                     self.draft_of(known.unwrap_or_else(|| self.payer_of(None)), drafts);
                 }
             }
+
             match &clause.mechanism {
                 Mechanism::PrivateRate(rate) => {
                     for draft in drafts.iter_mut() {

@@ -149,6 +149,8 @@ impl<'a> Terms<'a> {
         if left <= Money::ZERO {
             return self.charge_missing(clause, (&balance, credit.amount), credit.owner.as_ref(), drafts);
         }
+
+        // The credit pays only its owner's bill and, unless it is shared, only its owner's charges.
         let payer = credit.owner.as_ref().map(|owner| self.payer_of(Some(owner)));
         let may_use = |account: &AccountId| credit.sharing || credit.owner.as_ref() == Some(account);
         let mut places: Vec<ItemPlace> = Vec::new();
@@ -166,6 +168,8 @@ impl<'a> Terms<'a> {
                 Eligible { account: self.account(draft, *item), service, net: draft.net[*item] }
             })
             .collect();
+
+        // Pay the charges in the credit's order until it runs out.
         let order = credit.order(&eligible).ok_or_else(overflow)?;
         let mut lines: Vec<(ItemPlace, DerivedLine)> = Vec::new();
         for index in order {
@@ -177,6 +181,8 @@ impl<'a> Terms<'a> {
             left = left.checked_sub(part).ok_or_else(overflow)?;
             lines.push((place, DerivedLine { base: net, drawn: true, amount: -part, ..DerivedLine::default() }));
         }
+
+        // Post the draws to the balance; the lines follow the order of the bill.
         for ((draft, _), line) in &lines {
             drafts[*draft].draw(&balance, before, -line.amount).ok_or_else(overflow)?;
         }
@@ -225,6 +231,7 @@ impl<'a> Terms<'a> {
         let overflow = || overflow(clause);
         let balance = BalanceKey::new(BalanceKind::Prepayment, clause.id.as_str());
         let before = self.used_of(&balance);
+
         // What of its purchase was paid back pays for nothing any more, nor does what comes back of what it had paid
         // for.
         let purchase = BalanceKey::new(BalanceKind::Purchase, clause.id.as_str());
@@ -236,6 +243,8 @@ impl<'a> Terms<'a> {
         let bought = bought.ok_or_else(overflow)?;
         let buyer = prepayment.purchase.as_ref().and_then(|purchase| purchase.payer.as_ref());
         let left = self.round_down(self.left_of(&balance, bought, drafts).ok_or_else(overflow)?);
+
+        // One settlement covers the open charges of all bills.
         let group: Vec<usize> = (0..drafts.len()).collect();
         let places = self.owing(drafts, &group, |draft| self.all_items(clause, draft));
         let nets: Vec<i128> = places.iter().map(|(draft, item)| drafts[*draft].net[*item].0).collect();
@@ -246,6 +255,8 @@ impl<'a> Terms<'a> {
         if settled.is_zero() {
             return self.charge_missing(clause, (&balance, bought), buyer, drafts);
         }
+
+        // The items share the settlement in proportion to their charges.
         let charges = self.divided(settled, &nets);
         let paid = self.divided(drawn, &charges);
         for ((place, charge), paid) in places.iter().zip(charges).zip(paid) {

@@ -50,6 +50,7 @@ impl<'a> Terms<'a> {
     ) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
         for draft in drafts.iter_mut() {
+            // Sum the spend under the account that bears its fee.
             let mut bases: BTreeMap<AccountId, PercentBase> = BTreeMap::new();
             for item in self.items_of_now(clause, draft) {
                 let bearer = match fee.per {
@@ -67,6 +68,8 @@ impl<'a> Terms<'a> {
                 self.share_of_accounts(clause, fee, bases, draft)?;
                 continue;
             }
+
+            // Each tier and the minimum get a line. An interim bill does not charge the minimum.
             for (bearer, base) in bases {
                 let mut parts = fee.parts(base.sum, self.cycle).ok_or_else(overflow)?;
                 parts.retain(|part| part.tier.is_some() || !self.interim);
@@ -82,6 +85,7 @@ impl<'a> Terms<'a> {
                         derived(clause, DerivedLine { base: part.base, rate, tier, amount, ..DerivedLine::default() });
                     charge = Some(draft.charge(&bearer, &fee.service, &clause.id, line)?);
                 }
+
                 // What a minimum adds is no percentage of anything.
                 let of_tiers = parts.iter().filter(|part| part.tier.is_some()).map(|part| part.amount);
                 if let Some(charge) = charge {
@@ -174,6 +178,8 @@ impl<'a> Terms<'a> {
         drafts: &mut Vec<Draft<'a>>,
     ) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
+
+        // A flat amount is charged once; a percentage applies to every bill.
         let (share, itemised) = match own.how {
             Custom::Share { share, itemised } => (share, itemised),
             Custom::Flat(flat) => {
@@ -185,6 +191,7 @@ impl<'a> Terms<'a> {
                 return Ok(());
             }
         };
+
         for draft in drafts.iter_mut() {
             let items = self.items_of_now(clause, draft);
             let parts: Vec<(usize, Money)> = items.iter().map(|item| (*item, draft.net[*item])).collect();
@@ -205,6 +212,8 @@ impl<'a> Terms<'a> {
                 }
                 continue;
             }
+
+            // Without itemising, one account bears the percentage of the whole sum.
             let base = checked_sum(parts.iter().map(|(_, net)| *net)).ok_or_else(overflow)?;
             let exact = base.share(share).ok_or_else(overflow)?;
             let amount = self.round(exact).ok_or_else(overflow)?;

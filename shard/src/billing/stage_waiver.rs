@@ -30,6 +30,7 @@ impl Terms<'_> {
     pub(super) fn waiver(&self, clause: &Clause, waiver: &Waiver, drafts: &mut [Draft<'_>]) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
         for group in self.together(waiver.per, drafts) {
+            // Source usage earns the waiver and target usage receives it; both share one numbering of accounts.
             let sources = self.sources(waiver, &group, drafts).ok_or_else(overflow)?;
             let slices = self.targets(clause, &group, drafts).ok_or_else(overflow)?;
             let owners = slices.iter().map(|slice| self.account(&drafts[slice.place.0], slice.place.1).clone());
@@ -37,6 +38,8 @@ impl Terms<'_> {
                 sources.keys().map(|(_, account)| account.clone()).chain(owners).collect();
             let places: BTreeMap<&AccountId, usize> =
                 accounts.iter().enumerate().map(|(place, account)| (account, place)).collect();
+
+            // Split the target usage by time.
             let mut lots: Vec<Lot> = Vec::new();
             for (index, slice) in slices.iter().enumerate() {
                 let account = places[self.account(&drafts[slice.place.0], slice.place.1)];
@@ -50,6 +53,7 @@ impl Terms<'_> {
                     price: slice.price,
                 }));
             }
+
             // The whole cycle is one period, or each of its hours.
             let mut periods: BTreeMap<u32, Vec<(usize, i128)>> = BTreeMap::new();
             for ((hour, account), quantity) in &sources {
@@ -60,6 +64,8 @@ impl Terms<'_> {
             for lot in lots {
                 by_period.entry(if waiver.hourly { lot.begins / 60 } else { 0 }).or_default().push(lot);
             }
+
+            // An entitlement waives only usage of its own period.
             let mut taken: BTreeMap<usize, i128> = BTreeMap::new();
             for (period, entitled) in periods {
                 let Some(lots) = by_period.get_mut(&period) else { continue };

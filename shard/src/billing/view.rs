@@ -365,6 +365,8 @@ impl LineView {
     /// One line of a body.
     pub fn new(body: &BillBody, line: &Line) -> LineView {
         let item = body.item(line);
+
+        // The view shows the tier apart from the rest of the source.
         let (tier, made_by) = match &line.source {
             Source::FreeUnits { price } => (None, MadeBy::FreeUnits { price: price.clone() }),
             Source::FreePool { pool } => (None, MadeBy::FreePool { pool: pool.clone() }),
@@ -401,6 +403,7 @@ impl LineView {
             Source::Rounding => (None, MadeBy::Rounding),
             Source::Refund { number } => (None, MadeBy::Refund { number: *number }),
         };
+
         LineView {
             id: line.id,
             kind: line.kind().name(),

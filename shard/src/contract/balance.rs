@@ -378,11 +378,14 @@ mod tests {
             assert_eq!(key.to_string(), text);
             assert_eq!(text.parse::<BalanceKey>().unwrap(), key);
         };
+
         check(BalanceKey::new(BalanceKind::Credit, "promo"), "credit/promo");
         // A clause `welcome` of payer `acme`, and a clause `welcome/acme`.
         check(BalanceKey::new(BalanceKind::Discount, "welcome").of_payer(Some(&acme)), "discount/welcome/-/acme");
         check(BalanceKey::new(BalanceKind::Discount, "welcome/acme"), "discount/welcome%2Facme");
         check(BalanceKey::new(BalanceKind::Discount, "100%2F"), "discount/100%252F");
+
+        // Keys of advance payments nest other names, which are escaped twice.
         let month = begins.period();
         let (promo, bought) =
             (BalanceKey::new(BalanceKind::Credit, "promo"), BalanceKey::new(BalanceKind::Prepayment, "2024"));
@@ -398,15 +401,20 @@ mod tests {
         assert_eq!(tax.tax_of(&BalanceKey::paid_ahead("a", month, &acme, None)), None);
         check(tax, "tax_share/a%252Fb%2Fvat%2FVAT 20 %252F reduced/2024-09-01..2024-10-01/acme");
         check(paid.exchanged(Currency::new("EUR").unwrap()), "exchange_rate/a%252Fb%2FEUR/2024-09-01..2024-10-01/acme");
+
+        // A pool and a subscription of one name have separate payments and taxes.
         let for_pool = BalanceKey::paid_for_pool("a/b", month, &acme, None);
         assert_eq!((for_pool.ahead(), for_pool.paid()), (None, Some(("a/b".to_owned(), None))));
         assert_eq!(for_pool.refunded(), paid.refunded());
         let tax = for_pool.taxed("vat", "VAT 20");
         assert_eq!((tax.tax_of(&for_pool), tax.tax_of(&paid)), (Some(("vat".to_owned(), "VAT 20".to_owned())), None));
         assert_ne!(tax, paid.taxed("vat", "VAT 20"));
+
+        // A yearly balance ends after twelve cycles.
         let units = BalanceKey::new(BalanceKind::Units, "v").in_year(begins);
         check(units.clone().of_payer(Some(&acme)), "units/v/2024-09-01..2025-09-01/acme");
         assert!(!units.is_over("2025-08".parse().unwrap()) && units.is_over("2025-09".parse().unwrap()));
+
         for bad in ["", "promo", "credit", "debit/promo", "credit/promo/now", "credit/a/-/b/c"] {
             assert!(bad.parse::<BalanceKey>().is_err(), "{bad}");
         }

@@ -119,6 +119,8 @@ impl Compiler<'_> {
             let message = format!("{} clauses, at most {CLAUSES_MAX}", document.clauses.len());
             self.problems.error(&top.key("clauses"), message, "merge those of one rate with a wider scope");
         }
+
+        // Compile every clause, also after an error, so that the author sees all problems at once.
         let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
         let mut clauses = Vec::with_capacity(document.clauses.len());
         for (index, clause) in document.clauses.iter().enumerate() {
@@ -135,6 +137,8 @@ impl Compiler<'_> {
         }
         self.check_accounts();
         self.warn_of_unused();
+
+        // The checks between clauses need every clause compiled.
         let clauses: Vec<Clause> = clauses.into_iter().collect::<Option<_>>()?;
         self.check_conflicts(&clauses);
         self.check_currencies(&clauses);
@@ -186,6 +190,8 @@ impl Compiler<'_> {
         let (effective, until) =
             (heading.effective.unwrap_or(self.document.effective), heading.until.or(self.document.until));
         self.check_span(effective, until, &format!("clause {id}"), &place.key("until"));
+
+        // The scope is compiled first, because several mechanisms are checked against it.
         let (scope, excluded, group) = match document {
             ClauseDocument::PrivateRate(own) => (Some(&own.scope), &[][..], &own.exclusive_group),
             ClauseDocument::UsageCommitment(own) => (Some(&own.scope), &own.exclude[..], &None),
@@ -205,6 +211,7 @@ impl Compiler<'_> {
         let field = if matches!(document, ClauseDocument::Waiver(_)) { "target" } else { "scope" };
         let scope = scope.map_or_else(Scope::default, |scope| self.scope(id, scope, &place.key(field)));
         let exclude = self.exclude(id, excluded, place);
+
         let mechanism = match document {
             ClauseDocument::PrivateRate(own) => self.private_rate(id, own, &scope, effective, place),
             ClauseDocument::UsageCommitment(own) => self.usage_commitment(id, own, &scope, effective, place),
@@ -350,6 +357,8 @@ impl Compiler<'_> {
                 self.check_ceilings(id, rate, may_raise, scope, &place);
                 Mechanism::PrivateRate(PrivateRate { rate, may_raise })
             }
+
+            // Tiers add up quantities, so the whole scope must have one unit.
             (None, false) => {
                 let (place_of_clause, place) = (place, place.key("tiers"));
                 self.one_unit(id, scope, &place);
@@ -390,6 +399,8 @@ impl Compiler<'_> {
             self.problems.error(place, format!("clause {id} has {count} {what}s"), help);
             return Steps::one(Rate::ZERO).steps;
         }
+
+        // Each step begins where the one before ends, and only the last is open.
         let (mut begin, mut steps) = (0, Vec::with_capacity(count));
         for (index, (end, rate)) in rows.into_iter().enumerate() {
             let (last, place) = (index + 1 == count, place.index(index).key("up_to"));

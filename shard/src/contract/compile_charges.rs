@@ -81,6 +81,8 @@ impl Compiler<'_> {
             let message = format!("clause {id} counts years from {starts}, but is effective from {effective} on");
             self.problems.error(&place.key("starts"), message, "let the clause begin with its first contract year");
         }
+
+        // Each contract year has its own committed amount.
         let years_place = place.key("years");
         if own.years.is_empty() || own.years.len() > YEARS_MAX {
             let message = format!("clause {id} has {} years", own.years.len());
@@ -90,6 +92,8 @@ impl Compiler<'_> {
         for (index, text) in own.years.iter().enumerate() {
             years.push(number(text, "year", AMOUNT_MAX, &years_place.index(index), &mut self.problems));
         }
+
+        // Marketplace spend counts towards the commitment only up to a share.
         let marketplace = own.marketplace.as_ref().map(|scope| self.scope(id, scope, &place.key("marketplace")));
         let marketplace_share = number(
             &own.marketplace_share,
@@ -98,6 +102,7 @@ impl Compiler<'_> {
             &place.key("marketplace_share"),
             &mut self.problems,
         );
+
         Mechanism::Commitment(Box::new(Commitment {
             share: self.share(&own.percent, &place.key("percent")),
             base: own.base,
@@ -120,6 +125,7 @@ impl Compiler<'_> {
         effective: CycleId,
         place: &DocumentPath,
     ) -> Mechanism {
+        // The customer commits to either spend or quantity.
         let (measure, of, committed) = match (&own.amount, &own.quantity) {
             (Some(text), None) => (Measure::Spend, AnnualMeasure::Spend, self.amount(text, "amount", place).0),
             (None, Some(text)) => {
@@ -133,6 +139,8 @@ impl Compiler<'_> {
                 (Measure::Spend, AnnualMeasure::Spend, 0)
             }
         };
+
+        // The clause must charge extra for overage, charge for a shortfall, or both.
         let factor_place = place.key("overage_factor");
         let factor =
             number(&own.overage_factor, "overage_factor", OVERAGE_FACTOR_MAX, &factor_place, &mut self.problems);
@@ -218,6 +226,7 @@ impl Compiler<'_> {
         span: ClauseSpan,
         place: &DocumentPath,
     ) -> Mechanism {
+        // A single percentage becomes one open tier.
         let tiered = !own.tiers.is_empty();
         let tiers = match (&own.percent, tiered) {
             (Some(text), false) => {
@@ -237,6 +246,8 @@ impl Compiler<'_> {
                 Steps::one(Rate::ZERO)
             }
         };
+
+        // The remaining fields must not contradict each other.
         if own.per == FeePer::Account && own.account.is_some() {
             let message = format!("clause {id} is borne by each account and by one");
             self.problems.error(&place.key("account"), message, "drop account, or per: account");
@@ -248,6 +259,7 @@ impl Compiler<'_> {
             let message = format!("clause {id} prorates its minimum and has none");
             self.problems.error(&place.key("prorate"), message, "state a minimum, or drop prorate");
         }
+
         let (base, per, account) = (own.base, own.per, own.account.clone());
         Mechanism::PercentFee(Box::new(PercentFee { base, tiers, tiered, minimum, prorating, per, account, service }))
     }

@@ -20,6 +20,8 @@ const DECIMALS: std::ops::RangeInclusive<i32> = -6..=12;
 impl Compiler<'_> {
     pub(super) fn currency(&mut self, own: &CurrencyDocument, effective: CycleId, place: &DocumentPath) -> Mechanism {
         let id = &own.id;
+
+        // The clause must convert from the catalogue's currency into another.
         if let Some(catalogue) = self.catalogue.filter(|catalogue| catalogue.currency != own.from) {
             let message = format!(
                 "clause {id} converts from {}, but catalogue {} is in {}",
@@ -31,6 +33,8 @@ impl Compiler<'_> {
             let message = format!("clause {id} converts {} to itself", own.from);
             self.problems.error(&place.key("to"), message, "drop the clause: bills are in the catalogue's currency");
         }
+
+        // Rates must be positive and listed by date.
         let rates_place = place.key("rates");
         if own.rates.is_empty() || own.rates.len() > RATES_MAX {
             let message = format!("clause {id} has {} rates", own.rates.len());
@@ -52,6 +56,8 @@ impl Compiler<'_> {
             }
             rates.push(DatedRate { since: row.effective, rate: value });
         }
+
+        // The first cycle needs a rate by its end.
         let first = effective.max(self.document.effective);
         if let Some(row) = own.rates.first().filter(|row| row.effective >= first.end()) {
             self.problems.error(
@@ -63,11 +69,14 @@ impl Compiler<'_> {
                 format!("add the rate that is in force when {first} ends, or let the clause begin later"),
             );
         }
+
         let decimals = own.decimals.unwrap_or(own.to.minor_unit() as i32);
         if !DECIMALS.contains(&decimals) {
             let message = format!("rounding to {decimals} decimals is outside -6 to 12");
             self.problems.error(&place.key("decimals"), message, "leave it out for the currency's minor unit");
         }
+
+        // An empty list was reported above; a placeholder lets the other checks go on.
         if rates.is_empty() {
             rates.push(DatedRate { since: Timestamp(i64::MIN), rate: Rate::ONE });
         }

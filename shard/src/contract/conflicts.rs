@@ -18,6 +18,8 @@ impl Compiler<'_> {
     pub(super) fn check_conflicts(&mut self, clauses: &[Clause]) {
         let Some(catalogue) = self.catalogue else { return };
         self.check_exclusive(clauses, catalogue);
+
+        // A ring of waivers is an error, because none of them can come first.
         let waivers: Vec<(usize, &Scope, &Scope)> = clauses
             .iter()
             .enumerate()
@@ -34,6 +36,8 @@ impl Compiler<'_> {
                 "drop one of them, or narrow its scopes",
             );
         }
+
+        // A ring of spend triggers only gets a warning, because the order of the clauses decides it.
         let triggered: Vec<(usize, &Scope, &Scope)> = clauses
             .iter()
             .enumerate()

@@ -107,8 +107,8 @@ mod tests {
         check("10.01", "0.92", 2, Rounding::HalfUp, "9.21"); // 9.2092
         check("12.34", "149.5", 0, Rounding::HalfUp, "1845"); // 1844.83
         check("2", "0.3074999", 3, Rounding::HalfUp, "0.615"); // 0.6149998
-        // 0.000000000001 x 0.004999999999999999 is below half a step of any scale; rounded to 12 decimals first it would
-        // not be.
+        // 0.000000000001 x 0.004999999999999999 is below half a step of any scale; rounded to 12 decimals first it
+        // would not be.
         check("1", "0.004999999999999999", 2, Rounding::HalfUp, "0");
         check("1", "0.004999999999999999", 2, Rounding::Up, "0.01");
         check("-1", "0.005", 2, Rounding::HalfUp, "-0.01");

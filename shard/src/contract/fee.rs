@@ -134,12 +134,14 @@ mod tests {
             let found: Vec<String> = parts.iter().map(|part| part.amount.to_string()).collect();
             assert_eq!(found, expected, "{base}");
         }
+
         // 10,000 x 10% + 70,000 x 7% + 5,000 x 5%.
         check("85000", None, &["1000", "4900", "250"]);
         check("600", None, &["60", "40"]);
         check("0", None, &["100"]);
         check("-3", None, &["100"]);
         check("1000", None, &["100"]);
+
         // Half of September: at least 50. A plan that begins later has no least.
         check("300", Some("2026-09-16"), &["30", "20"]);
         check("600", Some("2026-09-16"), &["60"]);

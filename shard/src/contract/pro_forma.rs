@@ -52,6 +52,8 @@ impl Compiler<'_> {
             let message = format!("{count} rules and lines, at most {CLAUSES_MAX}");
             self.problems.error(place, message, "merge those of one percentage with a wider scope");
         }
+
+        // Rules and lines both become clauses, so their ids must differ.
         let mut seen: BTreeMap<String, ()> = BTreeMap::new();
         let mut unique = |compiler: &mut Self, id: &str, place: &DocumentPath| {
             if seen.insert(id.to_owned(), ()).is_some() {
@@ -73,6 +75,8 @@ impl Compiler<'_> {
         }
         let clauses: Vec<Clause> = clauses.into_iter().collect::<Option<_>>()?;
         self.check_rules(&own.group, &clauses[..rules], &place.key("rules"));
+
+        // The group is priced by a contract of its own, with the dates of the real one.
         Some(ProForma {
             group: own.group.clone(),
             account: own.account.clone(),

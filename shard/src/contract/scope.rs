@@ -67,6 +67,7 @@ impl Scope {
             });
             patterns
         };
+
         let mut scope = Scope {
             sku: list("sku", &document.sku),
             service: list("service", &document.service),
@@ -78,6 +79,8 @@ impl Scope {
             group: list("group", &document.group),
             payer: list("payer", &document.payer),
         };
+
+        // The author chooses the names of attributes, so these need a check too.
         for (name, texts) in &document.attributes {
             let patterns = list("attributes", texts);
             scope.attributes.insert(name.as_str().into(), patterns);

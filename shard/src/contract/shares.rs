@@ -26,6 +26,7 @@ struct Share<'a> {
 impl Compiler<'_> {
     /// Refuses percentages that could come to more than a bill can hold.
     pub(super) fn check_shares(&mut self, clauses: &[Clause]) {
+        // Collect the percentages that can raise a bill.
         let (mut overages, mut fees, mut taxes) = (Vec::new(), Vec::new(), Vec::new());
         for (index, clause) in clauses.iter().enumerate() {
             let own = |scope, share| Share { clause: index, scope, share };
@@ -44,6 +45,7 @@ impl Compiler<'_> {
                 _ => {}
             }
         }
+
         // Fees are on overage too, and taxes on both.
         let kinds = [overages, fees, taxes];
         let times = |sum: &dyn Fn(&[Share<'_>]) -> Rate| {
@@ -52,10 +54,14 @@ impl Compiler<'_> {
                 multiply_divide(times, more, Rate::ONE.0, Rounding::Up).unwrap_or(i128::MAX)
             })
         };
+
+        // Nothing needs comparing if the limit holds even with all percentages on one line.
         let most = TIMES_MAX * Rate::ONE.0;
         if times(&|shares| together(&shares[..shares.len().min(1)], shares, |_, _| true)) <= most {
             return;
         }
+
+        // Otherwise only overlapping percentages add up. Too many to compare in pairs all count as overlapping.
         let work = self.work;
         let meet = |one: &Share<'_>, other: &Share<'_>| {
             let few = kinds.iter().all(|shares| shares.len() <= PAIRED_MAX);

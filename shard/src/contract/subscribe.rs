@@ -41,6 +41,8 @@ impl Compiler<'_> {
     fn subscription(&mut self, document: &SubscriptionDocument, place: &DocumentPath) -> Option<Subscription> {
         let own = &document.id;
         let id = ClauseId::new(own).map_err(|error| self.problems.refuse(&place.key("id"), error)).ok();
+
+        // The subscriber is one account, or one group of a payer.
         let who = match (&document.account, &document.payer, &document.group) {
             (Some(account), None, None) | (None, Some(account), None) => Some(Subscriber::Account(account.clone())),
             (None, Some(payer), Some(group)) => Some(Subscriber::Group(payer.clone(), group.clone())),
@@ -53,10 +55,13 @@ impl Compiler<'_> {
                 None
             }
         };
+
         if let Some(to) = document.to.filter(|to| *to <= document.from) {
             let message = format!("subscription {own} begins at {} and ends before {to}", document.from);
             self.problems.error(&place.key("to"), message, "to is the first day that no longer counts");
         }
+
+        // The subscription takes either a quantity of a fee or one SKU.
         let quantity = document.quantity.as_ref().map_or(Quantity::ONE, |text| {
             number(text, "quantity", FEE_QUANTITY_MAX, &place.key("quantity"), &mut self.problems)
         });
@@ -75,6 +80,7 @@ impl Compiler<'_> {
                 None
             }
         };
+
         let at_once = document.at_once;
         if at_once {
             self.check_at_once(document, place);
@@ -132,6 +138,8 @@ impl Compiler<'_> {
             let known = catalogue.skus().iter().map(|sku| sku.id.as_str());
             return self.problems.error(place, message, self.spelling.help(id, known, "correct the name"));
         };
+
+        // The subscription must affect the price, and the pool must last exactly one cycle.
         let price = catalogue.price(sku.price);
         let prorates = price.prorate_limits != Prorate::None;
         if price.minimum.is_zero() && !price.flat_when_zero && !prorates {
@@ -151,6 +159,8 @@ impl Compiler<'_> {
                 "subscribe to a fee, or use a price whose pool lasts the cycle",
             );
         }
+
+        // Without usage, only the SKU and the subscriber can identify the pool.
         for key in &price.split_by.0 {
             let is_plain = match key {
                 SplitKey::Region => sku.matches.region.exact().is_some(),

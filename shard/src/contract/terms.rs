@@ -242,6 +242,7 @@ impl Contract {
             }
             let key = |kind| BalanceKey::new(kind, id.as_str());
             match mechanism {
+                // Yearly tiers carry their progress from cycle to cycle.
                 Mechanism::TieredRate(TieredRate { yearly: Some(yearly), per, .. })
                 | Mechanism::Volume(Volume { yearly: Some(yearly), per, .. }) => {
                     names.extend(yearly.balances(id, *per, payers, *until).take(most.saturating_add(1)));
@@ -249,6 +250,8 @@ impl Contract {
                 Mechanism::UsageCommitment(own) => {
                     names.extend(own.yearly.iter().flat_map(|own| own.balances(id, Per::Root, payers, *until)));
                 }
+
+                // These amounts are granted or charged only once, so a balance tracks their use.
                 Mechanism::FixedDiscount(fixed) if fixed.lasting && fixed.per == Per::Payer => {
                     names.extend(payers.iter().map(|payer| key(BalanceKind::Discount).of_payer(Some(payer))));
                 }
@@ -265,6 +268,8 @@ impl Contract {
                 Mechanism::Fee(Fee { once: true, .. }) => {
                     names.insert(key(BalanceKind::OneTimeFee));
                 }
+
+                // A commitment has separate balances for each contract year.
                 Mechanism::Commitment(commitment) => {
                     for year in 0..commitment.years.len() as u32 {
                         let begins = CycleId::from_ordinal(commitment.starts.ordinal() + year * YEAR);

@@ -251,6 +251,8 @@ fn what_no_clause_can_mean_is_refused() {
         clause["id"] = json!("c");
         check(json!([clause]), expected);
     }
+
+    // A private rate has one rate, or rising tiers of one unit.
     let tiers = json!([{"up_to": "10", "rate": "1"}, {"rate": "2"}]);
     let rate = |tiers: &Value, scope: Value| json!({"mechanism": "private_rate", "scope": scope, "tiers": tiers});
     one(rate(&tiers, json!({"sku": "box"})), &[]);
@@ -270,6 +272,8 @@ fn what_no_clause_can_mean_is_refused() {
         json!({"mechanism": "private_rate", "scope": {}, "rate": "1", "per": "root"}),
         &["clauses[0].per: clause c has one rate, which has no per; drop per, or list tiers"],
     );
+
+    // Volume discounts need valid bands; waivers need a source apart from their target.
     let bands = json!([{"percent": "1"}, {"percent": "101"}]);
     one(
         json!({"mechanism": "volume", "bands": bands}),
@@ -287,6 +291,8 @@ fn what_no_clause_can_mean_is_refused() {
         json!({"mechanism": "waiver", "source": {"sku": "box"}, "target": {"sku": "storage"}, "source_units": "0"}),
         &["clauses[0].source_units: clause c has source_units of zero; write more than zero"],
     );
+
+    // Credits, commitments and prepayments need usable dates and amounts.
     one(
         json!({"mechanism": "credit", "amount": "5", "effective": "2025-03", "until": "2025-01"}),
         &["clauses[0].until: clause c is effective from 2025-03 and ends before 2025-01: it governs no cycle"],
@@ -314,6 +320,8 @@ fn what_no_clause_can_mean_is_refused() {
         json!({"mechanism": "prepayment", "amount": "5", "percent": "100"}),
         &["clauses[0].percent: a prepayment at 100 percent settles without end; write less than 100"],
     );
+
+    // Fees, custom lines and taxes must say clearly what they charge.
     one(json!({"mechanism": "percent_fee"}), &["clauses[0]: clause c has neither percent nor tiers; state one"]);
     one(
         json!({"mechanism": "percent_fee", "percent": "1", "per": "account", "account": "acme"}),
@@ -373,11 +381,15 @@ fn a_currency_has_a_rate_from_the_first_cycle_on() {
     let good = json!([{"effective": "2024-09-30", "rate": "0.9"}, {"effective": "2024-10-01", "rate": "0.91"}]);
     let one = |clause: Value, expected: &[&str]| check(json!([clause]), expected);
     one(currency("USD", "EUR", good.clone()), &[]);
+
+    // The clause converts from the catalogue's currency into another.
     one(
         currency("EUR", "USD", good.clone()),
         &["clauses[0].from: clause c converts from EUR, but catalogue public is in USD; write from: USD"],
     );
     one(currency("USD", "USD", good.clone()), &["clauses[0].to: clause c converts USD to itself; drop the clause"]);
+
+    // Rates cover the first cycle, are positive and follow each other by date.
     one(
         currency("USD", "EUR", json!([])),
         &["clauses[0].rates: clause c has 0 rates; list 1 to 1000, as {effective: 2024-09-01, rate: \"0.92\"}"],
@@ -399,9 +411,12 @@ fn a_currency_has_a_rate_from_the_first_cycle_on() {
             "clauses[0].rates[1].effective: the rate of 2024-09-02T00:00:00Z does not follow the one before it",
         ],
     );
+
     let mut coarse = currency("USD", "EUR", good.clone());
     coarse["decimals"] = json!(-7);
     one(coarse, &["clauses[0].decimals: rounding to -7 decimals is outside -6 to 12"]);
+
+    // A second currency must name its payer.
     let mut other = currency("USD", "GBP", good.clone());
     other["id"] = json!("d");
     check(
@@ -426,6 +441,8 @@ fn billing_groups_are_priced_by_rules_that_do_not_overlap() {
     let rules = |rules: Value| json!([{"group": "red", "account": "a", "rules": rules}]);
     let s3 = json!({"service": "AmazonS3"});
     check(rules(json!([{"id": "all", "markup": "10"}, {"id": "s3", "scope": s3, "discount": "5"}])), &[]);
+
+    // A rule has its own id and either a markup or a discount, within bounds.
     check(
         rules(json!([{"id": "x", "markup": "10", "discount": "5"}, {"id": "y", "scope": s3}])),
         &[
@@ -441,6 +458,8 @@ fn billing_groups_are_priced_by_rules_that_do_not_overlap() {
             "pro_forma[0].rules[1].discount: percent 101 is above 100",
         ],
     );
+
+    // Neither two rules nor two entries of a group may compete for a line.
     check(
         rules(
             json!([{"id": "x", "markup": "1", "scope": s3}, {"id": "y", "discount": "1", "scope": {"service": "Amazon*"}}]),
@@ -453,6 +472,7 @@ fn billing_groups_are_priced_by_rules_that_do_not_overlap() {
         json!([{"group": "red", "account": "a"}, {"group": "red", "account": "b"}]),
         &["pro_forma[1].group: group red is priced twice, first at pro_forma[0]; put all its rules"],
     );
+
     check(
         json!([{"group": "red", "account": "a", "lines": [{"id": "l"}]}]),
         &["pro_forma[0].lines[0]: clause l has neither amount nor percent; state one of them"],

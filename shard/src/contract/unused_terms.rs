@@ -69,6 +69,8 @@ impl Compiler<'_> {
     pub(super) fn warn_of_unused(&mut self) {
         let (document, top) = (self.document, DocumentPath::top());
         let ended = |from: CycleId| document.until.is_some_and(|until| until <= from);
+
+        // One pass finds late clauses and unreachable tax rates, and collects the exclusive groups.
         let mut groups: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (index, clause) in document.clauses.iter().enumerate() {
             let place = top.key("clauses").index(index);
@@ -92,6 +94,8 @@ impl Compiler<'_> {
                 self.problems.warning(&place.key("rates").index(all + 1), message, "put the rate without a scope last");
             }
         }
+
+        // A group of one may be a misspelling of another group.
         for (group, members) in groups.iter().filter(|(_, members)| members.len() == 1) {
             let id = document.clauses[members[0]].id();
             let message = format!("clause {id} is alone in exclusive group {group}, which then excludes nothing");
@@ -100,6 +104,7 @@ impl Compiler<'_> {
                 self.spelling.help(group, others, "name the group in the clauses that exclude each other, or drop it");
             self.problems.warning(&top.key("clauses").index(members[0]).key("exclusive_group"), message, help);
         }
+
         for (index, own) in document.subscriptions.iter().enumerate().filter(|(_, own)| ended(own.from.cycle())) {
             let message = format!("subscription {} begins at {}, when the contract has ended", own.id, own.from);
             let place = top.key("subscriptions").index(index).key("from");

@@ -23,6 +23,7 @@ impl State {
     /// Applies the entry at `index`. On [`Halt`] nothing has changed: a missing blob is fetched and the entry applied
     /// again; anything else stops the replica.
     pub fn apply(&mut self, index: u64, entry: &[u8], blobs: &dyn Blobs) -> Result<EntryResult, Halt> {
+        // Everything that can halt comes before the first change to the replicated state.
         let bad_entry = |why: String| Halt::BadEntry { index, why };
         if self.index != 0 && index <= self.index {
             return Err(bad_entry(format!("entry {} was applied before it", self.index)));
@@ -36,10 +37,13 @@ impl State {
                 self.compiled.insert(hash, blob);
             }
         }
+
+        // The entry counts as applied from here on. The shard's time never goes back.
         self.index = index;
         let before = self.stamp;
         self.stamp = self.stamp.max(entry.stamp());
         self.forget_idle_producers(before);
+
         let mut effects = Vec::new();
         let outcome = match entry {
             Entry::Usage { batch, .. } => Outcome::Usage(self.ingest(batch)),
@@ -70,6 +74,8 @@ impl State {
                 let identity = Identity { slots: slots.clone(), epoch: *epoch, ids_bytes_max: *ids_bytes_max };
                 self.genesis(*shard, identity)
             }
+
+            // Epochs decide which instance of a producer may send.
             Command::OpenProducer { slot, producer, epoch, file } => {
                 self.open_producer(*slot, producer, *epoch, *file, generation)
             }
@@ -77,6 +83,8 @@ impl State {
                 effects.push(Effect::ProducerFenced);
                 Ok(self.fence_producer(producer, *epoch))
             }
+
+            // Documents say who is billed and at what prices.
             Command::PutHierarchy { document, job } => self.put_hierarchy(document, job, generation),
             Command::PutDirectory { account, root, periods } => self.put_directory(account, root, periods, generation),
             Command::PutContract { document, job } => self.put_contract(document, job),
@@ -93,11 +101,15 @@ impl State {
                 self.hold_catalogue(name, version, *stages)
             }
             Command::HoldCatalogue { hash, .. } => Ok(self.release_catalogue(hash)),
+
+            // These commands close, bill and store cycles.
             Command::Cut { root, cycle, manual } => self.cut(root, *cycle, *manual, effects),
             Command::StartBillingRun { root, cycle, cause } => self.start_run(root, *cycle, cause, effects),
             Command::Billed { slot, roots } => self.billed(*slot, roots, generation, effects),
             Command::StoreCycle { slot, cycle } => self.store_cycle(*slot, *cycle, effects),
             Command::RecallCycle { root, cycle, record } => self.recall_cycle(root, *cycle, record),
+
+            // Slots migrate between shards, and accounts transfer between hierarchies.
             Command::FreezeSlots { id, slots } => self.freeze_slots(*id, *slots),
             Command::ImportSlots { id, slots, at, chunk } => self.import_slots(*id, *slots, *at, chunk),
             Command::VerifySlots { id, slots, manifest } => self.verify_slots(*id, *slots, manifest, effects),
@@ -108,6 +120,8 @@ impl State {
             }
             Command::HandOverLevels { account, root, at } => self.hand_over_levels(account, root, *at),
             Command::ForgetLevelRecords { slot, numbers } => self.forget_level_records(*slot, numbers, generation),
+
+            // The rest maintain the state machine itself.
             Command::Tick => Ok(Done::Changed),
             Command::UpgradeStateMachine { version } => Ok(self.upgrade(*version)),
             Command::Digest => {

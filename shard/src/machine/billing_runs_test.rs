@@ -41,10 +41,14 @@ fn late_usage_is_billed_by_the_next_close_or_by_hand() {
     books.push("2024-09", 100);
     assert_eq!(books.close("2024-09"), money(&["1"]));
     assert_eq!(books.kit.command(start_run(Cause::Asked)), Err(Reason::CycleClosed));
+
+    // Before the next close, only a request by hand bills late usage.
     assert_eq!(books.push("2024-09", 7), "1 late");
     let due = |books: &mut TestBillStore| books.kit.state.due(time("2024-10-20"), usize::MAX).len();
     assert_eq!((due(&mut books), books.kit.command(start_run(Cause::Late))), (0, Err(Reason::CycleClosed)));
     assert_eq!(books.start_run("2024-09"), money(&["0.07"]));
+
+    // The next close makes the correction due, also across restarts.
     assert_eq!(books.push("2024-09", 3), "1 late");
     books.push("2024-10", 20);
     books.restart();
@@ -52,6 +56,7 @@ fn late_usage_is_billed_by_the_next_close_or_by_hand() {
     assert_eq!(due(&mut books), 1);
     books.kit.ok(start_run(Cause::Late));
     books.restart();
+
     // Meanwhile more comes late, for the next correction.
     assert_eq!(books.push("2024-09", 1), "1 late");
     assert_eq!((books.bill("2024-09"), due(&mut books)), (money(&["0.03"]), 0));
@@ -59,12 +64,14 @@ fn late_usage_is_billed_by_the_next_close_or_by_hand() {
     let cycles = books.kit.state.view().cycles(&account("acme")).unwrap();
     let numbers: Vec<u64> = cycles.bills_of(cycle("2024-09")).map(|(_, bill)| bill.number).collect();
     assert_eq!(numbers, [1, 2, 4, 5]);
+
     // The archive of the last correction holds everything: 111 bytes.
     let view = books.kit.state.view();
     let archive = &books.archives[&cycles.archive_of(cycle("2024-09")).unwrap()];
     let catalogue = books.kit.blobs.0.values().next().unwrap();
     let counters = super::archive::read_archive(archive, catalogue).unwrap();
     assert_eq!((counters.len(), counters[0].value, counters[0].records), (1, 111, 4));
+
     // An estimate of an archived cycle says what a correction would come to.
     assert_eq!(books.push("2024-09", 9), "1 late");
     let own = &books.archives[&view.archives_of(&account("acme"), cycle("2024-09")).unwrap()[0]];

@@ -107,6 +107,8 @@ impl State {
             );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
+
+        // Version numbers must rise, and effective cycles must not go back.
         if let Some(last) = known.last().filter(|last| version.version <= last.version) {
             let detail = format!("version {} of catalogue '{name}' is in use; the next is above it", last.version);
             return Err(Refusal::new(Reason::VersionConflict, detail));
@@ -119,11 +121,14 @@ impl State {
             );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         }
+
         if known.is_empty() && !version.not_for.is_empty() {
             let detail =
                 format!("catalogue '{name}' has no version yet that customers in not_for could stay on; leave it out");
             return Err(Refusal::new(Reason::InvalidDocument, detail));
         }
+
+        // The version must not change the prices of a closed cycle.
         let closed = self.customers(name, version).filter(|row| version.effective < row.cycles.open);
         let closed: Vec<(CycleId, &str)> = closed.map(|row| (row.cycles.open, row.hierarchy.root.as_str())).collect();
         if let Some((earliest, _)) = closed.iter().max() {
@@ -232,6 +237,8 @@ fn check_blob(name: &CatalogueName, version: &CatalogueVersion, catalogue: &Cata
 /// A declared meter stays, as it is: counters outlive versions.
 fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
     let conflict = |detail: String| Err(Refusal::new(Reason::VersionConflict, detail));
+
+    // Contracts depend on the currency and the fees.
     if before.currency != next.currency {
         return conflict(format!(
             "catalogue '{}' is in {}, this version in {}",
@@ -244,6 +251,8 @@ fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
              is to end, for contracts may subscribe to it"
         ));
     }
+
+    // All customers must have the same meters, whichever version prices them.
     let is_new = |meter: &&Meter| before.meter_by_id(meter.id.as_str()).is_none();
     if let Some(meter) = next.meters().iter().find(is_new).filter(|_| !next.not_for.is_empty()) {
         return conflict(format!(
@@ -252,6 +261,8 @@ fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
             meter.id
         ));
     }
+
+    // Existing counters must keep their meaning.
     let after: BTreeMap<&str, _> = next.meters().iter().map(|meter| (meter.id.as_str(), meter)).collect();
     for meter in before.meters() {
         let Some(same) = after.get(meter.id.as_str()) else {

@@ -200,6 +200,8 @@ fn a_pool_of_a_year_goes_on_and_is_billed_in_parts_like_at_once() {
     let lines = |bodies: &[BillBody]| -> Vec<String> {
         bodies.iter().flat_map(|body| body.lines.iter().map(|line| show(body, line))).collect()
     };
+
+    // January opens the year's balances.
     shop.cycle = "2026-01";
     let mut billed = bill(&shop, 2, &[], false);
     // 12 less 5 free; 3.333333333333 of these are a's.
@@ -221,6 +223,7 @@ fn a_pool_of_a_year_goes_on_and_is_billed_in_parts_like_at_once() {
             }
         ))
     );
+
     // An interim bill of November, then the rest: 3 at 2.00 and 3 at 1.00 in all.
     shop.cycle = "2026-11";
     billed.extend(bill(&shop, 3, &billed, true));
@@ -235,6 +238,7 @@ fn a_pool_of_a_year_goes_on_and_is_billed_in_parts_like_at_once() {
             "pool_cost/p/2026-01-01..2027-01-01/root 14 9"
         ]
     );
+
     // 23 so far; the year ends with December, which may cost 37 of 60.
     shop.cycle = "2026-12";
     let december = bill(&shop, 4, &billed, false);
@@ -242,10 +246,12 @@ fn a_pool_of_a_year_goes_on_and_is_billed_in_parts_like_at_once() {
     // What came late adds units, and nothing beyond the maximum.
     let late = bill(&shop, 5, &[&billed[..], &december[..]].concat(), false);
     assert_eq!(late[0].total.to_string(), "0");
+
     // Nothing at all in December: 17 are missing of 40; an interim bill does not ask for them.
     let none = shop.simulated(&rows[..3], &billed, false).unwrap().bodies;
     assert_eq!(lines(&none), ["usage root m minimum - - 17"]);
     assert_eq!(shop.simulated(&rows[..3], &billed, true).unwrap().bodies, []);
+
     // The next year begins at nothing; a contract that ends settles its year early.
     shop.cycle = "2027-01";
     let next = records(&["a 7 2027-01-05"]);
@@ -362,10 +368,12 @@ fn percentages_look_at_records_in_order_of_time() {
         let shop = Shop::new(json!({"keep_records": true}), own);
         shop.check(rows, expected);
     };
+
     let rows = ["a 200 2026-09-02", "a 100 2026-09-01", "a 10 2026-09-03"];
     // 3.20 + 6.10 + 0.59.
     check(json!({"records": {}}), &rows, &["usage a m 1 310 0.029 9.89"]);
     check(json!({}), &rows, &["usage a m 1 310 0.029 8.99", "usage a m per_record - 0.3 0.9"]);
+
     // The amount ends first: 50 of 200 are free, then nothing.
     check(
         json!({"records": {"free": 9, "free_amount": "150"}}),
@@ -378,6 +386,7 @@ fn percentages_look_at_records_in_order_of_time() {
         &rows,
         &["usage a m free 100 0 0", "usage a m 1 210 0.029 6.69"],
     );
+
     check(json!({"records": {"minimum": "1", "maximum": "5"}}), &rows, &["usage a m 1 310 0.029 9.2"]);
     check(json!({"records": {"free": 3}}), &rows, &["usage a m free 310 0 0"]);
     check(
@@ -385,9 +394,12 @@ fn percentages_look_at_records_in_order_of_time() {
         &rows,
         &["usage a m 1 310 0.029 9.89", "usage a m maximum - - -5.89"],
     );
+
     // Of one instant by id: r-0 is free, r-1 is not; the pool is b's and a's together.
     let same = ["b 10 2026-09-01", "a 20 2026-09-01"];
     check(json!({"records": {"free": 1}}), &same, &["usage a m 1 20 0.029 0.88", "usage b m free 10 0 0"]);
+
+    // Dynamic prices need an amount on each record; meters of quantities refuse one.
     let amounts = Shop::new(json!({"of": "amount"}), json!({"model": "dynamic", "multiplier": "1.5"}));
     amounts.check(&["a 1 2026-09-01 4", "a 7 2026-09-02 6"], &["usage a m 1 10 1.5 15"]);
     assert_eq!(amounts.run(&records(&["a 1 2026-09-01"])).1, [Reason::InvalidValue]);

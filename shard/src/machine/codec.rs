@@ -126,6 +126,8 @@ fn to_wire(command: &Command) -> wire::Command {
             epoch: *epoch,
             ids_bytes_max: *ids_bytes_max,
         }),
+
+        // These commands register producers and documents.
         Command::OpenProducer { slot, producer, epoch, file } => Kind::OpenProducer(wire::OpenProducer {
             slot: slot.0.into(),
             producer: producer.to_string(),
@@ -157,6 +159,8 @@ fn to_wire(command: &Command) -> wire::Command {
                 holds: *holds,
             })
         }
+
+        // These commands close and bill cycles.
         Command::Cut { root, cycle, manual } => {
             Kind::Cut(wire::Cut { root: root.to_string(), cycle: cycle.ordinal(), manual: *manual })
         }
@@ -169,6 +173,8 @@ fn to_wire(command: &Command) -> wire::Command {
         Command::Billed { slot, roots } => {
             Kind::Billed(wire::BilledRoots { slot: slot.0.into(), roots: roots.iter().map(billed_to_wire).collect() })
         }
+
+        // These commands migrate slots and transfer accounts.
         Command::FreezeSlots { id, slots } => {
             Kind::FreezeSlots(wire_moves::Freeze { id: *id, slots: Some(range_to_wire(slots)) })
         }
@@ -194,6 +200,8 @@ fn to_wire(command: &Command) -> wire::Command {
             root: root.to_string(),
             at: at.0,
         }),
+
+        // The rest manage stored data and the state machine itself.
         Command::StoreCycle { slot, cycle } => {
             Kind::StoreCycle(wire::StoreCycle { slot: slot.0.into(), cycle: cycle.ordinal() })
         }
@@ -220,6 +228,8 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             epoch: genesis.epoch,
             ids_bytes_max: genesis.ids_bytes_max,
         },
+
+        // These commands register producers and documents.
         Kind::FenceProducer(fence) => {
             Command::FenceProducer { producer: ProducerId::new(&fence.producer).map_err(text)?, epoch: fence.epoch }
         }
@@ -248,6 +258,8 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             not_for: hold.not_for.iter().map(|name| account(name)).collect::<Result<_, _>>()?,
             holds: hold.holds,
         },
+
+        // These commands close and bill cycles.
         Kind::Cut(cut) => Command::Cut { root: account(&cut.root)?, cycle: cycle(cut.cycle)?, manual: cut.manual },
         Kind::StartBillingRun(run) => {
             let before = if run.manual { Cause::Asked } else { Cause::Late };
@@ -258,6 +270,8 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             slot: slot(billed.slot)?,
             roots: billed.roots.iter().map(billed_from_wire).collect::<Result<_, _>>()?,
         },
+
+        // These commands migrate slots and transfer accounts.
         Kind::FreezeSlots(freeze) => {
             Command::FreezeSlots { id: freeze.id, slots: range_from_wire(freeze.slots.as_ref())? }
         }
@@ -286,6 +300,8 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             root: account(&own.root)?,
             at: Timestamp(own.at),
         },
+
+        // The rest manage stored data and the state machine itself.
         Kind::StoreCycle(own) => Command::StoreCycle { slot: slot(own.slot)?, cycle: cycle(own.cycle)? },
         Kind::RecallCycle(own) => {
             Command::RecallCycle { root: account(&own.root)?, cycle: cycle(own.cycle)?, record: own.record }

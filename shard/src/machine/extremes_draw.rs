@@ -253,6 +253,8 @@ pub fn hierarchy(draw: &mut Draw) -> String {
 /// A contract that may be in order.
 pub fn contract(draw: &mut Draw, now: Timestamp) -> String {
     let root = draw.of(&ROOTS[..2]);
+
+    // In the templates, `$` stands for an amount, `%` for a percentage and `^` for a bound.
     let mut clauses: Vec<Value> = Vec::new();
     for number in 0..draw.below(5) {
         let (amount, percent, bound) = (draw.amount(), draw.percent(), draw.amount());
@@ -287,6 +289,8 @@ pub fn contract(draw: &mut Draw, now: Timestamp) -> String {
         }
         clauses.push(clause);
     }
+
+    // Some contracts also get a subscription or an end.
     let mut document = json!({"kind": "Contract", "root": root, "effective": draw.cycle(now), "clauses": clauses});
     if draw.one_in(4) {
         let (fee, from) = (draw.of(&["setup", "plan"]), now.cycle().start());
@@ -303,6 +307,7 @@ pub fn contract(draw: &mut Draw, now: Timestamp) -> String {
 pub fn command(draw: &mut Draw, now: Timestamp) -> Command {
     let (root, cycle) = (draw.root(), draw.cycle(now));
     match draw.below(20) {
+        // These commands set up the shard, its producers and its documents.
         0 => Command::Genesis {
             shard: ShardId(draw.of(&[0, 1, u32::MAX])),
             slots: (0..draw.below(3)).map(|_| draw.slots()).collect(),
@@ -341,12 +346,16 @@ pub fn command(draw: &mut Draw, now: Timestamp) -> Command {
                 _ => Command::ActivateCatalogue { name, version, hash, effective },
             }
         }
+
+        // These commands close and bill cycles.
         6 => Command::Cut { root, cycle, manual: draw.one_in(2) },
         7 => Command::StartBillingRun { root, cycle, cause: cause(draw) },
         8 => Command::Billed {
             slot: slot_of(root.as_str()),
             roots: (0..draw.below(3)).map(|_| billed(draw, now)).collect(),
         },
+
+        // These commands migrate slots and transfer accounts.
         9 => Command::FreezeSlots { id: draw.number(), slots: draw.slots() },
         10 => {
             let chunk = vec![draw.below(256) as u8; draw.of(&[0, 1, 7, 4_096])];
@@ -375,6 +384,7 @@ pub fn command(draw: &mut Draw, now: Timestamp) -> Command {
                 AccountTransfer { account: moved, from: root, to, at: draw.time(now), payer, group, job: draw.job() };
             Command::TransferAccount { step, transfer }
         }
+
         15 => Command::FenceProducer { producer: producer(draw.of(&["p", "q", LONG])), epoch: draw.number() },
         16 => Command::UpgradeStateMachine { version: draw.of(&[0, 1, 1, 2, u32::MAX]) },
         17 => Command::HandOverLevels { account: account(&draw.name()), root, at: draw.time(now) },
@@ -382,6 +392,8 @@ pub fn command(draw: &mut Draw, now: Timestamp) -> Command {
             slot: slot_of(root.as_str()),
             numbers: (0..draw.below(3)).map(|_| draw.number()).collect(),
         },
+
+        // The remaining commands share the last number.
         _ if draw.one_in(2) => Command::StoreCycle { slot: slot_of(root.as_str()), cycle },
         _ if draw.one_in(3) => Command::RecallCycle { root, cycle, record: draw.hash().to_vec() },
         _ if draw.one_in(2) => Command::Tick,

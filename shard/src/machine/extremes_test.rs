@@ -245,6 +245,8 @@ impl World {
     fn billed(&mut self, view: &View, root: &AccountId, cycle: CycleId) -> Option<BilledRoot> {
         let run = view.run_of(root, cycle);
         let body_of = |hash: &Hash| self.bodies.get(hash).cloned();
+
+        // A refund needs only earlier bills; any other cause folds usage and leaves an archive.
         let (bodies, archive) = match run.as_ref().map(|run| &run.cause) {
             Some(Cause::Refund(asked)) => {
                 let cycles = view.cycles(root).unwrap();
@@ -274,6 +276,8 @@ impl World {
                 (bodies, Some(hash))
             }
         };
+
+        // Store the bodies for later corrections and refunds; the shard gets their hashes.
         let mut bills = Vec::new();
         for body in &bodies {
             let hash = body_hash(&encode(body));
@@ -361,6 +365,8 @@ impl World {
         let (table, rows) =
             live.map_or((0, 0), |live| (live.data.series.generation, live.data.series.rows.len() as u32));
         let generation = if draw.one_in(3) { table } else { 0 };
+
+        // Most segments continue the producer's numbers; a few repeat one or jump.
         let sender = (slot.0, producer.to_owned());
         let known = self.numbers.get(&sender).copied();
         let (last, epoch) = (known.map(|(last, _)| last), known.map_or(1, |(_, epoch)| epoch));
@@ -369,6 +375,7 @@ impl World {
             1 | 2 => (last.unwrap_or(1), epoch),
             _ => (last.map_or(1, |last| last.saturating_add(1)), epoch),
         };
+
         // Half of it is of the cycle that waits for its close, which may be long over.
         let open = self.kit.state.view_of(slot_of(root)).cycles(&account(root)).map(|cycles| cycles.open);
         let running = open.map_or(self.kit.stamp, |open| self.kit.stamp.min(Timestamp(open.end().0 - 1)));
@@ -380,6 +387,8 @@ impl World {
             _ => HeadMode::ById,
         };
         writer.segment(&Head { slot, generation, producer, mode });
+
+        // The records mix valid values with unknown series, wrong scales and extremes.
         let (mut sent, mut reached) = (Vec::new(), None);
         for place in 0..draw.below(6) as u64 {
             let Some(number) = first.checked_add(place) else { break };

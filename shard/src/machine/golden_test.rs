@@ -58,6 +58,8 @@ fn history() -> Vec<TestShard> {
     books.kit.ok(open(Some(1), file));
     let periods = vec![crate::base::time::Period { from: time("2024-09-01"), until: time("2025-01-01") }];
     books.kit.ok(Command::PutDirectory { account: account("b"), root: account("acme"), periods });
+
+    // Usage arrives numbered, by id and rerouted.
     books.push("2024-09", 150);
     books.push_of("b", "2024-09", 30);
     let mut fine = rows("a", 1, &[25, 26]);
@@ -68,6 +70,8 @@ fn history() -> Vec<TestShard> {
     assert_eq!(books.kit.send("acme", "ids", HeadMode::ById, &fine), "2 duplicate");
     let rerouted = HeadMode::Rerouted { epoch: 1 };
     assert_eq!(books.kit.send("globex", "p", rerouted, &rows("g", 900, &[4])), "1 accepted");
+
+    // September gets an interim bill, its close and late usage.
     books.start_run("2024-09");
     books.push("2024-09", 50);
     books.kit.ok(Command::Tick);
@@ -75,6 +79,7 @@ fn history() -> Vec<TestShard> {
     books.push("2024-09", 5);
     books.push("2024-10", 70);
     books.kit.ok(Command::Digest);
+
     let priced = Catalogue::compile(&serde_json::from_value(priced()).unwrap()).unwrap();
     let (name, hash, effective) = (priced.name, priced.hash, priced.effective);
     books.kit.ok(Command::HoldCatalogue {
@@ -85,6 +90,8 @@ fn history() -> Vec<TestShard> {
         not_for: Arc::default(),
         holds: true,
     });
+
+    // Account b transfers to globex before October closes.
     let transfer = AccountTransfer {
         account: account("b"),
         from: account("acme"),
@@ -102,6 +109,8 @@ fn history() -> Vec<TestShard> {
     books.kit.ok(Command::ForgetLevelRecords { slot: slot_of("acme"), numbers: vec![1] });
     books.close("2024-10");
     books.run_for("2024-09", Cause::Late);
+
+    // The slot of acme migrates to a second shard.
     let mut other = empty(1 << 20);
     let (id, slot) = (1, slot_of("acme").0);
     let slots = SlotRange { first: slot, last: slot };
@@ -113,6 +122,8 @@ fn history() -> Vec<TestShard> {
     other.ok(Command::VerifySlots { id, slots, manifest });
     other.ok(Command::FinishMigration { id, slots, epoch: Some(2) });
     books.kit.ok(Command::FinishMigration { id, slots, epoch: None });
+
+    // The second shard takes over the billing.
     other.stamp = books.kit.stamp;
     std::mem::swap(&mut books.kit, &mut other);
     books.push("2024-11", 9);
@@ -261,6 +272,8 @@ fn golden_logs_give_the_same_bytes() {
         std::fs::write(&path, written()).unwrap();
         return;
     }
+
+    // The log of every version must replay to its recorded bills and states.
     for version in 1..=MACHINE_VERSION {
         let text = std::fs::read_to_string(path(version)).expect("every version has its log");
         let mut kinds = BTreeSet::new();
@@ -293,6 +306,8 @@ fn golden_logs_give_the_same_bytes() {
                 other => panic!("line {} begins with {other}", at + 1),
             }
         }
+
+        // The log must not be trivial, and the newest must hold every kind of command.
         assert!(states == 2 && bills >= 4, "{states} states, {bills} bills");
         if version == MACHINE_VERSION {
             assert_eq!(kinds.len(), KINDS, "the log of version {version} has only {kinds:?}");

@@ -38,6 +38,8 @@ impl State {
             self.check_catalogue(&document)?;
             return self.create_hierarchy(&document, bytes, job, generation);
         }
+
+        // A repeated document changes nothing; a new one waits for the billing run.
         let (live, number) = self.root_mut(&document.root)?;
         let row = &live.data.roots[number as usize];
         let digest = *blake3::hash(bytes).as_bytes();
@@ -48,6 +50,8 @@ impl State {
             let detail = format!("bills of cycle {} are being made; apply it again after them", run.cycle);
             return Err(Refusal::new(Reason::CloseOldestFirst, detail));
         }
+
+        // The amended tree must fit counted usage, transfers, advance payments and the limits.
         let open = row.cycles.open;
         let running = open.max(stamp.cycle());
         let free_from = |account: &AccountId| free_from(live, number, account, stamp);
@@ -60,6 +64,8 @@ impl State {
         check_member_room(live, number, &hierarchy)?;
         let known = live.data.roots[number as usize].hierarchy.clone();
         note_arrivals(live, Some((number, &known)), &hierarchy, stamp)?;
+
+        // Nothing is refused from here on.
         let row = &mut live.data.roots[number as usize];
         let before = std::mem::replace(&mut row.hierarchy, Arc::new(hierarchy));
         row.document = digest;
@@ -71,6 +77,8 @@ impl State {
         if let Some(changed) = before.first_difference(&now).filter(|changed| *changed < open.start()) {
             cycles.note_late_from(changed);
         }
+
+        // Records of removed accounts must pass the membership check from now on.
         add_members(live, number, &now);
         for gone in before.accounts().iter().filter(|account| now.account(&account.id).is_none()) {
             if let Some(member) = live.data.series.member_in(&live.series_index, gone.id.as_str(), number) {
@@ -164,6 +172,8 @@ impl State {
         if row.contracts.last().is_some_and(|latest| latest.hash == hash) || is_done(&row.jobs, job) {
             return Ok(Done::Unchanged);
         }
+
+        // A version cannot take effect before the open cycle or the latest version.
         let open = row.cycles.open;
         let latest = row.contracts.last().map_or(open, |latest| latest.effective);
         if document.effective < open.max(latest) {
@@ -180,6 +190,8 @@ impl State {
                 format!("'{}' has {CONTRACT_VERSIONS_MAX} contract versions, which is all it may", document.root);
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
+
+        // The contract must fit the customer's newest catalogue and the earlier versions.
         let hierarchy = row.hierarchy.clone();
         check_not_pending(&self.pending, &hierarchy.catalogue, CycleId::LAST, self.stamp)?;
         let version = self.catalogues.get(&hierarchy.catalogue).and_then(|versions| newest(versions, &document.root));
@@ -192,6 +204,8 @@ impl State {
         let row = &self.root_mut(&document.root)?.0.data.roots[number as usize];
         check_successor(row, &contract, compiled.as_deref())?;
         check_balances(row, row.hierarchy.payers(), Some(&contract))?;
+
+        // Store the version. It may repair a cycle that could not be billed.
         let (live, number) = self.root_mut(&document.root)?;
         let row = &mut live.data.roots[number as usize];
         Arc::make_mut(&mut row.cycles).retry_unbillable();

@@ -92,6 +92,7 @@ impl State {
     }
 
     fn ingest_segment(&mut self, segment: &Segment<'_>, window: &mut Window) -> Result<SegmentResult, Refusal> {
+        // These checks refuse the whole segment before anything changes.
         self.check_owned(segment.slot)?;
         let Some(live) = self.slots[usize::from(segment.slot.0)].as_deref() else {
             check_generation(segment, 0)?;
@@ -110,6 +111,7 @@ impl State {
             self.check_id_room(segment)?;
         }
 
+        // Resolve each series definition once for all its records.
         let live = self.slots[usize::from(segment.slot.0)].as_deref_mut().expect("the slot is there");
         live.thaw();
         let (meters, metrics) = (live.data.meters.len(), live.data.series.metrics.len());
@@ -117,6 +119,8 @@ impl State {
         let define = |definition| Target::of_definition(live, &catalogues, definition);
         let defined = segment.definitions.iter().map(define).collect();
         let mut counting = SegmentCounter { live, window, segment, defined, ranges: Ranges::default(), newest: 0 };
+
+        // The mode decides how duplicates are detected.
         match segment.mode {
             Mode::ById => {
                 let remembered = counting.by_id();
@@ -332,8 +336,10 @@ impl<'a> SegmentCounter<'a> {
         let mut corrects = segment.corrects.map(|texts| texts.iter());
         let mut next = first;
         let [mut series, mut quantities, mut starts, mut steps] = [[0u64; BLOCK]; 4];
+
         let mut block = 0;
         while block < records {
+            // Unpack the block's columns and bring its counters into the cache.
             let count = BLOCK.min(records - block);
             segment.series.fill(block, &mut series[..count]);
             segment.start.fill(block, &mut starts[..count]);
@@ -343,6 +349,7 @@ impl<'a> SegmentCounter<'a> {
             }
             let ordinal = self.window.ordinal_of(segment.start_of(starts[0]));
             self.live.data.counters.lanes[lane_of(ordinal)].touch(&series[..count], segment.definitions.len() as u64);
+
             let mut accepted = 0;
             for index in 0..count {
                 let number = next + steps[index];
@@ -360,10 +367,14 @@ impl<'a> SegmentCounter<'a> {
                         Err(_) => NO_SERIES,
                     },
                 };
+
+                // Plain records take the fast path and share one range of verdicts.
                 if plain && self.count_plain(known, quantity, start) {
                     accepted += 1;
                     continue;
                 }
+
+                // Any other record ends that range and gets the full checks.
                 self.ranges.push(std::mem::take(&mut accepted), Verdict::Accepted { late: false });
                 let at = block + index;
                 let counted = self.target(at).and_then(|target| {
@@ -505,6 +516,7 @@ impl<'a> SegmentCounter<'a> {
         target: Target,
         owner: IdOwner,
     ) -> Result<Verdict, Refusal> {
+        // Duplicates cannot be detected once the ids of their hour are forgotten.
         let (name, hour) = (self.segment.producer, hour_of(record.start));
         let data = &self.live.data;
         let known_from = data.known.ids.known_from(owner);
@@ -516,6 +528,8 @@ impl<'a> SegmentCounter<'a> {
             );
             return Err(Refusal::new(Reason::IdTooOld, detail));
         }
+
+        // A known id is a duplicate only if series and content match too.
         let RecordName::Id(id) = record.name else { unreachable!("records of this segment have ids") };
         let find = |id: &[u8]| {
             let key = key_of(name, target.root(data), id);
@@ -531,6 +545,8 @@ impl<'a> SegmentCounter<'a> {
                           the difference: to make 10 into 12, send 2 under a new id, with `corrects` = this id";
             return Err(Refusal::new(Reason::IdReused, detail));
         }
+
+        // A correction must be of the same series as its original.
         let is_other = |corrected: &IdEntry| corrected.series != series;
         if record.corrects() && find(record.corrected).1.is_some_and(is_other) {
             let detail = format!(
@@ -539,6 +555,8 @@ impl<'a> SegmentCounter<'a> {
             );
             return Err(Refusal::new(Reason::InvalidValue, detail));
         }
+
+        // Only a counted record leaves its id behind.
         let verdict = self.count(at, record)?;
         let LiveSlot { data, known_index, .. } = &mut *self.live;
         data.known.ids.insert(&mut known_index.ids, owner, hour, IdEntry { key, series, content });

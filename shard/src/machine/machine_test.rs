@@ -375,6 +375,8 @@ fn hostile_bytes_never_panic() {
     kit.sequence(None, 1, &[1, -2]);
     kit.stamp = time("2024-10-01");
     kit.close("acme", "2024-09");
+
+    // Each input is cut at every length and has every bit flipped in turn.
     let hostile = |bytes: &[u8], take: &mut dyn FnMut(&[u8])| {
         for length in 0..bytes.len() {
             take(&bytes[..length]);
@@ -387,6 +389,8 @@ fn hostile_bytes_never_panic() {
             }
         }
     };
+
+    // Damaged entries and outcomes may be refused, but must not panic.
     let mut index = 1_000;
     for entry in kit.log.clone() {
         hostile(&entry, &mut |bytes| {
@@ -400,6 +404,7 @@ fn hostile_bytes_never_panic() {
     hostile(&outcome, &mut |bytes| {
         let _ = decode_outcome(bytes);
     });
+
     let mut parts = Vec::new();
     kit.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
     // A snapshot's checksum finds every cut and every flipped bit.

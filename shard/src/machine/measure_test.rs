@@ -121,6 +121,7 @@ fn measure(name: &str, roots: usize, accounts: usize, by_id: bool, popular: bool
     const BATCHES: usize = 100;
     let (mut kit, places) = shard(roots, accounts);
     let mut pusher = Pusher { by_id, last: vec![None; usize::from(crate::placement::SLOTS)], number: 0 };
+
     // Every counter once: what is measured is the steady state.
     for some in places.chunks(BATCH) {
         let mut some = some.to_vec();
@@ -129,12 +130,16 @@ fn measure(name: &str, roots: usize, accounts: usize, by_id: bool, popular: bool
         kit.index += 1;
         kit.state.apply(kit.index, &entry, &kit.blobs).unwrap();
     }
+
+    // Draw the series beforehand, so that drawing is not timed.
     let mut draw = Draw(7);
     let choose = |bound: usize| if popular { draw.popular(bound) } else { draw.below(bound) };
     let chosen: Vec<Vec<SeriesPlace>> = {
         let mut choose = choose;
         (0..BATCHES).map(|_| chosen(&places, &mut choose)).collect()
     };
+
+    // Time writing, reading and applying separately, per record.
     let per_record = |from: f64| (processor_time() - from) / (BATCHES * BATCH) as f64;
     let from = processor_time();
     let batches: Vec<Vec<u8>> = chosen.iter().map(|chosen| pusher.write(chosen)).collect();
@@ -151,12 +156,15 @@ fn measure(name: &str, roots: usize, accounts: usize, by_id: bool, popular: bool
         outcome += kit.state.apply(kit.index, entry, &kit.blobs).unwrap().outcome.len();
     }
     let applied = per_record(from);
+
+    // A view and a fold input are timed once each, in milliseconds.
     let from = processor_time();
     let view = kit.state.view();
     let viewed = (processor_time() - from) / 1e6;
     let from = processor_time();
     let source = view.fold_source(&account("r0"), cycle("2024-09"), &kit.blobs).unwrap();
     let folded = (processor_time() - from) / 1e6;
+
     println!(
         "{name}: {} series, {} segments a batch, {} bytes a record; written {written:.1} ns, read {read:.2} ns, applied \
          {applied:.1} ns a record; outcome {} bytes; view {viewed:.2} ms; fold input of {} counters {folded:.2} ms",
@@ -166,6 +174,7 @@ fn measure(name: &str, roots: usize, accounts: usize, by_id: bool, popular: bool
         outcome / BATCHES,
         source.counters.len(),
     );
+
     let lines = |root: usize| view.usage(&account(&format!("r{root}")), cycle("2024-09")).unwrap();
     let counted: u64 = (0..roots).flat_map(lines).map(|line| line.records).sum();
     assert_eq!(counted as usize, places.len() + BATCHES * BATCH, "every record was counted");

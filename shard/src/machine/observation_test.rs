@@ -101,6 +101,7 @@ fn every_kind_is_kept_restored_and_archived() {
         row(14, "a", "each", 4, "2024-09-20"),
     ];
     assert_eq!(kit.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous: None }, &rows), "14 accepted");
+
     // Both peaks: 9 together on the 10th; alone 9 and 3, so 9/12 and 3/12 of it. Levels: 30 * 10/30; 60 * 5/30 + 30 *
     // 10/30.
     let expected =
@@ -112,6 +113,7 @@ fn every_kind_is_kept_restored_and_archived() {
     assert_eq!(found, sorted);
     let mut twin = restored(&mut kit).unwrap();
     assert_eq!(twin.hash(), kit.state.hash());
+
     // What is kept goes with the cycle, and levels begin the next one: 30, and 30.
     let root = account("acme");
     let before = billed_now(&mut kit, "2024-10");
@@ -121,6 +123,7 @@ fn every_kind_is_kept_restored_and_archived() {
     let frozen = kit.state.view().fold_source(&root, cycle("2024-09"), &kit.blobs).unwrap();
     let archive = kit.state.view().archive(&root, cycle("2024-09")).unwrap();
     assert_eq!(read_archive(&archive, &frozen.catalogue).unwrap(), frozen.counters);
+
     // Late: the level of October is 40 now, September's counters stay.
     let late = [row(15, "b", "change", 10, "2024-09-25")];
     assert_eq!(kit.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous: Some(14) }, &late), "1 late");

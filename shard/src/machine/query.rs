@@ -341,11 +341,15 @@ impl View {
         blobs: &dyn Blobs,
     ) -> Result<FoldSource, NoSource> {
         row.cycles.check_in_memory(cycle)?;
+
+        // A billing run or a cut has fixed the versions of catalogue and contract; the run takes precedence.
         let cut = row.cycles.find(cycle).map(|cut| &*cut.inputs);
         let fixed = run.map(|run| &run.inputs).or(cut);
         let (version, contract) = self.inputs(row, cycle, fixed)?;
         let catalogue = blobs.catalogue(&version.hash).ok_or(NoSource::BlobMissing(version.hash))?;
         let billed = row.cycles.bills_of(cycle).chain(row.cycles.refunds_of(cycle));
+
+        // Yearly tiers also need the terms that other cycles were billed under.
         let own = (version.hash, contract.map(|contract| contract.hash));
         let year_terms =
             row.cycles.billed_terms(cycle, own).into_iter().map(|BilledTerms { first, inputs, brought }| {
@@ -355,6 +359,7 @@ impl View {
                 Ok(YearTerms { first, catalogue, contract, brought })
             });
         let year_terms = year_terms.collect::<Result<_, NoSource>>()?;
+
         Ok(FoldSource {
             hierarchy: row.hierarchy.clone(),
             cycle,

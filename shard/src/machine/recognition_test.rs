@@ -75,6 +75,7 @@ fn refused_usage_leaves_nothing_behind() {
     let mut kit = TestShard::acme();
     assert_eq!(kit.sequence(None, 1, &[1]), "1 accepted");
     kit.ok(Command::FenceProducer { producer: producer("new"), epoch: 1 });
+
     // But for the entry itself, the state is as it was.
     let tables = |kit: &mut TestShard| {
         let mut parts = Vec::new();
@@ -83,6 +84,8 @@ fn refused_usage_leaves_nothing_behind() {
         parts
     };
     let before = tables(&mut kit);
+
+    // Each row has another defect.
     let bad = |change: &dyn Fn(&mut Row)| {
         let mut row = rows("a", 2, &[1]);
         change(&mut row[0]);
@@ -103,6 +106,8 @@ fn refused_usage_leaves_nothing_behind() {
         bad(&|row| (row.key, row.start) = (key("b", "hours"), time("2023-01-01"))),
         bad(&|row| (row.key, row.quantity) = (key("b", "bytes"), i128::MAX)),
     ];
+
+    // Every mode refuses every row, from new and known producers alike.
     for rows in &refused {
         for (producer, mode) in [
             ("new", SEQUENCED),

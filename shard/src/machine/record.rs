@@ -127,6 +127,7 @@ pub(super) fn note(
     let bounded = || add(0, record.quantity, meter.ceiling);
     let start = i128::from(record.start.0);
     Ok(match meter.aggregation {
+        // All records compete for one key, and the latest wins.
         Aggregation::Latest => {
             let end = record.end.unwrap_or(record.start).0;
             Some((
@@ -135,6 +136,8 @@ pub(super) fn note(
                 Join::Latest,
             ))
         }
+
+        // Levels are keyed by time: changes add up, and an absolute level replaces another.
         Aggregation::Level if meter.level.records == LevelRecords::Change => {
             Some((start, Observation { value: bounded()?, ..Observation::default() }, Join::Add))
         }
@@ -147,12 +150,16 @@ pub(super) fn note(
             Observation { value: bounded()?, id: record.name.to_bytes(), ..Observation::default() },
             Join::Latest,
         )),
+
+        // Each distinct value counts its records, so that a correction can take one back.
         Aggregation::Unique => {
             let value = if record.corrects() { -1 } else { 1 };
             // The least of all numbers has no counterpart above zero.
             let what = add(0, record.quantity, i128::MAX)?.abs();
             Some((what, Observation { value, ..Observation::default() }, Join::Add))
         }
+
+        // The others need only their counters, unless the meter keeps records.
         Aggregation::Sum if meter.keeps_records => Some((
             start,
             Observation { value: counted, id: record.name.to_bytes(), ..Observation::default() },

@@ -21,6 +21,8 @@ fn charges_that_make_no_sense_are_refused() {
         merge(&mut price, more);
         price
     };
+
+    // The fields of a price must fit each other and its meter.
     check(
         json!({}),
         with(json!({"minimum": "5", "maximum": "4"})),
@@ -39,6 +41,8 @@ fn charges_that_make_no_sense_are_refused() {
         with(json!({"prorate_limits": "days", "pool": {"period": "cycle"}})),
         &["prices[0].prorate_limits: price p prorates its limits and has neither minimum nor maximum"],
     );
+
+    // A pool of a contract year supports only some prices and meters.
     let year = |own: Value| {
         let mut price = json!({"pool": {"period": "contract_year"}, "model": "graduated", "tiers": [{"rate": "1"}]});
         merge(&mut price, own);
@@ -70,6 +74,8 @@ fn charges_that_make_no_sense_are_refused() {
         year(json!({})),
         &["prices[0].pool.period: price p begins anew each contract year, but meter m is one value a cycle"],
     );
+
+    // Each model has its own rules for tiers and records.
     let stairs = json!({"model": "stairstep", "tiers": [{"flat": "1", "rate": "2"}]});
     check(json!({}), stairs, &["prices[0].tiers[0]: tier 1 of price p is a stair"]);
     let blocks = json!({"model": "volume", "tiers": [{"rate": "1", "block": "0"}]});
@@ -88,6 +94,8 @@ fn charges_that_make_no_sense_are_refused() {
     );
     let looks = json!({"model": "percentage", "percent": "3", "records": {}});
     check(json!({}), looks, &["prices[0].records: price p looks at records, which meter m does not keep"]);
+
+    // A meter's options must fit its aggregation and its price.
     check(
         json!({"aggregation": "unique"}),
         flat(),
@@ -127,6 +135,8 @@ fn charges_that_make_no_sense_are_refused() {
     let mut peaks = flat();
     peaks["attribution"] = json!("sequence");
     check(json!({"aggregation": "maximum", "bucket": "day"}), peaks, &["prices[0].attribution: price p attributes by"]);
+
+    // A fee needs its own id, and its proration must fit its period.
     let shop = Shop::new(json!({}), flat());
     let mut with_fees = shop.catalogue.clone();
     with_fees["fees"] = json!([{"id": "m", "amount": "1", "period": "once", "in": "advance"},

@@ -281,11 +281,13 @@ impl<'a> Sender<'a> {
             return Ok(());
         }
 
+        // Rows of one series share one lookup in the catalogue.
         let names = [&*record.service, &*record.usage_type, &*record.operation, &*record.region];
         let name = (&record.account, names, &record.attributes);
         let series = self.series.entry(name).or_insert_with(|| series_of(record, self.catalogue));
         let quantity = record.scaled(series.scale)?;
 
+        // A segment holds either ids or numbers, and defines each of its series once.
         let by_id = !record.id.is_empty();
         if self.segments.is_empty() || by_id != self.by_id {
             let previous = Some(self.number).filter(|number| *number > 0);
@@ -300,6 +302,7 @@ impl<'a> Sender<'a> {
         if series.defined.0 != self.begun {
             series.defined = (self.begun, self.writer.define(&series.key, series.scale));
         }
+
         self.number += u64::from(!by_id);
         self.writer.push(&PackedRecord {
             series: series.defined.1,
@@ -311,6 +314,8 @@ impl<'a> Sender<'a> {
             amount: record.amount.map(|amount| amount.0),
             corrects: record.corrects.as_deref().unwrap_or_default().as_bytes(),
         });
+
+        // An earlier record belongs to the cycle too if it is spread into it.
         let reaches = of < self.cycle && series.spreads && record.end.is_some_and(|end| end > self.cycle.start());
         let row = SentRow { place, is_of_cycle: of == self.cycle || reaches };
         self.segments.last_mut().expect("one was begun").push(row);

@@ -157,6 +157,7 @@ fn rows_of_other_months_and_corrections_count_as_in_a_cluster() {
         {"id": "bytes", "match": {"usage_type": "bytes"}, "unit": "B", "rate": "1"},
     ]});
     let hierarchy = json!({"kind": "Hierarchy", "root": "root", "catalogue": "c", "cycles": {"first": "2026-07"}});
+
     let row = |id: &str, usage_type: &str, quantity: i32, start: &str, more: Value| {
         let mut row = json!({"id": id, "account": "root", "service": "s", "usage_type": usage_type,
             "quantity": quantity.to_string(), "start": start});
@@ -183,6 +184,7 @@ fn rows_of_other_months_and_corrections_count_as_in_a_cluster() {
         row("9", "bytes", 1, "2027-10-01", json!({})),
         row("10", "bytes", 1, "2019-10-01", json!({})),
     ];
+
     let simulated = simulate(&Simulation {
         catalogue: &serde_json::from_value(catalogue).unwrap(),
         contract: None,
@@ -192,6 +194,7 @@ fn rows_of_other_months_and_corrections_count_as_in_a_cluster() {
         billed: &[],
         interim: false,
     });
+
     let SimulationResult { bodies, rows, .. } = simulated.unwrap();
     let refused: Vec<(usize, Reason)> = rows.refused.into_iter().map(|(place, why)| (place, why.reason)).collect();
     assert_eq!(refused, [(5, Reason::CorrectionTooLarge), (9, Reason::TooEarly)]);

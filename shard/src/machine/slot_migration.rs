@@ -179,6 +179,8 @@ impl State {
             Some(_) => return conflict(format!("move {id} is manifest_of_all with other content")),
             None => (),
         }
+
+        // Both shards must price the slots by the same catalogue versions.
         for (name, versions) in &manifest.catalogues {
             if self.catalogues.get(name) != Some(versions) {
                 return conflict(format!(
@@ -188,6 +190,8 @@ impl State {
                 ));
             }
         }
+
+        // The imported chunks must match the checksum and decode into usable slots.
         let read =
             if arriving.hash() == manifest.hash { slots_of(&arriving) } else { Err("its bytes differ".to_owned()) };
         let read = read.and_then(|read| self.check_catalogues(&read));
@@ -198,6 +202,7 @@ impl State {
             let detail = format!("what came of slots {slots} cannot be used: {why}; send it again");
             return Err(Refusal::new(Reason::OutOfOrder, detail));
         }
+
         migrations.arriving.insert(id, ArrivingSlots { manifest: Some(manifest.clone()), ..arriving });
         effects.push(Effect::SlotsVerified { id });
         Ok(Done::Changed)

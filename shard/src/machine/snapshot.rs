@@ -253,6 +253,7 @@ fn restore_shard(
     arriving: BTreeMap<u64, ArrivingSlots>,
     newest: u32,
 ) -> Result<State, String> {
+    // Refuse a snapshot of an unknown version or with missing slots.
     if !(FIRST_MACHINE..=newest).contains(&header.machine_version) {
         let version = header.machine_version;
         return Err(format!("it follows version {version} of the machine, this program knows up to {newest}"));
@@ -261,6 +262,7 @@ fn restore_shard(
     if found != header.slots as usize {
         return Err(format!("it names {} slots, {found} are here", header.slots));
     }
+
     let mut state = State::new(ShardId(header.shard)).supporting(newest);
     state.machine = header.machine_version;
     state.identity = match &header.identity {
@@ -272,6 +274,8 @@ fn restore_shard(
         }),
     };
     (state.index, state.stamp) = (header.index, Timestamp(header.stamp));
+
+    // Catalogues come before the slots, because hierarchies refer to them.
     let mut catalogues: BTreeMap<CatalogueName, Vec<CatalogueVersion>> = BTreeMap::new();
     for version in &header.catalogues {
         let (name, version) = version_from_wire(version)?;
@@ -284,6 +288,8 @@ fn restore_shard(
         Ok::<_, String>((hash(&pending.hash)?, PendingCatalogue { name, effective, until }))
     });
     state.pending = Arc::new(pending.collect::<Result<_, _>>()?);
+
+    // The ids of leaving slots do not count against this shard's memory.
     let moved = |moved: &wire_moves::MovedSlot| Ok::<_, String>((slot(moved.slot)?.0, moved.id));
     let leaving: BTreeMap<u16, u64> = header.leaving.iter().map(moved).collect::<Result<_, _>>()?;
     let ended = header.ended.iter().map(moved).collect::<Result<_, _>>()?;

@@ -60,6 +60,8 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
     for row in data.roots.iter() {
         put(wire_state::SlotPart { roots: vec![root_to_wire(row)], ..wire_state::SlotPart::default() });
     }
+
+    // Series precede their counters, because restoring checks each counter's series.
     in_parts(data.series.members.iter(), put, |part, member| {
         let (account, root, checked) = (member.account.to_string(), member.root, member.checked);
         part.members.push(wire_state::Member { account, root, checked });
@@ -73,6 +75,7 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
         });
     });
     in_parts(data.series.rows.iter(), put, |part, row| part.rows.extend([row.member, row.metric]));
+
     for (lane, cells) in data.counters.lanes.iter().enumerate() {
         in_parts(cells.counted(), put, |part, (number, value, records)| {
             let cell = cell_to_wire(None, &SideCell { value, records });
@@ -98,6 +101,8 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
             part.frozen.push(wire_state::FrozenSeries { root: *number, series: Some(series) });
         });
     }
+
+    // The remaining lists describe producers, accounts and stored cycles.
     write_known(&data.known, put);
     in_parts(data.homes.iter(), put, |part, (producer, home)| {
         let (producer, file) = (producer.to_string(), home.file.as_ref().map(file_to_wire));
@@ -272,6 +277,8 @@ fn restore_counters(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<
     let known = |cell: &wire_state::CounterCell| {
         if (cell.number as usize) < series { Ok(()) } else { Err("a counter's series is missing") }
     };
+
+    // For a counter in a lane, the field `cycle` holds the number of the lane.
     for cell in &part.cells {
         known(cell)?;
         let lane = data.counters.lanes.get_mut(cell.cycle as usize);
@@ -281,6 +288,8 @@ fn restore_counters(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<
         lane.cover(cell.number, series, &|number| table.meta_of(number));
         lane.restore(cell.number, value, records);
     }
+
+    // Buckets and late usage have side tables, keyed by the real cycle.
     let side = |cell: &wire_state::CounterCell| -> Result<(SideKey, SideCell), String> {
         known(cell)?;
         let (bucket, counted) = cell_from_wire(cell)?;
@@ -294,6 +303,7 @@ fn restore_counters(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<
         let (key, cell) = side(cell)?;
         data.counters.late.restore(key, cell);
     }
+
     let tables = [
         (&part.observations, &mut data.counters.observations),
         (&part.late_observations, &mut data.counters.late_observations),

@@ -64,6 +64,7 @@ fn usage_goes_with_its_account_and_counts_once() {
         kit.send("globex", "p", numbered(None), &[Row { number: 9, ..rows("g", 9, &[1])[0].clone() }]),
         "1 accepted"
     );
+
     assert_eq!(step(&mut kit, TransferStep::End, &own), Ok(Done::Changed));
     assert_eq!(step(&mut kit, TransferStep::End, &own), Ok(Done::Unchanged));
     // What is from before counts; what is from then on waits, and moves no mark.
@@ -77,6 +78,7 @@ fn usage_goes_with_its_account_and_counts_once() {
     assert_eq!(step(&mut kit, TransferStep::Learn, &own), Ok(Done::Changed));
     assert_eq!(step(&mut kit, TransferStep::Learn, &own), Ok(Done::Unchanged));
     assert_eq!(step(&mut kit, TransferStep::Settle, &own), Ok(Done::Changed));
+
     // Steps that come late change nothing.
     for late in
         [TransferStep::End, TransferStep::Begin, TransferStep::Cancel, TransferStep::Settle, TransferStep::Learn]
@@ -84,6 +86,7 @@ fn usage_goes_with_its_account_and_counts_once() {
         assert_eq!(step(&mut kit, late, &own), Ok(Done::Unchanged), "{late:?}");
     }
     assert_eq!(kit.send("acme", "p", numbered(Some(3)), &mixed), "1 accepted, 1 UNKNOWN_ACCOUNT");
+
     // As a rerouted, then again as one, then in order by a producer that forgot: the mark of globex is past it.
     assert_eq!(kit.send("globex", "p", rerouted, &of(5, &[9], AT)), "1 accepted");
     assert_eq!(kit.send("globex", "p", rerouted, &of(5, &[9], AT)), "1 duplicate");
@@ -93,6 +96,8 @@ fn usage_goes_with_its_account_and_counts_once() {
     assert_eq!(kit.send("globex", "p", numbered(None), &of(6, &[20], AT)), "1 accepted");
     assert_eq!(kit.send("globex", "p", numbered(None), &of(6, &[20], AT)), "1 duplicate");
     assert_eq!(kit.send("globex", "p", rerouted, &of(6, &[20], AT)), "1 duplicate");
+
+    // A restored shard still detects duplicates.
     restore(&mut kit);
     assert_eq!(kit.send("globex", "p", numbered(Some(9)), &of(10, &[30], "2024-10-05")), "1 accepted");
     assert_eq!(kit.send("globex", "p", numbered(None), &of(10, &[30], "2024-10-05")), "1 duplicate");
@@ -101,6 +106,8 @@ fn usage_goes_with_its_account_and_counts_once() {
     let bad = Row { scale: 3, ..of(11, &[1], AT)[0].clone() };
     assert_eq!(kit.send("globex", "p", numbered(Some(10)), std::slice::from_ref(&bad)), "1 INVALID_VALUE");
     assert_eq!(kit.send("globex", "p", numbered(None), &of(11, &[1], AT)), "1 accepted", "mended, it counts");
+
+    // Each record has counted once, for the customer that had the account at its time.
     assert_eq!(total(&mut kit, "acme", "2024-09"), (5 + 6 + 7 + 8, 4));
     assert_eq!(total(&mut kit, "acme", "2024-10"), (0, 0));
     assert_eq!(total(&mut kit, "globex", "2024-10"), (9 + 20 + 30 + 1, 4));

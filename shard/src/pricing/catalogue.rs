@@ -502,6 +502,8 @@ impl Catalogue {
                 "a catalogue keeps its currency; give the other currency a catalogue of its own",
             );
         }
+
+        // All customers must have the same meters, whichever version prices them.
         let is_new = |meter: &&MeterDocument| self.meter_by_id(&meter.id).is_none();
         if let Some(meter) = next.meters.iter().find(is_new).filter(|_| !next.not_for.is_empty()) {
             problems.error(
@@ -510,6 +512,8 @@ impl Catalogue {
                 "declare it first, in a version for all, without a sku",
             );
         }
+
+        // Counters outlive versions, so every meter must stay unchanged.
         let mut left: BTreeMap<&str, &Meter> = self.meters().iter().map(|meter| (meter.id.as_str(), meter)).collect();
         for (index, after) in next.meters.iter().enumerate() {
             let Some(before) = left.remove(after.id.as_str()) else { continue };
@@ -548,6 +552,8 @@ impl Catalogue {
                 "keep it: its counters may still be billed; without a sku it is unpriced",
             );
         }
+
+        // Contracts may subscribe to any fee, so each must keep its schedule.
         for id in self.fee_ids() {
             let same = |fee: &super::document_fee::FeeDocument| {
                 self.fee_by_id(id).is_some_and(|own| (own.period, own.due) == (fee.period, fee.due))

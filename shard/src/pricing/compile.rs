@@ -133,6 +133,8 @@ impl Compiler<'_> {
             meter_ids: Lookup::default(),
             sku_ids: Lookup::default(),
         };
+
+        // Index meters and SKUs, and link them to each other and to the free pools.
         for (index, meter) in meters.iter().enumerate() {
             let of_service = catalogue.meter_lookup.entry(meter.service.clone()).or_default();
             of_service.entry(meter.usage_type.clone()).or_default().push(MeterIndex(index as u32));
@@ -148,6 +150,8 @@ impl Compiler<'_> {
             self.sku_overlaps(&meters, &skus);
         }
         catalogue.pools = self.pools(&mut skus, &catalogue.sku_ids);
+
+        // These passes need meters, SKUs and prices together.
         self.shared_ladders(&meters, &skus, &catalogue.prices);
         self.named_hours(&mut meters, &skus);
         self.sequences(&meters, &skus, &catalogue);
@@ -158,6 +162,8 @@ impl Compiler<'_> {
         self.prorated(&meters, &skus, &catalogue.prices);
         self.reached_by(&mut catalogue.prices, &mut meters, &catalogue.meter_ids);
         self.ceilings(&mut meters, &skus, &catalogue.prices);
+
+        // Fees come last, so that their own meters and SKUs stay out of the passes above.
         (catalogue.fees, catalogue.fee_ids) =
             self.fees(&mut meters, &mut skus, &mut catalogue.prices, &catalogue.sku_ids);
         catalogue.meters = meters;
@@ -196,12 +202,15 @@ impl Compiler<'_> {
                 );
             }
         }
+
+        // An unused zone does no harm, so it only gets a warning.
         let hours = document.skus.iter().filter_map(|sku| sku.matches.hours.as_ref());
         let named: BTreeSet<&str> = hours.filter_map(|hours| hours.zone.as_deref()).collect();
         for (index, zone) in document.zones.iter().enumerate().filter(|(_, zone)| !named.contains(zone.id.as_str())) {
             let message = format!("zone {} is named by no sku's hours", zone.id);
             self.problems.warning(&self.top.key("zones").index(index), message, "name it, or drop it");
         }
+
         let yearly =
             |price: &&PriceDocument| price.pool.as_ref().is_some_and(|pool| pool.period == PoolPeriod::ContractYear);
         let count = document.prices.iter().filter(yearly).count();
@@ -239,6 +248,8 @@ impl Compiler<'_> {
             let usage_type = self.exact("usage_type", &meter.usage_type, &place);
             let operation = self.read(Pattern::new("operation", &meter.operation), &place.key("operation"));
             let region = self.read(Pattern::new("region", &meter.region), &place.key("region"));
+
+            // The scale and the other options must fit the aggregation.
             let scale = meter_scale(meter);
             if scale > SCALE {
                 self.problems.error(
@@ -256,6 +267,8 @@ impl Compiler<'_> {
                 );
             }
             self.aggregation(meter, &place);
+
+            // Attributes are sorted, so that their order in the document does not matter.
             if meter.attributes.len() > ATTRIBUTES_MAX {
                 self.problems.error(
                     &place.key("attributes"),
@@ -273,6 +286,7 @@ impl Compiler<'_> {
                 attributes.push(name.as_str().into());
             }
             attributes.sort();
+
             meters.push((|| {
                 Some(Meter {
                     id: id?,
@@ -315,6 +329,8 @@ impl Compiler<'_> {
             Aggregation::Level => "level",
             Aggregation::Percentile95 => "percentile_95",
         };
+
+        // Each aggregation supports only some buckets.
         let is_percentile = meter.aggregation == Aggregation::Percentile95;
         let buckets = match meter.aggregation {
             Aggregation::Sum | Aggregation::Count | Aggregation::Maximum => "month, day or hour",
@@ -335,6 +351,8 @@ impl Compiler<'_> {
                 format!("use bucket: {}", buckets.rsplit(' ').next().unwrap_or("month")),
             );
         }
+
+        // The other options each need a certain aggregation.
         let wrong = match (meter.aggregation, meter.of) {
             (Aggregation::Unique, Some(CountedOf::Quantity)) | (Aggregation::Sum, _) => None,
             (Aggregation::Unique, _) => Some(("does not say of what that can be counted", "state of: quantity")),
@@ -427,6 +445,8 @@ impl Compiler<'_> {
             let matches = self.series_pattern(&sku.id, &sku.matches, &place.key("match"));
             self.read(check_name("unit", &sku.unit), &place.key("unit"));
             let convert = self.convert(sku.convert.as_ref(), &sku.id, &place.key("convert"));
+
+            // A SKU names a declared price, or its rate becomes a price of its own.
             let price = match (&sku.price, &sku.rate) {
                 (Some(price), None) => match ids.get(price) {
                     Some(index) => {
@@ -526,6 +546,8 @@ impl Compiler<'_> {
             let id = self.read(PriceId::new(&pool.id), &place.key("id"));
             let units = units(&pool.units, "units", &place.key("units"), &mut self.problems);
             let split_by = SplitBy::compile(&pool.split_by, &place.key("split_by"), &mut self.problems);
+
+            // Every pattern must add at least one SKU to the pool.
             let mut members = BTreeSet::new();
             for (number, text) in pool.skus.iter().enumerate() {
                 let place = place.key("skus").index(number);
@@ -549,6 +571,7 @@ impl Compiler<'_> {
                 let message = format!("pool {} has no skus", pool.id);
                 self.problems.error(&place.key("skus"), message, "list the skus that draw from it");
             }
+
             for member in members.iter().take_while(|_| self.work.steps(PAIR_STEPS)) {
                 skus[*member].pools.push(PoolIndex(index as u32));
             }

@@ -22,6 +22,8 @@ impl Compiler<'_> {
     pub(super) fn price(&mut self, price: &PriceDocument, place: &DocumentPath) -> Price {
         let id = self.read(PriceId::new(&price.id), &place.key("id"));
         let ladder = ladders::compile(price, place, &mut self.problems);
+
+        // Free units, rounding and the pool decide what quantity reaches the tiers.
         let free_units = price
             .free_units
             .as_ref()
@@ -42,6 +44,8 @@ impl Compiler<'_> {
             None => SplitBy::payer_and_sku(),
             Some(pool) => SplitBy::compile(&pool.split_by, &place.key("pool").key("split_by"), &mut self.problems),
         };
+
+        // A price may add charges and limits beside its tiers.
         let problems = &mut self.problems;
         let mut money = |text: &Option<String>, field: &str, max: Money| {
             text.as_ref().map(|text| ladders::number(text, field, max, &place.key(field), problems))
@@ -62,9 +66,12 @@ impl Compiler<'_> {
                 "give the first tier a flat part, or use minimum and a subscription",
             );
         }
+
+        // Proration, yearly pools and dated changes each exclude some other options.
         self.prorate(price, place);
         self.year(price, &split_by, place);
         let changes = self.changes(price, place);
+
         Price {
             ladder,
             free_units,
@@ -104,10 +111,13 @@ impl Compiler<'_> {
         if price.changes.is_empty() {
             return Vec::new();
         }
+
         if price.changes.len() > CHANGES_MAX {
             let message = format!("price {id} changes {} times, at most {CHANGES_MAX}", price.changes.len());
             self.problems.error(&place, message, "leave those to another version of the catalogue");
         }
+
+        // Only a plain price of units can change within a cycle.
         if matches!(price.model, Model::Percentage | Model::GraduatedPercentage | Model::Dynamic) {
             let message = format!("price {id} is of money, which changes only with a version of the catalogue");
             self.problems.error(&place, message, "drop changes, or use a model of units");
@@ -123,6 +133,8 @@ impl Compiler<'_> {
             let message = format!("price {id} changes within a cycle and has {what}");
             self.problems.error(&place, message, format!("drop {what}, or change it with a version of the catalogue"));
         }
+
+        // Changes take effect at midnight UTC, oldest first.
         let mut changes: Vec<(Timestamp, Ladder)> = Vec::with_capacity(price.changes.len().min(CHANGES_MAX));
         // Of the price all but what each change has itself.
         let (rate, tiers, left) = (None, Vec::new(), Vec::new());

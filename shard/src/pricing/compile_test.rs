@@ -302,6 +302,8 @@ fn prorated_ladders_need_levels_of_one_kind() {
         }
     };
     check(walk(|_| {}), &[]);
+
+    // Proration needs a level meter and graduated tiers without blocks or free units.
     check(
         walk(|value| value["meters"][0]["aggregation"] = json!("latest")),
         &["prices[0].prorate: price s3 prorates its ladder, but meter s3-storage measures no level; use"],
@@ -324,6 +326,7 @@ fn prorated_ladders_need_levels_of_one_kind() {
         walk(|value| value["pools"][0] = json!({"id": "free", "units": "750", "skus": ["s3-*"]})),
         &["skus[0]: sku s3-standard has free pools, but price s3 prorates its ladder; drop them"],
     );
+
     // Each SKU has ladders of its own, until they share one.
     let cold: fn(&mut Value) = |value| {
         let matches = json!({"service": "AmazonS3", "attributes": {"class": "GLACIER"}});
@@ -353,6 +356,8 @@ fn changes_of_a_price_are_on_days_and_need_days() {
         }
     };
     check(changing(json!([{"from": "2024-09-16", "rate": "2"}, {"from": "2024-10-01", "rate": "3"}])), &[]);
+
+    // Changes fall on whole days, in order, and fit the model of their price.
     check(
         changing(json!([{"from": "2024-09-16T12:00:00Z", "rate": "2"}, {"from": "2024-09-16", "rate": "3"}])),
         &[
@@ -368,6 +373,8 @@ fn changes_of_a_price_are_on_days_and_need_days() {
         changing(json!([{"from": "2024-09-16", "tiers": [{"rate": "1"}], "rate": "1"}])),
         &["prices[1].changes[0].tiers: price box is per_unit, which has no tiers; use model"],
     );
+
+    // Daily pools, monthly meters and percentages allow no changes.
     check(
         |value| {
             let tiers = json!([{"rate": "1"}]);
@@ -387,6 +394,7 @@ fn changes_of_a_price_are_on_days_and_need_days() {
         },
         &["prices[0].changes: price s3 is of money, which changes only with a version of the catalogue; drop changes"],
     );
+
     // A dearer ladder to come leaves less room in the counters now.
     let dear = document(changing(json!([{"from": "2030-01-01", "rate": "4000"}])));
     let catalogue = Catalogue::compile(&dear).unwrap();

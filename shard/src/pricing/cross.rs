@@ -131,6 +131,8 @@ impl Compiler<'_> {
             for index in &meter.skus {
                 let number = skus[index.0 as usize].price.0 as usize;
                 let price = &prices[number];
+
+                // The meter's buckets must fit into the period, and its aggregation must give a value for it.
                 let (fits, period) = match price.period {
                     PoolPeriod::Cycle => continue,
                     PoolPeriod::Day => (matches!(meter.bucket, Bucket::Day | Bucket::Hour), "day"),
@@ -143,6 +145,8 @@ impl Compiler<'_> {
                     Aggregation::Maximum => !is_year,
                     _ => false,
                 };
+
+                // Many SKUs may link one price to one meter; the pair is reported once.
                 let place = self.top.key("prices").index(number).key("pool").key("period");
                 if !fits && told.insert((number, meter.id.clone())) {
                     self.problems.error(
@@ -257,6 +261,8 @@ impl Compiler<'_> {
                 if !price.prorates {
                     continue;
                 }
+
+                // Proration needs a level, and no free pool may take from it.
                 let place = self.top.key("prices").index(number).key("prorate");
                 if meter.aggregation != Aggregation::Level && told.insert((number, meter.id.clone())) {
                     self.problems.error(
@@ -272,6 +278,8 @@ impl Compiler<'_> {
                         "drop them; a tier of rate 0 is free",
                     );
                 }
+
+                // Every member of a pool must be measured like the first.
                 let key = (number, Some(index).filter(|_| price.split_by.by_sku()));
                 let own = (sku.convert, meter.scale, meter.level.takes_shares());
                 if *kinds.entry(key).or_insert(own) != own && told.insert((number, meter.id.clone())) {
@@ -305,9 +313,12 @@ impl Compiler<'_> {
                     format!("price {} names {} meters, at most {REACHED_BY_MAX}", price.id, price.reached_by.len());
                 self.problems.error(&place, message, "name those that matter");
             }
+
             let mut seen = BTreeSet::new();
             for (number, reached) in price.reached_by.iter().enumerate() {
                 let place = place.index(number);
+
+                // Each entry names another declared meter.
                 if !seen.insert(&reached.meter) {
                     self.problems.error(
                         &place.key("meter"),
@@ -324,6 +335,8 @@ impl Compiler<'_> {
                         self.spelling.help(&reached.meter, known, "declare it under meters"),
                     );
                 }
+
+                // Every tier but the last needs a bound above the one before.
                 let tiers = price.tiers.len();
                 if reached.up_to.len() + 1 != tiers {
                     self.problems.error(
@@ -349,6 +362,7 @@ impl Compiler<'_> {
                     }
                     bounds.push(bound);
                 }
+
                 if let Some(meter) = meter {
                     meters[meter.0 as usize].chooses_tiers = true;
                     prices[index].reached_by.push(ReachedBy { meter, bounds });

@@ -52,6 +52,8 @@ impl Fee {
     /// order of time. `None` on overflow, which the limits exclude.
     pub fn due_in(&self, cycle: CycleId, quantity: Quantity, span: &Span, by: Timestamp) -> Option<Vec<FeePart>> {
         let (within, Span { from, to }) = (cycle.period(), *span);
+
+        // A one-time fee is due in full when the subscription begins.
         if self.period == FeePeriod::Once {
             let whole = Period { from, until: from };
             let amount = self.share(quantity, &whole, &whole)?;
@@ -59,11 +61,15 @@ impl Fee {
             let due = is_due.then_some(FeePart { of: whole, part: whole, amount, returned: None });
             return Some(due.into_iter().collect());
         }
+
+        // Only proration by time counts parts of a day.
         let (from, to, by) = match self.prorate {
             Prorate::Time => (from, to, by),
             Prorate::Days | Prorate::None => (day_of(from), to.map(day_of), day_of(by)),
         };
         let end = to.unwrap_or(Timestamp(i64::MAX));
+
+        // Every fee period that overlaps the cycle may have a part due.
         let mut parts = Vec::new();
         let mut of = period_of(self.period, within.from);
         while of.from < within.until {
@@ -85,6 +91,7 @@ impl Fee {
                         }
                     }
                     FeeDue::Advance => {
+                        // The rest of the period is charged at once; an early end returns the unused part.
                         let whole = self.share(quantity, &paid, &of)?;
                         let is_new = within.contains(begin);
                         if is_new && begin <= by {
@@ -101,6 +108,7 @@ impl Fee {
             }
             of = period_of(self.period, of.until);
         }
+
         parts.retain(|part| !part.amount.is_zero() || part.returned.is_some_and(|own| own.unused != 0));
         Some(parts)
     }
@@ -201,6 +209,8 @@ impl Compiler<'_> {
         self.read(check_name("service", &fee.service), &place.key("service"))?;
         self.read(check_name("unit", &fee.unit), &place.key("unit"))?;
         let amount = number(&fee.amount, "amount", FEE_MAX, &place.key("amount"), &mut self.problems);
+
+        // The options for proration must fit the period.
         if fee.period == FeePeriod::Once && (fee.due != FeeDue::Arrears || fee.prorate != Prorate::Days) {
             let message = format!("fee {} is due once, so it is neither in advance nor prorated", fee.id);
             self.problems.error(place, message, "drop in and prorate, or give it a period");
@@ -211,6 +221,8 @@ impl Compiler<'_> {
             let message = format!("fee {} divides by {days} days", fee.id);
             self.problems.error(&place.key("days"), message, "state 1 to 366, with a period and prorate: days");
         }
+
+        // The fee gets a meter and a SKU of its own, so that bills and scopes treat it like usage.
         let (service, usage_type): (Arc<str>, Arc<str>) = (fee.service.as_str().into(), fee.id.as_str().into());
         let own = Fee {
             sku: SkuIndex(sku as u32),

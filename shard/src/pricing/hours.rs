@@ -29,6 +29,7 @@ impl WeekHours {
         place: &DocumentPath,
         problems: &mut Problems,
     ) -> WeekHours {
+        // A zone is a fixed offset or one of the catalogue's zones; the default is UTC.
         let clock = match &document.zone {
             None => Clock::steady(0),
             Some(text) => match (offset(text), zones.get(text)) {
@@ -45,6 +46,8 @@ impl WeekHours {
                 }
             },
         };
+
+        // The document lists either the included hours or the excluded ones.
         let (spans, field, is_inside) = match (document.at.is_empty(), document.except.is_empty()) {
             (false, true) => (&document.at, "at", true),
             (true, false) => (&document.except, "except", false),
@@ -54,6 +57,7 @@ impl WeekHours {
                 return WeekHours { weeks: vec![(Timestamp(i64::MIN), [u32::MAX >> 8; 7])] };
             }
         };
+
         // As the place's own clocks have it; then moved by what they show.
         let mut local = [0; 7];
         for (index, span) in spans.iter().enumerate() {

@@ -65,6 +65,8 @@ pub fn compile(price: &PriceDocument, place: &DocumentPath, problems: &mut Probl
         Model::GraduatedPercentage => "graduated_percentage",
         Model::Dynamic => "dynamic",
     };
+
+    // Report every field that does not fit the model.
     if tiered && price.rate.is_some() {
         problems.error(
             &place.key("rate"),
@@ -103,10 +105,13 @@ pub fn compile(price: &PriceDocument, place: &DocumentPath, problems: &mut Probl
         let message = format!("price {id} is {model} and has {field}");
         problems.error(&place.key(field), message, format!("use model: {word}, or drop it"));
     }
+
     if tiered {
         let tiers = tiers(price, place, problems);
         return Ladder { model: price.model, bound: price.bound, tiers, package: None };
     }
+
+    // The other models have one rate, given as rate, percent or multiplier.
     let one = match (&price.rate, price.model) {
         (Some(_), Model::Percentage | Model::Dynamic) => {
             let help = "drop rate; state percent, or multiplier";
@@ -130,6 +135,7 @@ pub fn compile(price: &PriceDocument, place: &DocumentPath, problems: &mut Probl
             Rate::ZERO
         }
     };
+
     let package = price.package.as_ref().map(|package| {
         let place = place.key("package").key("size");
         let size = units(&package.size, "package size", &place, problems);
@@ -154,11 +160,14 @@ fn tiers(price: &PriceDocument, place: &DocumentPath, problems: &mut Problems) -
             "merge some",
         );
     }
+
     let mut begin = Quantity::ZERO;
     let mut tiers = Vec::with_capacity(price.tiers.len());
     for (index, tier) in price.tiers.iter().enumerate() {
         let place = place.index(index);
         let last = index + 1 == price.tiers.len();
+
+        // The model decides which fields a tier may have.
         let stairstep = price.model == Model::Stairstep;
         if stairstep && (tier.flat.is_none() || tier.rate.is_some() || tier.block.is_some() || tier.cap.is_some()) {
             problems.error(
@@ -175,6 +184,7 @@ fn tiers(price: &PriceDocument, place: &DocumentPath, problems: &mut Problems) -
             let message = format!("tier {} of price {id} has a {field}", index + 1);
             problems.error(&place.key(field), message, format!("state {other}, or use another model"));
         }
+
         let rate = match (&tier.rate, &tier.percent) {
             (_, Some(text)) if is_share => share(text, &place.key("percent"), problems),
             (Some(text), _) => rate(text, &place.key("rate"), problems),
@@ -192,6 +202,8 @@ fn tiers(price: &PriceDocument, place: &DocumentPath, problems: &mut Problems) -
         });
         let cap = tier.cap.as_ref().map(|text| number(text, "cap", CAP_MAX, &place.key("cap"), problems));
         let end = tier.up_to.as_ref().map(|text| units(text, "up_to", &place.key("up_to"), problems));
+
+        // Where other meters choose the tier, the bounds stand under `reached_by`.
         if !price.reached_by.is_empty() {
             if end.is_some() {
                 problems.error(
@@ -203,6 +215,8 @@ fn tiers(price: &PriceDocument, place: &DocumentPath, problems: &mut Problems) -
             tiers.push(Tier { begin, end: None, rate, flat, block, cap });
             continue;
         }
+
+        // Each tier begins where the one before ends, and only the last is open.
         match end {
             Some(end) if last => problems.error(
                 &place.key("up_to"),
@@ -228,6 +242,8 @@ fn tiers(price: &PriceDocument, place: &DocumentPath, problems: &mut Problems) -
         tiers.push(Tier { begin, end: if last { None } else { Some(end.unwrap_or(begin)) }, rate, flat, block, cap });
         begin = end.unwrap_or(begin);
     }
+
+    // An empty list was reported above; a placeholder lets the other checks go on.
     if tiers.is_empty() {
         tiers = Ladder::per_unit(Rate::ZERO).tiers;
     }

@@ -49,11 +49,14 @@ impl Compiler<'_> {
                 by_name.entry(key).or_default().push(index);
             }
         }
+
         for (index, sku) in skus.iter().enumerate() {
             let pattern = &sku.matches;
             let spelled = |pattern: &'_ Pattern| pattern.exact().cloned();
             let (service, usage_type) = (spelled(&pattern.service), spelled(&pattern.usage_type));
             let of_name = by_name.get(&(service.as_deref(), usage_type.as_deref())).map_or(&[][..], Vec::as_slice);
+
+            // A meter must overlap the SKU's patterns and keep all its attributes.
             let mut missing: BTreeSet<&str> = BTreeSet::new();
             let mut found = false;
             for meter in of_name.iter().take_while(|_| self.work.step()) {
@@ -81,6 +84,8 @@ impl Compiler<'_> {
                     }
                 }
             }
+
+            // Only a finished search proves that the SKU matches nothing.
             if found || self.work.is_over() {
                 continue;
             }
@@ -91,6 +96,8 @@ impl Compiler<'_> {
             let help = "correct match, or declare a meter for what it prices";
             self.problems.error(&self.top.key("skus").index(index).key("match"), why, help);
         }
+
+        // A meter without a SKU still counts usage, so it only gets a warning.
         for (index, meter) in meters.iter().enumerate().filter(|(_, meter)| meter.skus.is_empty()) {
             self.problems.warning(
                 &self.top.key("meters").index(index),

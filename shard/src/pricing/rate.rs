@@ -292,6 +292,7 @@ mod tests {
     #[test]
     fn published_ladders_at_below_and_above_their_bounds() {
         let graduated = |tiers| ladder(Model::Graduated, TierBound::Upper, tiers);
+
         // S3 Standard us-east-1: 51,200 * 0.023 = 1,177.60; 460,800 * 0.022 = 10,137.60.
         let s3 = graduated(&[(Some("51200"), "0.023", "0"), (Some("512000"), "0.022", "0"), (None, "0.021", "0")]);
         check(
@@ -306,6 +307,7 @@ mod tests {
                 ("512001", "11315.221", &[0, 1, 2]),
             ],
         );
+
         // Data transfer out us-east-1: 10,240 * 0.09 = 921.60; 40,960 * 0.085 = 3,481.60; 102,400 * 0.07 = 7,168.
         let out = graduated(&[
             (Some("10240"), "0.09", "0"),
@@ -324,6 +326,7 @@ mod tests {
                 ("153601", "11571.25", &[0, 1, 2, 3]),
             ],
         );
+
         // CloudFront US: 870.40 + 3,276.80 + 6,144 + 14,336 + 16,097.28 + 104,857.60 = 145,582.08 at 5,242,880.
         let edge = graduated(&[
             (Some("10240"), "0.085", "0"),
@@ -344,6 +347,7 @@ mod tests {
                 ("5242881", "145582.1", &[0, 1, 2, 3, 4, 5, 6]),
             ],
         );
+
         // Lambda x86: 6e9 * 0.0000166667 = 100,000.20; 9e9 * 0.000015 = 135,000.
         let lambda = graduated(&[
             (Some("6000000000"), "0.0000166667", "0"),

@@ -32,6 +32,8 @@ pub fn parts(quantity: i128, time: &Period, bucket: Bucket, moves: &[Timestamp])
             format!("the record lasts from {from} to {until}, at most {days} days are spread; send it as several");
         return Err(Refusal::new(Reason::InvalidValue, detail));
     }
+
+    // A move at the end of a bucket makes only one cut.
     let mut cuts: BTreeSet<Timestamp> = moves.iter().copied().filter(|at| from < *at && *at < until).collect();
     let mut at = from;
     loop {
@@ -46,6 +48,8 @@ pub fn parts(quantity: i128, time: &Period, bucket: Bucket, moves: &[Timestamp])
         }
         cuts.insert(at);
     }
+
+    // The last part takes the remainder, so that the parts sum to the quantity.
     let begins = std::iter::once(from).chain(cuts.iter().copied());
     let ends = cuts.iter().copied().chain(std::iter::once(until));
     let (mut left, mut parts) = (quantity, Vec::with_capacity(cuts.len() + 1));
@@ -56,6 +60,8 @@ pub fn parts(quantity: i128, time: &Period, bucket: Bucket, moves: &[Timestamp])
         left -= own;
         parts.push(Part { at, quantity: own });
     }
+
+    // A record of zero still needs one part to be counted in.
     let last = parts[parts.len() - 1];
     parts.retain(|part| part.quantity != 0);
     if parts.is_empty() {

@@ -282,11 +282,13 @@ mod tests {
             random ^= random << 17;
             random % below
         };
+
         for _ in 0..300 {
             let mut numbers = Numbers::default();
             let mut table: BTreeMap<u64, u32> = BTreeMap::new();
             let mut members = 1;
             for _ in 0..40 {
+                // The ranges and the table get the same random change.
                 members += draw(3) as u32 / 2;
                 let (first, length) = (draw(60), draw(12));
                 if draw(3) == 0 {
@@ -299,6 +301,8 @@ mod tests {
                         *known = if *known == u32::MAX { u32::MAX } else { members };
                     }
                 }
+
+                // Both must give the same answer for every number and member.
                 for number in 0..80 {
                     let known = table.get(&number).copied();
                     for member in 0..=members {
@@ -312,6 +316,8 @@ mod tests {
                     let itself = if known == Some(u32::MAX) { NumberStatus::Counted } else { NumberStatus::New };
                     assert_eq!(numbers.seen_by_itself(number), itself, "{number} in {numbers:?}");
                 }
+
+                // The ranges stay sorted, disjoint and fully merged.
                 let ranges: Vec<NumberRange> = numbers.iter().copied().collect();
                 assert!(ranges.windows(2).all(|pair| pair[0].last < pair[1].first && !pair[0].joins(&pair[1])));
             }

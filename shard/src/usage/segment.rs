@@ -339,6 +339,7 @@ impl<'a> Reader<'a> {
     }
 
     fn segment(&mut self, strings: &[&'a str], before: &mut Before) -> Result<Segment<'a>, Refusal> {
+        // The header says who sent the segment and how much follows.
         let flags = self.byte()?;
         let widths = [self.byte()?, self.byte()?, self.byte()?];
         let unit = self.byte()?;
@@ -355,10 +356,13 @@ impl<'a> Reader<'a> {
         let records = self.count("records in a segment", BATCH_RECORDS_MAX)?;
         let count = self.count("definitions in a segment", BATCH_DEFINITIONS_MAX)?;
         let base = self.base(unit, before)?;
+
         let mut definitions = Vec::with_capacity(count.min(self.rest.len()));
         for _ in 0..count {
             definitions.push(self.definition(strings)?);
         }
+
+        // Each column has half a byte in the header for its width.
         let mut columns = [Column { bytes: &[], width: 0 }; 6];
         for (index, column) in columns.iter_mut().enumerate() {
             let nibble = widths[index / 2] >> (4 * (index % 2)) & 0xf;
@@ -371,11 +375,14 @@ impl<'a> Reader<'a> {
                 return Err(malformed(&format!("its {name} column is {} bytes wide, at most {max} fit", column.width)));
             }
         }
+
+        // Ids and the ids of corrected records follow only where the header announces them.
         let ids = match mode {
             Mode::ById => Some(self.texts(records, 1)?),
             _ => None,
         };
         let corrects = if flags & 0b1000 != 0 { Some(self.texts(records, 0)?) } else { None };
+
         let unit = 10i64.pow(u32::from(unit));
         let segment = Segment {
             slot: Slot(slot as u16),

@@ -388,9 +388,11 @@ fn share(
     counts: Counts,
     environment: Environment,
 ) -> Result<(Arc<Context>, Listener), StartError> {
+    // The client connects lazily, because its endpoint is this node, which does not serve yet.
     let settings = ClientConfig { connector: environment.connector, seed: environment.seed, ..ClientConfig::default() };
     let client = Client::lazy(std::slice::from_ref(&address), settings)
         .map_err(|error| StartError::Setting(BadSetting { setting: "advertise", message: error.to_string() }))?;
+
     let stopping = CancellationToken::new();
     let run = environment.seed.unwrap_or_else(rand::random);
     let resources = Resources {

@@ -323,6 +323,8 @@ async fn whoever_pushes_during_a_hand_over_is_told_who_leads_next() {
         let first = cluster.wait_leader(SHARD, PATIENCE).await.unwrap();
         let group = cluster.node(first).unwrap().context().shards.get(SHARD).unwrap().group().clone();
         let next = NodeId(first % 3 + 1);
+
+        // Two tasks keep pushing, one to the old leader and one to the next, and collect their errors.
         let (over, answers) = (CancellationToken::new(), Arc::new([AtomicU64::new(0), AtomicU64::new(0)]));
         let pushing = [first, next.0].into_iter().enumerate().map(|(at, id)| {
             let (over, answers) = (over.clone(), answers.clone());
@@ -343,6 +345,8 @@ async fn whoever_pushes_during_a_hand_over_is_told_who_leads_next() {
             })
         });
         let pushing = pushing.collect::<Vec<_>>();
+
+        // Both tasks get answers before and after the leadership transfer.
         let some_answers = async || {
             let before = [0, 1].map(|at: usize| answers[at].load(Ordering::SeqCst));
             while (0..2).any(|at| answers[at].load(Ordering::SeqCst) < before[at] + 3) {
@@ -353,6 +357,8 @@ async fn whoever_pushes_during_a_hand_over_is_told_who_leads_next() {
         assert_eq!(group.transfer_leader(next, PATIENCE).await, Ok(()));
         some_answers().await;
         over.cancel();
+
+        // Every error must name a leader.
         for seen in join_all(pushing).await {
             let seen = seen.unwrap();
             assert!(!seen.is_empty(), "each of them was not the leader for a while");
@@ -393,6 +399,7 @@ async fn what_is_fixed_at_the_first_start_stays() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_refused_flush_stops_the_node() {
+    // The node runs on an in-memory disk, so that the test can make its flushes fail.
     let disk = MemoryDisk::new();
     let fatal_error = FatalError::default();
     let raised = fatal_error.clone();
@@ -422,9 +429,13 @@ async fn a_refused_flush_stops_the_node() {
     let identity = Identity::new(7, 1, 1, vec![Member { id: 1, address: address.clone() }]);
     let node = Node::start(Config::default(), identity, environment).await.unwrap();
     node.ready(PATIENCE).await.unwrap();
+
+    // A write succeeds while the disk works.
     let client = Client::lazy(&[address], Default::default()).unwrap().with_deadline(Duration::from_secs(3));
     let producer = ProducerId::new("meter").unwrap();
     client.open_producer(&producer, None, None).await.unwrap();
+
+    // Once the disk refuses, the same call fails and the node reports a fatal error.
     disk.set_refusing(true);
     let refused = client.open_producer(&producer, None, None).await.unwrap_err();
     assert!(matches!(refused, Error::Unavailable { .. }), "nothing is acknowledged any more: {refused}");

@@ -47,6 +47,7 @@ fn is_stable(line: &str) -> bool {
 
 #[test]
 fn the_page_is_true() {
+    // Free ports replace those of the page, so that the test can run beside others.
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut text = std::fs::read_to_string(root.join("docs/operate/cluster.md")).expect("the page is there");
     for (page, free) in (7401..).zip(free_ports::<4>()) {
@@ -54,6 +55,8 @@ fn the_page_is_true() {
     }
     let steps = steps(&text);
     assert!(steps.len() > 15, "the page has its lines");
+
+    // The commands run in a scratch folder with the examples and the built program.
     let folder = tempfile::tempdir().expect("a folder");
     std::os::unix::fs::symlink(
         root.join("examples").canonicalize().expect("it is there"),
@@ -63,6 +66,7 @@ fn the_page_is_true() {
     let programs = folder.path().join("programs");
     std::fs::create_dir(&programs).expect("a folder");
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_reckoner"), programs.join("reckoner")).expect("a link");
+
     // Nodes that are left end with the shell, by their own ids.
     let mut script = String::from("trap 'kill $(jobs -p) 2>/dev/null; wait' EXIT\n");
     for (at, step) in steps.iter().enumerate() {
@@ -76,6 +80,8 @@ fn the_page_is_true() {
         .env_remove("RECKONER_ENDPOINT")
         .output()
         .expect("bash is there");
+
+    // The markers split the output by step; each step must give the exit code and the stable lines of the page.
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
     let mut rest = said.as_str();
     for (at, step) in steps.iter().enumerate() {

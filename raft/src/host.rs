@@ -300,6 +300,7 @@ impl Host {
         bootstrap: Option<BTreeMap<NodeId, String>>,
         machine: Box<dyn Machine>,
     ) -> Result<Group, Error> {
+        // A worker loads the snapshots and the log, since both read the disk.
         let config = &self.inner.config;
         let (snapshots, journal) = (config.snapshots.clone(), config.journal.clone());
         let (workers, budget) = (config.workers.clone(), self.inner.budget.clone());
@@ -313,6 +314,8 @@ impl Host {
             io::ErrorKind::InvalidData => Error::LogDamaged { reason: error.to_string() },
             _ => Error::storage(error),
         })?;
+
+        // The replica starts from a usable snapshot, and its log must agree with that snapshot.
         for reason in &found.bad {
             tracing::error!(group = %id, %reason, "a snapshot is damaged, falling back");
         }
@@ -320,10 +323,14 @@ impl Host {
         if let Some(position) = current.as_ref().and_then(|current| current.manifest().position.as_ref()) {
             log.settle(wire::position_in(position)).await.map_err(Error::storage)?;
         }
+
+        // An empty log may be a lost one, so it does not prove that the replica is new.
         let is_new = log.is_pristine();
         if is_new && self.may_have_lost_groups() {
             log.doubt().await.map_err(Error::storage)?;
         }
+
+        // Raft starts on the log. A replica with an open pledge does not stand for election.
         let (applier, shared) = Applier::new(id, machine, current, config.snapshots.clone(), config.workers.clone());
         let mut settings = config.timings.config(format!("group {id}")).map_err(Error::storage)?;
         settings.enable_elect = log.pledged().is_none();
@@ -350,6 +357,8 @@ impl Host {
             follower: Mutex::new(None),
             heard: Mutex::new(None),
         });
+
+        // Only a new replica founds the group; a replica in doubt asks the other voters first.
         let founders = bootstrap.filter(|_| is_new);
         if group.is_in_doubt() {
             tracing::warn!(group = %id, "the replica may lack a part of its log: it asks all other voters first");
@@ -432,6 +441,7 @@ async fn keep(host: std::sync::Weak<Inner>) {
             return;
         };
         let host = Host { inner };
+
         let pinned = host.inner.config.journal.pinned();
         let limits = host.inner.config.limits;
         let groups = host.groups();
@@ -441,6 +451,7 @@ async fn keep(host: std::sync::Weak<Inner>) {
             let (bytes, work) = replay_work.now();
             let new = || SnapshotHistory { since: Instant::now(), took: Duration::ZERO, told: None };
             let record = kept.entry(group.id()).or_insert_with(new);
+
             // A small group has one too: where its log is damaged there is nothing else.
             let (interval, least) = match group.snapshot_bytes() {
                 Some(last) => (limits.snapshot_interval, limits.snapshot_bytes_min.min(last)),
@@ -454,6 +465,7 @@ async fn keep(host: std::sync::Weak<Inner>) {
             if !due || group.status().role == Role::Stopped {
                 continue;
             }
+
             let begin = Instant::now();
             match group.snapshot_now().await {
                 Ok(()) => {

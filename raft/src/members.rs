@@ -27,15 +27,19 @@ impl Group {
         if begun.role != Role::Leader {
             return Err(Error::NotLeader { leader: begun.leader });
         }
+
         let (begun_at, closed) = (Instant::now(), || Error::stopped("the group is closed"));
         let deadline = begun_at + timeout;
         let (own, raft) = (begun.leader.map(|(node, _)| node), &self.inner.raft);
+
         // A peer that was away is sent to again after a pause; it needs none now.
         let retried = async move {
             raft.trigger().reset_backoff([to]).await?;
             raft.trigger().heartbeat().await
         };
         self.inner.seeds.scope(retried).await.map_err(|fatal| self.fatal(&fatal))?;
+
+        // The peer must catch up with the log as it was when the call began.
         let mut status = self.watch();
         let is_close = |status: &Status| status.matched.get(&to).copied().flatten() >= begun.last_log;
         let close = status.wait_for(|status| status.role != Role::Leader || is_close(status));
@@ -47,6 +51,7 @@ impl Group {
                 return Err(Error::unavailable(format!("node {to} was too far behind to take over in {timeout:?}")));
             }
         }
+
         // One that died since is as close as it was: only an answer from now on shows that it could lead.
         while !self.answered_within(begun_at.elapsed()).contains(&to) {
             if Instant::now() >= deadline {
@@ -54,6 +59,8 @@ impl Group {
             }
             sleep(ANSWER_INTERVAL).await;
         }
+
+        // The transfer ends when any other node leads, and succeeds only if that node is `to`.
         let transfer = async move { raft.trigger().transfer_leader(to).await };
         self.inner.seeds.scope(transfer).await.map_err(|fatal| self.fatal(&fatal))?;
         let is_over = |status: &Status| status.leader.as_ref().is_some_and(|(node, _)| Some(*node) != own);

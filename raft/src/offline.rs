@@ -67,6 +67,8 @@ pub fn standing(group: GroupId, journal: &dyn Journal, snapshots: &dyn SnapshotS
     let found = snapshots.load(group)?;
     let newest = found.good.first().map(|stored| stored.manifest().clone());
     let snapshot = newest.as_ref().and_then(|manifest| manifest.position.as_ref()).map(position_in);
+
+    // The newest good snapshot must cover every purged entry.
     let mark = |bytes: &Option<Bytes>, what: &str| -> io::Result<Option<Position>> {
         let record =
             bytes.as_ref().map(|bytes| wire::record_in::<LogPosition>(journal.formats(), bytes, what)).transpose()?;
@@ -80,6 +82,8 @@ pub fn standing(group: GroupId, journal: &dyn Journal, snapshots: &dyn SnapshotS
             format!("group {group}: the log begins behind entry {begins} and no snapshot reaches there: {damaged}");
         return Err(io::Error::new(io::ErrorKind::InvalidData, why));
     }
+
+    // The snapshot counts as committed, and the commit mark cannot lie beyond the last entry.
     let vote =
         stored.vote.as_ref().map(|bytes| wire::record_in::<Vote>(journal.formats(), bytes, "vote")).transpose()?;
     let mut standing = StoredReplica {
@@ -91,6 +95,8 @@ pub fn standing(group: GroupId, journal: &dyn Journal, snapshots: &dyn SnapshotS
     let in_log = last_entry(group, journal, &stored.entries)?;
     standing.last = in_log.max(purged).max(snapshot);
     standing.committed = mark(&stored.committed, "commit mark")?.max(snapshot).min(standing.last);
+
+    // A membership in the log takes precedence over the snapshot's.
     let membership = match last_membership(group, journal, &stored.entries)? {
         Some(membership) => Some(membership),
         None => newest.and_then(|manifest| manifest.membership),
@@ -205,6 +211,8 @@ pub fn found_from(
     if standing(group, journal, snapshots)?.is_there() {
         return Err(io::Error::new(io::ErrorKind::AlreadyExists, format!("group {group} is here already")));
     }
+
+    // The image becomes the pages of a snapshot.
     let mut writer = snapshots.begin(group, 0)?;
     let (mut tally, mut page) = (Tally::default(), Vec::with_capacity(PAGE_BYTES));
     loop {
@@ -218,6 +226,8 @@ pub fn found_from(
             break;
         }
     }
+
+    // The manifest makes this node the only voter.
     let (page_count, byte_count, digest) = tally.finish();
     let at = position_out(image.at);
     let manifest = Manifest {
@@ -231,6 +241,7 @@ pub fn found_from(
     };
     let sealed = writer.seal(manifest)?;
     snapshots.adopt(group, &sealed)?;
+
     // The log begins behind the image, in a term that nobody has voted in.
     let mark = wire::record_out(journal.formats(), &at);
     let vote = wire::record_out(journal.formats(), &Vote { term: image.at.term, node: node.0, committed: false });

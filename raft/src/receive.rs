@@ -46,6 +46,7 @@ impl Host {
     }
 
     async fn answer(&self, request: PeerRequest) -> Result<Answer, RefusedCall> {
+        // The call must have a known format and be meant for this cluster and this node.
         let config = &self.inner.config;
         self.inner.caller.formats.check(request.format, "the call")?;
         if request.cluster[..] != config.cluster.0.to_be_bytes() {
@@ -60,6 +61,8 @@ impl Host {
                 format!("this is node {}, node {} was meant", config.node, request.to),
             ));
         }
+
+        // A group that is not open can still report the end of its log, or receive a pending snapshot.
         let id = GroupId(request.group);
         let call = request.call.ok_or_else(|| Malformed("the call is missing".to_owned()))?;
         let group = self.find(id);
@@ -77,6 +80,8 @@ impl Host {
                 _ => Err(RefusedCall(RefusalCode::NoGroup, format!("group {id} waits for its state here"))),
             };
         }
+
+        // An open group refuses an implausible term. While it is in doubt, it only reports the end of its log.
         let group = group.ok_or_else(|| RefusedCall(RefusalCode::NoGroup, format!("group {id} is not open here")))?;
         let (known, asked) = (group.status().term, term_of(&call));
         if asked.is_some_and(|asked| asked > known.saturating_add(TERMS_AHEAD_MAX)) {
@@ -90,6 +95,7 @@ impl Host {
             let message = format!("the replica of group {id} may lack a part of its log and asks the others first");
             return Err(RefusedCall(RefusalCode::NoGroup, message));
         }
+
         let raft = &group.inner.raft;
         Ok(match call {
             Call::StateWanted(wanted) => self.send_state(&group, NodeId(request.from), wanted.address),
@@ -100,6 +106,8 @@ impl Host {
                 }
                 Answer::Append(wire::append_answer_out(answer))
             }
+
+            // The replica may withhold its vote before Raft sees the request.
             Call::Vote(call) => {
                 let call = wire::vote_call_in(call)?;
                 let answer = match group.withheld(&call) {
@@ -116,6 +124,7 @@ impl Host {
                 };
                 Answer::Vote(wire::vote_answer_out(&answer))
             }
+
             Call::Transfer(_) if group.is_pledged() => {
                 return Err(RefusedCall(RefusalCode::NoGroup, format!("group {id} has less here than it once had")));
             }
@@ -123,6 +132,7 @@ impl Host {
                 let answer = raft.handle_transfer_leader(wire::transfer_in(call)?).await?;
                 Answer::Transfer(wire::transfer_answer_out(answer))
             }
+
             Call::SnapshotBegin(begin) => self.begin_snapshot(id, begin).await?,
             Call::SnapshotPages(pages) => self.take_pages(id, pages).await?,
             Call::SnapshotEnd(end) => self.end_snapshot(&group, end.transfer).await?,

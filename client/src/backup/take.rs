@@ -127,6 +127,8 @@ fn claim(folder: &Path, cluster: &str) -> Result<File, Error> {
     let name = |entry: std::io::Result<std::fs::DirEntry>| entry.map(|entry| entry.file_name());
     let names: Vec<_> = std::fs::read_dir(folder).map_err(io)?.map(name).collect::<Result<_, _>>().map_err(io)?;
     let names: Vec<String> = names.into_iter().map(|name| name.to_string_lossy().into_owned()).collect();
+
+    // The folder may hold only the parts of an unfinished backup.
     let shown = folder.display();
     if names.iter().any(|name| name == MANIFEST) {
         let of = Manifest::read(folder).map(|known| format!(" of cluster {}, taken {}", known.cluster, known.taken));
@@ -136,6 +138,8 @@ fn claim(folder: &Path, cluster: &str) -> Result<File, Error> {
     if let Some(other) = names.iter().find(|name| !is_part(name)) {
         return Err(Error::invalid(format!("{shown} is not empty, it has {other}; name an empty directory")));
     }
+
+    // Those parts must come from this cluster.
     let path = folder.join(UNFINISHED);
     let io = |error| failed(&path, &error);
     let known = match std::fs::read(&path) {
@@ -147,6 +151,8 @@ fn claim(folder: &Path, cluster: &str) -> Result<File, Error> {
         let why = format!("{shown} holds a part of a backup of cluster {}, this is {cluster}", known.cluster);
         return Err(Error::invalid(why + "; name another directory"));
     }
+
+    // The lock on the marker file keeps a second backup out.
     let held = OpenOptions::new().create(true).truncate(false).write(true).open(&path).map_err(io)?;
     match held.try_lock() {
         Ok(()) => (),
@@ -155,6 +161,8 @@ fn claim(folder: &Path, cluster: &str) -> Result<File, Error> {
         }
         Err(TryLockError::Error(error)) => return Err(io(error)),
     }
+
+    // The backup starts afresh: old parts are removed, and the marker names the cluster durably.
     for name in names.iter().filter(|name| *name != UNFINISHED) {
         let part = folder.join(name);
         std::fs::remove_file(&part).map_err(|error| failed(&part, &error))?;
@@ -314,6 +322,8 @@ async fn end(
 ) -> Result<Manifest, Error> {
     packs.end_pack()?;
     files.append(&mut packs.full);
+
+    // Catalogue versions with the same hash share one copy of their document.
     let mut catalogues = BackupWriter::begin(folder, CATALOGUES)?;
     let mut kept = BTreeSet::new();
     for version in &cluster.catalogues {
@@ -324,9 +334,11 @@ async fn end(
         }
     }
     files.push(catalogues.end()?);
+
     let mut own = BackupWriter::begin(folder, CLUSTER)?;
     own.put(&cluster.encode_to_vec())?;
     files.push(own.end()?);
+
     files.sort_by(|a, b| a.name.cmp(&b.name));
     let manifest = Manifest {
         format: FORMAT,
@@ -340,6 +352,8 @@ async fn end(
         files,
         seal: String::new(),
     };
+
+    // The manifest marks the backup as complete, so it appears atomically after all other files are durable.
     sync_folder(folder)?;
     let name = format!("{MANIFEST}.new");
     let mut file = BackupWriter::begin(folder, &name)?;
@@ -348,6 +362,7 @@ async fn end(
     let (from, to) = (folder.join(name), folder.join(MANIFEST));
     std::fs::rename(&from, &to).map_err(|error| failed(&to, &error))?;
     sync_folder(folder)?;
+
     // Only a word for the next run, which finds the manifest now.
     let _ = std::fs::remove_file(folder.join(UNFINISHED));
     Manifest::read(folder)

@@ -82,7 +82,9 @@ impl Batcher {
         config: BatchSettings,
         sink: Box<dyn Sink>,
     ) -> Result<Batcher, Error> {
+        // Asking for any slot makes sure that the client has a shard map.
         client.shard_of(Slot(0)).await?;
+
         let config = config.bounded();
         let (driver, inbox) = mpsc::unbounded_channel();
         let last_number = config.resume_after.unwrap_or(0);
@@ -112,6 +114,8 @@ impl Batcher {
             open: Mutex::new(open),
             driver: driver.downgrade(),
         });
+
+        // The buffers are grouped by that map before the first record arrives.
         shared.regroup(&mut shared.open.lock());
         tokio::spawn(Driver::new(shared.clone(), sink, inbox).run());
         Ok(Batcher { shared, driver })

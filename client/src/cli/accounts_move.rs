@@ -57,6 +57,8 @@ struct MoveReport {
 pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let client = globals.connect().await?;
     let (account, to, at) = (&arguments.account, &arguments.to, arguments.at);
+
+    // The directory knows the account's hierarchy at the time of the transfer.
     let known = client.resolve(vec![account.to_string()], true).await?;
     let memberships = known.accounts.first().map_or(&[][..], |known| known.memberships.as_slice());
     let holds = |own: &&proto::Membership| own.from_ns <= at.0 && own.until_ns.is_none_or(|until| at.0 < until);
@@ -65,6 +67,8 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
             format!("account '{account}' belongs to no hierarchy at {at}; see 'reckoner accounts show {account}'");
         return Err(Error::invalid(message));
     };
+
+    // With `--plan`, or with nothing to change, the command only reports.
     let shards = (client.shard_of(slot_of(&from)).await?.0, client.shard_of(slot_of(to.as_str())).await?.0);
     let mut moved = MoveReport {
         account: account.to_string(),
@@ -80,6 +84,8 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
         show(&moved, changes, out);
         return Ok(if changes { Exit::Differences } else { Exit::Ok });
     }
+
+    // The transfer runs as an apply job of one document.
     let from = AccountId::new(&from).map_err(|error| Error::invalid(error.to_string()))?;
     let transfer = AccountTransferDocument {
         account: account.clone(),
@@ -93,6 +99,8 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
     let source = format!("move of {account}");
     let document = proto::Document { kind: "AccountMove".to_owned(), json: json.into(), source };
     let job = client.apply(&uuid::Uuid::now_v7().to_string(), vec![document]).await?.job;
+
+    // The job continues in the cluster even if the wait times out.
     let reply = wait(&client, &job, Duration::from_secs(globals.timeout)).await?;
     let refusal = reply.steps.iter().find_map(|step| step.refusal.as_ref());
     if let Some(refusal) = refusal {

@@ -59,6 +59,8 @@ pub async fn run(
     if findings.iter().any(|finding| finding.is_error()) {
         return Err(Error::invalid("the files above have errors; nothing was simulated"));
     }
+
+    // Documents from the files replace those of the cluster, but the currency must stay the same.
     let client = globals.connect().await?;
     let bundle = fetch(&client, root, None, cycle, false).await?;
     let billed: Vec<BillBody> = bundle.bills.iter().map(BundledBill::body).collect::<Result<_, _>>()?;
@@ -75,10 +77,12 @@ pub async fn run(
             bundle.catalogue.currency, bundle.catalogue.currency
         )));
     }
+
     // What the documents change is the difference of two folds of the same counters. The bills may have come in parts,
     // where later ones went on with a contract year, and refunds are beside them.
     let folded = bundle.fold(bundle.documents())?;
     let simulated = bundle.fold(documents)?;
+
     // What an open cycle's interim bills leave for its close is simulated too.
     let mut rest = Vec::new();
     if bundle.bills.iter().any(|bill| Kind::named(&bill.kind).is_some_and(Kind::is_early)) {
@@ -89,6 +93,7 @@ pub async fn run(
         }
     }
     let simulated = [simulated, rest].concat();
+
     // What is paid in another currency than the catalogue's has that beside the payer.
     let payer = |body: &BillBody| match &body.exchange {
         Some(exchange) => format!("{} {}", body.payer, exchange.to),
@@ -102,12 +107,14 @@ pub async fn run(
     let payers = differences([payable(&billed), payable(&folded), payable(&simulated)]);
     let accounts = differences([&billed, &folded, &simulated].map(|bodies| by_account(bodies)));
     let made_by = differences([&billed, &folded, &simulated].map(|bodies| by_maker(bodies)));
+
     if out.is_json() {
         let bills = simulated.iter().map(BillRow::simulated).collect();
         let (root, currency) = (root.clone(), currency.to_string());
         out.json(&Against { root, cycle, currency, payers, accounts, made_by, bills });
         return Ok(Exit::Ok);
     }
+
     for (name, rows) in [("made by", made_by), ("account", accounts), ("payer", payers)] {
         let rows = rows.into_iter().map(|row| {
             let sign = if row.difference > Money::ZERO { "+" } else { "" };

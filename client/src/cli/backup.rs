@@ -107,6 +107,7 @@ fn verify(from: &Path, out: &Out) -> Result<Exit, Error> {
 }
 
 fn show(directory: &Path, manifest: Manifest, checked: &[ImageSummary], out: &Out) {
+    // The report joins each shard with its file and, if the image was checked, its count of hierarchies.
     let shards = manifest.shards.iter().map(|row| {
         let file = manifest.files.iter().find(|file| file.name == row.file);
         ShownShard {
@@ -132,9 +133,12 @@ fn show(directory: &Path, manifest: Manifest, checked: &[ImageSummary], out: &Ou
         version: manifest.version,
         seal: manifest.seal,
     };
+
     if out.is_json() {
         return out.json(&shown);
     }
+
+    // The table shortens the hashes; JSON has them in full.
     let rows = shown.shards.iter().map(|row| {
         let hash = row.blake3.get(..12).unwrap_or_default();
         let numbers = [row.shard.into(), row.index, row.term, row.contents, row.bytes];

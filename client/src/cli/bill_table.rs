@@ -106,6 +106,7 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
     // Lines and total are in the currency of the price list.
     let currency = view.exchange.as_ref().map_or(view.currency, |exchange| exchange.from);
     let payable = money(view.payable, view.currency);
+
     match &body.pro_forma {
         Some(group) => out.line(&format!(
             "{}, pro forma: group {group} comes to {payable} {} for {} (root {}), owed by nobody",
@@ -113,6 +114,8 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
         )),
         None => out.line(&headline(body, envelope)),
     }
+
+    // The table groups the charges as the caller chose; unpriced usage follows in every grouping.
     match by {
         By::Line => {
             let rows = view.lines.iter().map(|line| line_cells(line, currency));
@@ -142,6 +145,7 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
             unpriced.quantity
         ));
     }
+
     // What bills remember for later ones, how charges were paid and taxed, is in JSON alone.
     let is_shown =
         |balance: &&BalanceView| balance.name.kind == BalanceKind::PoolUnits || !balance.name.is_of_catalogue();
@@ -149,6 +153,8 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
         let (before, change) = (money(balance.before, currency), money(balance.change, currency));
         out.line(&format!("balance {}: {before} used before, {change} by this bill", balance.name));
     }
+
+    // The footer leads from the total to the payable amount, and mentions earlier refunds.
     let total = money(view.total, currency);
     match &view.exchange {
         Some(exchange) => out.line(&format!(

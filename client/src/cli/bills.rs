@@ -281,6 +281,7 @@ struct EntryRow {
 }
 
 async fn explain_bill(arguments: &ExplainArguments, client: &Client, out: &Out) -> Result<Exit, Error> {
+    // The node returns the bill with the catalogue and contract entries behind its lines.
     let which = &arguments.which;
     let request = proto::ExplainRequest {
         root: which.root.to_string(),
@@ -295,6 +296,8 @@ async fn explain_bill(arguments: &ExplainArguments, client: &Client, out: &Out) 
     let bill =
         reply.bill.ok_or_else(|| Error::invalid("the answer has no bill; use a client of the node's version"))?;
     let body = body_of(&bill)?;
+
+    // The client derives the explanations from the bill's body alone.
     let ids: Vec<u32> = match arguments.line {
         Some(line) => vec![line],
         None => body.lines.iter().map(|line| line.id).collect(),
@@ -303,6 +306,7 @@ async fn explain_bill(arguments: &ExplainArguments, client: &Client, out: &Out) 
     let explanations = explanations.ok_or_else(|| {
         Error::invalid(format!("the bill has lines 1 to {}, not line {}", body.lines.len(), ids.first().unwrap_or(&0)))
     })?;
+
     let entries = reply.entries.into_iter().map(|entry| EntryRow {
         kind: entry.kind,
         id: entry.id,
@@ -310,6 +314,7 @@ async fn explain_bill(arguments: &ExplainArguments, client: &Client, out: &Out) 
         entry: serde_json::from_str(&entry.json).unwrap_or(serde_json::Value::String(entry.json)),
     });
     let entries: Vec<EntryRow> = entries.collect();
+
     if out.is_json() {
         let envelope = Envelope::of(&bill);
         out.json(&ExplainReport {
@@ -322,6 +327,7 @@ async fn explain_bill(arguments: &ExplainArguments, client: &Client, out: &Out) 
         });
         return Ok(Exit::Ok);
     }
+
     out.line(&headline(&body, &Envelope::of(&bill)));
     for explanation in &explanations {
         out.line(&explanation.to_string());

@@ -105,6 +105,8 @@ async fn watch(client: &Client, begun: &[proto::ShardChecking], globals: &Global
     let deadline = Instant::now() + Duration::from_secs(globals.timeout);
     let wanted: BTreeMap<u32, u64> =
         begun.iter().filter(|own| own.index > 0).map(|own| (own.shard, own.index)).collect();
+
+    // The command polls until every shard has a result or the time is up.
     let mut checked: BTreeMap<u32, CheckRow> = BTreeMap::new();
     while checked.len() < wanted.len() && Instant::now() < deadline {
         for shard in client.status().await?.shards {
@@ -118,6 +120,7 @@ async fn watch(client: &Client, begun: &[proto::ShardChecking], globals: &Global
             tokio::time::sleep(WATCH_INTERVAL).await;
         }
     }
+
     let missing: Vec<u64> =
         wanted.keys().filter(|shard| !checked.contains_key(shard)).map(|shard| (*shard).into()).collect();
     let differ = checked.values().any(|check| !check.error.is_empty());
@@ -126,6 +129,7 @@ async fn watch(client: &Client, begun: &[proto::ShardChecking], globals: &Global
     for check in checked.values().filter(|check| !check.error.is_empty()) {
         out.warn(&check.error);
     }
+
     let rows: Vec<CheckReport> = checked.into_iter().map(|(shard, check)| CheckReport { shard, check }).collect();
     if out.is_json() {
         out.json(&rows);
@@ -144,6 +148,8 @@ async fn watch(client: &Client, begun: &[proto::ShardChecking], globals: &Global
         });
         out.table(&["shard", "entry", "replicas are", "equal on", "different on", "silent"], &[0, 1], rows.collect());
     }
+
+    // Inconclusive checks fail the command, but a difference takes precedence in the exit code.
     for (shards, what) in
         [(&missing, "have not ended"), (&untold, "had too few answers: start the nodes that are missing")]
     {

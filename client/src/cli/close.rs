@@ -195,6 +195,8 @@ fn is_final(status: &tonic::Status) -> bool {
 pub async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, Error> {
     let mut progress = client.close_all(cycle).await?;
     let bar = out.progress(0, "hierarchies");
+
+    // A broken stream is reopened a limited number of times; any progress resets that count.
     let mut last = proto::CloseProgress::default();
     let mut broken = None;
     let mut tries = 0;
@@ -220,6 +222,8 @@ pub async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exi
         }
     }
     bar.finish_and_clear();
+
+    // The last progress message is reported even if the stream broke.
     let left = last.left.iter().map(|left| {
         let (reason, detail) = match &left.refusal {
             Some(refusal) => (refusal.reason.clone(), refusal.detail.clone()),
@@ -237,6 +241,8 @@ pub async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exi
     } else {
         out.line(&format!("{cycle}: {issued} of {roots} hierarchies issued, {bills} bills"));
     }
+
+    // The command succeeds only if the bills of every hierarchy are issued.
     match broken {
         Some(error) => {
             out.next("give the same command again; it goes on where it stopped");

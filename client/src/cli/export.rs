@@ -153,6 +153,7 @@ async fn fetch_once(
     cycle: CycleId,
     as_billed: bool,
 ) -> Result<Bundle, Error> {
+    // The reply contains hierarchy and contract, but only names the catalogue.
     let documents = match as_billed {
         true => client.documents_as_billed(root, cycle).await?,
         false => client.documents(root, Some(cycle)).await?,
@@ -162,6 +163,7 @@ async fn fetch_once(
     let contract = documents.contracts.first().map(|contract| serde_json::from_slice(&contract.json)).transpose();
     let version = documents.catalogue.ok_or_else(|| unreadable("catalogue", "no version is named".to_owned()))?;
     let catalogue = catalogue_of(client, &version).await?;
+
     let balances = |all: Vec<proto::BalanceBefore>| {
         let unreadable = |why: String| unreadable("balances", why);
         let amount = |own: proto::BalanceBefore| {
@@ -171,6 +173,8 @@ async fn fetch_once(
         };
         all.into_iter().map(amount).collect::<Result<BTreeMap<_, _>, _>>()
     };
+
+    // Each set of terms in the contract year has its own catalogue, contract and balances.
     let mut year_terms = Vec::new();
     for terms in documents.year_terms {
         let contract = terms.contract.map(|contract| serde_json::from_slice(&contract.json)).transpose();
@@ -181,6 +185,7 @@ async fn fetch_once(
             brought: balances(terms.brought)?,
         });
     }
+
     let mut bundle = Bundle {
         format: FORMAT,
         root: root.clone(),
@@ -196,12 +201,16 @@ async fn fetch_once(
         counters: Vec::new(),
         archive: hex(&documents.counters),
     };
+
+    // A refund needs the earlier postings to be computed again.
     for PostedBefore { body_hash, posted } in documents.refunds {
         let hash = hex(&body_hash);
         if let Some(refund) = bundle.bills.iter_mut().find(|bill| bill.body_hash == hash) {
             refund.posted = balances(posted)?;
         }
     }
+
+    // The readable counters are derived from the archive, so the two agree.
     bundle.counters = bundle.readable()?;
     Ok(bundle)
 }

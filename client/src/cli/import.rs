@@ -90,6 +90,8 @@ pub async fn run(arguments: &ImportArguments, globals: &Globals, out: &Out) -> R
         Provider::Azure => azure::read_lists(&arguments.files, &pick)?,
         Provider::Oci => oci::read_lists(&arguments.files, &pick)?,
     };
+
+    // The new catalogue builds on its previous version, from a file or from the cluster.
     let after = match &arguments.after {
         Some(path) => Some(catalogue_in(path, &arguments.name)?),
         None if arguments.apply => applied_before(&arguments.name, globals).await?,
@@ -98,6 +100,8 @@ pub async fn run(arguments: &ImportArguments, globals: &Globals, out: &Out) -> R
     let wanted = ImportOptions { name: arguments.name.clone(), effective: arguments.effective, after: after.as_ref() };
     let built = build(list, &wanted)?;
     let yaml = built.yaml()?;
+
+    // A catalogue with refused products may be written to a file, but is never applied.
     let empty = built.document.skus.is_empty();
     if let Some(path) = arguments.out.as_ref().filter(|_| !empty) {
         let failed = |error| Error::invalid(format!("{} cannot be written: {error}", path.display()));
@@ -108,6 +112,7 @@ pub async fn run(arguments: &ImportArguments, globals: &Globals, out: &Out) -> R
         true => Some(submit(&read_source(&written(arguments, yaml)).0, globals).await?),
         false => None,
     };
+
     let document = &built.document;
     if out.is_json() {
         let exit = match &applied {
@@ -131,6 +136,8 @@ pub async fn run(arguments: &ImportArguments, globals: &Globals, out: &Out) -> R
         });
         return Ok(exit);
     }
+
+    // The text output ends with the next step, or with the reason for the failure.
     show(&built, out);
     if empty {
         return Err(Error::invalid(

@@ -226,6 +226,7 @@ mod tests {
     #[test]
     fn every_verb_is_understood() {
         for line in [
+            // These verbs take in documents, usage and price lists.
             "reckoner validate -f a.yaml b.yaml",
             "reckoner apply -f examples -o json",
             "reckoner usage push -f usage.jsonl",
@@ -237,9 +238,11 @@ mod tests {
             "reckoner catalogue import --from aws-offer -f a.json b.json --name aws --effective 2026-09 --currency USD \
              --after old.yaml --out aws.yaml --apply",
             "reckoner catalogue import --from azure -f 1.json 2.json --name azure --effective 2026-09",
+            // These verbs help to prepare a change of documents.
             "reckoner diff -f examples/quickstart -o json",
             "reckoner schema Contract",
             "reckoner simulate --against 2024-09 --root acme -f contract.yaml",
+            // These verbs make and read bills.
             "reckoner bills export --root acme --cycle 2024-09 --out acme.json",
             "reckoner bills export --root acme --payer p --cycle 2024-09 --out acme.json",
             "reckoner bills verify acme.json -o json",
@@ -251,6 +254,7 @@ mod tests {
             "reckoner bills show --root acme --cycle 2024-09 --by sku",
             "reckoner bills list --root acme",
             "reckoner bills explain --root acme --cycle 2024-09 --line 3",
+            // The rest cover accounts, catalogues, the cluster and offline simulation.
             "reckoner accounts list",
             "reckoner accounts list --root acme",
             "reckoner accounts show acme",

@@ -311,6 +311,7 @@ fn report(
     let is_good = problems.count() == 0 && stopped.is_none();
     let is_forgotten = problems.has(&Reason::IdTooOld.code());
 
+    // The totals are printed even if the push stopped early.
     if out.is_json() {
         out.json(&PushReport {
             file: input.name.clone(),
@@ -332,6 +333,7 @@ fn report(
         out.table(&header, &[0, 1, 2, 3, 4, 5], vec![row.iter().map(u64::to_string).collect()]);
     }
 
+    // The last lines tell the user what the totals mean and what to do next.
     if *records > 0 && totals.duplicate == *records {
         out.say(&format!("all {records} records are duplicate: they were counted before, nothing changed"));
     }

@@ -172,6 +172,8 @@ async fn show(wish: &Wish, reply: proto::LayoutReply, client: &Client, out: &Out
         moves: reply.moves.into_iter().map(moved).collect(),
         risks: reply.risks,
     };
+
+    // A plan and an applied change print the same layout.
     if out.is_json() {
         out.json(&layout);
     } else {
@@ -194,10 +196,13 @@ async fn show(wish: &Wish, reply: proto::LayoutReply, client: &Client, out: &Out
         }
         layout.risks.iter().for_each(|risk| out.warn(risk));
     }
+
+    // A plan tells by its exit code whether anything would change.
     if wish.plan {
         out.say(if layout.changes { "nothing was changed; --apply does it" } else { "nothing to change" });
         return Ok(if layout.changes { Exit::Differences } else { Exit::Ok });
     }
+
     if !layout.changes {
         out.say("nothing to change");
     }

@@ -91,6 +91,8 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: &Path, out: &Out) -> Re
     for file in &arguments.billed {
         billed.extend(read_billed(file)?);
     }
+
+    // Each record keeps its line number, so that a refusal can point into the file.
     let (mut records, mut lines, mut refused) = (Vec::new(), Vec::new(), Problems::new(usize::MAX));
     for row in UsageReader::open(usage)? {
         let row = row?;
@@ -102,6 +104,7 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: &Path, out: &Out) -> Re
             Err(detail) => refused.add(row.line, UNREADABLE, &detail),
         }
     }
+
     let simulation = Simulation {
         catalogue: chosen.catalogue,
         contract: chosen.contract,
@@ -112,6 +115,8 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: &Path, out: &Out) -> Re
         interim: arguments.interim,
     };
     let simulated = simulate(&simulation).map_err(said)?;
+
+    // Refused and unreadable records fail the command, but the bills are still shown.
     for (place, refusal) in &simulated.rows.refused {
         let line = lines.get(*place).copied().unwrap_or_default();
         refused.add(line, &refusal.reason.code(), &refusal.detail);
@@ -119,6 +124,7 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: &Path, out: &Out) -> Re
     refused.tell(out);
     let refused = refused.into_list();
     let exit = if refused.is_empty() { Exit::Ok } else { Exit::Failed };
+
     if out.is_json() {
         out.json(&SimulateReport {
             root: chosen.hierarchy.root.clone(),
@@ -132,6 +138,7 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: &Path, out: &Out) -> Re
         });
         return Ok(exit);
     }
+
     for body in simulated.bodies.iter().chain(&simulated.pro_forma) {
         show_bill(body, &Envelope::simulated(), arguments.by, out);
     }

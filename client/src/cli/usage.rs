@@ -80,6 +80,8 @@ async fn get(arguments: &GetArguments, globals: &Globals, out: &Out) -> Result<E
         page_token: String::new(),
         freshness: None,
     };
+
+    // All pages are fetched before anything is printed.
     let (mut rows, mut cycle) = (Vec::new(), String::new());
     loop {
         let reply = client.usage(request.clone()).await?;
@@ -92,10 +94,12 @@ async fn get(arguments: &GetArguments, globals: &Globals, out: &Out) -> Result<E
         }
         request.page_token = reply.next_page_token;
     }
+
     if out.is_json() {
         out.json(&Counters { root: arguments.root.to_string(), cycle, counters: rows });
         return Ok(Exit::Ok);
     }
+
     let count = rows.len();
     let rows = rows.into_iter().map(|row| {
         let attributes: Vec<String> = row

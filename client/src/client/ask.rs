@@ -30,18 +30,21 @@ impl Client {
         self.inner.greeted.get_or_init(|| self.greet()).await;
         let (mut tries, mut followed) = (0_u32, false);
         let mut sent_to: Option<String> = None;
+
         loop {
             tries += 1;
             let (shard, address) = match (target, sent_to.take()) {
                 (Target::Any, Some(address)) => (None, address),
                 (target, _) => self.whom(target),
             };
+
             // A slow answer has most of the time; a node that hangs leaves some for another one.
             let timeout = waits.left().min(self.inner.config.attempt.max(self.deadline / 4 * 3));
             let mut request = Request::new(message.clone());
             request.set_timeout(timeout);
             self.inner.routes.mark(&mut request);
             let channel = self.inner.routes.channel(&address)?;
+
             // The server knows the timeout too; the margin lets its own answer come first.
             let answer = tokio::time::timeout(timeout + Duration::from_millis(200), call(channel, request)).await;
             let error = match answer {
@@ -62,10 +65,14 @@ impl Client {
                     redirect: None,
                 },
             };
+
+            // Only unavailability is retried; every other error goes to the caller.
             let Error::Unavailable { message: why, unknown, retry_after, redirect } = error else { return Err(error) };
             self.inner.routes.tried(Some(&why));
             self.inner.routes.heard(&address, !unknown);
             tracing::debug!(%address, why, tries, "call failed, trying again");
+
+            // A redirect may name another node or another shard.
             if let (Target::Any, Some(redirect)) = (target, &redirect)
                 && !redirect.leader_address.is_empty()
             {
@@ -83,6 +90,8 @@ impl Client {
                     redirect: Some(redirect.clone()),
                 });
             }
+
+            // The client updates its routes and backs off, unless the deadline has passed.
             let wait = self.learn(shard, &address, redirect.as_ref(), &mut followed, retry_after, &mut waits).await;
             let Some(wait) = wait else {
                 let spent = self.deadline.as_secs_f32();

@@ -211,6 +211,8 @@ impl Bundle {
         if problems.iter().any(Problem::is_error) {
             return Err(said("hierarchy", &problems));
         }
+
+        // The bundle supplies the inputs that a shard would take from its state.
         let counters = self.unpack(&catalogue)?;
         let contract =
             contract.map(|contract| FoldContract { version: 0, hash: contract.hash, contract: Arc::new(contract) });
@@ -285,16 +287,20 @@ impl Bundle {
                 "the counters that can be read are not those of the archive; export them again",
             ));
         }
+
+        // Only the last bill of each payer is computed from the counters.
         let bodies = self.bills.iter().map(BundledBill::body).collect::<Result<Vec<_>, _>>()?;
         let is_refund = |place: usize| bodies[place].refund.is_some();
         let bills: Vec<usize> = (0..bodies.len()).filter(|place| !is_refund(*place)).collect();
         let last: BTreeMap<&AccountId, usize> = bills.iter().map(|place| (&bodies[*place].payer, *place)).collect();
         let mut made = self.made(&bodies, &last)?;
+
         // A payer whose last bill is older than another's of the cycle had it under other balances. Then nothing more
         // may be due for it.
         let mut further: Option<BTreeSet<AccountId>> = None;
         let mut equals: BTreeMap<&AccountId, bool> = BTreeMap::new();
         let mut verdicts = Vec::with_capacity(self.bills.len());
+
         // The last of each payer first: it decides about those before it.
         for (place, (bill, body)) in self.bills.iter().zip(&bodies).enumerate().rev() {
             let (payer, number) = (body.payer.clone(), bill.number.clone());
@@ -302,6 +308,7 @@ impl Bundle {
                 verdicts.push(Verdict { payer, number, equal: *equal, changes: Vec::new() });
                 continue;
             }
+
             let again = match &body.refund {
                 Some(refunded) => refunded_again((body, &bill.posted), refunded, &self.before(place, &bodies)),
                 None => made.remove(&body.payer),
@@ -316,6 +323,7 @@ impl Bundle {
                 }
                 equal = further.as_ref().is_some_and(|further| !further.contains(&body.payer));
             }
+
             let changes = if equal { Vec::new() } else { changes(&before, &after.unwrap_or_default()) };
             if !is_refund(place) {
                 equals.insert(&body.payer, equal);
@@ -323,6 +331,8 @@ impl Bundle {
             verdicts.push(Verdict { payer, number, equal, changes });
         }
         verdicts.reverse();
+
+        // A computed bill without a counterpart in the bundle is a difference too.
         verdicts.extend(made.into_values().map(|body| Verdict {
             payer: body.payer.clone(),
             number: String::new(),

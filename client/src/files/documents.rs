@@ -214,6 +214,8 @@ pub fn check(documents: &[PlacedDocument]) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut catalogues: BTreeMap<&CatalogueName, Catalogue> = BTreeMap::new();
     let mut hierarchies: BTreeMap<&AccountId, Hierarchy> = BTreeMap::new();
+
+    // The first pass checks documents on their own, and collects the hierarchies and the newest catalogues.
     for placed in documents {
         findings.extend(placed.check_size());
         match &placed.document {
@@ -237,6 +239,8 @@ pub fn check(documents: &[PlacedDocument]) -> Vec<Finding> {
             Document::Contract(_) => {}
         }
     }
+
+    // The second pass checks documents against each other, so a reference may point to a later file.
     for placed in documents {
         if let Document::Hierarchy(document) = &placed.document {
             let catalogue = catalogues.get(&document.catalogue);

@@ -248,6 +248,7 @@ fn next_json<T>(
     take: impl FnOnce(RecordTexts<'_>) -> Result<T, String>,
 ) -> Next<T> {
     loop {
+        // The read is bounded, so that a file without line feeds cannot exhaust memory.
         buffer.clear();
         let limit = LINE_BYTES_MAX as u64 + 1;
         if let Err(error) = input.by_ref().take(limit).read_until(b'\n', buffer) {
@@ -258,6 +259,8 @@ fn next_json<T>(
         }
         *line += 1;
         let line = *line;
+
+        // An overlong line is reported and skipped; reading continues with the next one.
         let is_complete = buffer.last() == Some(&b'\n');
         if !is_complete && buffer.len() > LINE_BYTES_MAX {
             if let Err(error) = input.skip_until(b'\n') {
@@ -266,6 +269,8 @@ fn next_json<T>(
             let why = format!("the line has more than {LINE_BYTES_MAX} bytes; a record is a few hundred");
             return Next::Row(Row { line, record: Err(why) });
         }
+
+        // Every line that is not blank must hold one JSON object.
         let text = buffer.trim_ascii();
         if text.is_empty() {
             continue;

@@ -131,6 +131,8 @@ fn every_contract_of_the_examples_comes_to_its_readme() {
     let readme = std::fs::read_to_string(folder.join("README.md")).unwrap();
     let records: Vec<UsageRecord> =
         UsageReader::open(&folder.join("usage.jsonl")).unwrap().map(|row| row.unwrap().record.unwrap()).collect();
+
+    // The same usage is billed under one contract at a time, and first under none.
     let payable = |contract: Option<&str>| {
         let files = ["catalogue.yaml", "hierarchy.yaml"].into_iter().chain(contract).map(|file| folder.join(file));
         let (placed, findings) = read_files(&files.collect::<Vec<_>>()).unwrap();
@@ -145,6 +147,7 @@ fn every_contract_of_the_examples_comes_to_its_readme() {
             Document::Contract(document) => document,
             other => panic!("{}", other.kind()),
         });
+
         let simulation = Simulation {
             catalogue: &catalogue,
             contract: contract.as_deref(),
@@ -159,6 +162,8 @@ fn every_contract_of_the_examples_comes_to_its_readme() {
         simulated.bodies[0].payable
     };
     assert_eq!(payable(None).to_string(), "1940.2");
+
+    // Every contract file needs a row in the README; that row ends with the payable amount.
     let mut contracts = 0;
     for entry in std::fs::read_dir(&folder).unwrap() {
         let file = entry.unwrap().file_name().into_string().unwrap();

@@ -233,6 +233,8 @@ fn record(account: &str, quantity: &str, id: &str) -> UsageRecord {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bad_records_get_their_own_verdict_and_the_rest_goes_on() {
     let fake = Fake::start(&ROOTS, Faults::default(), 9).await;
+
+    // The second round sends the same records again from a new client.
     for round in 0..2 {
         let client = client(&fake).await;
         let epoch = client.open_producer(&producer("p"), None, None).await.unwrap().epoch;
@@ -249,6 +251,8 @@ async fn bad_records_get_their_own_verdict_and_the_rest_goes_on() {
             }
         };
         let batcher = Batcher::sequenced(client, producer("p"), epoch, batching(10), sink).await.unwrap();
+
+        // Four bad records lie between two good ones.
         let mut unknown_meter = record("acme", "1", "");
         unknown_meter.usage_type = "calls-of-tomorrow".to_owned();
         let records = [
@@ -263,12 +267,15 @@ async fn bad_records_get_their_own_verdict_and_the_rest_goes_on() {
             batcher.push_record(Some(at as u64 + 1), record).await.unwrap();
         }
         let totals = batcher.flush().await.unwrap();
+
+        // Each record has its own verdict, and the good ones count once over both rounds.
         let good = if round == 0 { "ACCEPTED" } else { "DUPLICATE" };
         let words: Vec<String> = seen.lock().values().cloned().collect();
         let expected = [good, "QUANTITY_TOO_FINE", "UNKNOWN_ACCOUNT", "UNKNOWN_METER", "NEGATIVE_QUANTITY", good];
         assert_eq!(words, expected, "a repeat gets the first verdict");
         assert_eq!(totals.refused, 4);
         assert_eq!((fake.counted("acme"), fake.counted("globex")), ((1, 1_500), (1, 2_000)));
+
         let last = batcher.last_number();
         assert!(batcher.push_record(Some(last), &records[0]).await.is_err(), "numbers rise");
     }

@@ -274,6 +274,8 @@ impl World {
             retry_after_ms: 0,
             redirect: Some(redirect),
         };
+
+        // Like a real node, the fake redirects a batch unless it leads the batch's shard.
         let Ok(batch) = Batch::read(&request.batch) else { panic!("the client packed a batch that cannot be read") };
         let owner = self.shard_of(batch.segments[0].slot);
         if owner != request.shard {
@@ -282,6 +284,8 @@ impl World {
         if self.shards[&owner].leader != node {
             return failure(redirected("NOT_LEADER", self.redirect(owner)));
         }
+
+        // These faults strike before the batch is applied, so nothing is counted.
         if self.hits(self.faults.dropped) {
             return failure(Failure {
                 reason: "UNAVAILABLE".to_owned(),
@@ -313,6 +317,8 @@ impl World {
             let outcome = codec::encode_outcome(&Outcome::Usage(verdict));
             return Some(PushReply { tag: request.tag, result: Some(Pushed::Outcome(outcome.into())), position: None });
         }
+
+        // The real state machine applies the batch.
         let generation = self.next_generation();
         let entry = codec::encode_usage_entry(NOW.parse().unwrap(), generation, &request.batch);
         let (bytes, outcome) = self.apply(owner, &entry);
@@ -322,6 +328,8 @@ impl World {
             }
         }
         self.applied_batches += 1;
+
+        // A lost reply leaves the batch counted without the client knowing.
         if self.hits(self.faults.lost_reply) {
             return None;
         }

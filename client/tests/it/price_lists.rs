@@ -138,12 +138,15 @@ fn published_tier_slices_come_to_their_cost() {
     for slice in published["tests"].as_object().unwrap().values().flat_map(|slices| slices.as_array().unwrap()) {
         resources.entry(slice["resource"].as_str().unwrap()).or_default().push(slice);
     }
+
     let (mut priced, mut without) = (0, BTreeSet::new());
     for (resource, slices) in resources {
         let Some((sku, size)) = sku_of(&document, resource) else {
             without.insert((resource.split_once('.').unwrap().1, slices.len()));
             continue;
         };
+
+        // One record carries the usage of all slices of the resource.
         let decimal = |value: &Value| value.as_str().unwrap().parse::<Decimal>().unwrap();
         let used: Vec<Decimal> = slices.iter().map(|slice| decimal(&slice["quantity"]) * size).collect();
         // The slices are told beyond the free pools, which the list has too: their units come on top.
@@ -154,6 +157,8 @@ fn published_tier_slices_come_to_their_cost() {
         let operation = if matches.operation == "*" { "Any" } else { &matches.operation };
         let bill =
             bill(&document, &[record(&matches.service, &matches.usage_type, operation, &matches.region, &total)]);
+
+        // Each tier's line must match its published slice in quantity and, to the cent, in cost.
         let view = BillView::new(&bill);
         let tiers = |line: &&LineView| matches!(line.made_by, MadeBy::Price { .. });
         let lines: Vec<&LineView> = view.lines.iter().filter(tiers).collect();
@@ -166,6 +171,7 @@ fn published_tier_slices_come_to_their_cost() {
             priced += 1;
         }
     }
+
     assert_eq!(priced, 122);
     // Regions of which the offers hold no rate: four slices each, 20 together.
     let expected = ["ap-south-2", "ap-southeast-5", "ca-west-1", "il-central-1", "us-west-2-lax-1"];

@@ -96,6 +96,7 @@ async fn made(
     command: &Command,
     deadline: Instant,
 ) -> Result<CloseReply, ApiError> {
+    // The command is repeated while its cycle has to be recalled into memory or other bills are ahead of it.
     let slot = slot_of(root.as_str());
     let mut was_busy = true;
     let (mut read, index, ended_grace) = loop {
@@ -125,6 +126,8 @@ async fn made(
             other => return Err(ApiError::unavailable(format!("the shard answered {other:?} to {command:?}"))),
         }
     };
+
+    // The cycle clock drives the remaining steps; this call only polls for the bills.
     let run = matches!(command, Command::StartBillingRun { .. }).then_some(index);
     loop {
         let (shard, position, view) = &read;
@@ -134,6 +137,7 @@ async fn made(
             grace_until_ns: grace_end(view, root, cycle).filter(|_| ended_grace),
             position: Some(wire::position_out(*shard, *position, context.meta.state().epoch())),
         };
+
         let is_made = match run {
             None => view.cycle_status(root, cycle)? == Status::Issued,
             Some(index) => view.cycles(root)?.run.as_ref().is_none_or(|running| running.index != index),
@@ -149,6 +153,8 @@ async fn made(
             }
             return Ok(out("issued", summaries));
         }
+
+        // A timeout is not an error, since the close continues without the caller.
         if Instant::now() >= deadline {
             return Ok(out("closing", Vec::new()));
         }

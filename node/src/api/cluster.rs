@@ -203,6 +203,8 @@ pub(super) async fn shard_here(context: &Arc<Context>, id: u32) -> Option<ShardS
     let state = context.meta.state();
     let row = state.replicas().iter().find(|row| row.shard == id)?;
     let shard = context.shards.get(ShardId(id))?;
+
+    // The roles and the progress of all replicas come from this node's Raft status.
     let status = shard.group().status();
     let leader = status.leader.as_ref().map_or(0, |(node, _)| node.0);
     let replica = |node: u64| {
@@ -220,10 +222,13 @@ pub(super) async fn shard_here(context: &Arc<Context>, id: u32) -> Option<ShardS
     // A lost node may still be a member though the map gives it nothing any more.
     let members = status.voters.union(&status.learners).map(|node| node.0).chain(holders(row));
     let replicas = members.collect::<BTreeSet<u64>>().into_iter().map(replica).collect();
+
+    // A worker sums the totals, so that a large shard does not block the runtime.
     let totals = match timeout(VIEW_TIMEOUT, shard.view(None)).await.ok()? {
         Ok(read) => workers::run(context.workers.as_ref(), move || totals(&read.view)).await.unwrap_or_default(),
         Err(_) => Totals::default(),
     };
+
     Some(ShardStatus {
         leader_node: leader,
         term: status.term,

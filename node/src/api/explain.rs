@@ -116,6 +116,7 @@ async fn entries(
     body: &BillBody,
     lines: &[&Line],
 ) -> Result<Vec<ExplainEntry>, ApiError> {
+    // Many lines can name the same entry; it is listed once.
     let mut named: BTreeMap<(&'static str, String), ()> = BTreeMap::new();
     for line in lines {
         match &line.source {
@@ -140,6 +141,8 @@ async fn entries(
             Source::Rounding | Source::Refund { .. } => (),
         }
     }
+
+    // The bill's hashes select the versions of catalogue and contract that priced it.
     let hash = body.catalogue.hash;
     let catalogue = blobs::blob(context, &hash).await.map_err(ApiError::unavailable)?;
     let known = read.view.catalogues.get(&body.catalogue.name);
@@ -168,6 +171,8 @@ async fn entries(
         }
     }
     .transpose()?;
+
+    // Prices and fees come from the catalogue, clauses and subscriptions from the contract.
     let mut entries = Vec::with_capacity(named.len());
     for ((kind, id), ()) in named {
         let found = match kind {

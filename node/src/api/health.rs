@@ -186,6 +186,7 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
     let node = facts.node;
     let mut findings = Findings::default();
 
+    // These findings concern the node as a whole.
     if facts.is_stopping {
         findings.add_text(Severity::NotReady, format!("node {node} is stopping"));
     }
@@ -219,6 +220,8 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
 
     for replica in &facts.replicas {
         let Replica { shard, state, lacking, halted, unbillable, difference, missing_bills, waiting_bills } = replica;
+
+        // Findings about replication are merged across shards that have the same problem.
         if let Some(words) = words_of(state) {
             let severity = match state {
                 ReplicaState::HasNoMajority => Severity::Stopped,
@@ -233,6 +236,8 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
             };
             findings.add_of_shard(Severity::Unprotected, format!("node {member} {words}"), *shard);
         }
+
+        // Findings about a shard's contents each get a sentence of their own.
         if *missing_bills > 0 {
             let text = format!("{missing_bills} bills or archives of shard {shard} are not on node {node}");
             let next = match (&facts.unreadable_bills, facts.is_alone) {
@@ -257,6 +262,7 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
             findings.add_text(Severity::Unprotected, difference);
         }
     }
+
     findings.list()
 }
 

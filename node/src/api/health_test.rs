@@ -19,6 +19,8 @@ fn check(change: impl Fn(&mut NodeFacts), expected: &[(Severity, &str)]) {
 #[test]
 fn a_node_tells_what_is_wrong_with_it() {
     check(|_| (), &[]);
+
+    // The node as a whole can be not ready.
     check(|node| node.is_stopping = true, &[(NotReady, "node 1 is stopping")]);
     let lost =
         "no node that answers has the document of price list aws; apply the same files again, or restore a backup";
@@ -27,6 +29,8 @@ fn a_node_tells_what_is_wrong_with_it() {
         |node| node.stores.push("the log has not answered a small read for 3 s".into()),
         &[(NotReady, "the log has not answered a small read for 3 s on node 1; look at its disk")],
     );
+
+    // Findings about replicas name their shards, and equal findings are merged.
     check(
         |node| node.replicas[2].state = ReplicaState::LacksBills("there is no room on the disk".into()),
         &[(NotReady, "serving nobody until its bills are here (there is no room on the disk) on node 1: shard 2")],
@@ -49,6 +53,8 @@ fn a_node_tells_what_is_wrong_with_it() {
             (Unprotected, "node 4 is being filled, and still far behind in: the meta group and shard 1"),
         ],
     );
+
+    // A problem of one hierarchy is only a warning.
     check(
         |node| node.replicas[3].halted.push(("acme".into(), 7)),
         &[(Warning, "an error of the program halted hierarchy 'acme' at entry 7 of shard 3; start a newer program")],
@@ -104,6 +110,8 @@ fn a_cluster_is_as_well_as_its_nodes_say() {
         assert_eq!(told, expected);
     };
     check(&|_| (), "healthy", true, &[]);
+
+    // The findings of the nodes are merged, and they degrade the cluster.
     check(
         &|facts| {
             // Each tells of it.
@@ -135,6 +143,8 @@ fn a_cluster_is_as_well_as_its_nodes_say() {
         false,
         &["node 3 does not answer the leaders of: shards 1-2"],
     );
+
+    // A silent minority degrades the cluster; a silent majority makes it unavailable.
     check(&|facts| facts.nodes[2].findings = None, "degraded", false, &["node 3 at n3 does not answer"]);
     check(
         &|facts| facts.nodes[1..].iter_mut().for_each(|node| node.findings = None),
@@ -147,6 +157,7 @@ fn a_cluster_is_as_well_as_its_nodes_say() {
             "node 3 at n3 does not answer",
         ],
     );
+
     // One that the node asked cannot reach, or does not know, leads as long as others follow.
     check(&|facts| facts.shards[0].leader = 0, "healthy", true, &[]);
     check(&|facts| facts.nodes[0].findings = None, "degraded", false, &["node 1 at n1 does not answer"]);
@@ -161,6 +172,7 @@ fn a_cluster_is_as_well_as_its_nodes_say() {
         false,
         &["nobody leads shard 1", "without a leader: shard 1"],
     );
+
     // Each node still names another one as the leader that there was.
     check(
         &|facts| {
@@ -180,6 +192,7 @@ fn a_cluster_is_as_well_as_its_nodes_say() {
             "node 3 at n3 does not answer",
         ],
     );
+
     check(
         &|facts| *facts = ClusterFacts::default(),
         "unavailable",

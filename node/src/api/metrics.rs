@@ -95,6 +95,7 @@ pub fn page(context: &Context) -> String {
 }
 
 fn describe() {
+    // These metrics describe the node, its intake of usage, and its memory and disk.
     describe_gauge!(READY, "1 while the node serves all that it should, as /readyz says");
     describe_gauge!(FINDINGS, "what is wrong with this node and the groups that it leads; /readyz names it");
     describe_gauge!(BUILD, "1, with the version of the program");
@@ -109,9 +110,13 @@ fn describe() {
     );
     describe_gauge!(DISK_FREE, Unit::Bytes, "free on the disk of the data directory");
     describe_gauge!(DISK_TOTAL, Unit::Bytes, "size of that disk");
+
+    // These describe the cluster's map.
     describe_gauge!(EPOCH, "epoch of the map of slots, replicas and nodes");
     describe_gauge!(NODES, "nodes of the cluster");
     describe_gauge!(MOVING, "shards whose replicas are on their way");
+
+    // These describe the Raft groups.
     describe_gauge!(STOPPED, "1 where this node's replica of the group stopped; shard 0 is the meta group");
     describe_gauge!(LEADS, "1 where this node leads the group");
     describe_gauge!(LEADERLESS, "1 where this node knows of nobody who leads the group");
@@ -129,6 +134,8 @@ fn describe() {
     describe_gauge!(SNAPSHOT_BYTES, Unit::Bytes, "size of the newest good snapshot");
     describe_gauge!(VOTERS, "members with a vote");
     describe_gauge!(LEARNERS, "members without a vote");
+
+    // These report consistency checks, damage and repairs.
     describe_gauge!(CHECKED, "the entry at which this node last compared its replica with the others");
     describe_gauge!(UNEQUAL, "1 where that found replicas that differ");
     describe_counter!(
@@ -138,6 +145,8 @@ fn describe() {
     describe_counter!(MENDED, "bills and archives that were damaged or missing on this node's disk since it started");
     describe_gauge!(REBUILDING, "replicas of this node whose state is being rebuilt from peers");
     describe_gauge!(HALTED, "hierarchies that an error of the program halted, in this node's replica of a shard");
+
+    // The rest show what can hold work up: clocks, lagging members, bills and limits.
     describe_gauge!(
         CLOCK_OFF,
         Unit::Seconds,

@@ -29,6 +29,7 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
     if !state.is_founded() {
         return Err(ApiError::unavailable("this node has not heard of its cluster yet; try again"));
     }
+
     let wanted = match request.state.as_str() {
         "active" => NodeState::Active,
         "draining" => NodeState::Draining,
@@ -38,6 +39,8 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
         }
     };
     let node = named(&state, &request.name)?;
+
+    // A live node must be drained before its removal, and a replacement must be another active node.
     let mut risks = Vec::new();
     if wanted == NodeState::Removed {
         let held = holds(&state, node.id);
@@ -54,6 +57,7 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
             return Err(ApiError::invalid(detail));
         }
     }
+
     let command = Command::SetNode(SetNode { node: node.id, state: wanted as i32 });
     // The same command on a copy of the map: what it says, and where replicas go then.
     let mut after = MetaState::clone(&state);
@@ -63,6 +67,8 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
     }
     let planned = plan::placement(&after);
     let moves = moves(context, state.replicas(), &planned);
+
+    // The operator is warned of shards that would lack replicas or lose their majority.
     for count in 0..REPLICAS_MAX {
         let few = planned.iter().filter(|row| row.nodes.len() == count).count();
         if few > 0 {
@@ -76,6 +82,8 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
     for row in majority_lost {
         risks.push(format!("shard {} has no majority without node {}; it must come back first", row.shard, node.id));
     }
+
+    // A dry run gets the same reply, but proposes nothing.
     let changes = !outcome.unchanged || moves.iter().any(|planned| !same(&planned.from, &planned.to));
     let id = node.id;
     if !request.plan {

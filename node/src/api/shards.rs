@@ -59,6 +59,7 @@ async fn plan_layout(context: &Arc<Context>, request: &SetLayoutRequest) -> Resu
         Some(Asked::Stop(_)) => Wish::Stop,
         None => return Err(unplanned(ApiError::invalid("nothing is wished; scale, split, merge, move or stop"))),
     };
+
     // Ids follow the last one that anybody has heard of.
     calls::latest_map(context).await.map_err(unplanned)?;
     let state = context.meta.state();
@@ -69,12 +70,15 @@ async fn plan_layout(context: &Arc<Context>, request: &SetLayoutRequest) -> Resu
         None => SetLayout { ranges: state.wanted().to_vec(), ..SetLayout::default() },
     };
     let command = Command::SetLayout(SetLayout { wish: request.id.clone(), ..planned });
+
     // The same command on a copy of the map: what it says, and where slots go then.
     let mut after = MetaState::clone(&state);
     let outcome = after.apply(&encode(command.clone())).map_err(|why| unplanned(ApiError::invalid(why)))?;
     if let Some(reason) = Reason::from_number(outcome.refusal as u8) {
         return Err(unplanned(Refusal::new(reason, outcome.detail).into()));
     }
+
+    // The reply lists the moves, with sizes estimated from the snapshots on this node.
     let known = |shard: u32| context.host.find(GroupId(shard)).and_then(|group| group.snapshot_bytes());
     let moves = layout::planned(&after).into_iter().map(|slots| PlannedSlots {
         first: slots.first,
@@ -94,6 +98,7 @@ async fn plan_layout(context: &Arc<Context>, request: &SetLayoutRequest) -> Resu
         retired,
         moves,
     };
+
     if !request.plan {
         match rebalancer::propose(context, command).await {
             Ok(_) => (),

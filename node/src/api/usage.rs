@@ -53,6 +53,8 @@ async fn push(context: Arc<Context>, shard: ShardId, batch: Bytes) -> Result<(By
             ApiError::not_leader(message, shard.0, leader, context.meta.state().epoch())
         })
     };
+
+    // A follower that knows the leader, or a node that is stopping, turns the batch away unread.
     let leads = replica.leads();
     if let Some(other) = replica.leader().filter(|_| !leads) {
         return Err(elsewhere(Some(other)));
@@ -60,12 +62,16 @@ async fn push(context: Arc<Context>, shard: ShardId, batch: Bytes) -> Result<(By
     if let Some(stopping) = stopping(&context) {
         return Err(stopping);
     }
+
+    // Admission bounds the work in flight: the permit is held until the proposal has an answer.
     let read = Batch::read(&batch)?;
     let (records, slot) = weigh(&read);
     let admitted = context.disks.admit(|| replica.voters());
     let permit = admitted.and_then(|()| context.admission.admit(records, batch.len(), slot)).inspect_err(|_| {
         context.counts.full.fetch_add(1, Ordering::Relaxed);
     })?;
+
+    // The shard must know the epochs of new writers before it gets their usage.
     let begun = Instant::now();
     if leads {
         epochs::tell(&context, &replica, &read).await?;
@@ -81,6 +87,7 @@ async fn push(context: Arc<Context>, shard: ShardId, batch: Bytes) -> Result<(By
         applied => applied.map_err(|error| ApiError::of_group(error, shard.0, context.meta.state().epoch()))?,
     };
     drop(permit);
+
     context.counts.answered.record(begun.elapsed());
     context.counts.batches.fetch_add(1, Ordering::Relaxed);
     context.counts.records.fetch_add(records.into(), Ordering::Relaxed);

@@ -353,6 +353,8 @@ pub fn plan(id: &str, documents: &[ParsedDocument], map: &ShardMap) -> JobRow {
         hash: Bytes::copy_from_slice(&document.hash),
         place: document.place as u32,
     });
+
+    // Every document is staged first; its kind decides which steps follow, and on which shards.
     let mut steps = Vec::new();
     for (index, document) in documents.iter().enumerate() {
         let name = document.name();
@@ -366,6 +368,7 @@ pub fn plan(id: &str, documents: &[ParsedDocument], map: &ShardMap) -> JobRow {
                 ..StepRow::default()
             });
         };
+
         step(StepKind::Stage, "stage", None);
         match &document.content {
             Content::Catalogue(_) => {
@@ -386,11 +389,13 @@ pub fn plan(id: &str, documents: &[ParsedDocument], map: &ShardMap) -> JobRow {
             }
         }
     }
+
     // A price list is in force for all its customers or for none.
     if let Some(first) = steps.iter().position(|step: &StepRow| step.kind() == StepKind::Register) {
         let name = "ask all shards about the catalogues".to_owned();
         steps.push(StepRow { kind: StepKind::Hold as i32, name, ..steps[first].clone() });
     }
+
     // Kind by kind, so that steps of a kind can go together: everything is on disk before anything is put.
     steps.sort_by_key(|step| step.kind);
     JobRow { id: id.to_owned(), documents: rows.collect(), steps }

@@ -204,6 +204,7 @@ impl Config {
 
     /// Checks every setting by itself and against the others.
     pub fn check(&self) -> Result<(), BadSetting> {
+        // Callers are not authenticated, so listening beyond loopback needs explicit consent.
         let address = self.listen_address()?;
         if !address.ip().is_loopback() && !self.insecure {
             return Err(bad(
@@ -214,6 +215,8 @@ impl Config {
                 ),
             ));
         }
+
+        // Each of these settings must be valid by itself.
         if let Some(shards) = self.shards
             && !(1..=SHARDS_MAX).contains(&shards)
         {
@@ -240,6 +243,8 @@ impl Config {
             let message = format!("{election_ms} is not between 50 and 60000");
             return Err(bad("election_timeout_ms", message));
         }
+
+        // The settings for joining and founding a cluster depend on each other.
         self.check_join(address)?;
         self.check_members()
     }
@@ -347,6 +352,8 @@ mod tests {
     #[test]
     fn settings_are_checked() {
         check(|_| (), None);
+
+        // The listen address needs a host, and `insecure` unless that host is loopback.
         check(|c| c.listen = "127.0.0.1:0".into(), None);
         check(|c| c.listen = "0.0.0.0:7400".into(), Some("--listen"));
         check(
@@ -357,9 +364,12 @@ mod tests {
             None,
         );
         check(|c| c.listen = "7400".into(), Some("--listen"));
+
         check(|c| c.shards = Some(0), Some("--shards"));
         check(|c| c.shards = Some(257), Some("--shards"));
         check(|c| c.data_dir = PathBuf::new(), Some("--data-dir"));
+
+        // A founder's id must be among the members, and their addresses must differ.
         check(|c| c.node_id = Some(2), Some("node_id"));
         check(|c| c.members = vec![member(1, "a:1")], Some("node_id"));
         check(
@@ -376,7 +386,10 @@ mod tests {
             },
             None,
         );
+
         check(|c| c.election_timeout_ms = Some(1), Some("election_timeout_ms"));
+
+        // A joining node needs seeds with ports, no id of its own, and an address that others can reach.
         check(|c| c.join = vec!["a:1".into()], None);
         check(|c| c.join = vec!["a".into()], Some("--join"));
         check(

@@ -1,6 +1,6 @@
-//! Whether the disks have room of this node and of those that it shares groups with. While too little is free, usage
-//! and documents are refused with a delay, and bills wait; elections, replication, reads and snapshots, which let the
-//! log be purged, go on with what was kept free for them. A node that is short lets others lead.
+//! Whether there is room on the disks of this node and of the other members of its groups. While too little is free,
+//! usage and documents are refused with a delay, and bills wait; elections, replication, reads and snapshots, which let
+//! the log be purged, go on with what was kept free for them. A node that is short lets others lead.
 
 use std::collections::BTreeSet;
 use std::io;

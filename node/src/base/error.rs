@@ -145,6 +145,7 @@ struct ErrorReply {
 impl ErrorReply {
     fn of(error: ApiError) -> ErrorReply {
         match error {
+            // A refusal invites a retry only if its reason can heal.
             ApiError::Refused(refusal) => ErrorReply {
                 code: code_of(refusal.reason),
                 reason: refusal.reason.code(),
@@ -152,6 +153,8 @@ impl ErrorReply {
                 retry_after: refusal.reason.heals().then_some(UNAVAILABLE_RETRY),
                 redirect: None,
             },
+
+            // These errors are transient: the caller retries, here or at another node.
             ApiError::Elsewhere { reason, message, redirect } => ErrorReply {
                 code: Code::Unavailable,
                 reason: reason.to_owned(),
@@ -181,6 +184,8 @@ impl ErrorReply {
                 retry_after: Some(UNAVAILABLE_RETRY),
                 redirect: None,
             },
+
+            // An invalid request would fail again.
             ApiError::Invalid { message } => ErrorReply {
                 code: Code::InvalidArgument,
                 reason: "INVALID_REQUEST".to_owned(),

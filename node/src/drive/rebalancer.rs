@@ -192,6 +192,8 @@ impl Rebalancer {
         members: &BTreeSet<NodeId>,
     ) -> Result<bool, Error> {
         let present: BTreeSet<NodeId> = status.voters.union(&status.learners).copied().collect();
+
+        // Changed addresses come first, since every later step has to reach the members.
         for (node, address) in &status.addresses {
             let current = state.address(node.0).filter(|current| !current.is_empty() && current != address);
             if let Some(current) = current.filter(|_| members.contains(node)) {
@@ -199,11 +201,15 @@ impl Rebalancer {
                 return Ok(false);
             }
         }
+
+        // A new member joins as a learner.
         if let Some(node) = members.difference(&present).next() {
             let address = state.address(node.0).unwrap_or_default();
             group.add_learner(*node, address, CHANGE_TIMEOUT).await?;
             return Ok(false);
         }
+
+        // The voters change only after the new ones have nearly caught up and have the bills.
         if status.voters != *voters {
             let last = status.last_log.unwrap_or(0);
             let is_near = |node: &&NodeId| {
@@ -213,6 +219,7 @@ impl Rebalancer {
             if !voters.iter().all(|node| is_near(&node)) || !self.have_bills(state, group, status, voters).await {
                 return Ok(false);
             }
+
             let own = NodeId(self.context.node);
             // The new ones take over before this one leaves.
             let mut next = voters.clone();
@@ -223,6 +230,8 @@ impl Rebalancer {
                 }
                 return Ok(false);
             }
+
+            // Only this node still has to give up its vote. It transfers leadership to the most advanced active voter.
             let reached = |node: &&NodeId| state.node(node.0).is_some_and(|row| row.state() == NodeState::Active);
             let furthest = voters.iter().filter(reached).max_by_key(|node| status.matched.get(node).copied().flatten());
             if let Some(to) = furthest {
@@ -230,6 +239,8 @@ impl Rebalancer {
             }
             return Ok(false);
         }
+
+        // Learners that are no longer members leave last.
         let surplus: BTreeSet<NodeId> = status.learners.difference(members).copied().collect();
         if !surplus.is_empty() {
             group.remove_learners(surplus, CHANGE_TIMEOUT).await?;

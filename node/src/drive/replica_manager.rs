@@ -1,7 +1,7 @@
 //! The replica manager: an actor that keeps open exactly the groups that the shard map gives this node. A replica that
 //! halted stays closed: opening it again would only meet the same doubt. One whose state is wrong or lost is rebuilt
-//! ([`crate::drive::rebuild`]) and opened again; one that lost it to a panic of the machine goes on from its own snapshot and
-//! log. What a shard does is in `data`.
+//! ([`crate::drive::rebuild`]) and opened again; one that lost it to a panic of the machine goes on from its own
+//! snapshot and log. What a shard does is in [`crate::replica`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -191,8 +191,10 @@ impl OpenReplicas {
         if !others.is_empty() {
             self.context.host.meet(others);
         }
+
         self.close_lost().await;
         self.give_up_failed(&state);
+
         // Founders bring a new group into being, and whoever comes later is added by its leader.
         let wanted: BTreeMap<ShardId, Option<BTreeMap<NodeId, String>>> = state
             .replicas()
@@ -204,6 +206,8 @@ impl OpenReplicas {
                 (ShardId(row.shard), founders)
             })
             .collect();
+
+        // Replicas that the map no longer gives this node are closed and marked for removal.
         let surplus: Vec<ShardId> = self.open.keys().filter(|shard| !wanted.contains_key(shard)).copied().collect();
         for shard in surplus {
             tracing::info!(%shard, "the shard's replicas are elsewhere, this one is dropped");
@@ -215,6 +219,8 @@ impl OpenReplicas {
         let is_left = |shard: &ShardId| !wanted.contains_key(shard) && !rebuild_queue.is_running(*shard);
         self.leaving.extend(self.rebuilt.extract_if(.., is_left));
         self.leaving.retain(|shard| !wanted.contains_key(shard));
+
+        // Missing replicas are opened, unless they are already opening or being rebuilt.
         let is_missing =
             |id: &ShardId| !self.open.contains_key(id) && !self.opening.contains(id) && !rebuild_queue.is_running(*id);
         let missing: Vec<_> = wanted.into_iter().filter(|(shard, _)| is_missing(shard)).collect();
@@ -253,7 +259,9 @@ impl OpenReplicas {
         let OpenResult { id, machine, result } = opened;
         while self.tasks.try_join_next().is_some() {}
         self.opening.remove(&id);
+
         match result {
+            // The shard starts to serve while missing bills are fetched in the background.
             Ok(shard) => {
                 let clock = self.start_clock(shard.clone(), myself).await?;
                 let completeness = shard.completeness().clone();
@@ -267,15 +275,19 @@ impl OpenReplicas {
                     tokio::spawn(rebuild::check_again(self.context.clone(), id));
                 }
             }
+
+            // Damage stops the node if it holds the only replica; otherwise the replica is rebuilt from its peers.
             Err(error) => {
                 tracing::error!(shard = %id, %error, "a shard cannot be opened");
                 machine.stop(None);
                 self.context.shards.failed(id, error.to_string());
+
                 // What only lacks something, such as room on the disk, is tried again.
                 let is_alone = is_alone(&self.context.meta.state(), id);
                 if is_alone && !matches!(error, Error::Unavailable { .. }) {
                     self.context.fatal_error.raise(&format!("shard {id} cannot be opened: {error}; {NO_OTHER}"));
                 }
+
                 let wrong = match error {
                     Error::StateLost { .. } => Some(Corruption::State),
                     Error::LogDamaged { .. } => Some(Corruption::Log),

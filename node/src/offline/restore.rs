@@ -98,6 +98,7 @@ fn fill(
     data: &DataDir,
     address: &str,
 ) -> Result<RestoreReport, RestoreError> {
+    // The restored cluster gets a new id, so that nodes of the old one cannot mistake it for theirs.
     let old = u128::from_str_radix(&backup.manifest.cluster, 16)
         .map_err(|_| Error::invalid(format!("cluster id '{}' is not hexadecimal", backup.manifest.cluster)))?;
     let cluster: u128 = rand::random();
@@ -105,6 +106,7 @@ fn fill(
     let disk = || DiskAccess::of(data.path());
     let unfinished = data.begin_work("a restore")?;
 
+    // Catalogues, bills and archives are copied first; bills go in batches to bound memory.
     let failed = |name: &str| {
         let path = data.folder(name);
         move |source| RestoreError::Io { path, source }
@@ -126,6 +128,7 @@ fn fill(
     bills.put(waiting).map_err(broken)?;
     bills.flush().map_err(failed("bills"))?;
 
+    // Each shard is founded from its image, with this node as its only voter.
     let formats = data.formats()?;
     let journal =
         EngineJournal::open_watched(data.folder("log"), formats.clone(), Arc::new(|_| ())).map_err(failed("log"))?;
@@ -139,6 +142,8 @@ fn fill(
         let image = Image { at, bytes: file.stream() };
         found(GroupId(shard.shard.shard), image)?;
     }
+
+    // The meta group's image is a single chunk that holds the tables.
     let tables = state.encode();
     let mut chunk = Vec::with_capacity(tables.len() + 8);
     chunk.extend_from_slice(&0_u32.to_le_bytes());
@@ -147,6 +152,7 @@ fn fill(
     found(GROUP, Image { at: META_BEGINS, bytes: &mut &chunk[..] })?;
     journal.close();
 
+    // The identity is written last; until then the directory stays marked as unfinished.
     let identity = Identity::new(cluster, node, backup.cluster.shards.len() as u32, Vec::new());
     data.write_identity(&identity)?;
     data.end_work(unfinished)?;

@@ -4,7 +4,8 @@
 //! before no longer counts: a clock that was wrong then and is right again by now would otherwise agree with the one
 //! that jumped.
 //!
-//! This node's own clock is [`crate::base::clock`]; who asks is [`crate::peers::clock_sync`], who stamps entries is `data::shard`.
+//! This node's own clock is [`crate::base::clock`]. [`crate::peers::clock_sync`] asks the other nodes, and
+//! [`crate::replica::shard`] stamps the entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

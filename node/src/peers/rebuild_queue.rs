@@ -1,6 +1,6 @@
-//! Replicas of this node whose state is wrong or lost, from the moment that it is known. Who finds them is in `data`,
-//! who rebuild_queue them is [`crate::drive::rebuild`]. One that lost its state to a panic of the machine needs no peer: it is
-//! opened again, and applies that entry part by part.
+//! Replicas of this node whose state is wrong or lost, from the moment that it is known. [`crate::replica`] and the
+//! replica manager find them, and [`crate::drive::rebuild`] rebuilds them. One that lost its state to a panic of the
+//! machine needs no peer: it is opened again, and applies that entry part by part.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
 //! The actor that owns one shard's state: it applies committed entries, a message for a batch of them, and hands out
-//! views. With `meta::group` the only place that joins a machine to a group.
+//! views. With [`crate::tables::group`] it is the only place that joins a machine to a group.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -177,11 +177,14 @@ impl ConsistencyCheck {
         let mut reports: BTreeMap<u64, Option<Hash>> = BTreeMap::from([(node, Some(own.whole()))]);
         let mut places: BTreeMap<u64, Difference> = BTreeMap::new();
         let mut pause = ASK_INTERVAL;
+
         loop {
             // It is not open before it has applied what it knew, and closed when it is rebuilt.
             if let Some(group) = self.registry.group(self.shard) {
                 let status = group.status();
                 let voters: BTreeSet<u64> = status.voters.iter().map(|node| node.0).collect();
+
+                // Only the voters that have not reported yet are asked for their hashes.
                 let asked = voters.iter().filter(|node| !reports.contains_key(node)).filter_map(|node| {
                     let address = status.addresses.get(&NodeId(*node))?.clone();
                     Some(async move { (*node, checks.ask(&address, index, false).await) })
@@ -193,6 +196,8 @@ impl ConsistencyCheck {
                         reports.insert(node, hash);
                     }
                 }
+
+                // A replica with another hash is asked once for its full digest, to locate the difference.
                 let verdict = judge((node, own.whole()), &voters, &reports);
                 for (other, hash) in reports.iter().filter_map(|(other, hash)| Some((*other, (*hash)?))) {
                     if hash != own.whole() && !places.contains_key(&other) {
@@ -201,6 +206,8 @@ impl ConsistencyCheck {
                         places.insert(other, told.map(|other| own.difference(&other)).unwrap_or_default());
                     }
                 }
+
+                // A wrong replica or a split ends the check at once; other verdicts wait a while for silent voters.
                 let silent = voters.difference(&reports.keys().copied().collect()).copied().collect::<Vec<u64>>();
                 let is_over = silent.is_empty() || begun.elapsed() >= PATIENCE || self.is_overtaken(index);
                 check = self.told(&check, verdict, &reports, &places, silent);
@@ -219,6 +226,7 @@ impl ConsistencyCheck {
             } else if begun.elapsed() >= PATIENCE || self.is_overtaken(index) {
                 return;
             }
+
             tokio::select! {
                 () = self.resources.host.until_stopped() => return,
                 () = sleep(pause) => (),

@@ -71,6 +71,8 @@ pub async fn at_start(
         None => founding,
     };
     let Some((cluster, node)) = own else { return Ok(()) };
+
+    // The node may ask every address that it knows, including its own previous one.
     let met = data.others().unwrap_or_default().into_values();
     let members = config.members.iter().map(|member| member.address.clone());
     let mut others: BTreeSet<String> = met.chain(members).chain(config.join.iter().cloned()).collect();
@@ -79,6 +81,7 @@ pub async fn at_start(
     others.remove(address);
     let others: Vec<String> = others.into_iter().collect();
     let Ok(client) = Client::lazy(&others, ClientConfig::default()) else { return Ok(()) };
+
     // Whoever answers there is not this process, which does not serve yet: its settings were copied with the directory.
     if bound.to_string() != address {
         refuse_twin(&client, address, cluster, node, None).await?;
@@ -87,6 +90,8 @@ pub async fn at_start(
     if let Some(before) = before {
         refuse_twin(&client, &before, cluster, node, None).await?;
     }
+
+    // The cluster's membership decides. If nobody answers, the node may start.
     match ask(&client, &others, cluster, node).await {
         MembershipAnswer::Removed(why) | MembershipAnswer::Outlived(why) => Err(Fenced(why)),
         MembershipAnswer::Member { seen: true, .. } if known.is_none() => Err(Fenced(format!(

@@ -33,6 +33,8 @@ type Verdicts = Arc<Mutex<HashMap<Name, Verdict>>>;
 pub async fn push(context: &Arc<Context>, request: PushRowsRequest) -> Result<PushRowsReply, ApiError> {
     let producer = ProducerId::new(&request.producer).map_err(|error| ApiError::invalid(error.to_string()))?;
     check(&request)?;
+
+    // The sink collects the verdicts by sequence number or by id.
     let verdicts: Verdicts = Arc::default();
     let told = verdicts.clone();
     let sink = move |settled: SettledRecords<'_>| {
@@ -40,6 +42,8 @@ pub async fn push(context: &Arc<Context>, request: PushRowsRequest) -> Result<Pu
         verdicts.extend(settled.numbers().map(|number| (Name::Number(number), settled.verdict.clone())));
         verdicts.extend(settled.ids().map(|id| (Name::Id(id.to_owned()), settled.verdict.clone())));
     };
+
+    // With an epoch the shards detect duplicates by number, without one by id.
     let client = context.client.clone();
     let batcher = match request.epoch {
         Some(epoch) => {
@@ -51,10 +55,14 @@ pub async fn push(context: &Arc<Context>, request: PushRowsRequest) -> Result<Pu
         None => Batcher::by_id(client, producer, BatchSettings::default(), sink).await,
     };
     let batcher = batcher.map_err(unavailable)?;
+
+    // All accounts are looked up together, and the flush waits for every verdict.
     let accounts: Vec<AccountId> = request.rows.iter().filter_map(|row| AccountId::new(&row.account).ok()).collect();
     batcher.look_up(&accounts).await.map_err(unavailable)?;
     let names = send(&batcher, &request).await?;
     batcher.flush().await.map_err(unavailable)?;
+
+    // The reply lists the verdicts in the order of the request's rows.
     let mut rows = RowVerdicts::default();
     let verdicts = verdicts.lock();
     let mut told = HashSet::new();

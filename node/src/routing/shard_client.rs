@@ -1,5 +1,5 @@
-//! Reaching a shard from any node: commands to whoever leads it, reads as fresh as asked, documents from whoever has
-//! them. Every command here is safe to repeat, so what is unknown is simply sent again.
+//! Reaching a shard from any node: commands to whoever leads it, reads as fresh as asked. Every command here is safe to
+//! repeat, so what is unknown is simply sent again.
 
 use std::sync::Arc;
 use std::time::Duration;

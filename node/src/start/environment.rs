@@ -82,6 +82,8 @@ impl Environment {
             let path = folder.join(name);
             move |source: io::Error| DataDirError::of_disk(path, source)
         };
+
+        // The log and the stores share one fatal error, so that any of them can stop the node.
         let (fatal_error, room) = (FatalError::default(), Room::of(folder, free_min));
         let journal = {
             let fatal_error = fatal_error.clone();
@@ -94,6 +96,8 @@ impl Environment {
             DiskAccess { room, formats, fatal: Arc::new(move |reason: &str| fatal_error.raise(reason)) }
         };
         let total = room.space().map_or(u64::MAX, |space| space.total);
+
+        // Each store gets a probe that reads its folder, to detect a failing or hanging disk.
         let stores = [
             ("the log", "log"),
             ("the store of snapshots", SNAPSHOTS),
@@ -104,6 +108,7 @@ impl Environment {
             let place = open(place);
             (name, Arc::new(move || read_folder(&place)) as SmallRead)
         });
+
         let snapshots = SledSnapshots::open_with(open(SNAPSHOTS), room.clone(), formats).map_err(failed(SNAPSHOTS))?;
         Ok(Environment {
             small_reads: small_reads.into(),
@@ -138,6 +143,8 @@ fn open_log(data: &DataDir, formats: &Formats, fatal: Fatal, has_others: bool) -
         true => Err(io::Error::new(io::ErrorKind::InvalidData, "the log is gone")),
         false => EngineJournal::open_watched(&path, formats.clone(), fatal.clone()),
     };
+
+    // A log that opens is used, unless it lost its end and no other node can supply that.
     let damage = match opened {
         Ok(journal) => match journal.lost_end() {
             None => return Ok(journal),
@@ -159,6 +166,8 @@ fn open_log(data: &DataDir, formats: &Formats, fatal: Fatal, has_others: bool) -
         Err(error) if error.kind() == io::ErrorKind::InvalidData => error,
         Err(error) => return Err(DataDirError::of_disk(path, error)),
     };
+
+    // A damaged log is replaced only if other nodes are known and the folder of snapshots still exists.
     if !has_others {
         return Err(match data.forgot_others() {
             true => DataDirError::LogAndPeers { path, lost: damage.to_string() },
@@ -168,6 +177,8 @@ fn open_log(data: &DataDir, formats: &Formats, fatal: Fatal, has_others: bool) -
     if !data.folder(SNAPSHOTS).exists() {
         return Err(DataDirError::Emptied { path: data.path().to_owned() });
     }
+
+    // The doubt is recorded first, so that a crash cannot leave an empty log that looks complete.
     data.doubt()?;
     tracing::error!(%damage, "a new log takes the place of this one; what was in it comes from the other nodes");
     if !is_gone {

@@ -79,6 +79,8 @@ pub async fn identity(
     let ticket = Bytes::copy_from_slice(&data.ticket()?);
     let seeds: Vec<String> = config.join.iter().filter(|seed| *seed != address).cloned().collect();
     tracing::info!(%address, ?seeds, "waiting for `cluster init` here, or for one of these nodes to answer");
+
+    // A temporary server answers `cluster init`. It gets connections by a channel, so the listener outlives it.
     let (mut arrive, incoming) = connections::channel(16);
     let (found, mut founding) = mpsc::channel::<InitCall>(1);
     let close = CancellationToken::new();
@@ -92,6 +94,8 @@ pub async fn identity(
     let closed = close.clone().cancelled_owned();
     let server = tonic::transport::Server::builder().add_routes(routes).serve_with_incoming_shutdown(incoming, closed);
     let mut server = tokio::spawn(server);
+
+    // The identity comes from whichever succeeds first: `cluster init` here, or joining through a seed.
     let request = JoinRequest { address: address.to_owned(), ticket, format: data.formats()?.newest() };
     let asked = ask(&seeds, request, connector.clone());
     tokio::pin!(asked);
@@ -120,6 +124,8 @@ pub async fn identity(
             }
         }
     };
+
+    // The server gets a moment to deliver its last answers.
     close.cancel();
     if timeout(DRAIN_TIMEOUT, &mut server).await.is_err() {
         server.abort();

@@ -1,5 +1,5 @@
-//! Catalogues compiled once for all shards of the node, from the documents in the BlobStore. Fetching a document that
-//! is not here is `data::shard_client`'s matter.
+//! Catalogues compiled once for all shards of the node, from the documents in the BlobStore. [`crate::peers::blobs`]
+//! fetches a document that is not here.
 
 use std::collections::HashMap;
 use std::io;

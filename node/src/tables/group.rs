@@ -1,5 +1,6 @@
 //! MetaState as a machine of replication, and the handle through which this node reads and changes it. With
-//! `data::shard` the only place that joins a machine to a group. What a job's steps do is in [`crate::apply::job`].
+//! [`crate::replica::actor`] it is the only place that joins a machine to a group. What a job's steps do is in
+//! [`crate::apply::job`].
 
 use std::io;
 use std::sync::Arc;

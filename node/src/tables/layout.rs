@@ -80,6 +80,8 @@ impl MetaState {
         if self.has_heard(&layout.wish) {
             return Ok(unchanged());
         }
+
+        // New shards must take the next ids, have nodes, and stay within the limit.
         let last = self.last_shard();
         let follow = layout.shards.iter().zip(last + 1..).all(|(row, id)| row.shard == id);
         if !follow || layout.shards.iter().any(|row| row.nodes.is_empty()) {
@@ -90,6 +92,8 @@ impl MetaState {
             let detail = format!("{now} shards and {new} new ones, at most {SHARDS_MAX} are kept");
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
+
+        // The ranges, if any, must cover all slots in order and name only known shards.
         let mut next = 0;
         for range in &layout.ranges {
             let is_known = self.has_shard(range.shard) || layout.shards.iter().any(|row| row.shard == range.shard);
@@ -101,11 +105,15 @@ impl MetaState {
         if !layout.ranges.is_empty() && next != SLOTS {
             return Err(invalid(format!("slots from {next} on have no shard; plan again")));
         }
+
+        // The request's id is remembered, so that a retry changes nothing.
         if !layout.wish.is_empty() {
             self.tables.wishes.push(layout.wish);
             let surplus = self.tables.wishes.len().saturating_sub(WISHES_KEPT_MAX);
             self.tables.wishes.drain(..surplus);
         }
+
+        // A changed layout lifts a halt. Only new shards raise the epoch, since no slot has moved yet.
         let before = self.tables.wanted.clone();
         self.tables.wanted = layout.ranges;
         self.forget_fulfilled();
@@ -238,6 +246,8 @@ pub fn layout(state: &MetaState, wish: Wish) -> Result<SetLayout, Refusal> {
         true => Ok(()),
         false => Err(Refusal::new(Reason::NotFound, format!("there is no shard {shard}; see cluster shards list"))),
     };
+
+    // The request edits the desired owner of each slot, so it builds on changes that are still under way.
     let mut then = owners(state.wanted());
     let mut new = 0..0;
     let next = state.last_shard() + 1;
@@ -282,6 +292,8 @@ pub fn layout(state: &MetaState, wish: Wish) -> Result<SetLayout, Refusal> {
         }
         Wish::Stop => then = state.after_moves(),
     }
+
+    // Shards that will be retired still count against the limit.
     let shards = state.replicas().len() + new.len();
     if shards > SHARDS_MAX {
         return Err(Refusal::new(Reason::LimitReached, format!("{shards} shards; at most {SHARDS_MAX} are kept")));

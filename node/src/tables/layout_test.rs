@@ -162,11 +162,15 @@ fn one_entry_decides() {
     wish(&mut state, Wish::Move { first: 0, last: 0, to: 2 });
     let start = next_moves(&state).remove(0);
     assert_eq!(start, StartMove { first: 0, last: 0, from: 1, to: 2 });
+
+    // A running migration blocks jobs, and other migrations of its shards.
     apply(&mut state, Command::StartMove(start));
     assert_ne!(apply(&mut state, Command::StartMove(start)).refusal, 0, "its shards are taken");
     let open = |job: &str| Command::OpenJob(OpenJob { job: Some(JobRow { id: job.into(), ..JobRow::default() }) });
     let moving = u32::from(Reason::SlotMoving.number());
     assert_eq!(apply(&mut state, open("j")).refusal, moving, "documents wait for slots");
+
+    // The commit changes the slot's owner and the epoch in one entry.
     let (epoch, decide) = (state.epoch(), |commit| Command::Decide(Decide { id: 1, commit, halt: String::new() }));
     let settled = |shard| Command::Settled(MoveSettled { id: 1, shard });
     assert!(apply(&mut state, settled(1)).unchanged, "nothing is decided");
@@ -174,12 +178,15 @@ fn one_entry_decides() {
     assert_eq!((owners(state.ranges())[0], state.epoch()), (2, epoch + 1));
     assert!(apply(&mut state, decide(false)).unchanged, "the first decision stands");
     assert_eq!(owners(state.ranges())[0], 2);
+
+    // The migration ends once both of its shards have confirmed the decision.
     assert!(!apply(&mut state, settled(2)).unchanged);
     assert!(apply(&mut state, settled(2)).unchanged && apply(&mut state, settled(7)).unchanged);
     assert_eq!(state.moves().len(), 1);
     apply(&mut state, settled(1));
     assert!(state.moves().is_empty());
     assert_eq!(apply(&mut state, open("j")).refusal, 0);
+
     // A cancelled move is tried again, one that cannot be waits for an operator.
     wish(&mut state, Wish::Move { first: 0, last: 0, to: 1 });
     for (id, halt) in [(2, ""), (3, "shard 1 has another catalogue")] {

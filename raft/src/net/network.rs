@@ -173,6 +173,7 @@ impl Link {
 
     /// Sends everything the receiver needs, one bounded message at a time.
     pub(crate) async fn ship(&self, vote: Vote, snapshot: Snapshot) -> Result<SnapshotResponse<Types>, CallError> {
+        // The receiver gets the manifest first and answers with an id for the transfer.
         let stored = snapshot.snapshot.0;
         let begin = Call::SnapshotBegin(proto::SnapshotBegin {
             vote: Some(wire::vote_out(&vote)),
@@ -183,6 +184,8 @@ impl Link {
             _ => return Err(misfit(self.target, "the beginning of a snapshot")),
         };
         let transfer = ready.transfer;
+
+        // A worker reads the pages in batches; the receiver acknowledges each batch before the next is read.
         let mut pages = on_worker(self.caller.workers.as_ref(), move || stored.pages()).await?;
         let mut first = 0;
         loop {
@@ -205,6 +208,8 @@ impl Link {
             self.taken(part).await?;
             first += count;
         }
+
+        // The receiver installs the snapshot and answers with its vote.
         let end = Call::SnapshotEnd(proto::SnapshotEnd { transfer });
         match self.call(Lane::Bulk, end, SNAPSHOT_INSTALL_TIMEOUT).await? {
             Answer::SnapshotInstalled(installed) => match installed.vote {

@@ -199,6 +199,7 @@ async fn exchange(
     waiting: &mut mpsc::Receiver<PendingCalls>,
     health: &Health,
 ) -> Result<(), String> {
+    // If the stream does not open in time, the first caller learns why.
     let (frames, outgoing) = mpsc::channel(FRAMES_MAX);
     let opened = async {
         let channel = connect(address, connector.clone()).await?;
@@ -219,12 +220,15 @@ async fn exchange(
             return Err(reason);
         }
     };
+
     // Under way, by number. Dropped with the stream, which tells their callers.
     // In order, so that a simulation repeats itself.
     let mut under_way = BTreeMap::new();
     let mut number = 0_u64;
     let mut next = Some(first);
     health.sign_of_life();
+
+    // Replies go first. The loop holds one unsent call at most, so a full stream slows the callers down.
     loop {
         tokio::select! {
             biased;

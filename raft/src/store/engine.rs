@@ -89,6 +89,7 @@ impl EngineJournal<DefaultFileSystem> {
 impl<F: FileSystem + 'static> EngineJournal<F> {
     /// As [`EngineJournal::open`], with sizes and a file system of choice.
     pub fn open_with(dir: impl AsRef<Path>, options: EngineOptions, file_system: F, fatal: Fatal) -> io::Result<Self> {
+        // The tail is checked first, because the engine's recovery cuts off a damaged one.
         let dir = dir.as_ref();
         files::create_dir(dir)?;
         let has_log = std::fs::read_dir(dir)?.next().is_some();
@@ -97,6 +98,8 @@ impl<F: FileSystem + 'static> EngineJournal<F> {
         if let Some(lost) = tail::check(dir, ends.are_damaged())? {
             ends.lose(lost)?;
         }
+
+        // The engine replays its files; a panic during replay counts as corruption.
         let config = Config {
             dir: dir.display().to_string(),
             recovery_mode: RecoveryMode::TolerateTailCorruption,
@@ -113,6 +116,8 @@ impl<F: FileSystem + 'static> EngineJournal<F> {
             .map_err(|error| name_error(dir, error))?;
         // What was read may be in the system's cache only, when the process before was killed between write and flush.
         files::sync_all(dir)?;
+
+        // The recorded ends show whether a group has lost the end of its log.
         let mut shared = WriterShared {
             engine: RwLock::new(Some(Arc::new(engine))),
             dir: dir.to_owned(),
@@ -128,6 +133,8 @@ impl<F: FileSystem + 'static> EngineJournal<F> {
         };
         shared.lost_end = shared.ends.compare(|group| shared.end_of(group));
         let shared = Arc::new(shared);
+
+        // Sweeping has its own thread, so that the writer does not wait for it.
         let (sender, receiver) = channel();
         let (sweep_sender, sweep_receiver) = channel();
         let (writing, sweeping) = (shared.clone(), shared.clone());

@@ -106,12 +106,16 @@ impl SnapshotStore for SledSnapshots {
             files::create_dir(&dir)?;
             return Ok(found);
         }
+
+        // Half-built and unlisted generations are leftovers of interrupted work.
         let mut state = self.inner.state.lock();
         let kept = state.entry(group).or_default();
         let (named, rest) = survey(&dir, &self.inner.formats, &mut found.bad)?;
         for name in rest {
             files::remove_dir(&dir.join(name))?;
         }
+
+        // Each generation is verified before anybody may use it.
         let mut good = Vec::new();
         let mut bad = Vec::new();
         for name in named {
@@ -126,6 +130,7 @@ impl SnapshotStore for SledSnapshots {
                 }
             }
         }
+
         // With no good one left, the bad are all there is to look at: they stay.
         if !good.is_empty() && !bad.is_empty() {
             write_current(&dir, &self.inner.formats, &good)?;
@@ -133,6 +138,7 @@ impl SnapshotStore for SledSnapshots {
                 files::remove_dir(&path)?;
             }
         }
+
         kept.current.clone_from(&good);
         found.good = good
             .into_iter()

@@ -154,12 +154,14 @@ fn a_kill_between_the_steps_leaves_the_last_adopted() {
             }
         }),
     ];
+
     for (when, step) in steps {
         let dir = tempfile::tempdir().expect("a directory");
         let store = SledSnapshots::open(dir.path(), Formats::default()).expect("opened");
         adopt(&store, 10, &chunks(1));
         adopt(&store, 20, &chunks(2));
         step(&store, dir.path());
+
         // The kill: nothing of this store runs any more, its locks go with the copy.
         let killed = tempfile::tempdir().expect("a directory");
         copy_tree(dir.path(), killed.path());
@@ -186,6 +188,7 @@ fn copy_tree(from: &Path, to: &Path) {
 
 #[test]
 fn a_damaged_generation_falls_back_to_the_older() {
+    // The cases flip bytes, truncate the file, remove the folder or empty it.
     type Damage = fn(&Path);
     let spoil: Damage = |generation| {
         let path = generation.join("db");
@@ -206,18 +209,23 @@ fn a_damaged_generation_falls_back_to_the_older() {
         fs::remove_dir_all(generation).expect("removed");
         fs::create_dir(generation).expect("made");
     };
+
     for (what, damage) in [("spoilt", spoil), ("cut", cut), ("lost", lose), ("empty", empty)] {
         let dir = tempfile::tempdir().expect("a directory");
         let store = SledSnapshots::open(dir.path(), Formats::default()).expect("opened");
         adopt(&store, 10, &chunks(1));
         adopt(&store, 20, &chunks(2));
         drop(store);
+
         damage(&dir.path().join("3/gen-20-2"));
         let (good, bad) = load(dir.path());
         assert_eq!((good, bad), (vec![10], 1), "{what}");
+
         // From then on the older is the current one.
         let (good, bad) = load(dir.path());
         assert_eq!((good, bad), (vec![10], 0), "{what}, again");
+
+        // A new snapshot can reuse the index of the damaged one.
         let store = SledSnapshots::open(dir.path(), Formats::default()).expect("opened");
         store.load(GROUP).expect("loaded");
         adopt(&store, 20, &chunks(3));

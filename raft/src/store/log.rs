@@ -120,6 +120,7 @@ impl GroupLog {
         let stored = journal.load(group)?;
         let formats = journal.formats();
         let name = |what: &str| format!("{what} of group {group}");
+
         let vote = match &stored.vote {
             Some(bytes) => Some(wire::vote_in(&wire::record_in::<proto::Vote>(formats, bytes, &name("vote"))?)),
             None => None,
@@ -135,6 +136,8 @@ impl GroupLog {
         let committed = mark(&stored.committed, "commit mark")?;
         let purged = mark(&stored.purged, "purge mark")?;
         let pledged = mark(&stored.pledged, "pledge")?;
+
+        // An empty log ends at its purge mark.
         let last = if stored.entries.is_empty() {
             purged
         } else {
@@ -145,6 +148,8 @@ impl GroupLog {
             })?;
             Some(entry_of(record)?.log_id)
         };
+
+        // The cache starts empty, and every loaded entry counts as flushed.
         let state = State {
             vote,
             committed,
@@ -425,10 +430,13 @@ impl RaftLogStorage<Types> for GroupLog {
         let mut changes = Vec::with_capacity(2);
         let (next, truncations);
         {
+            // The commit mark travels with the entries, so it needs no flush of its own.
             let mut state = self.inner.state.lock();
             if let Some(committed) = &state.committed {
                 changes.push(Change::Committed(self.position(committed)));
             }
+
+            // The cache makes the entries readable before they reach the disk.
             let mut records = Vec::new();
             for entry in entries {
                 if state.is_empty() {
@@ -441,11 +449,15 @@ impl RaftLogStorage<Types> for GroupLog {
             }
             (next, truncations) = (state.next(), state.truncations);
             changes.push(Change::Append(records));
+
+            // The cache shrinks to its share of the budget, but keeps the newest entry and all unflushed ones.
             let share = self.inner.budget.share();
             while state.recent_bytes > share && state.recent.len() > 1 && state.recent_first() < state.flushed_next {
                 state.pop_front();
             }
         }
+
+        // A flush advances the flushed index only if no truncation came in between.
         self.inner.journal.submit(
             self.inner.group,
             changes,

@@ -320,6 +320,8 @@ impl<F: FileSystem> Writer<F> {
     fn add(&mut self, batch: &mut LogBatch, submission: &Submission) -> io::Result<()> {
         let (group, formats) = (submission.group, &self.shared.formats);
         let region = region(group);
+
+        // The writer loads a group's extent on first use and tracks it from then on.
         if !self.extents.contains_key(&group) {
             let (_, extent) = self.shared.load(group)?;
             self.extents.insert(group, extent);
@@ -327,6 +329,7 @@ impl<F: FileSystem> Writer<F> {
         let Some(extent) = self.extents.get_mut(&group) else {
             return Ok(());
         };
+
         let full = |error: raft_engine::Error| io::Error::other(error.to_string());
         for change in &submission.changes {
             match change {
@@ -336,6 +339,8 @@ impl<F: FileSystem> Writer<F> {
                 Change::Committed(mark) => {
                     batch.put(region, COMMITTED.to_vec(), mark.to_vec()).map_err(full)?;
                 }
+
+                // New entries must continue the log without a gap.
                 Change::Append(records) => {
                     let Some(first) = records.first() else {
                         continue;
@@ -352,6 +357,7 @@ impl<F: FileSystem> Writer<F> {
                             extent.next.wrapping_sub(1)
                         )));
                     }
+
                     let stored = records.iter().map(|record| StoredRecord::new(formats, record.clone()));
                     let stored: Vec<StoredRecord> = stored.collect();
                     batch.add_entries::<Records>(region, &stored).map_err(full)?;
@@ -359,6 +365,8 @@ impl<F: FileSystem> Writer<F> {
                     extent.engine_next = extent.next;
                     extent.mark_tail(batch, region)?;
                 }
+
+                // These changes remove entries: the tail, the head, or the whole group.
                 Change::TruncateFrom(from) => {
                     extent.next = extent.next.min(*from);
                     extent.mark_tail(batch, region)?;
@@ -375,6 +383,7 @@ impl<F: FileSystem> Writer<F> {
                     batch.add_command(region, Command::Clean);
                     *extent = Extent::default();
                 }
+
                 Change::Pledged(mark) => {
                     batch.put(region, PLEDGED.to_vec(), mark.to_vec()).map_err(full)?;
                 }

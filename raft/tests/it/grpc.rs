@@ -194,6 +194,7 @@ async fn measure_entries_a_second() {
     const WRITERS: usize = 16;
     for count in [1_u64, 3] {
         for groups in [1_u32, 8] {
+            // Every combination gets a fresh cluster.
             let dirs: Vec<_> = (0..count).map(|_| tempfile::tempdir().expect("dir")).collect();
             let mut listeners = Vec::new();
             let mut members = BTreeMap::new();
@@ -208,6 +209,8 @@ async fn measure_entries_a_second() {
                 let started = Server::start(id, dirs[at].path(), listener, groups, Some(&members));
                 nodes.push(Some(started.await));
             }
+
+            // Each group elects its leader before the clock starts.
             let mut tasks = Vec::new();
             let mut leaders = Vec::new();
             for group in 0..groups {
@@ -215,6 +218,8 @@ async fn measure_entries_a_second() {
                 propose(&all, b"first").await;
                 leaders.push(all[leader(&all).await].clone());
             }
+
+            // The writers propose as fast as they can until the time is up.
             let begun = std::time::Instant::now();
             let cpu = cpu_seconds();
             let stop = begun + Duration::from_secs(4);
@@ -232,6 +237,7 @@ async fn measure_entries_a_second() {
                     }));
                 }
             }
+
             let mut done = 0;
             for task in tasks {
                 done += task.await.expect("ran");
@@ -243,6 +249,7 @@ async fn measure_entries_a_second() {
                 done as f64 / seconds,
                 done as f64 * BYTES as f64 / seconds / 1e6,
             );
+
             for node in &mut nodes {
                 assert!(node.as_ref().expect("up").groups.values().all(|g| g.status().role != Role::Stopped));
                 node.take().expect("up").stop().await;

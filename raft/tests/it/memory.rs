@@ -182,6 +182,8 @@ async fn a_crash_loses_nothing_that_was_acknowledged() {
     for disk in &disks {
         disk.set_torn(true);
     }
+
+    // In each life the cluster restarts from the same disks and acknowledges more lines.
     let mut acknowledged = Vec::new();
     for life in 0..4 {
         let mut nodes: Vec<Node> = (1..=3).map(|id| memory_node(id, &wires, disks[id as usize - 1].clone())).collect();
@@ -195,6 +197,7 @@ async fn a_crash_loses_nothing_that_was_acknowledged() {
             propose(&groups, line.as_bytes()).await;
             acknowledged.push(Bytes::from(line));
         }
+
         // Some that nobody waits for, then the power goes everywhere.
         for group in &groups {
             let group = group.clone();
@@ -209,6 +212,8 @@ async fn a_crash_loses_nothing_that_was_acknowledged() {
             group.stop().await;
         }
     }
+
+    // After the last crash the leader has every acknowledged line, once and in order.
     let mut node_set: Vec<Node> = (1..=3).map(|id| memory_node(id, &wires, disks[id as usize - 1].clone())).collect();
     let mut groups = Vec::new();
     for node in &mut node_set {

@@ -40,6 +40,7 @@ impl Driver {
 
     /// Packs one run as a segment. A run that would make the batch too large is cut, and its rest put back.
     fn pack_run(&mut self, writer: &mut Writer, run: &mut Run, runs: &mut VecDeque<Run>) -> Vec<u32> {
+        // The segment's head tells the shard how to detect duplicates.
         let slot = &self.slots[usize::from(run.slot.0)];
         let generation = slot.generation;
         let mode = match self.shared.epoch {
@@ -49,6 +50,7 @@ impl Driver {
             None => HeadMode::ById,
         };
         writer.segment(&Head { slot: run.slot, generation, producer: self.shared.producer.as_str(), mode });
+
         self.numbers.begin();
         let mut definitions = Vec::new();
         let mut full_after = None;
@@ -66,6 +68,7 @@ impl Driver {
                 amount: extra.and_then(|extra| extra.amount),
                 corrects: extra.map_or(&[], |extra| extra.corrects.as_bytes()),
             });
+
             // Only definitions, ids and extras make a record large enough to matter within a segment.
             if (!definitions.is_empty() || self.shared.epoch.is_none() || record.has_extra)
                 && writer.bytes() >= BATCH_BYTES_FULL
@@ -75,6 +78,8 @@ impl Driver {
                 break;
             }
         }
+
+        // The remaining records return to the front of the queue, which preserves their order.
         if let Some(count) = full_after {
             runs.push_front(run.split(count));
         }

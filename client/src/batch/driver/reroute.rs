@@ -67,6 +67,7 @@ impl Driver {
 
 /// Asks the directory, and hands each record back with its new home or its refusal.
 async fn find(shared: Arc<BatcherShared>, astray: Vec<Astray>) {
+    // One lookup covers all accounts. It is retried until it succeeds or the batcher fails.
     let mut accounts: Vec<AccountId> = astray.iter().map(|own| own.key.account.clone()).collect();
     accounts.sort_unstable();
     accounts.dedup();
@@ -78,6 +79,8 @@ async fn find(shared: Arc<BatcherShared>, astray: Vec<Astray>) {
         }
         tokio::time::sleep(ASK_AGAIN).await;
     }
+
+    // Each record gets a series in its new slot; a record without a home is reported as lost.
     let mut body = Body::default();
     let mut homes: HashMap<(SeriesKey, Slot), Series> = HashMap::new();
     for own in astray {
@@ -87,6 +90,7 @@ async fn find(shared: Arc<BatcherShared>, astray: Vec<Astray>) {
             let _ = driver.send(Message::Lost(Box::new(own)));
             continue;
         };
+
         let series = *homes.entry((own.key.clone(), home.slot)).or_insert_with(|| {
             let mut open = shared.open.lock();
             let known = open.series_at(&own.key, &home);
@@ -99,12 +103,15 @@ async fn find(shared: Arc<BatcherShared>, astray: Vec<Astray>) {
             place(&mut open, &own, home, series);
             series
         });
+
         let number = if shared.epoch.is_none() { body.ids.push(&own.id) } else { own.record.number };
         if let Some(extra) = own.extra {
             body.extras.insert(number, extra);
         }
         body.records.push(PendingRecord { quantity, number, series: series.index, slot: series.slot, ..own.record });
     }
+
+    // The driver gets the rerouted records in the order of their numbers.
     body.records.sort_by_key(|record| record.number);
     if let (false, Some(driver)) = (body.records.is_empty(), shared.driver.upgrade()) {
         let _ = driver.send(Message::Found(body));

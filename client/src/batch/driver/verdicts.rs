@@ -16,6 +16,7 @@ use crate::proto::push_reply::Result as PushResult;
 impl Driver {
     pub(super) fn on_reply(&mut self, shard: ShardId, batch: InFlight, reply: proto::PushReply) {
         match reply.result {
+            // The shard applied the batch, so its lane resets the backoff.
             Some(PushResult::Outcome(bytes)) => match codec::decode_outcome(&bytes) {
                 Ok(Outcome::Usage(verdict)) => {
                     self.sink.batch(batch.at.elapsed());
@@ -32,6 +33,8 @@ impl Driver {
                 Ok(Outcome::Commands(_)) => self.not_understood(batch, "an outcome of commands"),
                 Err(error) => self.not_understood(batch, &error.to_string()),
             },
+
+            // The batch has no verdicts. Unless it was refused, it returns to the queue.
             Some(PushResult::Failure(failure)) => {
                 let error = Error::from_failure(failure);
                 match error {
@@ -46,6 +49,7 @@ impl Driver {
                         self.requeue(batch);
                         self.pause(shard, retry_after, at_once, &error);
                     }
+
                     Error::Refused { code, detail } => {
                         let reason = crate::error::reason_of(&code).unwrap_or(Reason::Malformed);
                         self.refuse(batch, &Refusal::new(reason, detail));
@@ -56,6 +60,7 @@ impl Driver {
                     }
                 }
             }
+
             None => self.not_understood(batch, "nothing"),
         }
     }

@@ -180,6 +180,8 @@ mod tests {
             row("m-3", r#""retailPrice":0.03"#),
             row("m-4", r#""tierMinimumUnits":5.0"#),
         ];
+
+        // The rows are spread over pages, so that one meter spans two files.
         let folder = tempfile::tempdir().unwrap();
         let pages = rows.chunks(4).enumerate().map(|(number, rows)| {
             let path = folder.path().join(format!("{number}.json"));
@@ -190,6 +192,8 @@ mod tests {
         });
         let pick = Pick { currency: None, effective: "2026-09".parse().unwrap() };
         let list = read_lists(&pages.collect::<Vec<_>>(), &pick).unwrap();
+
+        // Repeated rows, reservations and future prices add no tier.
         let items: Vec<String> = list
             .items
             .iter()
@@ -199,6 +203,8 @@ mod tests {
             })
             .collect();
         assert_eq!(items, ["m-1 51200@0.02 0@0.019", "m-2 0@0.00000035"]);
+
+        // A meter is refused if its prices conflict or its first tier begins above zero.
         let refused: Vec<&str> = list
             .notes
             .iter()

@@ -61,10 +61,14 @@ pub fn build(list: List, wanted: &ImportOptions<'_>) -> Result<ImportedCatalogue
     let mut meters = Meters::of(wanted.after);
     let skus = meters.add(items, &mut alias, &mut notes);
     let pools = pools_of(pools, &skus, &alias, &mut notes);
+
+    // Sorting keeps sources and notes independent of the order of the files.
     let mut source: Vec<String> = origins.iter().map(|origin| format!("{} {}", origin.offer, origin.version)).collect();
     source.sort();
     source.dedup();
     notes.sort();
+
+    // Only a SKU with several tiers needs a separate price.
     let prices = skus.values().filter(|entry| entry.item.tiers.len() > 1);
     let document = CatalogueDocument {
         kind: CatalogueKind::Catalogue,
@@ -82,6 +86,7 @@ pub fn build(list: List, wanted: &ImportOptions<'_>) -> Result<ImportedCatalogue
         pools,
         fees: Vec::new(),
     };
+
     // A list of which nothing is left makes no catalogue; the notes say why.
     let problems = if document.skus.is_empty() { Vec::new() } else { document.check() };
     let errors: Vec<String> = problems.iter().filter(|problem| problem.is_error()).map(Problem::to_string).collect();
@@ -341,9 +346,11 @@ fn pools_of(
     alias: &BTreeMap<String, String>,
     notes: &mut Vec<Note>,
 ) -> Vec<FreePoolDocument> {
+    // Sorting puts pools with the same id side by side, where the loop detects them.
     pools.sort_by(|one, other| (&one.id, &one.spot).cmp(&(&other.id, &other.spot)));
     let mut documents: Vec<FreePoolDocument> = Vec::with_capacity(pools.len());
     for pool in pools {
+        // A product that was dropped as a duplicate is found through its alias.
         let mut members = BTreeSet::new();
         let mut missing = Vec::new();
         for sku in &pool.skus {
@@ -355,6 +362,8 @@ fn pools_of(
                 None => missing.push(sku.as_str()),
             }
         }
+
+        // A pool needs a valid and unique id, a size within bounds, and products of a single unit.
         let units: BTreeSet<&str> = members.iter().map(|(unit, _)| unit.as_str()).collect();
         let refusal = match units.iter().copied().collect::<Vec<_>>().as_slice() {
             _ if documents.last().is_some_and(|last| last.id == pool.id) => Some("it stands there twice".to_owned()),
@@ -368,6 +377,7 @@ fn pools_of(
             notes.push(Note::refused(&pool.spot, format!("pool {}: {why}", pool.id)));
             continue;
         }
+
         told(&pool, &units, &missing, notes);
         documents.push(FreePoolDocument {
             id: pool.id,

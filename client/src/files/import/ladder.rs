@@ -21,14 +21,18 @@ pub fn tiers(mut ranges: Vec<Range>) -> Result<(Vec<Tier>, Vec<String>), String>
     if ranges.len() > TIERS_MAX {
         return Err(format!("it has {} ranges, at most {TIERS_MAX} are taken", ranges.len()));
     }
+
+    // The ladder must begin at zero.
     ranges.sort_by_key(|range| (range.begin, range.end.is_none(), range.end));
     let first = ranges.first().ok_or("it has no range with a price")?;
     if !first.begin.is_zero() {
         return Err(format!("its first range begins at {}: units below have no price", first.begin));
     }
+
     let (mut tiers, mut closed) = (Vec::with_capacity(ranges.len()), Vec::new());
     let mut reached = Some(Quantity::ZERO);
     for range in &ranges {
+        // Each range must begin where the previous one ended; a gap of exactly one unit is closed.
         let Some(end) = reached else {
             return Err(format!("a range without end is followed by one that begins at {}", range.begin));
         };
@@ -42,6 +46,8 @@ pub fn tiers(mut ranges: Vec<Range>) -> Result<(Vec<Tier>, Vec<String>), String>
             closed
                 .push(format!("a range ends at {end} and the next begins at {}: taken to begin at {end}", range.begin));
         }
+
+        // The range must not be empty, and its numbers must fit a price.
         if range.end.is_some_and(|own| own <= end) {
             return Err(format!("a range begins at {} and ends at {}", range.begin, range.end.unwrap_or_default()));
         }
@@ -52,9 +58,12 @@ pub fn tiers(mut ranges: Vec<Range>) -> Result<(Vec<Tier>, Vec<String>), String>
                 range.rate
             ));
         }
+
         tiers.push(Tier { up_to: range.end, rate: range.rate });
         reached = range.end;
     }
+
+    // The last range must be open-ended, so that every quantity has a price.
     match reached {
         Some(end) => Err(format!("its last range ends at {end}: units beyond have no price")),
         None => Ok((tiers, closed)),

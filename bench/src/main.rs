@@ -178,8 +178,11 @@ enum Scenario {
 #[tokio::main]
 async fn main() -> Result<()> {
     match Arguments::parse().scenario {
+        // The scenarios start these two as child processes.
         Scenario::Server { nodes, shards, folder } => server::serve(nodes, shards, &folder).await,
         Scenario::Node { folder, listen, join } => nodes::serve(&folder, &listen, join).await,
+
+        // Each other verb runs one scenario and prints a table or JSON lines.
         Scenario::Failover { kills, stops, output } => {
             let run = failover::run(&failover::Options { kills, stops }).await?;
             match output {

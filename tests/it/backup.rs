@@ -190,6 +190,8 @@ async fn a_backup_that_is_not_as_it_was_is_refused_by_the_name_of_the_file() -> 
     pusher.flush().await?;
     close(&client, "2024-08").await?;
     backup(&client, &at("whole")).await?;
+
+    // A restore refuses a data folder that is in use or not empty.
     let in_use = cluster.node(1).map(|node| node.context().config.data_dir.clone()).unwrap_or_default();
     let refused = |from: &Path, to: &Path, words: &[&str]| {
         let error = restore(from, to, "127.0.0.1:1", &mut |_| ()).unwrap_err().to_string();
@@ -199,6 +201,7 @@ async fn a_backup_that_is_not_as_it_was_is_refused_by_the_name_of_the_file() -> 
     cluster.stop().await;
     refused(&at("whole"), &in_use, &["not empty"]);
 
+    // A flipped bit, a truncation or the loss of any one file stops the restore before it writes.
     let names = copy(&at("whole"), &at("bad"))?;
     assert!(names.len() == 6 && names.iter().any(|name| name == MANIFEST), "{names:?}");
     for name in &names {
@@ -217,6 +220,8 @@ async fn a_backup_that_is_not_as_it_was_is_refused_by_the_name_of_the_file() -> 
         assert!(!at("new").exists(), "nothing was begun");
         std::fs::copy(&good, &bad)?;
     }
+
+    // The repaired copy restores, so only the damage caused the refusals.
     restore(&at("bad"), &at("new"), "127.0.0.1:1", &mut |_| ())?;
     Ok(())
 }

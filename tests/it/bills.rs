@@ -166,6 +166,8 @@ fn run(path: &Path) {
     let name = path.file_name().expect("a file").to_string_lossy().into_owned();
     let tables = Tables::read(&fs::read_to_string(path).expect("readable"));
     let case = read_case(&name, &tables);
+
+    // The state machine gets the case's documents at the start of the first cycle.
     let first: CycleId = case.hierarchy.cycles.first;
     let mut machine = Machine::new(Timestamp(first.start().0 + 1));
     machine.activate(&case.catalogue);
@@ -176,6 +178,7 @@ fn run(path: &Path) {
     let listed = tables.arguments("lines");
     let last = listed.iter().map(|cycle| cycle.parse().expect("a cycle")).max();
     let last: CycleId = last.unwrap_or_else(|| panic!("{name}: no section [lines <cycle>]"));
+
     // From the first cycle on, each closed before the next, since balances outlive it.
     let (mut id, mut billed) = (first, Vec::new());
     while id <= last {
@@ -193,6 +196,8 @@ fn run(path: &Path) {
         };
         let simulated = simulate(&simulation).unwrap_or_else(|error| panic!("{name}: {error}"));
         assert!(simulated.rows.refused.is_empty(), "{name}: {:?}", simulated.rows.refused);
+
+        // Both the state machine and the simulation must produce the bills of the tables.
         let cycle = id.to_string();
         let bills = machine.bills(&case.hierarchy.root, id);
         if listed.contains(&cycle.as_str()) {
@@ -211,6 +216,7 @@ fn run(path: &Path) {
         for body in &bills {
             assert_eq!(decode(&encode(body)).as_ref(), Ok(body), "{name}: a body is read back as it was written");
         }
+
         if id < last {
             machine.close(&case.hierarchy.root, id);
         }

@@ -27,12 +27,16 @@ async fn the_next_leader_goes_on_and_counts_once() -> anyhow::Result<()> {
     let client = cluster.client();
     set_up(&client).await?;
     let shard = ShardMap::even(SHARDS).shard_of(slot_of(ROOT));
+
+    // One producer pushes throughout all failovers.
     let producer = Arc::new(Producer::begin(&client).await?);
     let stop = Arc::new(Mutex::new(false));
     let pushing = tokio::spawn({
         let (producer, stop) = (producer.clone(), stop.clone());
         async move { producer.push_until(&stop).await }
     });
+
+    // The leader goes three times, by a crash or by an orderly stop.
     for kill in [true, false, true] {
         producer.progress(100).await?;
         let leader = cluster.wait_leader(shard, PATIENCE).await.expect("somebody leads");
@@ -43,6 +47,8 @@ async fn the_next_leader_goes_on_and_counts_once() -> anyhow::Result<()> {
         } else {
             cluster.stop_node(leader).await
         }
+
+        // Another node takes over soon and has every acknowledged record.
         producer.progress(100).await?;
         let gap = begin.elapsed();
         assert!(gap < GAP_MAX, "no record was acknowledged for {gap:?} after node {leader} went");
@@ -50,9 +56,12 @@ async fn the_next_leader_goes_on_and_counts_once() -> anyhow::Result<()> {
         assert!(next.is_some_and(|next| next != leader), "{next:?} leads after node {leader} went");
         let (_, sum) = counted(&client).await?;
         assert!(sum >= told, "{told} were acknowledged by node {leader}, {sum} are counted after it went");
+
         cluster.restart(leader).await?;
         cluster.ready(PATIENCE).await?;
     }
+
+    // The producer's retries have counted nothing twice.
     *stop.lock() = true;
     let last = pushing.await??;
     producer.flush().await?;

@@ -58,6 +58,8 @@ async fn nodes_restart_in_turn_and_no_call_fails() -> anyhow::Result<()> {
     let pusher = Arc::new(Pusher::begin(&client).await?);
     pusher.push(1..=200, "2024-09-10T00:00:00Z").await?;
     pusher.flush().await?;
+
+    // Writes and reads go on in the background while a third task times the acknowledgements.
     let stop = Arc::new(AtomicBool::new(false));
     let pushing = tokio::spawn({
         let (pusher, stop) = (pusher.clone(), stop.clone());
@@ -80,6 +82,8 @@ async fn nodes_restart_in_turn_and_no_call_fails() -> anyhow::Result<()> {
         let (pusher, stop) = (pusher.clone(), stop.clone());
         async move { longest_pause(&pusher, &stop).await }
     });
+
+    // Every node restarts twice under that load.
     for id in [1, 2, 3, 1, 2, 3] {
         tokio::time::sleep(BETWEEN).await;
         cluster.stop_node(id).await;
@@ -91,6 +95,8 @@ async fn nodes_restart_in_turn_and_no_call_fails() -> anyhow::Result<()> {
         }
     }
     tokio::time::sleep(BETWEEN).await;
+
+    // No call has failed or waited long.
     stop.store(true, Ordering::SeqCst);
     let last = pushing.await??;
     pusher.flush().await?;
@@ -102,6 +108,8 @@ async fn nodes_restart_in_turn_and_no_call_fails() -> anyhow::Result<()> {
     );
     assert!(pause < PAUSE_MAX && longest_read < PAUSE_MAX, "paused for {pause:?}, a read took {longest_read:?}");
     assert!(reads > 20 && last > 1_000, "{reads} reads and {last} records are no load");
+
+    // Every record counts once, on all replicas.
     assert_eq!(
         {
             let told = pusher.told.lock();

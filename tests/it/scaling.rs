@@ -124,6 +124,8 @@ async fn roots_by_page(client: &Client, page_size: u32) -> anyhow::Result<Vec<St
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_replica_folds_a_months_end_together() -> anyhow::Result<()> {
     const HIERARCHIES: usize = 200;
+
+    // The second node's bill store counts its flushes.
     let flushes = Arc::new(AtomicUsize::new(0));
     let of_second = flushes.clone();
     let config = LocalConfig {
@@ -141,6 +143,8 @@ async fn a_new_replica_folds_a_months_end_together() -> anyhow::Result<()> {
     let mut cluster = LocalCluster::start(config).await?;
     let client = cluster.client();
     set_up(&client).await?;
+
+    // The first node closes two months of many hierarchies alone.
     let hierarchies = (0..HIERARCHIES).map(|number| {
         let cycles = json!({ "first": CYCLE, "close": "manual", "grace": "0h" });
         let root = format!("customer-{number}");
@@ -157,6 +161,7 @@ async fn a_new_replica_folds_a_months_end_together() -> anyhow::Result<()> {
         while progress.message().await?.is_some() {}
     }
 
+    // The new node must catch up with far fewer flushes than hierarchies.
     assert_eq!(cluster.join().await?, 2);
     settled(&client, &[1, 2]).await?;
     for shard in 1..=SHARDS {

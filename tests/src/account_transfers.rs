@@ -67,11 +67,14 @@ pub async fn work(world: World, going: TransferProgress, quiet: bool) -> turmoil
         payer: None,
         group: None,
     };
+
     // Usage that comes first keeps the account where it is.
     let is_rash = !quiet && random.random_bool(0.3);
     if quiet {
         go_in_vain(&world, &client, &transfer).await;
     }
+
+    // The client submits the transfer until the cluster has it, and then polls its job.
     let mut is_known = false;
     loop {
         tokio::time::sleep(Duration::from_millis(random.random_range(10..150))).await;
@@ -83,6 +86,8 @@ pub async fn work(world: World, going: TransferProgress, quiet: bool) -> turmoil
             is_known = heard(&world, asked);
             continue;
         }
+
+        // The job may fail only if usage was allowed to overtake it.
         let Ok(job) = client.job(JOB, Duration::from_millis(100)).await else { continue };
         let refusal = job.steps.iter().find_map(|step| step.refusal.as_ref());
         match (job.state.as_str(), refusal) {

@@ -123,6 +123,7 @@ impl Pair {
         let cycles = self.machine.state.view().cycles(&id).expect("a known root");
         check_storing(&cycles);
 
+        // The log index of a cycle's latest run tells which corrections came after it.
         let known = &self.ledger.roots[root];
         let latest = |cycle: Cycle| {
             let off_cycle = cycles.off_cycle.iter().map(|own_run| &own_run.run);
@@ -130,6 +131,8 @@ impl Pair {
             let cut = cycles.find(cycle_id(cycle)).map(|cut| cut.index);
             off_cycle.map(|run| run.index).chain(cut).max()
         };
+
+        // Postings between a cycle and later ones change what a second billing would find.
         let gave_back = |cycle: Cycle, since: Option<u64>| {
             let mut later = cycles.off_cycle.iter().filter(|own_run| own_run.run.cycle > cycle_id(cycle));
             let is_below_zero = |own: &Posting| own.amount < Money::ZERO;
@@ -147,6 +150,8 @@ impl Pair {
             let mut off_cycle = cycles.off_cycle_of(cycle_id(cycle)).flat_map(|own_run| &own_run.postings);
             off_cycle.any(is_later)
         };
+
+        // All other closed cycles must match the model, unless they have late usage.
         let (mut again, mut newest) = (0, None);
         for cycle in known.first..known.open {
             let own = latest(cycle);

@@ -252,6 +252,8 @@ impl Machine {
         while self.joining.as_ref().is_some_and(|joining| !*joining.switched_on.lock()) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
+
+        // A founder knows all founding members; a joining node knows only their addresses.
         let members: Vec<Member> = (1..=settings.founders).map(|id| Member { id, address: address(id) }).collect();
         let advertise = Some(address(self.number));
         let own = Config {
@@ -268,6 +270,8 @@ impl Machine {
             }
             Some(_) => Config { join: members.iter().map(|member| member.address.clone()).collect(), ..own },
         };
+
+        // The listener comes first, because a joining node needs it to get its identity.
         let listener = TcpListener::bind(("0.0.0.0", PORT)).await?;
         let bound = listener.local_addr()?;
         let incoming = futures::stream::unfold(listener, |listener| async move {
@@ -281,6 +285,8 @@ impl Machine {
             None => Identity::new(u128::from(settings.seed) + 1, self.number, settings.shards, members),
             Some(joining) => joining.identity(&config, &mut listener).await?,
         };
+
+        // The node runs on simulated disks, network and clock, which inject the faults and the bug.
         let fatal_error = FatalError::default();
         let fatal = {
             let fatal_error = fatal_error.clone();
@@ -327,6 +333,8 @@ impl Machine {
             fatal_error,
             seed: Some(settings.seed.wrapping_mul(1_000_003) ^ (start << 32) ^ self.number),
         };
+
+        // The disk counts as possibly outdated until the node knows its groups.
         let node = Node::start(config, identity, environment).await?;
         let (host, may_be_old) = (node.context().host.clone(), self.victim.may_be_old.clone());
         tokio::spawn(async move {

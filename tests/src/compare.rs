@@ -191,6 +191,7 @@ impl ComparedBills {
 
     /// The first difference to what is wanted, in words.
     pub fn difference(&self, wanted: &ComparedBills) -> Option<String> {
+        // Lines come first, because they locate a difference best.
         let unlike = self.lines.iter().zip(&wanted.lines).find(|(found, wanted)| found != wanted);
         if let Some((found, wanted)) = unlike {
             return Some(format!("the first line that differs:\n  engine {found}\n  model  {wanted}"));
@@ -200,6 +201,8 @@ impl ComparedBills {
             let more = if found > expected { &self.lines[expected] } else { &wanted.lines[found] };
             return Some(format!("engine has {found} lines, model {expected}; one more is\n  {more}"));
         }
+
+        // Each payer's totals must agree: overall, for purchases and at the close.
         let both = |(total, payable): &(Exact, Exact)| format!("total {} payable {}", text(total), text(payable));
         let kinds = [
             ("payer", &self.payers, &wanted.payers),
@@ -217,6 +220,8 @@ impl ComparedBills {
                 }
             }
         }
+
+        // Equal bills can still differ in exchange rates, postings and unpriced usage.
         if self.exchanges != wanted.exchanges {
             return Some(format!("currencies:\n  engine {:?}\n  model  {:?}", self.exchanges, wanted.exchanges));
         }
@@ -231,6 +236,8 @@ impl ComparedBills {
         if self.unpriced != wanted.unpriced {
             return Some(format!("unpriced usage:\n  engine {:?}\n  model  {:?}", self.unpriced, wanted.unpriced));
         }
+
+        // Each pro forma group gets the same comparison; a missing group counts as empty.
         let nothing = ComparedBills::default();
         let groups = self.pro_forma.keys().chain(wanted.pro_forma.keys());
         groups.into_iter().find_map(|group| {

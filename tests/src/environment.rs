@@ -154,6 +154,7 @@ impl Journal for FaultyJournal {
     }
 
     fn submit(&self, group: GroupId, mut changes: Vec<Change>, done: Done) {
+        // The node can crash before the write, or between the write and its acknowledgement.
         let steps = FaultyJournal::steps(group, &changes);
         if steps.iter().any(|(before, _)| self.life.step(before).is_err()) {
             // Nobody is answered any more, not even by the callback's end.
@@ -166,7 +167,9 @@ impl Journal for FaultyJournal {
             }
             done(written);
         });
+
         match self.bug {
+            // These bugs acknowledge a write that may not be durable.
             Some(ClusterBug::EarlyAcknowledgement) => {
                 done(Ok(()));
                 return self.inner.submit(group, changes, Box::new(|_| ()));
@@ -177,6 +180,8 @@ impl Journal for FaultyJournal {
             Some(ClusterBug::FullDiskIgnored) if self.disk.space().is_ok_and(|space| space.free == 0) => {
                 return done(Ok(()));
             }
+
+            // These bugs lose or damage a part of the log's state.
             Some(ClusterBug::DoubtForgotten) => changes.retain(|change| !matches!(change, Change::Pledged(_))),
             Some(ClusterBug::LostVote) => changes.retain(|change| !matches!(change, Change::Vote(_))),
             Some(ClusterBug::LostTruncation) => changes.retain(|change| !matches!(change, Change::TruncateFrom(_))),

@@ -75,6 +75,7 @@ pub async fn judge(world: World) -> turmoil::Result {
 
 /// What a cycle holds. Of a closed one the node keeps in its archive what came in time, and shows it as `billed`.
 async fn judge_usage(world: &World, client: &Client, root: &str, cycle: &str, billed: Option<&BilledQuantities>) {
+    // Small pages exercise paging; late usage is summed separately.
     let mut found: BTreeMap<RecordPlace, (i128, i128)> = BTreeMap::new();
     let mut page_token = String::new();
     loop {
@@ -105,6 +106,8 @@ async fn judge_usage(world: &World, client: &Client, root: &str, cycle: &str, bi
             break;
         }
     }
+
+    // The billed quantities stand in for archived counters, and must match any that remain.
     for (place, quantity) in billed.into_iter().flatten() {
         let in_time = &mut found.entry(place.clone()).or_default().0;
         if *in_time != 0 && in_time != quantity {
@@ -112,6 +115,8 @@ async fn judge_usage(world: &World, client: &Client, root: &str, cycle: &str, bi
         }
         *in_time = *quantity;
     }
+
+    // The oracle compares the sums with what producers sent.
     let mut shared = world.shared.lock();
     let checked = shared.oracle.check_usage(root, cycle, &found);
     if let Err(words) = checked {
@@ -126,6 +131,8 @@ async fn judge_bills(world: &World, client: &Client, root: &str) -> (Vec<(String
     let request = proto::ShowBillsRequest { root: root.to_owned(), cycle: CYCLE.to_owned(), ..Default::default() };
     let mut bodies = Vec::new();
     let mut billed = BilledQuantities::new();
+
+    // The close may still be running, so the check waits for bills that the oracle expects.
     let mut reply = proto::BillsReply::default();
     for _ in 0..CLOSING_LOOKS {
         let asked = world.insist("bills", || async {
@@ -143,6 +150,8 @@ async fn judge_bills(world: &World, client: &Client, root: &str) -> (Vec<(String
         }
         tokio::time::sleep(CLOSING_LOOK).await;
     }
+
+    // A bill must have the same hash whenever it is read.
     let mut total = 0;
     for bill in &reply.bills {
         let Some(detail) = &bill.detail else {
@@ -158,6 +167,8 @@ async fn judge_bills(world: &World, client: &Client, root: &str) -> (Vec<(String
         if let Ok(hash) = bill.body_hash[..].try_into() {
             bodies.push((root.to_owned(), hash));
         }
+
+        // Its total must equal its quantities at the known rates.
         for line in detail.lines.iter().filter(|line| line.kind == "usage") {
             let place = RecordPlace {
                 root: root.to_owned(),
@@ -183,6 +194,8 @@ async fn judge_bills(world: &World, client: &Client, root: &str) -> (Vec<(String
             world.violated(format!("the bill of {root} totals {}, its usage costs {total} millionths", detail.total));
         }
     }
+
+    // The billed quantities must match the usage that counted in time.
     let shared = world.shared.lock();
     let checked = shared.oracle.check_billed(root, CYCLE, &billed);
     drop(shared);
@@ -233,6 +246,8 @@ pub(crate) async fn judge_replicas(world: &World) {
             for shard in &shards {
                 hashes.push(shard.hash().await.map(|(_, hash)| hash).ok());
             }
+
+            // Hashes are comparable only while all replicas rest at one entry and have all acknowledged ones.
             let (floor, replicas) = {
                 let shared = world.shared.lock();
                 (shared.oracle.floor(shard), shared.replicas)
@@ -248,9 +263,12 @@ pub(crate) async fn judge_replicas(world: &World) {
                 same = true;
                 break;
             }
+
+            // Lagging replicas get time to catch up.
             let is_soon = look < LOOKS_SOON;
             tokio::time::sleep(if is_soon { Duration::from_millis(50) } else { Duration::from_secs(1) }).await;
         }
+
         if !same {
             world.violated(format!("replicas of shard {shard} do not come to the same entry: {seen}"));
         }

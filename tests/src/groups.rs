@@ -195,6 +195,8 @@ async fn serve(world: World, victim: Victim, node: u64) -> turmoil::Result {
         *starts += 1;
         *starts
     };
+
+    // Each start gets a fresh seed and reopens the same faulty disk.
     let life = victim.life(&world.steps);
     let host = Host::new(HostConfig {
         node: NodeId(node),
@@ -214,6 +216,8 @@ async fn serve(world: World, victim: Victim, node: u64) -> turmoil::Result {
     });
     let listener = TcpListener::bind(("0.0.0.0", PORT)).await?;
     victim.doubt(&host).await;
+
+    // The node holds a replica of every group and shares its tallies with the checks.
     let members: BTreeMap<NodeId, String> = (1..=world.nodes).map(|id| (NodeId(id), name(id))).collect();
     for group in 1..=GROUPS {
         let tally = Arc::new(Mutex::new(Tally::default()));
@@ -228,6 +232,7 @@ async fn serve(world: World, victim: Victim, node: u64) -> turmoil::Result {
         }
         world.shared.lock().tallies.insert((node, group), tally);
     }
+
     loop {
         let (stream, _) = listener.accept().await?;
         tokio::spawn(converse(host.clone(), world.clone(), stream));
@@ -439,6 +444,8 @@ fn settled(world: &World) -> Option<BTreeMap<u32, Tally>> {
 /// What was violated, with the story.
 pub fn run(plan: &Plan) -> Result<Report, Failure> {
     let Plan { seed, length, bug, .. } = *plan;
+
+    // The seed decides the faults, the cluster's size and the frequency of snapshots.
     let mut random = SmallRng::seed_from_u64(seed);
     let mut mix = Mix::draw(&mut random);
     if let Some(bug) = bug {
@@ -473,6 +480,8 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
             units: BTreeMap::new(),
         })),
     };
+
+    // Nodes, producers and the operator each run on a simulated host.
     let mut sim = crate::report::builder(seed, TICK, mix.latency_max).build();
     let victims: Vec<Victim> = (1..=nodes).map(|node| Victim::new(name(node))).collect();
     for (node, victim) in (1..).zip(victims.clone()) {
@@ -494,12 +503,15 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
             Operator { world: world.clone(), random: SmallRng::seed_from_u64(random.random()), until: length };
         sim.client("operator", operator.work());
     }
+
     let groups: Vec<GroupId> = (1..=GROUPS).map(GroupId).collect();
     let mut storm = Storm::new(mix, random.random(), victims, groups, wire);
     // Under crash points one node is away for a while, so that the others have to send it a snapshot.
     let mut away = plan.quiet.then_some(length / 4);
     let mut calm_since = None;
     let mut again = false;
+
+    // Faults strike for `length`; then the cluster must heal in time and pass the final checks.
     let judged = loop {
         match calm_since {
             None if sim.elapsed() >= length => {
@@ -513,6 +525,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
             away = None;
             storm.take_down(&mut sim, nodes as usize - 1, length / 2);
         }
+
         let done = match crate::report::step(&mut sim) {
             Ok(done) => done,
             Err(words) => break Err(words),
@@ -520,6 +533,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         if let Some(words) = world.shared.lock().run.violations.first() {
             break Err(words.clone());
         }
+
         if done && calm_since.is_some() && !storm.any_down() {
             match settled(&world) {
                 Some(tallies) if again => break judge(&world, tallies),
@@ -541,6 +555,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
             break Err(format!("not healed {HEALING_MAX:?} after the storm, clients done: {done}"));
         }
     };
+
     let simulated = sim.elapsed();
     // After a panic inside a node its runtime cannot be dropped in order.
     std::mem::forget(sim);

@@ -22,9 +22,11 @@ pub fn check(history: &[Event]) -> Result<u64, String> {
         Event::Acknowledged { index, .. } => (*index, false),
         Event::Read { index, .. } => (*index, true),
     });
+
     let (mut acknowledged, mut reads) = (0, 0);
     let mut last: Option<(u64, u64, i128)> = None;
     for event in events {
+        // A read must not fall behind what was known before it.
         let (index, term, units) = match event {
             Event::Acknowledged { units, .. } => {
                 acknowledged = acknowledged.max(units);
@@ -39,10 +41,14 @@ pub fn check(history: &[Event]) -> Result<u64, String> {
                 (index, term, units)
             }
         };
+
+        // It must include everything acknowledged up to its index.
         reads += 1;
         if units < acknowledged {
             return Err(format!("a read at entry {index} gives {units}, {acknowledged} were acknowledged up to there"));
         }
+
+        // It must agree with the previous read in log order.
         if let Some((before, its_term, its_units)) = last {
             let same = before == index && (its_term, its_units) != (term, units);
             if same || term < its_term || units < its_units {

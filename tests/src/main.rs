@@ -114,6 +114,7 @@ fn main() -> ExitCode {
         .with_ansi(false)
         .without_time()
         .init();
+
     match Arguments::parse().verb {
         Verb::Serve(serve) => {
             let served = tokio::runtime::Runtime::new().map_err(anyhow::Error::from);
@@ -123,6 +124,8 @@ fn main() -> ExitCode {
             eprintln!("{error:#}");
             ExitCode::FAILURE
         }
+
+        // These verbs compare the engine's bills with the reference model.
         Verb::Folds { cases, from } => {
             report::remember_panics();
             println!("seeds {from} to {}", (from + cases).saturating_sub(1));
@@ -137,6 +140,8 @@ fn main() -> ExitCode {
             println!("{cases} customers from seed {from} on, {failed} differ");
             if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         }
+
+        // These verbs show that the comparisons catch injected bugs.
         Verb::InjectedBugs { cases, from } => {
             let caught = fold::injected_bugs::run(from, cases);
             println!("{:<45} | caught after", "fault");
@@ -152,6 +157,8 @@ fn main() -> ExitCode {
             let all = caught.iter().all(|caught| caught.after.is_some());
             if all { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         }
+
+        // A single seed runs its simulation in this process.
         Verb::Seed { seed, what } => {
             report::remember_panics();
             let seconds = what.seconds.unwrap_or(match what.layer {
@@ -180,6 +187,8 @@ fn main() -> ExitCode {
                 }
             }
         }
+
+        // These verbs run many seeds in child processes.
         Verb::InjectedCluster { faults, parallel } => with_program(|program| {
             let wanted = |fault: &&cluster_bugs::Fault| faults.is_empty() || faults.contains(&fault.bug);
             let wanted: Vec<cluster_bugs::Fault> = cluster_bugs::FAULTS.iter().filter(wanted).copied().collect();

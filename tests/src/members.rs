@@ -73,6 +73,8 @@ impl Operator {
     /// Until every change is made and every replica where it should be.
     pub async fn work(mut self) -> turmoil::Result {
         self.world.opened().await;
+
+        // The operator makes one change at a time and tracks which nodes should hold replicas.
         let mut active: BTreeSet<u64> = (1..=self.world.settings.founders).collect();
         for change in self.changes.clone() {
             self.pause(1_500).await;
@@ -107,9 +109,12 @@ impl Operator {
                     active.remove(&number);
                 }
             }
+
             self.world.settings.wire.operated();
             self.world.heard(&format!("operator made {change:?}"));
         }
+
+        // Rebalancing must finish after the last change.
         self.settled(&active).await;
         self.world.heard("every replica is where it should be");
         Ok(())

@@ -49,6 +49,8 @@ impl Pair {
             _ if is_open => "interim",
             _ => "late billed",
         });
+
+        // The model bills first, because nothing after the start of the run may change the bill.
         let known = &self.ledger.roots[root];
         let expected = if is_open { known.early_bills(cycle, self.machine.stamp.0) } else { known.whole_bills(cycle) };
         meanwhile(self);
@@ -63,6 +65,8 @@ impl Pair {
             let again = self.machine.command(run);
             assert!(matches!(again, CommandOutcome::Refused(refusal) if refusal.reason == Reason::CycleRunning));
         }
+
+        // Purchases and thresholds bill only a part of the cycle, so they have checks of their own.
         let now = self.billed(root, cycle);
         let nothing = (Exact::ZERO, Exact::ZERO);
         if cause == Cause::Purchases {
@@ -82,6 +86,7 @@ impl Pair {
             }
             return;
         }
+
         self.compare_cycle(root, cycle, &expected);
     }
 
@@ -152,6 +157,8 @@ impl Pair {
         let billed = bodies.iter().find(own).expect("what was issued is kept").clone();
         let of = (bill.payer.to_string(), bill.number);
         let left = exact(&billed.payable.to_string()) - self.refunded.get(&of).cloned().unwrap_or_default();
+
+        // Starting the same refund twice starts one run.
         let asked = Refund {
             payer: bill.payer.clone(),
             number: bill.number,
@@ -164,6 +171,8 @@ impl Pair {
         let claimed = self.machine.done(run.clone());
         assert_eq!(self.machine.done(run.clone()), claimed, "a refund repeats itself");
         meanwhile(self);
+
+        // The engine computes the refund from the bill and the earlier refunds.
         let cycles = self.machine.state.view().cycles(&id).expect("a known root");
         let (hash, earlier) = cycles.refund_of(cycle_id(cycle), &asked).expect("the bill is there");
         assert_eq!(hash, bill.body_hash);
@@ -172,6 +181,7 @@ impl Pair {
         let others: Vec<BillBody> = others.collect();
         let body = refund(&billed, &others, &cycles.posted(), &asked);
         let facts = facts_of(&billed, cycle, &others);
+
         // Nor is more paid back than all that the payer was billed for the cycle.
         let of_payer =
             bodies.iter().filter(|body| body.payer == bill.payer).map(|body| exact(&body.payable.to_string()));
@@ -185,11 +195,14 @@ impl Pair {
             true => known.refund(&facts, &expected),
             false => BTreeMap::new(),
         };
+
+        // The engine and the model must agree on the balances and the amount.
         let balances = body.iter().flat_map(|body| &body.balances);
         let balances = balances.map(|own| (own.key.to_string(), exact(&own.change.to_string())));
         assert_eq!(balances.collect::<BTreeMap<String, Exact>>(), noted, "what a refund of {of:?} notes");
         let back = body.as_ref().map(|body| -exact(&body.payable.to_string()));
         assert_eq!(back, Some(expected.clone()).filter(|back| *back > Exact::ZERO), "of {of:?}");
+
         self.meet(match &back {
             Some(back) if *back < exact(&amount) => "refund cut",
             Some(_) => "refund",
@@ -206,6 +219,8 @@ impl Pair {
         if !given_back.is_zero() {
             self.meet("refund of what came back");
         }
+
+        // The state machine records the result, and the test keeps it for later refunds.
         let bodies = body.as_slice();
         let (bills, postings) = (bodies.iter().map(hash_of).collect(), postings(bodies));
         let billed = BilledRoot {

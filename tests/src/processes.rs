@@ -190,7 +190,9 @@ impl Cluster {
         let a_while = |random: &mut SmallRng, from: u64, to: u64| {
             tokio::time::sleep(Duration::from_millis(random.random_range(from..to)))
         };
+
         match fault {
+            // These faults hit processes.
             Fault::Kill => {
                 self.kill(id);
                 a_while(random, 0, 1_500).await;
@@ -205,6 +207,8 @@ impl Cluster {
                 (1..=NODES).for_each(|id| self.kill(id));
                 (1..=NODES).try_for_each(|id| self.begin(id))?;
             }
+
+            // These faults hit the network.
             Fault::Cut => {
                 self.places.cut(id, other, true)?;
                 a_while(random, 500, 3_000).await;
@@ -225,6 +229,8 @@ impl Cluster {
                 a_while(random, 500, 3_000).await;
                 self.places.slow(id, false)?;
             }
+
+            // These faults hit a node's disk or clock.
             Fault::Full => {
                 let filler = self.folder.join(format!("node-{SMALL}")).join("filler");
                 fill(&filler);
@@ -358,6 +364,8 @@ pub async fn run(binary: &Path, length: Duration, seed: u64) -> anyhow::Result<S
     let client = cluster.client()?;
     // Without clocks of its own the cycle would be over.
     set_up_closed(&client, if cluster.machines.is_some() { "automatic" } else { "manual" }).await?;
+
+    // Writes and reads go on in the background and leave a history.
     let producer = Arc::new(Producer::begin(&client).await?);
     let stop = Arc::new(Mutex::new(false));
     let seen: Arc<Mutex<SeenSoFar>> = Arc::default();
@@ -367,6 +375,8 @@ pub async fn run(binary: &Path, length: Duration, seed: u64) -> anyhow::Result<S
     });
     let reading = tokio::spawn(read_on(client.clone(), seen.clone(), stop.clone()));
     let noting = tokio::spawn(note(producer.clone(), seen.clone(), stop.clone()));
+
+    // After each fault the producer must make progress, and the cycle must still be open.
     let faults = cluster.faults();
     let mut kinds: BTreeMap<String, u64> = BTreeMap::new();
     let mut rounds = 0;
@@ -382,6 +392,8 @@ pub async fn run(binary: &Path, length: Duration, seed: u64) -> anyhow::Result<S
         let bills = bills(&client).await?;
         ensure!(bills.is_empty(), "the cycle closed early, after {fault:?}, round {rounds} of seed {seed}: {bills:?}");
     }
+
+    // Every pushed record must count exactly once.
     *stop.lock() = true;
     let last = pushing.await??;
     producer.flush().await?;
@@ -389,6 +401,7 @@ pub async fn run(binary: &Path, length: Duration, seed: u64) -> anyhow::Result<S
     noting.await?;
     let (records, sum) = counted(&client).await?;
     ensure!((records, sum) == (last, units_through(last)), "{last} records were pushed, {records} are counted");
+
     // Everything again: nothing may be added.
     let again = Producer::begin(&client).await?;
     again.push(1..=last).await?;
@@ -396,10 +409,13 @@ pub async fn run(binary: &Path, length: Duration, seed: u64) -> anyhow::Result<S
     let duplicates = again.heard.lock().duplicates;
     ensure!(duplicates == last, "{last} records were sent again, {duplicates} were recognised");
     ensure!(counted(&client).await? == (last, units_through(last)), "records that were sent again were counted");
+
+    // The reads must be consistent, and no record may be late or missing from the bill.
     let reads = history::check(&seen.lock().history).map_err(anyhow::Error::msg)?;
     let late = producer.heard.lock().late;
     ensure!(late == 0, "{late} records were counted late before their cycle was over");
     is_billed(&cluster, &client, units_through(last)).await?;
+
     Ok(SoakResult {
         seeds: rounds as u64,
         simulated_seconds: begin.elapsed().as_secs_f64(),

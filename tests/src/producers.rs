@@ -146,6 +146,7 @@ impl Producer {
         let not_late_before = Timestamp(end.0 - SKEW_MAX.as_nanos() as i64);
         let heals = self.going.as_ref().is_some_and(|going| going.by_files);
         move |settled| {
+            // The oracle has its own verdicts and knows all records by number.
             let verdict = match settled.verdict {
                 command::Verdict::Accepted { late } => Verdict::Accepted { late: *late },
                 command::Verdict::Duplicate => Verdict::Duplicate,
@@ -154,15 +155,20 @@ impl Producer {
             let by_id = settled.ids().filter_map(|id| id.rsplit('-').next()?.parse().ok());
             let numbers: Vec<u64> = settled.numbers().chain(by_id).map(|number: u64| number - shift).collect();
             world.heard(&format!("{name} {verdict:?} {numbers:?}"));
+
             // Nobody had the account: sent again, it counts.
             if heals && verdict == Verdict::Refused("UNKNOWN_ACCOUNT".to_owned()) {
                 return;
             }
+
+            // No record may be late before the cycle's end, allowing for clock skew.
             let is_early = verdict == Verdict::Accepted { late: true } && world.now() < not_late_before;
             let mut shared = world.shared.lock();
             if is_early {
                 shared.run.violated(format!("{name} {numbers:?} are late before their cycle ended"));
             }
+
+            // Only deliberately bad records may be refused, and none of them may be accepted.
             for number in numbers {
                 answered.lock().insert(number);
                 let named = Name { producer: name.clone(), number };
@@ -258,6 +264,8 @@ impl Producer {
     /// and a little more: everything has to work again.
     pub async fn work(mut self) -> turmoil::Result {
         self.world.opened().await;
+
+        // The producer ends after two complete rounds without faults.
         let mut after = 0;
         while after < 2 {
             let stormy = self.world.stormy();
@@ -265,6 +273,8 @@ impl Producer {
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
             };
+
+            // A round resends old records at once and paces the new ones.
             let more = if stormy { self.random.random_range(10..60) } else { 5 };
             let until = self.records.len() as u64 + more;
             let mut whole = true;
@@ -277,6 +287,7 @@ impl Producer {
                     break;
                 }
             }
+
             // In the storm the process may die with records under way; later it waits for every verdict.
             if !stormy || self.random.random_bool(0.4) {
                 let flushed = batcher.flush().await;
@@ -286,6 +297,8 @@ impl Producer {
             whole &= self.settled() == self.records.len() as u64;
             after += u64::from(!stormy && whole);
         }
+
+        // Every record must have its verdict by now.
         let count = self.records.len() as u64;
         self.world.shared.lock().run.checked += count;
         if self.settled() != count {

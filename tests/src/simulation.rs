@@ -180,6 +180,8 @@ async fn close(world: World) -> turmoil::Result {
 /// What was violated, with the story.
 pub fn run(plan: &Plan) -> Result<Report, Failure> {
     let Plan { seed, length, bug, .. } = *plan;
+
+    // The seed decides the faults, the time until the cycle's end and the frequency of snapshots.
     let mut random = SmallRng::seed_from_u64(seed ^ 0x5EED);
     let mut mix = Mix::draw(&mut random);
     if let Some(bug) = bug {
@@ -204,6 +206,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         steps: steps.clone(),
         bug,
     };
+
     // Injected bugs and crash points are looked for in clusters that stay as they are.
     let changes = if mix.operate && bug.is_none() { members::draw(&mut random) } else { Vec::new() };
     // Nodes that come and go, or slots; now and then both at once.
@@ -215,6 +218,8 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         false if plan.quiet => layouts::one_move(),
         false => Vec::new(),
     };
+
+    // Every node gets a machine with a skewed clock, including those that join later.
     let joiners = changes.iter().filter(|change| matches!(change, members::Change::Join(_))).count() as u64;
     let machines: Vec<Machine> = (1..=FOUNDERS + joiners)
         .map(|number| {
@@ -235,6 +240,8 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         layouts: !wishes.is_empty(),
     };
     let world = World { seed, settings, machines, length, shared: Arc::new(Mutex::new(shared)) };
+
+    // Nodes and administrative clients each run on a simulated host.
     let mut sim = report::builder(seed, TICK, mix.latency_max).build();
     for machine in &world.machines {
         let machine = machine.clone();
@@ -249,6 +256,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     if !wishes.is_empty() {
         sim.client("planner", layouts::work(world.clone(), wishes));
     }
+
     // Crash points lie inside account moves too.
     let is_nomadic = bug.is_none() && (plan.quiet || seed % 2 == 0);
     let is_of_files = matches!(bug, Some(ClusterBug::ArrivalsNotKept | ClusterBug::JoinersNotKept));
@@ -264,6 +272,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         let nomad = Producer::of_nomad(world.clone(), SEQUENCED + BY_ID + 1, going);
         sim.client(nomad.name.clone(), nomad.work());
     }
+
     // A clock that goes wrong, by hours or days, for a part of the storm: never those of a majority. In half of these
     // runs another goes as wrong in the moment in which the first is set right.
     let mut wrong_clocks = Vec::new();
@@ -286,6 +295,8 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         }
     }
     let mut clocks = 0;
+
+    // Producers supply the load, and network partitions hit them too.
     let mut bystanders = Vec::new();
     for number in 1..=SEQUENCED + BY_ID {
         let producer = Producer::new(world.clone(), number, number > SEQUENCED);
@@ -295,6 +306,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     let caller = RowCaller::new(world.clone(), SEQUENCED + BY_ID + 2);
     bystanders.push(caller.name.clone());
     sim.client(caller.name.clone(), caller.work());
+
     let victims: Vec<Victim> = world.machines.iter().map(|machine| machine.victim.clone()).collect();
     let groups = (0..=world.settings.shards).map(GroupId).collect();
     // In some runs the cluster is founded in fair weather, in others it is not.
@@ -307,6 +319,8 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     let mut away = plan.quiet.then_some(length / 4);
     let mut calm_since = None;
     let mut judging = false;
+
+    // Faults strike for `length`; then the cluster must heal in time and pass the final checks.
     let judged = loop {
         match calm_since {
             None if sim.elapsed() >= length => {
@@ -324,6 +338,8 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
             away = None;
             storm.take_down(&mut sim, FOUNDERS as usize - 1, length / 2);
         }
+
+        // The first violation ends the run.
         let done = match report::step(&mut sim) {
             Ok(done) => done,
             Err(words) => break Err(words),
@@ -334,6 +350,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         if let Some(words) = world.shared.lock().run.violations.first() {
             break Err(words.clone());
         }
+
         if done && calm_since.is_some() && !storm.any_down() {
             if judging {
                 break Ok(());
@@ -350,6 +367,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
             break Err(format!("not healed {HEALING_MAX:?} after the storm; {missing} records without a verdict"));
         }
     };
+
     let simulated = sim.elapsed();
     // After a panic inside a node its runtime cannot be dropped in order.
     std::mem::forget(sim);

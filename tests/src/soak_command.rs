@@ -85,11 +85,14 @@ pub fn run(program: &Path, soak: &Soak) -> anyhow::Result<bool> {
     if soak.processes {
         return processes(program, soak, &root, &file);
     }
+
     let begin = Instant::now();
     let whole = soak.minutes.map(|minutes| Duration::from_secs(60 * minutes));
     let until = whole.map(|whole| begin + whole);
     let layers = soak.layer.map_or_else(|| vec![Layer::Groups, Layer::Nodes], |layer| vec![layer]);
     let has = |part| soak.parts.contains(&part);
+
+    // Injected bugs show that the checks can fail.
     let mut bug = (0, 0);
     if has(Part::InjectedBugs) {
         let faults: Vec<_> =
@@ -99,6 +102,8 @@ pub fn run(program: &Path, soak: &Soak) -> anyhow::Result<bool> {
         let caught = cluster_bugs::run(program, &faults, soak.parallel, until, |caught| println!("{caught}"));
         bug = (caught.iter().filter(|caught| caught.by.is_some()).count() as u64, caught.len() as u64);
     }
+
+    // Each crash point gets a run of its own.
     let mut soaked = SoakResult::default();
     let mut points = (0, 0);
     if has(Part::CrashPoints) {
@@ -116,6 +121,8 @@ pub fn run(program: &Path, soak: &Soak) -> anyhow::Result<bool> {
         points.0 = run.seeds;
         soaked = soaked.and(run);
     }
+
+    // Seeds use the remaining time; by default the clock picks the first, so that soaks differ.
     if has(Part::Seeds) {
         let drawn = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().as_secs();
         let from = soak.from.unwrap_or(drawn);
@@ -131,6 +138,7 @@ pub fn run(program: &Path, soak: &Soak) -> anyhow::Result<bool> {
         println!("seeds from {from}: {run}");
         soaked = soaked.and(run);
     }
+
     soaked.elapsed = begin.elapsed();
     if soak.log.is_some() {
         let row = Row { crash_points: points, bug, ..Row::now(&root, "simulation", &soaked)? };

@@ -132,6 +132,7 @@ pub async fn years(customers: u32, months: u32) -> Result<YearsRun> {
     eprintln!("{customers} customers are applied");
     set_up(&client, &shape, first).await?;
 
+    // History grows month by month; only the first and the last month are measured.
     let mut costs = Vec::new();
     let mut cycle = first;
     for month in 1..=months {
@@ -146,12 +147,14 @@ pub async fn years(customers: u32, months: u32) -> Result<YearsRun> {
         }
     }
 
+    // The time to join shows what that history costs a new replica.
     eprintln!("a second node joins");
     let begin = Instant::now();
     let _second = Process::start(folder.path().join("second"), "127.0.0.1:0", std::slice::from_ref(&node.address))?;
     let client = Client::connect(std::slice::from_ref(&node.address), config()).await?;
     settled(&client, 2).await?;
     let join = begin.elapsed();
+
     let [once, after] = <[Costs; 2]>::try_from(costs).map_err(|_| anyhow::anyhow!("two months are needed at least"))?;
     Ok(YearsRun {
         scenario: "years".to_owned(),

@@ -69,6 +69,7 @@ struct ProducerLog {
 
 /// Runs the scenario.
 pub async fn run(options: &Options) -> Result<FailoverRun> {
+    // Each node is a process, so that a signal can end it.
     let folder = tempfile::tempdir()?;
     let mut nodes: Vec<Process> = Vec::new();
     for at in 0..NODES {
@@ -81,6 +82,7 @@ pub async fn run(options: &Options) -> Result<FailoverRun> {
     settled(&client, NODES).await?;
     apply(&client, "failover", DOCUMENTS.to_owned()).await?;
 
+    // The sink notes when the first record pushed in the current turn is acknowledged.
     let heard: Arc<Mutex<ProducerLog>> = Arc::default();
     let producer = ProducerId::new("failover")?;
     let epoch = client.open_producer(&producer, None, None).await?.epoch;
@@ -102,6 +104,8 @@ pub async fn run(options: &Options) -> Result<FailoverRun> {
         }
     };
     let batcher = Batcher::sequenced(client.clone(), producer, epoch, batching, sink).await?;
+
+    // A steady trickle of records makes every pause visible.
     let start: Timestamp = START.parse()?;
     let key = SeriesKey::new(AccountId::new(ROOT)?, "units", "unit", "", "", vec![]);
     let (series, _) = batcher.resolve(&key, start).await?;
@@ -119,6 +123,7 @@ pub async fn run(options: &Options) -> Result<FailoverRun> {
         }
     });
 
+    // Each turn kills or stops the leader and times the pause in acknowledgements.
     let machine_before = process::machine_seconds();
     let (mut kills, mut stops) = (Histogram::<u64>::new(3)?, Histogram::<u64>::new(3)?);
     for turn in 0..options.kills + options.stops {
@@ -142,11 +147,14 @@ pub async fn run(options: &Options) -> Result<FailoverRun> {
         eprint!("\r{} of {}   ", turn + 1, options.kills + options.stops);
     }
     eprintln!();
+
+    // The failovers must not have lost or doubled a record.
     pushed.lock().1 = true;
     pushing.await??;
     ensure!(heard.lock().refused.is_none(), "a record was refused: {:?}", heard.lock().refused);
     let sent = pushed.lock().0;
     let counted_once = heard.lock().settled == sent && counted(&client).await? == sent;
+
     let machine_after = process::machine_seconds();
     let busy = match (machine_before, machine_after) {
         (Some((busy_before, total_before)), Some((busy, total))) if total > total_before => {

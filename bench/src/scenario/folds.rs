@@ -44,6 +44,7 @@ fn measure(accounts: u32, meters: u32, hourly: bool) -> Result<FoldRun> {
     let contract = Contract::compile(&serde_json::from_value(contract(meters))?, Some(&catalogue)).map_err(said)?;
     let hierarchy = Hierarchy::create(&serde_json::from_value(hierarchy(accounts))?);
 
+    // Every account uses every meter, with one counter for the month or for each hour.
     let mut series = Vec::with_capacity((accounts * meters) as usize);
     for account in 0..accounts {
         for meter in 0..meters {
@@ -66,6 +67,7 @@ fn measure(accounts: u32, meters: u32, hourly: bool) -> Result<FoldRun> {
             observations: &[],
         }));
     }
+
     let input = FoldInput {
         hierarchy: &hierarchy,
         cycle: cycle(),
@@ -84,6 +86,7 @@ fn measure(accounts: u32, meters: u32, hourly: bool) -> Result<FoldRun> {
         settled: BTreeMap::new(),
     };
 
+    // Only the fold is timed.
     let started = Instant::now();
     let bodies = fold(&input)?;
     let fold_ms = started.elapsed().as_secs_f64() * 1e3;

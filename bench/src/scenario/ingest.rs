@@ -302,6 +302,8 @@ fn record(series: &[Series], draw: &Draw) -> (Series, i128, Timestamp) {
 pub(super) async fn check(client: &Client, options: &Options, producers: &mut [Producer]) -> Result<bool> {
     let shape = &options.shape;
     let mut good = true;
+
+    // Each customer's record count and quantity must equal the sums over all producers.
     for root in 0..shape.roots {
         let mut found = (0_u64, 0_i128);
         let mut page_token = String::new();
@@ -323,6 +325,7 @@ pub(super) async fn check(client: &Client, options: &Options, producers: &mut [P
                 break;
             }
         }
+
         let sent = producers.iter().fold((0, 0), |sum, producer| {
             let sent = producer.sent[root as usize];
             (sum.0 + sent.0, sum.1 + sent.1)
@@ -332,12 +335,16 @@ pub(super) async fn check(client: &Client, options: &Options, producers: &mut [P
             good = false;
         }
     }
+
+    // Every record must have been accepted once and in time.
     for producer in producers {
         let totals = producer.batcher.totals();
         if totals.accepted != producer.pushed || totals.refused + totals.late + totals.duplicate != 0 {
             eprintln!("{}: {totals:?} of {} pushed", producer.name, producer.pushed);
             good = false;
         }
+
+        // A new batcher in the same epoch reuses the sequence numbers, so the server must see duplicates.
         let again = Batcher::sequenced(
             client.clone(),
             producer.name.clone(),

@@ -64,6 +64,8 @@ async fn measure(options: &Options, server: &Server) -> Result<OverloadRun> {
         shape,
         seed: 1,
     };
+
+    // The second phase has ten times the producers; each warms up before it is measured.
     let mut all = Vec::new();
     let mut phases = Vec::new();
     for (name, producers) in [("peak", options.producers), ("crowd", options.producers * 10)] {
@@ -77,11 +79,15 @@ async fn measure(options: &Options, server: &Server) -> Result<OverloadRun> {
         let phase = push(&mut all, &quiet, options.seconds, server.pid()).await?;
         phases.push((phase, process::peak_rss_bytes(server.pid()).unwrap_or(0)));
     }
+
+    // The server has recovered once it answers the probe quickly again.
     let gone = Instant::now();
     while quiet.one().await? > CALM {}
     let calm_ms = gone.elapsed().as_secs_f64() * 1e3;
+
     // The probe's root is none of the workload's sums.
     let counted_once = ingest::check(&client, &own, &mut all).await?;
+
     let [(peak, peak_rss), (crowd, crowd_rss)] = <[_; 2]>::try_from(phases).ok().context("two phases were run")?;
     Ok(OverloadRun {
         scenario: "overload".to_owned(),
@@ -116,6 +122,8 @@ async fn push(producers: &mut Vec<Producer>, quiet: &Quiet, seconds: f64, server
     let batchers: Vec<Batcher> = producers.iter().map(|producer| producer.batcher.clone()).collect();
     let accepted = || batchers.iter().map(|batcher| batcher.totals().accepted).sum::<u64>();
     let wanted = Duration::from_secs_f64(seconds);
+
+    // A quiet producer probes the latency beside the load.
     let over = Arc::new(AtomicBool::new(false));
     let probing = tokio::spawn({
         let (quiet, over) = (quiet.clone(), over.clone());
@@ -128,6 +136,8 @@ async fn push(producers: &mut Vec<Producer>, quiet: &Quiet, seconds: f64, server
             Ok::<_, anyhow::Error>(times)
         }
     });
+
+    // Throughput and CPU time are measured over the same interval.
     let used = |pid| process::cpu_seconds(pid).unwrap_or(0.0);
     let own = std::process::id();
     let (server_before, client_before) = (used(server), used(own));
@@ -143,6 +153,8 @@ async fn push(producers: &mut Vec<Producer>, quiet: &Quiet, seconds: f64, server
     let seconds = started.elapsed().as_secs_f64();
     let rate = (accepted() - before) as f64 / seconds;
     let (server_cpu, client_cpu) = ((used(server) - server_before) / seconds, (used(own) - client_before) / seconds);
+
+    // Records in flight drain outside the measurement, so that the next phase starts clean.
     over.store(true, Ordering::SeqCst);
     let times = probing.await??;
     while let Some(done) = tasks.join_next().await {

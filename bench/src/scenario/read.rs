@@ -68,12 +68,15 @@ async fn measure_all(options: &Options, server: &Server) -> Result<Vec<ReadRun>>
 }
 
 async fn measure(options: &Options, server: &Server, client: &Client, accounts: u32) -> Result<ReadRun> {
+    // The first estimates check the bill and warm the server up.
     let (body, bytes) = estimate(client, accounts).await?;
     let series = (accounts * METERS) as usize;
     ensure!(body.items.len() == series, "the bill has {} items of {series} series", body.items.len());
     for _ in 1..WARM_UP {
         estimate(client, accounts).await?;
     }
+
+    // Estimates run one at a time until both the duration and the sample are large enough.
     let root = AccountId::new(&root_name(accounts))?;
     let mut latencies = Histogram::<u64>::new(3)?;
     let cpu = |pid| process::cpu_seconds(pid).unwrap_or(0.0);
@@ -85,6 +88,8 @@ async fn measure(options: &Options, server: &Server, client: &Client, accounts: 
         client.estimate(&root, None, Some(cycle()), BillForm::Canonical).await?;
         latencies.record(asked.elapsed().as_micros() as u64)?;
     }
+
+    // The CPU share of other processes shows how far they disturbed the measurement.
     let server_cpu = cpu(server_pid) - server_before;
     let used = server_cpu + cpu(own) - own_before;
     let foreign_cpu_share = match (machine_before, process::machine_seconds()) {
@@ -93,6 +98,7 @@ async fn measure(options: &Options, server: &Server, client: &Client, accounts: 
         }
         _ => 0.0,
     };
+
     let milliseconds = |quantile: f64| latencies.value_at_quantile(quantile) as f64 / 1e3;
     Ok(ReadRun {
         scenario: "read".to_owned(),

@@ -37,6 +37,8 @@ pub async fn run(options: &Options) -> Result<ReshardRun> {
     let machine_before = process::machine_seconds();
     let shape =
         Shape { roots: (options.counters / 1_000).clamp(1, 1_000), accounts_per_root: 100, meters: 10, exponent: 0.0 };
+
+    // The cluster gets its counters first, so that slot migrations have data to move.
     let folder = tempfile::tempdir()?;
     let mut nodes: Vec<Process> = Vec::new();
     for at in 0..NODES {
@@ -47,13 +49,18 @@ pub async fn run(options: &Options) -> Result<ReshardRun> {
     let client = Client::connect(&endpoints, config()).await?;
     settled(&client, NODES).await?;
     fill(&client, &shape).await?;
+
+    // A steady producer measures the baseline latency; its warm-up is discarded.
     let steady = SteadyProducer::begin(&client, &shape, start()).await?;
     tokio::time::sleep(Duration::from_secs(2)).await;
     steady.waited();
     tokio::time::sleep(BEFORE).await;
     let before = steady.waited();
+
     let (grow, growing) = scale(&client, &steady, options.shards).await.context("more shards")?;
     let (shrink, shrinking) = scale(&client, &steady, SHARDS_FIRST).await.context("fewer shards")?;
+
+    // Growing and shrinking must not have lost or doubled a record.
     let pushed = steady.end().await?;
     let mut found = 0;
     for root in 0..shape.roots {
@@ -61,6 +68,7 @@ pub async fn run(options: &Options) -> Result<ReshardRun> {
     }
     let counted = pushed + u64::from(shape.counters());
     ensure!(found == counted, "{found} records are counted, {counted} were pushed");
+
     let busy = match (machine_before, process::machine_seconds()) {
         (Some((busy_before, total_before)), Some((busy, total))) if total > total_before => {
             (busy - busy_before) / (total - total_before)

@@ -233,6 +233,8 @@ fn another(rng: &mut SmallRng, hierarchy: &Value, effective: Cycle, catalogue: &
     let mut next = contract::deal(rng, hierarchy, effective, catalogue);
     refine::starts(rng, &mut next, effective);
     refine::of_stage(rng, &mut next);
+
+    // Some tiers become annual, and some prepayments become purchases.
     let has_all = next["stages"].is_null() && catalogue["stages"].is_null();
     for clause in next["clauses"].as_array_mut().into_iter().flatten() {
         let climbs =
@@ -244,6 +246,7 @@ fn another(rng: &mut SmallRng, hierarchy: &Value, effective: Cycle, catalogue: &
             clause["purchase"] = json!(true);
         }
     }
+
     let clauses = next["clauses"].as_array_mut().expect("a list");
     // One that most customers with contract years have, so that amended steps meet late usage.
     if has_all && chance(rng, 40) {
@@ -257,11 +260,14 @@ fn another(rng: &mut SmallRng, hierarchy: &Value, effective: Cycle, catalogue: &
         climbs["starts"] = json!(cycle_name(effective));
         clauses.push(climbs);
     }
+
     // A tax that is another one in each version.
     if has_all && effective.is_multiple_of(2) {
         let percent = ["5", "10", "20"][effective as usize % 3];
         clauses.push(json!({ "id": "vat", "mechanism": "tax", "rates": [{ "name": "full", "percent": percent }] }));
     }
+
+    // Some versions bill in other currencies.
     if chance(rng, 25) {
         let last = effective + rng.random_range(0..6);
         let clauses = currency::clauses(rng, &next, catalogue, hierarchy, last);

@@ -96,6 +96,7 @@ const MODELS: &[&str] = &[
 const PLAIN_MODELS: &[&str] = &["per_unit", "package", "volume", "graduated", "graduated"];
 
 fn price(rng: &mut SmallRng, (id, cycle): (&str, &str), behind: Behind, meters: &[Value], wide: bool) -> Value {
+    // The model decides which fields state the rate.
     let mut price = json!({ "id": id });
     let model = *one(rng, if wide { MODELS } else { PLAIN_MODELS });
     price["model"] = json!(model);
@@ -116,6 +117,8 @@ fn price(rng: &mut SmallRng, (id, cycle): (&str, &str), behind: Behind, meters: 
             }
         }
     }
+
+    // Any model can have free units, rounding and pooling.
     if chance(rng, 30) {
         price["free_units"] = json!(quantity(rng, 2));
     }
@@ -131,6 +134,8 @@ fn price(rng: &mut SmallRng, (id, cycle): (&str, &str), behind: Behind, meters: 
     if !wide {
         return price;
     }
+
+    // Only wide catalogues add price changes, daily or hourly pools, charges per record and limits.
     let of_units = ["per_unit", "package", "graduated", "volume", "stairstep"].contains(&model);
     if behind.timed && of_units && price["reached_by"].is_null() && chance(rng, 35) {
         changes(rng, &mut price, cycle);
@@ -374,6 +379,8 @@ fn set_prices(rng: &mut SmallRng, document: &mut Value, wide: bool) {
     let mut skus = Vec::new();
     let cycle = document["effective"].as_str().expect("a cycle").to_owned();
     let mut prices: Vec<Value> = Vec::new();
+
+    // Most meters get SKUs, split by hours, class or region; the others stay unpriced.
     for meter in &meters {
         if chance(rng, 10) {
             continue;
@@ -396,6 +403,8 @@ fn set_prices(rng: &mut SmallRng, document: &mut Value, wide: bool) {
             skus.push(json!({ "id": id, "match": selector, "unit": "units", "of": meter["id"] }));
         }
     }
+
+    // Random groups of SKUs share a price.
     skus.shuffle(rng);
     let mut left = &mut skus[..];
     while !left.is_empty() {
@@ -426,6 +435,8 @@ fn set_prices(rng: &mut SmallRng, document: &mut Value, wide: bool) {
         }
         left = rest;
     }
+
+    // Up to two free pools cover some of the SKUs.
     let mut pools = Vec::new();
     // Records and levels are charged as they came, without free pools.
     let is_alone = |own: &Value| own["records"].is_object() || own["prorate"] == "ladder";
@@ -446,6 +457,8 @@ fn set_prices(rng: &mut SmallRng, document: &mut Value, wide: bool) {
         }
         pools.push(pool);
     }
+
+    // The field `of` served only the drawing and is no part of a catalogue.
     for sku in &mut skus {
         sku.as_object_mut().expect("an object").remove("of");
     }

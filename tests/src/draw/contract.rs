@@ -52,6 +52,8 @@ fn draw(rng: &mut SmallRng, root: &str, effective: Cycle, catalogue: &Value, all
     if let Some(until) = until {
         contract["until"] = json!(cycle_name(until));
     }
+
+    // A mechanism is available only if its stages are switched on.
     let order = if contract["stages"].is_null() { &catalogue["stages"] } else { &contract["stages"] };
     let is_on = |stage: &&str| order.is_null() || names(order, stage);
     let on: Vec<&str> = STAGES.iter().copied().filter(is_on).collect();
@@ -60,6 +62,8 @@ fn draw(rng: &mut SmallRng, root: &str, effective: Cycle, catalogue: &Value, all
         .filter(|(_, stages)| all.is_some() && stages.iter().all(is_on))
         .map(|(mechanism, stages)| (*mechanism, stages[0]))
         .collect();
+
+    // The contract gets up to five clauses, and sometimes an exclusive group on top.
     let mut clauses: Vec<Value> = Vec::new();
     let nothing = list(catalogue, "skus").is_empty() || (on.is_empty() && more.is_empty());
     let mut drawn = Vec::new();
@@ -77,6 +81,8 @@ fn draw(rng: &mut SmallRng, root: &str, effective: Cycle, catalogue: &Value, all
     if let Some(hierarchy) = all.filter(|_| !nothing && chance(rng, 8)) {
         drawn.extend(terms::exclusive(rng, hierarchy, catalogue, &on));
     }
+
+    // Each clause gets an id, and some get a term of their own.
     for (index, mut clause) in drawn.into_iter().enumerate() {
         clause["id"] = json!(format!("clause{index}"));
         if chance(rng, 20) {

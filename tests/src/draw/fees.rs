@@ -68,6 +68,8 @@ pub fn subscriptions(rng: &mut SmallRng, catalogue: &Value, hierarchy: &Value, c
         });
         subscriptions.extend([Some(own), next].into_iter().flatten());
     }
+
+    // Subscriptions to SKUs make them due without usage.
     let due = |sku: &&Value| can_be_due(catalogue, sku);
     for sku in list(catalogue, "skus").iter().filter(due) {
         for _ in 0..rng.random_range(0..=2) {
@@ -78,6 +80,8 @@ pub fn subscriptions(rng: &mut SmallRng, catalogue: &Value, hierarchy: &Value, c
             subscriptions.push(own);
         }
     }
+
+    // The document needs unique ids and leaves unset fields out.
     for (index, own) in subscriptions.iter_mut().enumerate() {
         own["id"] = json!(format!("sub{index}"));
         own.as_object_mut().expect("an object").retain(|_, value| !value.is_null());
@@ -186,6 +190,8 @@ pub fn paid_ahead(
 ) {
     let credit = list(contract, "clauses").iter().find(|clause| clause["mechanism"] == "credit");
     let credit = balance::name("credit", credit.map_or("promo", |credit| text(&credit["id"], "")));
+
+    // Only a fee that is due in advance can have been paid already.
     for own in list(contract, "subscriptions") {
         let fee = list(catalogue, "fees").iter().find(|fee| fee["id"] == own["fee"] && fee["in"] == "advance");
         let Some(fee) = fee else { continue };
@@ -199,6 +205,8 @@ pub fn paid_ahead(
                     if chance(rng, 25) {
                         balances.insert(refunded(&name), exact(&decimal(rng, 300, 12)).min(paid.clone()));
                     }
+
+                    // A payment may have recorded its tax share and exchange rates.
                     let (_, whose) = name.split_once('/').expect("it has a kind");
                     let (of, whose) = whose.split_once('/').expect("it is for a time");
                     if chance(rng, 50) {
@@ -211,6 +219,8 @@ pub fn paid_ahead(
                             balances.insert(format!("exchange_rate/{of}%2F{to}/{whose}"), rate);
                         }
                     }
+
+                    // A credit may have paid beside the money.
                     balances.insert(name, paid);
                     if chance(rng, 25) {
                         let by = balance::drawn_ahead(text(&own["id"], ""), &credit, (begins, last), text(payer, ""));

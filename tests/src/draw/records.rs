@@ -82,6 +82,7 @@ fn of_series(rng: &mut SmallRng, meter: &Value, series: &Series, cycle: Cycle, i
         end: start,
         corrects: false,
     };
+
     let mut records: Vec<Record> = Vec::new();
     if aggregation == "percentile_95" {
         // About as many intervals as are dropped, so that some series come to something and some to nothing.
@@ -100,6 +101,8 @@ fn of_series(rng: &mut SmallRng, meter: &Value, series: &Series, cycle: Cycle, i
         }
         return records;
     }
+
+    // Other aggregations need only a few records, some at shared instants.
     let changes = meter["level"]["records"] == "change";
     for _ in 0..rng.random_range(1..=5) {
         let at = if chance(rng, 30) { *one(rng, instants) } else { instant(rng, cycle) };
@@ -124,6 +127,7 @@ fn of_series(rng: &mut SmallRng, meter: &Value, series: &Series, cycle: Cycle, i
         }
         records.push(own);
     }
+
     // Other cycles count only where they leave a level.
     if chance(rng, 25) || carries(meter) && chance(rng, 60) {
         let length = *one(rng, &[1, HOUR, 40 * DAY]);
@@ -133,11 +137,14 @@ fn of_series(rng: &mut SmallRng, meter: &Value, series: &Series, cycle: Cycle, i
         let after = record(end + *one(rng, &[0, HOUR]), quantity(rng, scale));
         records.push(after);
     }
+
     // One before and one within are a level that no bill can hold.
     if changes && carries(meter) && chance(rng, 4) {
         records.retain(|own| own.quantity < whole(0));
         records.extend([start - 1, start + HOUR].map(|at| record(at, "9900000000".to_owned())));
     }
+
+    // Every record must suit its meter: an amount meter needs amounts, a unique count needs whole numbers.
     if meter["of"] == "amount" {
         records.iter_mut().for_each(|own| own.amount = own.amount.take().or(Some(exact("1"))));
     }

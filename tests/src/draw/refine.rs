@@ -26,6 +26,7 @@ pub fn years(
 ) {
     let effective = text(&contract["effective"], "").to_owned();
     for clause in contract["clauses"].as_array_mut().into_iter().flatten() {
+        // The mechanism decides whether the year counts units or spend.
         let (mechanism, tiers) = (text(&clause["mechanism"], ""), clause["tiers"].is_array());
         let of = match mechanism {
             "private_rate" if tiers => "units",
@@ -39,6 +40,8 @@ pub fn years(
         if !chance(rng, 40) {
             continue;
         }
+
+        // The first year often starts before the clause takes effect.
         clause["period"] = json!("contract_year");
         let since = months(text(&clause["effective"], &effective));
         let mut first = since;
@@ -49,6 +52,7 @@ pub fn years(
         if cycle < first {
             continue;
         }
+
         // Of this year, and of the one before, which no longer counts.
         let begins = cycle - (cycle - first) % 12;
         let bounds = [list(clause, "tiers"), list(clause, "bands")].concat();
@@ -90,9 +94,12 @@ pub fn prorate_clauses(rng: &mut SmallRng, contract: &mut Value, cycle: Cycle) {
         if !limit || !chance(rng, 60) {
             continue;
         }
+
+        // The clause inherits the contract's term unless it has its own.
         let begins = start_of(months(text(&clause["effective"], &whole.0)));
         let until = clause["until"].as_str().or(whole.1.as_deref());
         let ends = until.map(|until| start_of(months(until)));
+
         // An instant of the cycle or near it, often on its edges, that the clause's cycles hold.
         let mut at = || {
             let (start, end) = (start_of(cycle), start_of(cycle + 1));
@@ -106,6 +113,8 @@ pub fn prorate_clauses(rng: &mut SmallRng, contract: &mut Value, cycle: Cycle) {
             let second = if chance(rng, 50) { 0 } else { *one(rng, &[1, 43_200, 86_399]) };
             day + second * 1_000_000_000
         };
+
+        // The clause gets a start, an end or both, provided that some time remains between them.
         let (from, to) = (at(), at());
         let (some, other) = *one(rng, &[(true, false), (false, true), (true, true)]);
         let first = if some { from.max(begins) } else { begins };
@@ -174,12 +183,16 @@ pub fn pool_years(rng: &mut SmallRng, catalogue: &mut Value, percent: u32) {
         let meter = meters.iter().find(|meter| meter["usage_type"] == sku["match"]["usage_type"]);
         meter.is_some_and(|meter| ["sum", "count"].contains(&text(&meter["aggregation"], "sum")))
     };
+
+    // Only plain prices of sums and counts qualify.
     for price in catalogue["prices"].as_array_mut().into_iter().flatten() {
         let mut own = skus.iter().filter(|sku| sku["price"] == price["id"]);
         let other = ["changes", "records", "reached_by", "prorate"].iter().any(|field| !price[field].is_null());
         if !own.all(|sku| adds_up(&sku)) || other || !chance(rng, percent) {
             continue;
         }
+
+        // The price loses the options that an annual pool does not support.
         let split_by = *one(rng, &[&["payer"][..], &["payer"], &["root"], &["payer", "root"], &[]]);
         price["pool"] = json!({ "split_by": split_by, "period": "contract_year" });
         for field in ["flat_when_zero", "round_units"] {
@@ -202,6 +215,7 @@ pub fn pool_years(rng: &mut SmallRng, catalogue: &mut Value, percent: u32) {
                 _ => {}
             }
         }
+
         // Due or held now and then, whatever it was.
         for (limit, percent) in [("minimum", 40), ("maximum", 25)] {
             if chance(rng, percent) {
@@ -209,6 +223,8 @@ pub fn pool_years(rng: &mut SmallRng, catalogue: &mut Value, percent: u32) {
                 price[limit] = json!((low + rng.random_range(0..=40)).to_string());
             }
         }
+
+        // The minimum must not exceed the maximum.
         let order = |limit: &str| price[limit].as_str().map(exact);
         if order("maximum").is_some_and(|most| order("minimum").is_some_and(|least| least > most)) {
             price.as_object_mut().expect("an object").remove("minimum");
@@ -234,12 +250,15 @@ pub fn climbed(
     cycle: Cycle,
     balances: &mut BTreeMap<String, Exact>,
 ) {
+    // The contract in force decides when the year began.
     let in_force = contract.filter(|own| {
         let bound = |field: &str, default| own[field].as_str().map_or(default, months);
         (bound("effective", 0)..bound("until", Cycle::MAX)).contains(&cycle)
     });
     let starts = in_force.map(|own| months(text(&own["starts"], text(&own["effective"], ""))));
     let begins = starts.map_or(cycle, |starts| cycle - (cycle - starts) % 12);
+
+    // An annual pool has balances for each payer, or one set for the whole customer.
     for price in list(catalogue, "prices").iter().filter(|price| price["pool"]["period"] == "contract_year") {
         let keys = names(&price["pool"]["split_by"]);
         let alone = keys.contains(&"root") && !keys.contains(&"payer");
@@ -270,6 +289,7 @@ pub fn climbed(
                     };
                     balances.insert(name(of), exact(&before));
                 }
+
                 // What was charged of a minimum took the year to it.
                 if let Some(short) = balances.get(&name("shortfall")).cloned() {
                     let held = balances.get(&name("held")).cloned().unwrap_or_else(|| exact("0"));
@@ -277,6 +297,7 @@ pub fn climbed(
                 }
             }
         }
+
         paid_before(rng, contract, text(&price["id"], ""), (begins, cycle), list(hierarchy, "payers"), balances);
     }
 }

@@ -57,6 +57,8 @@ pub fn records(
     if spread.is_empty() {
         return records;
     }
+
+    // Many records straddle a boundary of the cycle or of a membership.
     let (root, accounts) = (Root::new(0, hierarchy.clone(), cycle, catalogue.clone()), accounts(hierarchy));
     let (first, end) = (start_of(cycle), start_of(cycle + 1));
     for _ in 0..rng.random_range(1..=3) {
@@ -78,6 +80,8 @@ pub fn records(
             if corrects {
                 own = -own;
             }
+
+            // A record stays only if its account is a member for every part of it.
             let cut = parts(meter, &own, (start, start + length), &root.moves(&series.account));
             let cut = cut.expect("no longer than the longest");
             if cut.iter().all(|(at, _)| root.has_member(&series.account, *at)) {
@@ -87,6 +91,7 @@ pub fn records(
             }
         }
     }
+
     // What was taken back for nothing is another story; mostly there is something.
     if chance(rng, 70) {
         let sum = |own: &Record| -> Exact {
@@ -96,6 +101,7 @@ pub fn records(
         let mut below = below.into_iter();
         records.retain(|_| !below.next().expect("one each"));
     }
+
     counters.retain(|counter| records.iter().all(|record| record.series != counter.series));
     records
 }

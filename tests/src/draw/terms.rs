@@ -84,6 +84,8 @@ pub fn clause(
 ) -> Option<Value> {
     let root = text(&hierarchy["root"], "");
     let mut clause = json!({ "mechanism": mechanism });
+
+    // Several mechanisms share these choices.
     let whose = *one(rng, &["payer", "root"]);
     let model = *one(rng, &["volume", "graduated"]);
     let bound = *one(rng, &["lower", "upper"]);
@@ -93,7 +95,9 @@ pub fn clause(
         let sku = one(rng, list(catalogue, "skus")).clone();
         scope(rng, root, catalogue, &sku)
     };
+
     match mechanism {
+        // These mechanisms reprice or waive usage.
         "tiered_rate" => {
             (clause["mechanism"], clause["scope"]) = (json!("private_rate"), some(rng));
             (clause["tiers"], clause["per"]) = (steps(rng, "rate", rate), json!(whose));
@@ -144,6 +148,8 @@ pub fn clause(
                 clause["percent"] = json!(percent(rng));
             }
         }
+
+        // Discounts and credits reduce the amount due.
         "volume" => {
             place(rng, &mut clause, root, catalogue);
             (clause["bands"], clause["per"]) = (steps(rng, "percent", percent), json!(whose));
@@ -167,6 +173,8 @@ pub fn clause(
                 clause["priority"] = json!(rng.random_range(0..3));
             }
         }
+
+        // Commitments, limits and prepayments fix an amount of spend beforehand.
         "commitment" => {
             place(rng, &mut clause, root, catalogue);
             // Now the year's last cycle, now one in between, now one after all years.
@@ -201,6 +209,8 @@ pub fn clause(
             clause["percent"] =
                 json!(if chance(rng, 70) { rng.random_range(0..50).to_string() } else { decimal(rng, 99, 9) });
         }
+
+        // Fees, custom lines and taxes add lines of their own.
         "percent_fee" => {
             place(rng, &mut clause, root, catalogue);
             if chance(rng, 50) {

@@ -64,6 +64,7 @@ fn offsets(rng: &mut SmallRng, cycle: Cycle) -> Vec<Value> {
                 changes.insert(sunday(year + 9, 4) + HOUR, 1);
             }
         }
+
         // The second Sunday of March and the first of November, two o'clock by the clocks before.
         1 => {
             changes.insert(start_of(year - 12), -5);
@@ -72,6 +73,7 @@ fn offsets(rng: &mut SmallRng, cycle: Cycle) -> Vec<Value> {
                 changes.insert(sunday(year + 10, 0) + 6 * HOUR, -5);
             }
         }
+
         // Summer in January: the first Sundays of April and October.
         2 => {
             changes.insert(start_of(year - 12), 11);
@@ -80,6 +82,8 @@ fn offsets(rng: &mut SmallRng, cycle: Cycle) -> Vec<Value> {
                 changes.insert(sunday(year + 9, 0) - 8 * HOUR, 11);
             }
         }
+
+        // An invented zone changes its offset mostly near the cycle's boundaries.
         _ => {
             changes.insert(start - *one(rng, &[0, 1, 24, 1_000]) * HOUR, offset(rng));
             for _ in 0..rng.random_range(1..=3) {
@@ -94,6 +98,7 @@ fn offsets(rng: &mut SmallRng, cycle: Cycle) -> Vec<Value> {
             }
         }
     }
+
     let written = |(at, offset): (i64, i64)| json!({ "from": instant(at), "offset": shown(offset) });
     changes.into_iter().map(written).collect()
 }

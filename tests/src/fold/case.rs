@@ -110,6 +110,7 @@ impl Case {
 
     /// What is drawn from a sequence of its own, so that all else of a seed stays as it is.
     fn add(&mut self, rng: &mut SmallRng) {
+        // The catalogue gains fees, time zones, annual pools and prorated limits.
         if chance(rng, 35) {
             self.catalogue["fees"] = fees::fees(rng);
         }
@@ -123,6 +124,8 @@ impl Case {
         if chance(rng, 25) {
             self.counters = usage::plain(rng, std::mem::take(&mut self.counters));
         }
+
+        // The contract gains dates, annual tiers, currencies and pro forma groups.
         if let Some(contract) = &mut self.contract {
             let effective = months(text(&contract["effective"], ""));
             refine::of_stage(rng, contract);
@@ -139,6 +142,8 @@ impl Case {
                 contract["pro_forma"] = groups::groups(rng, &self.hierarchy, &self.catalogue, effective);
             }
         }
+
+        // Earlier cycles leave balances, and some usage spreads over time.
         refine::climbed(
             rng,
             &self.catalogue,
@@ -155,6 +160,7 @@ impl Case {
             let hours = *one(rng, &[0, 24, 240, hours_of(self.cycle) - 1]) + rng.random_range(0..240);
             self.bought_until += hours * HOUR;
         }
+
         if chance(rng, 25) {
             self.amended = Some(groups::amended(rng, &self.hierarchy, self.cycle));
         }
@@ -235,6 +241,7 @@ impl Case {
     }
 
     fn folded<R>(&self, make: impl FnOnce(&FoldInput<'_>) -> Result<R, String>) -> Result<R, String> {
+        // The drawn documents must pass the engine's own validation.
         let catalogue = Catalogue::compile(&document::<CatalogueDocument>(&self.catalogue)?);
         let catalogue = catalogue.map_err(|problems| format!("{problems:#?}\n{:#}", self.catalogue))?;
         let tree = document::<HierarchyDocument>(&self.hierarchy)?;
@@ -255,6 +262,8 @@ impl Case {
             }
             None => None,
         };
+
+        // The engine counts the records itself; drawn counters are only converted to its types.
         let rows: Vec<UsageRecord> = self.records.iter().chain(&self.spread).map(row_of).collect();
         let cycle = cycle_name(self.cycle).parse().expect("a cycle");
         let gathered = Counters::gather(&catalogue, &hierarchy, cycle, &rows)?;
@@ -274,6 +283,8 @@ impl Case {
             let records = counter.records;
             counters.push(EngineCounter { series, meter, bucket, value, records, observations: &[] });
         }
+
+        // The fold bills the whole cycle, starting from the drawn balances.
         let (contract, hierarchy, catalogue) = (contract.as_ref(), &hierarchy, &catalogue);
         let balance = |(name, used): (&String, &Exact)| {
             let key: BalanceKey = name.parse().expect("a balance");

@@ -165,6 +165,7 @@ fn any_order(case: &Case, bills: &[BillBody]) -> Result<(), String> {
 fn interim(case: &Case, bills: &[BillBody], by_interim: bool) -> Result<(), String> {
     let mut booked: Vec<BillBody> = Vec::new();
     for step in 1..=STEPS {
+        // Each step sees a larger share of the usage.
         let mut early = case.clone();
         early.counters.truncate(case.counters.len() * step / STEPS);
         early.records.truncate(case.records.len() * step / STEPS);
@@ -175,6 +176,8 @@ fn interim(case: &Case, bills: &[BillBody], by_interim: bool) -> Result<(), Stri
                 other_rates(&mut early);
             }
         }
+
+        // Purchases are billed ahead of the step's usage.
         let mut steps = vec![if step < STEPS && by_interim { Step::Interim } else { Step::Whole }];
         if case.has_purchases() {
             steps.insert(0, Step::Purchases);
@@ -188,6 +191,8 @@ fn interim(case: &Case, bills: &[BillBody], by_interim: bool) -> Result<(), Stri
             booked.extend(next);
         }
     }
+
+    // Each payer must end with the same payable amount and the same lines either way.
     let payers: BTreeSet<&str> = booked.iter().chain(bills).map(|bill| bill.payer.as_str()).collect();
     for payer in payers {
         let own = |bills: &[BillBody]| -> Vec<BillBody> {
@@ -290,6 +295,8 @@ fn beside_met(case: &Case) -> Vec<String> {
         let when = if *since == case.cycle { "the cycle" } else { "the next cycle" };
         met.push(format!("groups and payers change with {when}"));
     }
+
+    // Spread records are classified by the cycle boundaries that they cross.
     for record in &case.spread {
         let (start, end) = (start_of(case.cycle), start_of(case.cycle + 1));
         let where_to = match (record.start < start, record.end > end) {
@@ -302,6 +309,8 @@ fn beside_met(case: &Case) -> Vec<String> {
             met.push(format!("spread {where_to}"));
         }
     }
+
+    // Purchase, shortfall and pro forma bills show only in folds of their own.
     if case.has_purchases() {
         let bought = case.engine_after(&[], Step::Purchases).unwrap_or_default();
         if bought.is_empty() {
@@ -333,6 +342,7 @@ fn parts_met(case: &Case, bill: &BillBody, line: &reckoner_shard::billing::bill:
     };
     let mut met = Vec::new();
     match &line.source {
+        // A usage line covers features of its tier, price, meter and SKU.
         Source::Price { price, tier, .. } => {
             let price = find(&case.catalogue, "prices", price.as_str());
             let own = &list(&price, "tiers").get(tier.index as usize - 1).cloned().unwrap_or_default();
@@ -351,6 +361,7 @@ fn parts_met(case: &Case, bill: &BillBody, line: &reckoner_shard::billing::bill:
             if line.quantity.is_some_and(|quantity| quantity.is_zero()) && tier.index == 1 {
                 met.push("flat part at zero".to_owned());
             }
+
             let meter = bill.item(line).and_then(|item| item.meter.as_ref());
             let meter = meter.map(|meter| find(&case.catalogue, "meters", meter.as_str())).unwrap_or_default();
             met.push(format!("aggregation {}", series::text(&meter["aggregation"], "sum")));
@@ -358,6 +369,7 @@ fn parts_met(case: &Case, bill: &BillBody, line: &reckoner_shard::billing::bill:
                 let word = |field: &str, default: &str| series::text(&meter["level"][field], default).to_owned();
                 met.push(format!("level by {} and {}", word("records", "level"), word("weigh", "time")));
             }
+
             let sku = bill.item(line).map(|item| find(&case.catalogue, "skus", item.sku.as_str())).unwrap_or_default();
             if let Some(hours) = sku["match"]["hours"].as_object() {
                 let how = if hours.contains_key("except") { "except" } else { "at" };
@@ -372,6 +384,8 @@ fn parts_met(case: &Case, bill: &BillBody, line: &reckoner_shard::billing::bill:
                 }
             }
         }
+
+        // A clause's line covers its mechanism and options.
         Source::Clause { clause, .. } => {
             let own = case.contract.as_ref().map(|contract| find(contract, "clauses", clause.as_str()));
             let own = own.unwrap_or_default();
@@ -398,6 +412,8 @@ fn parts_met(case: &Case, bill: &BillBody, line: &reckoner_shard::billing::bill:
                 met.push("credit that is not shared".to_owned());
             }
         }
+
+        // A fee's line covers its period, timing and proration.
         Source::Fee { fee, subscription, .. } => {
             let own = find(&case.catalogue, "fees", fee.as_str());
             let word = |field: &str, default: &str| series::text(&own[field], default).to_owned();
@@ -411,6 +427,8 @@ fn parts_met(case: &Case, bill: &BillBody, line: &reckoner_shard::billing::bill:
                 met.push("fee of a group".to_owned());
             }
         }
+
+        // A price's limits count as separate cases when they are annual, prorated or due without usage.
         Source::PricePart { price, part }
             if !matches!(part, PricePart::PerRecord) && is_yearly(&find(&case.catalogue, "prices", price.as_str())) =>
         {

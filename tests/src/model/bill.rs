@@ -311,6 +311,8 @@ fn of_records(
     if kept.is_empty() && !carries(&meter) {
         return None;
     }
+
+    // Usage without a SKU or a valid measure is reported as unpriced.
     let sku = skus.iter().find(|sku| selects(&sku["match"], series));
     let mut refuse = |why: &'static str, counted: Exact| {
         bills.unpriced.push((series.clone(), why, counted));
@@ -328,12 +330,15 @@ fn of_records(
     if sku.is_none() && !shown.is_zero() {
         refuse("no_sku", shown);
     }
+
+    // The records are counted by hour.
     let of_hour = |(minute, value): &(i64, Exact)| (minute / 60, value.clone());
     let mut records: BTreeMap<i64, u64> = BTreeMap::new();
     for record in &kept {
         let minute = super::measure::bucket_of(&meter, record.start - span.start);
         *records.entry(minute / 60).or_default() += 1;
     }
+
     // Waivers ask when it was used; pools only where hours can be told apart.
     let buckets = &measure.buckets;
     let (lots, counters) = match aggregation(&meter) {
@@ -341,6 +346,7 @@ fn of_records(
         "percentile_95" => (vec![(0, measure.sum.clone())], netted(buckets.clone())),
         _ => (vec![(0, measure.sum.clone())], vec![(0, measure.sum.clone())]),
     };
+
     Some(PricedUse {
         series: series.clone(),
         member,

@@ -91,6 +91,8 @@ pub fn charge_records(pool: &Pool<'_>, price: &Value, span: Span, lines: &mut Ve
         records.extend(used.kept.iter().map(own));
     }
     records.sort();
+
+    // Records are free until either allowance runs out: their number or their amount.
     let mut free = rule["free"].as_u64();
     let mut free_amount = rule["free_amount"].as_str().map(exact);
     // Free, charged, and what it costs, of each member.
@@ -111,6 +113,8 @@ pub fn charge_records(pool: &Pool<'_>, price: &Value, span: Span, lines: &mut Ve
         if allowed && part == size {
             continue;
         }
+
+        // The rest of the record pays the percentage and the fixed part, within the limits per record.
         let rest = size - part;
         let cost = &rest * number(&price["percent"], "0") / whole(100) + number(&price["per_record"], "0");
         let cost = cost.max(number(&rule["minimum"], "0"));
@@ -118,11 +122,14 @@ pub fn charge_records(pool: &Pool<'_>, price: &Value, span: Span, lines: &mut Ve
         sums[place].1 += rest;
         sums[place].2 += cost;
     }
+
     let from = lines.len();
     for (used, (free, charged, cost)) in pool.iter().zip(&sums) {
         push(lines, used, "free", free.clone(), whole(0));
         push(lines, used, "1", charged.clone(), rounded(cost, SCALE));
     }
+
+    // The price's own limits are shared by charged quantity, or by usage if everything was free.
     let brought: Vec<Exact> = pool.iter().map(|used| used.quantity.clone()).collect();
     let is_used = brought.iter().any(|quantity| !quantity.is_zero());
     let charged: Vec<Exact> = sums.into_iter().map(|(_, charged, _)| charged).collect();

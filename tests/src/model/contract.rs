@@ -39,14 +39,17 @@ pub fn apply(draft: &mut Draft<'_>) {
     if !in_force(contract, cycle) {
         return;
     }
+
     let all: Vec<&Value> = list(contract, "clauses").iter().filter(|clause| in_force(clause, cycle)).collect();
     let commitments: Vec<&Value> = all.iter().filter(|clause| clause["mechanism"] == "commitment").copied().collect();
     for stage in stages_of(draft) {
+        // Clauses of a stage apply by rank; credits have an order of their own.
         let mut clauses: Vec<&Value> = all.iter().filter(|clause| stage_of(clause) == stage).copied().collect();
         clauses.sort_by_key(|clause| rank(clause));
         if stage.starts_with("credits_") {
             clauses = credit::in_order(contract, clauses);
         }
+
         draft.began = (0..draft.items.len()).map(|item| draft.net(item)).collect();
         for clause in clauses {
             match text(&clause["mechanism"], "") {
@@ -68,6 +71,8 @@ pub fn apply(draft: &mut Draft<'_>) {
                 other => panic!("the model knows no {other}"),
             }
         }
+
+        // Commitments and purchased prepayments also act at the end of these stages.
         match stage {
             "cross_service_percent" => commitments.iter().for_each(|clause| commitment::note(draft, clause)),
             "shortfall" => all.iter().for_each(|clause| match text(&clause["mechanism"], "") {

@@ -97,6 +97,8 @@ pub fn measure(
     let mut records: Vec<&Record> = records.iter().collect();
     records.sort_by(|a, b| (a.start, &a.id, &a.quantity).cmp(&(b.start, &b.id, &b.quantity)));
     let within: Vec<&Record> = records.iter().copied().filter(|record| span.holds(record)).collect();
+
+    // A bucket holds the peak or the sum of its records.
     let mut buckets: BTreeMap<i64, Exact> = BTreeMap::new();
     let peak = aggregation(meter) == "maximum";
     for record in &within {
@@ -106,7 +108,9 @@ pub fn measure(
     }
     let total: Exact = within.iter().map(|record| counted_of(meter, record)).total();
     let mut own = Measure { buckets: buckets.into_iter().collect(), ..Measure::default() };
+
     match aggregation(meter) {
+        // Levels are weighted by time.
         "level" if meter["level"]["records"] == "share" => {
             own.added = added(meter, &within, span, times);
             if own.added.iter().map(|(.., units, _)| units).total() > ten_to(LEVEL_DIGITS - scale_of(meter)) {
@@ -122,6 +126,8 @@ pub fn measure(
             own.steps = within_times(&steps, times, span);
             own.alone = integral(&own.steps, span);
         }
+
+        // These aggregations pick or count values and ignore the total.
         "latest" => {
             let latest = within.iter().max_by_key(|record| (record.end, &record.id, &record.quantity));
             own.alone = latest.map_or_else(|| whole(0), |record| record.quantity.clone());
@@ -131,6 +137,8 @@ pub fn measure(
             own.alone = whole(own.values.len() as i128);
         }
         "maximum" => own.alone = own.buckets.iter().map(|(_, value)| value.clone()).max().unwrap_or_else(|| whole(0)),
+
+        // The remaining ones add records up, so a negative total cannot be charged.
         _ if total < whole(0) => return Err(("below_zero", total)),
         "percentile_95" => {
             own.alone = percentile_95(meter, own.buckets.iter().map(|(_, value)| value.clone()).collect(), span);
@@ -204,6 +212,7 @@ fn steps(
     // Also a day that is not over counts with what is known of it.
     let known = times.iter().map(|(_, ends)| *ends).max().unwrap_or(span.end()).min(span.end());
     let counted = records.iter().filter(|record| (first..known).contains(&record.start));
+
     let mut level = whole(0);
     // What the cycle begins with, and what each instant leaves; each time that the account comes begins with nothing.
     let mut left: BTreeMap<i64, Exact> = BTreeMap::from([(span.start, level.clone())]);
@@ -219,6 +228,8 @@ fn steps(
         left.insert(record.start.max(span.start), level.clone());
     }
     left.extend(comes.map(|begins| (begins.max(span.start), whole(0))));
+
+    // A level out of range makes the series unchargeable.
     let untils: Vec<i64> = left.keys().skip(1).copied().chain([span.end()]).collect();
     for ((from, level), until) in left.iter().zip(untils) {
         // What it is when it does not count is nobody's matter.
@@ -232,6 +243,7 @@ fn steps(
             return Err("too_much");
         }
     }
+
     if by_day {
         // A day counts with the level at its end.
         let mut days: BTreeMap<i64, Exact> = BTreeMap::new();

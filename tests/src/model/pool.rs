@@ -196,6 +196,8 @@ pub fn convert(pool: &mut Pool<'_>, price: &Value, span: Span) {
             let kind = format!("{} {} {kind} {bucket}", used.sku["convert"], scale_of(&used.meter));
             kinds.entry(kind).or_default().push(at);
         }
+
+        // Each kind converts its total once and shares the result among its members.
         let within: Vec<PricedUse> = pool.iter().map(|used| used.within(price, window)).collect();
         let mut units = vec![whole(0); pool.len()];
         for members in kinds.into_values() {
@@ -213,11 +215,15 @@ pub fn convert(pool: &mut Pool<'_>, price: &Value, span: Span) {
                 units[*at] = part;
             }
         }
+
+        // Rounding applies to the total of all kinds.
         if let Some(decimals) = price["round_units"]["decimals"].as_i64() {
             let mode = text(&price["round_units"]["mode"], "half_up");
             let total = rounded_by(&units.iter().total(), decimals as i32, mode);
             units = parts(&total, &units);
         }
+
+        // Each member spreads its units over its hours.
         for (used, units) in pool.iter_mut().zip(units) {
             let mut within = used.within(price, window).lots;
             // A peak is one number of its window.
@@ -230,6 +236,8 @@ pub fn convert(pool: &mut Pool<'_>, price: &Value, span: Span) {
             used.quantity += units;
         }
     }
+
+    // Pricing works on the converted units from here on.
     for used in pool.iter_mut() {
         used.lots = std::mem::take(&mut used.converted);
         used.bought = used.lots.clone();

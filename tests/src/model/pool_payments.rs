@@ -176,18 +176,22 @@ pub fn note_charges(catalogue: &Value, lines: &[Line], (begins, cycle): (Cycle, 
 
 /// The same under a contract: what discounts left, in money and by each balance.
 pub fn note_payments(draft: &mut Draft<'_>, begins: Cycle) {
+    // Usage at annual prices is grouped by payer and price.
     let mut pools: BTreeMap<(String, String), Vec<usize>> = BTreeMap::new();
     for (at, item) in draft.items.iter().enumerate().filter(|(_, item)| item.is_usage && !item.is_returned) {
         if let Some(price) = yearly_price(draft.catalogue, &item.sku) {
             pools.entry((item.member.payer.clone(), price.to_owned())).or_default().push(at);
         }
     }
+
     for ((payer, price), items) in pools {
         let charged = items.iter().flat_map(|item| draft.lines_of(*item)).filter(|line| is_charge(line));
         let charged: Exact = charged.map(|line| &line.amount).total();
         if charged <= whole(0) {
             continue;
         }
+
+        // Payments are summed by source: money, a credit or a prepayment.
         let name = |kind: &str, of: &str| format!("{}/{payer}", of_months(kind, of, months(draft.cycle), begins + 12));
         let (billed, in_money) = (name("pool_billed", &price), name("pool_paid", &price));
         let mut paid: BTreeMap<String, Exact> = BTreeMap::new();
@@ -201,6 +205,8 @@ pub fn note_payments(draft: &mut Draft<'_>, begins: Cycle) {
                 *paid.entry(balance).or_insert_with(|| whole(0)) += amount;
             }
         }
+
+        // The postings let a later cycle of the year return the charge the way it was paid.
         draft.post(&billed, charged);
         for (tally, amount) in draft.tallies.of(&items) {
             draft.post(&name("tally", &format!("{price}%2F{tally}%2Fpool")), amount);

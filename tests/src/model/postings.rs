@@ -142,6 +142,7 @@ impl Root {
         let all = self.used(..);
         let mut left = rounded(&(amount * &bill.own.untaxed / &bill.own.payable), SCALE);
         let mut noted = BTreeMap::new();
+
         // Shortfalls before fees.
         let mut returnable: Vec<(&String, &Exact)> = bill.own.returnable.iter().collect();
         returnable.retain(|(_, charged)| **charged > whole(0));
@@ -162,6 +163,7 @@ impl Root {
                 noted.insert(refunds, part);
             }
         }
+
         // Then purchases of prepayments: what they could still pay for, and what they have paid for.
         for (name, charged) in &bill.bought {
             let (_, clause) = name.split_once('/').expect("a balance has a kind");
@@ -176,6 +178,8 @@ impl Root {
                 [(unused, of_unused.clone()), (used, part - of_unused)].into_iter().filter(|(_, own)| !own.is_zero()),
             );
         }
+
+        // The cycle remembers the refund, so that nothing comes back twice.
         let known = self.refunds.entry(bill.cycle).or_default();
         noted.iter().for_each(|(name, part)| *known.entry(name.clone()).or_insert_with(|| whole(0)) += part);
         noted

@@ -144,8 +144,11 @@ pub fn fees(
             region: String::new(),
             attributes: Vec::new(),
         };
+
         for due in due(fee, contract, subscription, &member.times, (cycle, known)) {
             let origin = format!("fee:{id}");
+
+            // A share of an earlier cycle's payment returns to whoever paid it.
             if let Some(share) = &due.back {
                 let mut payers = Vec::new();
                 for (balance, payer, paid) in paid(earlier, id, (due.begins, due.ends)) {
@@ -160,6 +163,8 @@ pub fn fees(
                 }
                 continue;
             }
+
+            // Any other amount becomes a line of the current payer.
             let amount = shown(catalogue, due.amount.clone());
             if amount.is_zero() {
                 continue;
@@ -178,6 +183,8 @@ pub fn fees(
                 quantity: if due.amount < whole(0) { -quantity } else { quantity },
                 amount,
             };
+
+            // A prorated fee for time beyond this cycle is marked, because a part may come back later.
             let can_come_back = fee["prorate"] != "none";
             let goes_on =
                 (can_come_back && due.amount > whole(0) && due.until == due.ends && due.ends > bounds(cycle).1)
@@ -247,6 +254,8 @@ pub fn paid_ahead(draft: &mut Draft<'_>, fees: &[FeeLine]) {
         if draft.items[item].is_returned || own.is_empty() {
             continue;
         }
+
+        // The charges per subscription and period are the weights for dividing tallies and payments.
         let mut charged: BTreeMap<(&str, i64), (Exact, Option<TakenTime>)> = BTreeMap::new();
         for fee in own {
             let sum = charged.entry((&fee.subscription, fee.ends)).or_insert_with(|| (whole(0), None));
@@ -257,6 +266,7 @@ pub fn paid_ahead(draft: &mut Draft<'_>, fees: &[FeeLine]) {
         let weights: Vec<Exact> = charged.values().map(|(amount, _)| amount.clone()).collect();
         let payer = draft.items[item].member.payer.clone();
 
+        // Periods that go on keep their share of the item's tallies.
         for (tally, amount) in draft.tallies.of(&[item]) {
             for (((subscription, _), (_, goes_on)), part) in charged.iter().zip(parts(&amount, &weights)) {
                 let Some(period) = *goes_on else { continue };
@@ -265,6 +275,7 @@ pub fn paid_ahead(draft: &mut Draft<'_>, fees: &[FeeLine]) {
             }
         }
 
+        // They also keep their share of each payment; money records its taxes and exchange rate too.
         for (by, paid) in paid.into_iter().filter(|(_, paid)| *paid > whole(0)) {
             for (((subscription, _), (_, goes_on)), part) in charged.iter().zip(parts(&paid, &weights)) {
                 let Some(period) = *goes_on else { continue };
@@ -370,11 +381,14 @@ fn due_of(fee: &Value, subscription: &Value, span: TakenTime, (cycle, known): (&
     let (from, until) = bounds(cycle);
     let prorate = text(&fee["prorate"], "days");
     let full = number(&fee["amount"], "0") * number(&subscription["quantity"], "1");
+
+    // A one-time fee is due in full in the cycle in which the subscription starts.
     if fee["period"] == "once" {
         let (begins, amount) = (span.0, rounded(&full, SCALE));
         let due = Due { begins, until: begins, ends: begins, amount, back: None };
         return if (from..until).contains(&begins) && begins <= known { vec![due] } else { Vec::new() };
     }
+
     // The first day counts, the end day does not.
     let instant = |at: i64| if prorate == "time" || at == i64::MAX { at } else { at.div_euclid(DAY) * DAY };
     let (begins, ends, known) = (instant(span.0), instant(span.1), instant(known));
@@ -386,6 +400,7 @@ fn due_of(fee: &Value, subscription: &Value, span: TakenTime, (cycle, known): (&
         if begins >= used_until {
             continue;
         }
+
         let due = |begins: i64, until: i64, amount: Exact| Due { begins, until, ends: last, amount, back: None };
         if text(&fee["in"], "arrears") == "arrears" {
             // An end within the period is settled in the cycle that has it.
@@ -396,6 +411,8 @@ fn due_of(fee: &Value, subscription: &Value, span: TakenTime, (cycle, known): (&
             }
             continue;
         }
+
+        // A fee in advance is charged to the period's end; an early end returns the unused part.
         let is_new = (from..until).contains(&begins);
         if is_new && begins <= known {
             all.push(due(begins, last, cost(last)));

@@ -31,6 +31,8 @@ pub fn usage_lines(
         Some(id) => price["own"].is_null() && price["id"] == id,
         None => price["own"] == true && price["id"] == used.sku["id"],
     };
+
+    // Usage is converted first, because free pools count in priced units.
     for price in &prices {
         for mut pool in pools(used, |used| priced_by(used, price), &split_by(price)) {
             convert(&mut pool, price, span);
@@ -44,6 +46,8 @@ pub fn usage_lines(
             give_free(&mut pool, &number(&free["units"], "0"), sequence, &origin, &mut lines, &ALWAYS);
         }
     }
+
+    // Each price charges what the free pools left.
     for price in &prices {
         for mut pool in pools(used, |used| priced_by(used, price), &split_by(price)) {
             if is_yearly(price) {
@@ -53,6 +57,7 @@ pub fn usage_lines(
                 lines[from..].iter_mut().for_each(|line| line.ladder = Some(from));
                 continue;
             }
+
             let reached = reached_by(price, &pool, (catalogue, measured), span);
             let from = lines.len();
             if price["records"].is_object() {
@@ -64,6 +69,7 @@ pub fn usage_lines(
                 let mut pool: Pool<'_> = within.iter_mut().collect();
                 charge(&mut pool, price, span, reached, &mut lines);
             }
+
             // What ladders that follow each other made stays apart.
             if list(price, "changes").is_empty() {
                 merge(&mut lines, from);

@@ -68,6 +68,8 @@ impl Root {
         if effective <= self.first {
             return false;
         }
+
+        // The new subscriptions are compared with those in force in the cycle before.
         let (_, catalogue) = self.catalogues.last().expect("a hierarchy has a catalogue");
         let in_force = |own: &&Value| own["until"].as_str().is_none_or(|until| months(until) >= effective);
         let before = Root::governing(&self.contracts, effective - 1).filter(in_force);
@@ -76,6 +78,8 @@ impl Root {
         let same = |one: &Value, other: &Value| one["id"] == other["id"];
         let quantity = |own: &Value| exact(text(&own["quantity"], "1"));
         let goes_on = |own: &Value| own["to"].as_str().is_none_or(|to| time_of(to) > start);
+
+        // An edit must not change what a subscription cost in earlier cycles.
         let changes = |own: &Value| {
             let known = earlier.iter().find(|known| same(known, own));
             // What ends later is not known to have an end yet.
@@ -92,6 +96,8 @@ impl Root {
             let known = before.zip(known);
             !is_kept && cost(contract, own) != known.map_or_else(|| whole(0), |(before, known)| cost(before, known))
         };
+
+        // A running subscription must keep its fee, start and quantity within a period.
         let breaks = |own: &Value| {
             let Some(known) = earlier.iter().find(|known| same(known, own)) else { return false };
             let differs =
@@ -99,6 +105,7 @@ impl Root {
             let within = |own: &Value| is_within_period(catalogue, own, start);
             differs && goes_on(known) && (within(known) || within(own))
         };
+
         let begun = next.iter().filter(|own| time_of(text(&own["from"], "")) < start);
         let lost = earlier.iter().filter(|known| !next.iter().any(|own| same(known, own)));
         next.iter().any(breaks)

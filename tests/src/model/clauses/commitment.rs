@@ -78,6 +78,7 @@ pub fn shortfall(draft: &mut Draft<'_>, clause: &Value) {
             draft.post(&balance, amount);
         }
     }
+
     let id = text(&clause["id"], "");
     let next = months(draft.cycle) + 1;
     // This bill settles it, or a later one did that a correction comes after.
@@ -93,6 +94,8 @@ pub fn shortfall(draft: &mut Draft<'_>, clause: &Value) {
     if clause["waits"] == true {
         return;
     }
+
+    // The shortfall is the commitment less retired spend; marketplace spend counts only up to its share.
     let balance = |kind: &str| of_year(kind, id, begins);
     let (charged, is_part) = (of_months("shortfall", id, begins, until), until < begins + 12);
     let before = draft.used_elsewhere(&charged);
@@ -103,6 +106,8 @@ pub fn shortfall(draft: &mut Draft<'_>, clause: &Value) {
     let retired = all(&balance("retired")) - if is_part { before.clone() } else { whole(0) };
     let missing = (&committed - retired - market).max(whole(0));
     let missing = if is_by_line(draft.catalogue) { payable_of(draft.catalogue, &missing) } else { missing };
+
+    // This bill charges only the difference from what other bills have charged.
     let payer = draft.bearer(clause);
     let due = draft.charge(clause, &payer, missing - &before);
     draft.post(&charged, due.clone());
@@ -112,6 +117,7 @@ pub fn shortfall(draft: &mut Draft<'_>, clause: &Value) {
         let exchange = (draft.exchange)(&draft.items[item].member.payer);
         note_terms(draft, &[item], &charged, exchange.as_ref());
     }
+
     // What refunds have paid back of it does not come back again.
     let others = Others { earlier: draft.balances, later: draft.later, own: draft.drawn };
     let kept = refunds::kept(others, &charged, &-due.clone());
@@ -125,6 +131,8 @@ pub fn shortfall(draft: &mut Draft<'_>, clause: &Value) {
         let (service, taxes) = (id.to_owned(), taxes_of(paid, &charged));
         draft.returned.push(ReturnedCharge { payer: payer.clone(), service, amount: rest + more, taxes });
     }
+
+    // Later bills need to know what a partial year was charged and what was committed.
     if is_part {
         draft.post(&balance("retired"), due);
     }

@@ -34,6 +34,7 @@ pub fn percent_fee(draft: &mut Draft<'_>, clause: &Value) {
         base.0 += &amount;
         base.1.push((item, amount));
     }
+
     // One percentage for each account is one of all that a payer's accounts came to, and then divided.
     let is_plain = text(&clause["per"], "payer") == "account"
         && clause["tiers"].as_array().is_none_or(Vec::is_empty)
@@ -53,6 +54,8 @@ pub fn percent_fee(draft: &mut Draft<'_>, clause: &Value) {
         }
         return;
     }
+
+    // Otherwise each base goes through the tiers and meets the minimum by itself.
     for ((_, account), (base, items)) in bases {
         let mut fee = whole(0);
         let model = text(&clause["model"], "graduated");

@@ -18,6 +18,7 @@ pub(super) type Ladder = Vec<(u32, Vec<usize>)>;
 
 pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     for payer in together(draft, clause) {
+        // The slices in scope are grouped by their public ladder.
         let items = draft.chosen(clause, payer.as_deref());
         let mut slices: Vec<(String, usize, usize)> = Vec::new();
         for item in &items {
@@ -29,6 +30,8 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         let ladders = ladders(draft, &slices);
         let mut left: Vec<Exact> =
             ladders.iter().map(|ladder| ladder.iter().map(|(_, members)| units(members)).total()).collect();
+
+        // The private tiers apply to the units of all ladders together.
         let total: Exact = left.iter().total();
         let (model, bound) = (text(&clause["model"], "graduated"), text(&clause["bound"], "upper"));
         let climbed = climb(draft, clause, "units", payer.as_deref(), total.clone());
@@ -36,6 +39,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
             .into_iter()
             .map(|(part, tier)| (part, number(&list(clause, "tiers")[tier]["rate"], "0")))
             .collect();
+
         // What of each private tier meets each ladder.
         let mut met: Vec<Vec<(Exact, Exact)>> = vec![Vec::new(); ladders.len()];
         for (part, rate) in private {
@@ -48,6 +52,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         for (ladder, met) in ladders.iter().zip(met) {
             changes.extend(meet(draft, clause, ladder, met));
         }
+
         // What is raised first can be taken off then, in the order of the lines.
         changes.sort_by_key(|(slice, saved)| (*saved > whole(0), *slice));
         let item_of: BTreeMap<usize, usize> = slices.iter().map(|(_, item, slice)| (*slice, *item)).collect();
@@ -86,6 +91,7 @@ fn meet(draft: &Draft<'_>, clause: &Value, ladder: &Ladder, mut met: Vec<(Exact,
     for (_, members) in ladder {
         let weights: Vec<Exact> = members.iter().map(|slice| draft.lines[*slice].quantity.clone()).collect();
         let mut open: Exact = weights.iter().total();
+
         // The cuts of this public tier, and in each the members' units.
         let mut cuts: Vec<(Vec<Exact>, Exact)> = Vec::new();
         let mut left = weights.clone();
@@ -102,6 +108,7 @@ fn meet(draft: &Draft<'_>, clause: &Value, ladder: &Ladder, mut met: Vec<(Exact,
                 met.remove(0);
             }
         }
+
         // What each member pays for its part of each cut.
         let mut publics: Vec<Vec<Exact>> = vec![vec![whole(0); members.len()]; cuts.len()];
         for (at, slice) in members.iter().enumerate() {
@@ -116,6 +123,7 @@ fn meet(draft: &Draft<'_>, clause: &Value, ladder: &Ladder, mut met: Vec<(Exact,
                 publics[cut][at] = public;
             }
         }
+
         // Members at one public rate are compared and rounded together.
         let rates: BTreeSet<&Exact> = members.iter().map(|slice| &draft.lines[*slice].rate).collect();
         for ((own, private), publics) in cuts.iter().zip(&publics) {

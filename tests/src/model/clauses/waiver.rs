@@ -29,6 +29,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     for payer in draft.together(clause, "payer") {
         let of_payer = |item: &usize| payer.as_ref().is_none_or(|payer| draft.items[*item].member.payer == *payer);
         let items: Vec<usize> = (0..draft.items.len()).filter(of_payer).collect();
+
         // By hour, where each hour's source meets the same hour's target, else all together.
         let hourly = clause["period"] == "hour";
         let mut periods: BTreeMap<i64, BTreeMap<String, Exact>> = BTreeMap::new();
@@ -40,6 +41,8 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
                 *of_hour.entry(item.series.account.clone()).or_insert_with(|| whole(0)) += units;
             }
         }
+
+        // The target's units are waived in order of price, the most expensive first.
         let mut lots = Vec::new();
         for item in items.iter().filter(|item| in_scope(&clause["target"], &draft.items[**item])) {
             lots.extend(lots_of(draft, *item));
@@ -53,6 +56,8 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         };
         let order =
             |lot: &Lot| (-lot.price.clone(), lot.minute, -lot.size.clone(), lot.account.clone(), lot.item, lot.slice);
+
+        // Each account uses its entitlement itself first; the remainder goes to the others.
         for (hour, entitled) in periods {
             let of_period = |lot: &&mut Lot| !hourly || lot.minute / 60 == hour;
             lots.sort_by_key(order);
@@ -67,6 +72,8 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
             lots.sort_by_key(|lot| (-lot.price.clone(), lot.account.clone(), order(lot)));
             lots.iter_mut().filter(of_period).for_each(|lot| give(lot, &mut rest));
         }
+
+        // The waived units become a discount, which never exceeds the item's net amount.
         for ((item, slice), units) in taken {
             let share = number(&clause["percent"], "100") / whole(100);
             let base = rounded(&(draft.left_of(slice) * &units / &draft.lines[slice].quantity), SCALE);

@@ -1,6 +1,8 @@
 //! Bills by hand: each file in `bills/` is a catalogue, a hierarchy, perhaps a contract, usage, and the bill that an
 //! accountant would write, with the arithmetic beside it. Read by the client's own file readers, each is run through
 //! the machine and through a simulation; both must say exactly what the file says.
+//!
+//! `RECKONER_TABLE=packages` runs `bills/packages.txt` alone.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -232,5 +234,9 @@ fn every_table_is_billed_as_it_says() {
         fs::read_dir(folder).expect("bills/").map(|entry| entry.expect("a file").path()).collect();
     files.sort();
     assert!(files.len() >= 15, "only {} tables", files.len());
+    if let Ok(name) = std::env::var("RECKONER_TABLE") {
+        files.retain(|path| path.file_stem() == Path::new(&name).file_stem());
+        assert!(!files.is_empty(), "tests/bills has no table '{name}'");
+    }
     files.iter().for_each(|path| run(path));
 }

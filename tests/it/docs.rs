@@ -1,4 +1,4 @@
-//! The pages for people: README fits on one, and every link leads to a file that is there.
+//! The pages for people: README fits on one, the book has all, and what they link to or name in the sources is there.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -52,4 +52,41 @@ fn readme_is_one_page() {
         bytes <= README_BYTES_MAX,
         "README has {bytes} bytes, {README_BYTES_MAX} are a page; move the rest to docs/"
     );
+}
+
+#[test]
+fn the_book_has_every_page() {
+    let (docs, mut found) = (root().join("docs"), Vec::new());
+    pages(&docs, &mut found);
+    let summary = fs::read_to_string(docs.join("SUMMARY.md")).expect("the book has a summary");
+    found.retain(|page| !links(&summary).chain(["SUMMARY.md"]).any(|file| docs.join(file) == *page));
+    assert!(found.is_empty(), "add to docs/SUMMARY.md: {found:?}");
+}
+
+/// A page names a file from the root of the workspace. A `function()` belongs to the file before it on its line.
+#[test]
+fn files_and_functions_named_inside_exist() {
+    let (mut found, mut missing, mut functions) = (Vec::new(), Vec::new(), 0);
+    pages(&root().join("docs/inside"), &mut found);
+    for page in &found {
+        for (at, line) in fs::read_to_string(page).expect("a page is text").lines().enumerate() {
+            let mut source = String::new();
+            for name in line.split('`').skip(1).step_by(2).filter(|name| !name.contains(' ')) {
+                let exists = if let Some(function) = name.strip_suffix("()") {
+                    functions += 1;
+                    ['(', '<'].iter().any(|next| source.contains(&format!("fn {function}{next}")))
+                } else if name.contains('/') || name.ends_with(".rs") {
+                    source = fs::read_to_string(root().join(name)).unwrap_or_default();
+                    root().join(name).exists()
+                } else {
+                    continue;
+                };
+                if !exists {
+                    missing.push(format!("{}:{}: {name}", page.display(), at + 1));
+                }
+            }
+        }
+    }
+    assert!(functions > 20, "only {functions} functions found; the reading is broken");
+    assert!(missing.is_empty(), "not in the sources:\n  {}", missing.join("\n  "));
 }

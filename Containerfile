@@ -1,0 +1,16 @@
+# Builds the binary without Rust on the host. docs/start/install.md says how to run the image.
+FROM rust:1.95-bookworm AS build
+WORKDIR /src
+COPY . .
+RUN cargo install --locked --path node --root /out
+
+FROM debian:bookworm-slim
+RUN useradd --uid 10001 reckoner && install -d -o reckoner -g reckoner /data
+COPY --from=build /out/bin/reckoner /usr/local/bin/reckoner
+USER reckoner
+WORKDIR /data
+VOLUME /data
+EXPOSE 7400
+ENTRYPOINT ["reckoner"]
+# Serving beyond loopback needs --insecure. The operator decides that, not the image.
+CMD ["--help"]

@@ -59,7 +59,7 @@ pub const BUGS: &[InjectedBug] = &[
     InjectedBug {
         name: "a shortfall is charged again by a later contract version",
         change: |run, _| {
-            let charged = run.source.balances.clone().into_iter().filter(|(key, _)| key.kind == BalanceKind::Shortfall);
+            let charged = cycles(run).posted().into_iter().filter(|(key, _)| key.kind == BalanceKind::Shortfall);
             for (key, amount) in charged {
                 let mut retired = run.source.balances.iter_mut().filter(|(own, _)| own.kind == BalanceKind::Retired);
                 if let Some((_, retired)) = retired.find(|(own, _)| own.of == key.of && own.period != key.period) {

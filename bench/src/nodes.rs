@@ -15,7 +15,7 @@ use tracing_subscriber::EnvFilter;
 pub const NODE: &str = "node";
 
 /// A node that was started again is up to date within this.
-pub const RETURN_MAX: Duration = Duration::from_secs(300);
+pub const RETURN_MAX: Duration = Duration::from_secs(900);
 
 /// Runs a node until it is killed or told to stop by a signal. The first line on standard output names its address;
 /// what `RUST_LOG` asks for goes to standard error.

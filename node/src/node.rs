@@ -417,6 +417,7 @@ fn share(
         cluster_time: ClusterTime::new(environment.trusts_own_clock),
         workers: environment.workers,
         fold_turns: crate::base::workers::FoldTurns::default(),
+        backfill_turns: tokio::sync::Semaphore::new(crate::drive::backfill::TURNS),
         machine: environment.machine,
         draws: Draws::new(environment.seed),
         fatal_error: environment.fatal_error,

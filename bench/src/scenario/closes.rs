@@ -14,7 +14,7 @@ use reckoner_shard::base::time::CycleId;
 
 use super::ingest::{apply, define};
 use super::rejoin::config;
-use crate::nodes::{Process, settled};
+use crate::nodes::{Process, in_place};
 use crate::process;
 use crate::report::{self, CloseRun, YearsRun};
 use crate::workload::Shape;
@@ -123,6 +123,7 @@ pub async fn close(hierarchies: u32, counters: u32) -> Result<CloseRun> {
 
 /// Closes many months of `customers`, and measures what a node costs after one and after all of them.
 pub async fn years(customers: u32, months: u32) -> Result<YearsRun> {
+    ensure!(months >= 2, "two months are needed at least");
     let last: CycleId = FIRST.parse()?;
     let first = (1..months).fold(last, |cycle, _| cycle.previous());
     let folder = tempfile::tempdir()?;
@@ -139,11 +140,15 @@ pub async fn years(customers: u32, months: u32) -> Result<YearsRun> {
         fill(&client, &shape, customers, cycle).await?;
         close_all(&client, cycle, customers).await?;
         cycle = cycle.next();
-        if month == 1 || month == months {
-            costs.push(costs_of(&mut node).await?);
-        }
-        if month % 12 == 0 {
-            eprintln!("{month} of {months} months are closed");
+        if month == 1 || month == months || month % 12 == 0 {
+            let own = costs_of(&mut node).await?;
+            eprintln!(
+                "{month} of {months} months: start {:.1?}, {} files, {} MiB",
+                own.start,
+                own.files,
+                own.memory >> 20
+            );
+            costs.push(own);
         }
     }
 
@@ -152,10 +157,10 @@ pub async fn years(customers: u32, months: u32) -> Result<YearsRun> {
     let begin = Instant::now();
     let _second = Process::start(folder.path().join("second"), "127.0.0.1:0", std::slice::from_ref(&node.address))?;
     let client = Client::connect(std::slice::from_ref(&node.address), config()).await?;
-    settled(&client, 2).await?;
+    in_place(&client, 2).await?;
     let join = begin.elapsed();
 
-    let [once, after] = <[Costs; 2]>::try_from(costs).map_err(|_| anyhow::anyhow!("two months are needed at least"))?;
+    let (once, after) = (&costs[0], &costs[costs.len() - 1]);
     Ok(YearsRun {
         scenario: "years".to_owned(),
         customers,
@@ -186,7 +191,7 @@ async fn costs_of(node: &mut Process) -> Result<Costs> {
     let begin = Instant::now();
     node.again(&[])?;
     let client = Client::connect(std::slice::from_ref(&node.address), config()).await?;
-    settled(&client, 1).await?;
+    in_place(&client, 1).await?;
     let start = begin.elapsed();
     tokio::time::sleep(PAGES_RETURN).await;
     Ok(Costs { start, files: node.files_open()?, memory: node.memory_bytes()? })

@@ -162,6 +162,12 @@ fn claim(folder: &Path, cluster: &str) -> Result<File, Error> {
         Err(TryLockError::Error(error)) => return Err(io(error)),
     }
 
+    // Another one may have ended between the look and the lock.
+    if folder.join(MANIFEST).exists() {
+        std::fs::remove_file(&path).map_err(io)?;
+        return Err(Error::invalid(format!("{shown} holds a backup; name another directory")));
+    }
+
     // The backup starts afresh: old parts are removed, and the marker names the cluster durably.
     for name in names.iter().filter(|name| *name != UNFINISHED) {
         let part = folder.join(name);

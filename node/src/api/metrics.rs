@@ -156,7 +156,7 @@ fn describe() {
     describe_gauge!(BEHIND, "on the leader: entries that a member's log is behind, by its node");
     describe_gauge!(
         BILLS_WAITING,
-        "on the leader: closed cycles and claims of hierarchies whose bills are not made yet"
+        "on the leader: closed cycles and billing runs of hierarchies whose bills are not made yet"
     );
     describe_gauge!(BILLS_WAITING_SECONDS, Unit::Seconds, "how long the oldest of them waits");
     describe_gauge!(BILLS_MISSING, "bills and archives that a shard names and this node's disk lacks");

@@ -14,6 +14,9 @@ use crate::replica::completeness::{Completeness, Search};
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
 
+/// Shards that go through a month at a time: one can fetch while the other writes.
+pub const TURNS: usize = 2;
+
 /// Between two searches for what no node had, at first and at most.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -54,6 +57,8 @@ async fn look(context: &Arc<Context>, shard: &Shard, search: Search) -> Result<u
     let cycles = workers::run(context.workers.as_ref(), move || view.billed_cycles()).await;
     let mut lost = 0;
     for cycle in cycles.map_err(|lost| lost.to_string())? {
+        // Turns are never closed.
+        let _turn = context.backfill_turns.acquire().await;
         let begun = Instant::now();
         let view = shard.view(None).await.map_err(closed)?.view;
         let NamedContents { ids, lost_pages } = named(context, &view, cycle).await?;

@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use reckoner_client::client::Client;
 use reckoner_raft::host::Host;
 use reckoner_raft::machine::Workers;
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use super::check_results::AllChecks;
@@ -58,6 +59,8 @@ pub struct Resources {
     pub workers: Arc<dyn Workers>,
     /// Who may fold bills now.
     pub fold_turns: FoldTurns,
+    /// Who may go through a month of bills now. Shards take turns, so that they stay in the same few files.
+    pub backfill_turns: Semaphore,
     /// The newest version of the shards' machine that this node supports.
     pub machine: u32,
     pub draws: Draws,

@@ -20,7 +20,7 @@ use super::packs::PackStore;
 
 /// Files that are open at a time: the month that is closed, its corrections, and what readers look up. So memory does
 /// not grow with the months that are kept.
-const OPEN_MAX: usize = 4;
+const OPEN_MAX: usize = 8;
 
 /// Contents of closed cycles. Methods may block.
 pub trait BillStore: Send + Sync + 'static {

@@ -1,5 +1,5 @@
 //! The kinds of bills (BILLING.md section 2.11 and decision 16): what makes a bill, and what of a fold is on it. How
-//! claims come to be lives in `billing_run.rs`; how lines are chosen, in `choose.rs` and `refund.rs`.
+//! runs come to be lives in `billing_run.rs`; how lines are chosen, in `choose.rs` and `refund.rs`.
 
 use crate::base::id::AccountId;
 use crate::base::money::Money;

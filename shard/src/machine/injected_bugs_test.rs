@@ -22,7 +22,7 @@ const BUDGET: usize = 60;
 type Change = fn(&mut SlotPart);
 
 /// What slots hold, changed on its way, under a manifest that fits.
-fn changed(chunks: &[Vec<u8>], manifest_of_all: MigrationManifest, change: Change) -> (Vec<u8>, MigrationManifest) {
+fn changed(chunks: &[Vec<u8>], original: MigrationManifest, change: Change) -> (Vec<u8>, MigrationManifest) {
     let (all, mut bytes) = (chunks.concat(), Vec::new());
     let mut rest = all.as_slice();
     while let Some((head, behind)) = rest.split_first_chunk::<6>() {
@@ -36,7 +36,7 @@ fn changed(chunks: &[Vec<u8>], manifest_of_all: MigrationManifest, change: Chang
         bytes.extend_from_slice(&part);
         rest = behind;
     }
-    let manifest = MigrationManifest { hash: *blake3::hash(&bytes).as_bytes(), ..manifest_of_all };
+    let manifest = MigrationManifest { hash: *blake3::hash(&bytes).as_bytes(), ..original };
     (bytes, manifest)
 }
 
@@ -44,8 +44,8 @@ fn changed(chunks: &[Vec<u8>], manifest_of_all: MigrationManifest, change: Chang
 fn carry(from: &mut TestShard, to: &mut TestShard, change: Change) {
     let (id, slots) = (1, SlotRange { first: 0, last: SLOTS - 1 });
     from.ok(Command::FreezeSlots { id, slots });
-    let (chunks, manifest_of_all) = from.state.view().pack_slots(slots).unwrap();
-    let (chunk, manifest) = changed(&chunks, manifest_of_all, change);
+    let (chunks, original) = from.state.view().pack_slots(slots).unwrap();
+    let (chunk, manifest) = changed(&chunks, original, change);
     to.ok(Command::ImportSlots { id, slots, at: 0, chunk });
     to.ok(Command::VerifySlots { id, slots, manifest });
     to.ok(Command::FinishMigration { id, slots, epoch: Some(2) });

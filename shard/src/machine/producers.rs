@@ -58,7 +58,7 @@ impl State {
         let turns = before.0 / LOOK_EVERY + 1..=self.stamp.0 / LOOK_EVERY;
         for turn in turns.rev().take(usize::from(SLOTS)) {
             let slot = Slot((turn % i64::from(SLOTS)) as u16);
-            // A slot that leaves is copied as it was manifest_of_all.
+            // A slot that leaves is copied as it was verified.
             if self.check_owned(slot).is_err() {
                 continue;
             }

@@ -1,4 +1,4 @@
-//! Slots on their way between shards. A slot is frozen where it leaves, its bytes are staged and manifest_of_all where
+//! Slots on their way between shards. A slot is frozen where it leaves, its bytes are staged and verified where
 //! it goes, and then the meta group decides: both shards settle by that alone. Who carries bytes and asks for the
 //! decision is the node's matter.
 //!
@@ -105,7 +105,7 @@ fn numbers(slots: SlotRange) -> std::ops::RangeInclusive<u16> {
 }
 
 impl State {
-    /// What slots that have come hold; `None` where there are none of that move, or they are not manifest_of_all.
+    /// What slots that have come hold; `None` where there are none of that move, or they are not verified.
     pub fn arrived(&self, id: u64) -> Option<View> {
         let slots = self.migrations.arriving.get(&id).filter(|arriving| arriving.manifest.is_some())?;
         let slots = slots_of(slots).ok()?;
@@ -176,7 +176,7 @@ impl State {
             Some(known) if (known.hash, &known.catalogues) == (manifest.hash, &manifest.catalogues) => {
                 return Ok(Done::Unchanged);
             }
-            Some(_) => return conflict(format!("move {id} is manifest_of_all with other content")),
+            Some(_) => return conflict(format!("move {id} is verified with other content")),
             None => (),
         }
 

@@ -212,26 +212,26 @@ fn only_what_left_is_taken_in() {
     from.ok(freeze(3));
     let (chunks, manifest) = packed(&mut from).unwrap();
     let stage = |at, chunk: &[u8]| Command::ImportSlots { id: 3, slots: slots(), at, chunk: chunk.to_vec() };
-    let manifest_of_all =
+    let verified =
         |manifest: &MigrationManifest| Command::VerifySlots { id: 3, slots: slots(), manifest: manifest.clone() };
     let mut spoilt = chunks[0].clone();
     spoilt[20] ^= 1;
     assert_eq!(to.command(stage(1, &chunks[0])), Err(Reason::OutOfOrder));
-    assert_eq!(to.command(manifest_of_all(&manifest)), Err(Reason::OutOfOrder), "nothing came");
+    assert_eq!(to.command(verified(&manifest)), Err(Reason::OutOfOrder), "nothing came");
     to.ok(stage(0, &spoilt));
-    assert_eq!(to.command(manifest_of_all(&manifest)), Err(Reason::OutOfOrder), "other bytes");
+    assert_eq!(to.command(verified(&manifest)), Err(Reason::OutOfOrder), "other bytes");
     // With a hash of its own the damage still shows.
     to.ok(stage(0, &spoilt));
     let own = MigrationManifest { hash: *blake3::hash(&spoilt).as_bytes(), ..manifest.clone() };
-    assert_eq!(to.command(manifest_of_all(&own)), Err(Reason::OutOfOrder), "a damaged part");
-    assert_eq!(to.command(settle(3, Some(2))), Err(Reason::VersionConflict), "not manifest_of_all");
+    assert_eq!(to.command(verified(&own)), Err(Reason::OutOfOrder), "a damaged part");
+    assert_eq!(to.command(settle(3, Some(2))), Err(Reason::VersionConflict), "not verified");
     to.ok(stage(0, &chunks[0]));
     let mut newer = manifest.clone();
     newer.catalogues[0].1[0].version = 2;
-    assert_eq!(to.command(manifest_of_all(&newer)), Err(Reason::VersionConflict), "another catalogue version");
-    to.ok(manifest_of_all(&manifest));
-    assert_eq!(to.command(manifest_of_all(&newer)), Err(Reason::VersionConflict), "it was manifest_of_all otherwise");
-    assert_eq!(from.command(manifest_of_all(&manifest)), Err(Reason::VersionConflict), "it is there already");
+    assert_eq!(to.command(verified(&newer)), Err(Reason::VersionConflict), "another catalogue version");
+    to.ok(verified(&manifest));
+    assert_eq!(to.command(verified(&newer)), Err(Reason::VersionConflict), "it was verified otherwise");
+    assert_eq!(from.command(verified(&manifest)), Err(Reason::VersionConflict), "it is there already");
     assert_eq!(from.command(stage(0, &chunks[0])), Err(Reason::VersionConflict), "it is there already");
     // A source that was never asked to freeze lets nothing go.
     assert_eq!(from.command(settle(4, None)), Err(Reason::VersionConflict));

@@ -17,7 +17,7 @@ use crate::host::Host;
 use crate::incoming_snapshots::Transfer;
 use crate::machine::on_worker;
 use crate::refused_call::RefusedCall;
-use crate::store::snapshot::{SnapshotWriter, StoredSnapshot};
+use crate::store::snapshot::StoredSnapshot;
 use crate::types::{GroupId, NodeId, Vote};
 use crate::wire;
 use crate::wire::proto::peer_reply::Answer;

@@ -3,7 +3,6 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::ShardId;
 use tokio::time::{Instant, sleep, timeout};

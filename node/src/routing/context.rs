@@ -11,7 +11,6 @@ use reckoner_shard::base::id::ShardId;
 use crate::peers::resources::Resources;
 use crate::replica::registry::ReplicaRegistry;
 use crate::replica::shard::Shard;
-use crate::store::blobs::BlobStore;
 
 /// A node's resources and shards. It stands wherever resources alone are asked for.
 pub struct Context {

@@ -28,7 +28,7 @@ use crate::base::time::CycleId;
 use crate::base::wide::power_of_ten;
 use crate::base::work::{CHECK_STEPS_MAX, Work};
 use crate::pricing::catalogue::{Catalogue, Meter, Sku};
-use crate::pricing::document::{Aggregation, Bucket};
+use crate::pricing::document::Bucket;
 use crate::pricing::ladders::{number, rate, units};
 use crate::pricing::limits::{BOUND_MAX, CLAUSES_MAX, TIERS_MAX};
 use crate::pricing::order::check_order;
@@ -551,7 +551,7 @@ impl Compiler<'_> {
     fn keeps_hours(&mut self, id: &str, scope: &Scope, place: &DocumentPath) {
         let Some(catalogue) = self.catalogue else { return };
         let is_coarse = |meter: &Meter| {
-            let sums = matches!(meter.aggregation, Aggregation::Sum | Aggregation::Count);
+            let sums = meter.aggregation.rules().is_additive;
             !sums || !matches!(meter.bucket, Bucket::Hour | Bucket::FiveMinutes)
         };
         if let Some((meter, _)) = scope.reach(catalogue, self.work).find(|(meter, _)| is_coarse(meter)) {

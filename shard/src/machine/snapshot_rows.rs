@@ -13,7 +13,8 @@ use super::wire_values::{
 use crate::account::document::{Close, Grace, Interim};
 use crate::account::tree::{AccountParts, Hierarchy, Parts, TermParts};
 use crate::base::id::{CatalogueName, Currency, GroupName, MeterId};
-use crate::pricing::document::{Aggregation, Bucket, LevelDocument, LevelRecords, LevelWeigh};
+use crate::pricing::aggregation::AGGREGATIONS;
+use crate::pricing::document::{Bucket, LevelDocument, LevelRecords, LevelWeigh};
 use crate::usage::counter::SideCell;
 use crate::usage::deduplication::Producer;
 use crate::usage::numbers::{NumberRange, Numbers};
@@ -111,15 +112,7 @@ pub(super) fn meter_to_wire(meter: &MeterRow) -> wire_state::Meter {
             Bucket::Hour => 2,
             Bucket::FiveMinutes => 3,
         },
-        aggregation: match meter.aggregation {
-            Aggregation::Sum => 0,
-            Aggregation::Count => 1,
-            Aggregation::Maximum => 2,
-            Aggregation::Latest => 3,
-            Aggregation::Unique => 4,
-            Aggregation::Level => 5,
-            Aggregation::Percentile95 => 6,
-        },
+        aggregation: meter.aggregation as u32,
         since: meter.since,
         ceiling: meter.ceiling.to_le_bytes().to_vec(),
         level: u32::from(meter.level.records == LevelRecords::Change)
@@ -143,15 +136,9 @@ pub(super) fn meter_from_wire(meter: &wire_state::Meter) -> Result<MeterRow, Str
             3 => Bucket::FiveMinutes,
             bucket => return Err(format!("bucket {bucket} is unknown")),
         },
-        aggregation: match meter.aggregation {
-            0 => Aggregation::Sum,
-            1 => Aggregation::Count,
-            2 => Aggregation::Maximum,
-            3 => Aggregation::Latest,
-            4 => Aggregation::Unique,
-            5 => Aggregation::Level,
-            6 => Aggregation::Percentile95,
-            aggregation => return Err(format!("aggregation {aggregation} is unknown")),
+        aggregation: match AGGREGATIONS.get(meter.aggregation as usize) {
+            Some(rules) => rules.aggregation,
+            None => return Err(format!("aggregation {} is unknown", meter.aggregation)),
         },
         level: LevelDocument {
             records: match meter.level {

@@ -98,14 +98,8 @@ pub fn check_correction(
     meter: &str,
     corrects: bool,
 ) -> Result<(), Refusal> {
-    let keeps = match aggregation {
-        Aggregation::Sum if keeps_records => "each record",
-        Aggregation::Sum | Aggregation::Count | Aggregation::Unique | Aggregation::Percentile95 => return Ok(()),
-        Aggregation::Maximum => "the highest quantity",
-        Aggregation::Latest => "the latest quantity",
-        Aggregation::Level => "a level",
-    };
-    if corrects {
+    let of_records = (aggregation == Aggregation::Sum && keeps_records).then_some("each record");
+    if let Some(keeps) = aggregation.rules().irreversible.or(of_records).filter(|_| corrects) {
         let detail = format!("meter {meter} keeps {keeps}, from which no record can be taken back; leave corrects out");
         return Err(Refusal::new(Reason::InvalidValue, detail));
     }
@@ -583,6 +577,6 @@ fn word(value: &impl serde::Serialize) -> String {
 
 /// The scale that a meter's document means: a number of things has no decimals.
 pub fn meter_scale(meter: &MeterDocument) -> u32 {
-    let is_number = matches!(meter.aggregation, Aggregation::Count | Aggregation::Unique);
+    let is_number = meter.aggregation.rules().is_count;
     meter.scale.unwrap_or(if is_number { 0 } else { SCALE })
 }

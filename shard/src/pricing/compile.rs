@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::aggregation::AggregationRules;
 use super::catalogue::{
     Catalogue, Convert, Lookup, Meter, MeterIndex, PoolIndex, Price, PriceIndex, RoundingRule, SeriesPattern, Sku,
     SkuIndex, meter_scale,
@@ -258,7 +259,7 @@ impl Compiler<'_> {
                     "state 0 to 12",
                 );
             }
-            let is_number = matches!(meter.aggregation, Aggregation::Count | Aggregation::Unique);
+            let is_number = meter.aggregation.rules().is_count;
             if is_number && scale != 0 {
                 self.problems.error(
                     &place.key("scale"),
@@ -320,31 +321,10 @@ impl Compiler<'_> {
     /// What an aggregation asks of its meter.
     fn aggregation(&mut self, meter: &MeterDocument, place: &DocumentPath) {
         let id = &meter.id;
-        let word = match meter.aggregation {
-            Aggregation::Sum => "sum",
-            Aggregation::Count => "count",
-            Aggregation::Maximum => "maximum",
-            Aggregation::Latest => "latest",
-            Aggregation::Unique => "unique",
-            Aggregation::Level => "level",
-            Aggregation::Percentile95 => "percentile_95",
-        };
+        let AggregationRules { name: word, buckets: (allowed, buckets), .. } = meter.aggregation.rules();
 
         // Each aggregation supports only some buckets.
-        let is_percentile = meter.aggregation == Aggregation::Percentile95;
-        let buckets = match meter.aggregation {
-            Aggregation::Sum | Aggregation::Count | Aggregation::Maximum => "month, day or hour",
-            Aggregation::Latest | Aggregation::Unique | Aggregation::Level => "month",
-            Aggregation::Percentile95 => "hour or five_minutes",
-        };
-        let is_whole = matches!(meter.aggregation, Aggregation::Latest | Aggregation::Unique | Aggregation::Level);
-        let fits = match meter.bucket {
-            Bucket::Month => !is_percentile,
-            Bucket::Day => !is_percentile && !is_whole,
-            Bucket::Hour => !is_whole,
-            Bucket::FiveMinutes => is_percentile,
-        };
-        if !fits {
+        if !allowed.contains(&meter.bucket) {
             self.problems.error(
                 &place.key("bucket"),
                 format!("meter {id} is of aggregation {word}, which keeps {buckets}"),

@@ -66,9 +66,7 @@ impl Compiler<'_> {
     /// Attribution by SEQUENCE orders lots by time, so the meters must keep it.
     pub(super) fn sequences(&mut self, meters: &[Meter], skus: &[Sku], catalogue: &Catalogue) {
         let mut told = BTreeSet::new();
-        let has_lots = |meter: &&Meter| {
-            meter.bucket != Bucket::Month && matches!(meter.aggregation, Aggregation::Sum | Aggregation::Count)
-        };
+        let has_lots = |meter: &&Meter| meter.bucket != Bucket::Month && meter.aggregation.rules().is_additive;
         for meter in meters.iter().filter(|meter| !has_lots(meter)) {
             for index in &meter.skus {
                 let sku = &skus[index.0 as usize];
@@ -230,8 +228,7 @@ impl Compiler<'_> {
     pub(super) fn changing(&mut self, meters: &[Meter], skus: &[Sku], prices: &[Price]) {
         let mut told = BTreeSet::new();
         for meter in meters {
-            let tells = matches!(meter.bucket, Bucket::Day | Bucket::Hour)
-                && matches!(meter.aggregation, Aggregation::Sum | Aggregation::Count);
+            let tells = matches!(meter.bucket, Bucket::Day | Bucket::Hour) && meter.aggregation.rules().is_additive;
             for index in meter.skus.iter().filter(|_| !tells) {
                 let number = skus[index.0 as usize].price.0 as usize;
                 if !prices[number].changes.is_empty() && told.insert((number, meter.id.clone())) {

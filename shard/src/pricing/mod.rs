@@ -2,6 +2,7 @@
 //! A hierarchy's own terms live in `contract`; who pays which part of a shared ladder in `billing`.
 
 pub mod active;
+pub mod aggregation;
 pub mod catalogue;
 pub mod compile;
 mod compile_price;

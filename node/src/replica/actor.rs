@@ -488,7 +488,7 @@ impl Frozen for FrozenShard {
     }
 }
 
-/// A fault that a test plants: the machine panics at the first entry with these bytes.
+/// A fault that a test injects: the machine panics at the first entry with these bytes.
 #[cfg(test)]
 pub mod fault {
     use std::sync::atomic::{AtomicBool, Ordering};
@@ -499,7 +499,7 @@ pub mod fault {
 
     pub fn meet(entry: &[u8]) {
         let is_it = entry.windows(NAME.len()).any(|bytes| bytes == NAME.as_bytes());
-        assert!(!is_it || IS_MET.swap(true, Ordering::SeqCst), "a fault was planted");
+        assert!(!is_it || IS_MET.swap(true, Ordering::SeqCst), "a fault was injected");
     }
 
     pub fn is_met() -> bool {

@@ -64,7 +64,7 @@ impl State {
         #[cfg(test)]
         let work = |state: &mut State| {
             let done = work(state);
-            assert!(!state.fault.is_some_and(|is_met| is_met(state)), "a fault was planted");
+            assert!(!state.fault.is_some_and(|is_met| is_met(state)), "a fault was injected");
             done
         };
         match self.undone {

@@ -81,7 +81,7 @@ fn usage_that_panics_halts_its_hierarchy_alone() {
     let Outcome::Usage(verdict) = outcome else { panic!("usage comes back as usage") };
     let told = [0, 1, 2].map(|segment| words(&verdict, segment, 1));
     assert_eq!(told, ["1 accepted", "whole: HIERARCHY_HALTED", "1 accepted"]);
-    assert_eq!(undone, [UndonePart { roots: vec![account("acme")], panic: "a fault was planted".to_owned() }]);
+    assert_eq!(undone, [UndonePart { roots: vec![account("acme")], panic: "a fault was injected".to_owned() }]);
     assert_eq!(kit.state.view().halted(), [(slot_of("acme"), account("acme"), kit.index)]);
 
     // What it had can be read; it takes nothing, and nothing of it is due.

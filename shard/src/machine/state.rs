@@ -398,7 +398,7 @@ pub struct State {
     pub(super) migrations: Arc<SlotMigrations>,
     /// While an entry is applied part by part: what was undone. Not part of the state proper.
     pub(super) undone: Option<Vec<UndonePart>>,
-    /// A fault that a test plants: after a part of an entry that makes this true the machine panics.
+    /// A fault that a test injects: after a part of an entry that makes this true the machine panics.
     #[cfg(test)]
     pub(super) fault: Option<fn(&State) -> bool>,
     /// Slot and root number with which the next look at what is due begins. Not part of the state proper.

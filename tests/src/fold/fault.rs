@@ -11,7 +11,7 @@ use crate::compare::ComparedBills;
 pub struct Fault {
     pub name: &'static str,
     /// The wrong bills of a case; `None` where the fault can change nothing in it.
-    pub plant: fn(&Case) -> Option<ComparedBills>,
+    pub inject: fn(&Case) -> Option<ComparedBills>,
 }
 
 /// A fault that is a change of the documents or the usage; false where there is nothing to change.
@@ -19,7 +19,7 @@ macro_rules! mutated {
     ($name:literal, $change:expr) => {
         Fault {
             name: $name,
-            plant: |case| {
+            inject: |case| {
                 let mut wrong = case.clone();
                 let change: fn(&mut Case) -> bool = $change;
                 if change(&mut wrong) { wrong.shown().ok() } else { None }

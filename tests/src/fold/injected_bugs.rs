@@ -57,7 +57,7 @@ pub const FAULTS: &[Fault] = &[
         }
         package
     })),
-    Fault { name: "a division's remainder dropped", plant: remainder_dropped },
+    Fault { name: "a division's remainder dropped", inject: remainder_dropped },
     mutated!("free units counted by the ladder", |case| each(case, "prices", free_units_counted)),
     mutated!("free units forgotten", |case| each(case, "prices", |price| remove(price, "free_units"))),
     mutated!("a free pool's units given twice", |case| each(case, "pools", |pool| {
@@ -186,7 +186,7 @@ pub const FAULTS: &[Fault] = &[
             remove(clause, "may_raise");
         });
     })),
-    Fault { name: "percent of list instead of net", plant: percent_of_list },
+    Fault { name: "percent of list instead of net", inject: percent_of_list },
     mutated!("linked accounts billed to the first payer", |case| members(case, "payer")),
     mutated!("billing groups forgotten", |case| members(case, "group")),
     mutated!("waivers before rates", |case| {
@@ -458,7 +458,7 @@ const RARE: &[&str] = &[
 ];
 const RARE_TIMES: u64 = 15;
 
-/// Plants every fault in case after case, from `from` on, until its bills differ from the model's.
+/// Injects every fault in case after case, from `from` on, until its bills differ from the model's.
 pub fn run(from: u64, cases_max: u64) -> Vec<BugReport> {
     let faults: Vec<&Fault> =
         FAULTS.iter().chain(injected_charge_bugs::FAULTS).chain(injected_measure_bugs::FAULTS).collect();
@@ -474,7 +474,7 @@ pub fn run(from: u64, cases_max: u64) -> Vec<BugReport> {
         // The model answers once a case, and only where a fault changes anything.
         let (case, wanted) = (Case::draw(from + drawn), OnceCell::new());
         open.retain(|fault| {
-            let Some(wrong) = (faults[*fault].plant)(&case) else { return true };
+            let Some(wrong) = (faults[*fault].inject)(&case) else { return true };
             let Some(why) = wrong.difference(wanted.get_or_init(|| case.wanted())) else { return true };
             caught[*fault] = BugReport { name: faults[*fault].name, after: Some(drawn + 1), why };
             false

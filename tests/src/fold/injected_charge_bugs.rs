@@ -76,7 +76,7 @@ pub const FAULTS: &[Fault] = &[
         }
         once
     })),
-    Fault { name: "what is unused of a fee not taken back", plant: not_taken_back },
+    Fault { name: "what is unused of a fee not taken back", inject: not_taken_back },
     mutated!("a quantity that changes: what follows forgotten", |case| subscriptions(case, |all| {
         let ends: Vec<(Value, Value)> = all.iter().map(|own| (own["fee"].clone(), own["to"].clone())).collect();
         let follows = |own: &Value| ends.contains(&(own["fee"].clone(), own["from"].clone()));
@@ -224,7 +224,7 @@ pub const FAULTS: &[Fault] = &[
     mutated!("shortfalls on the bill of the close", |case| mechanism(case, "commitment", |clause| {
         remove(clause, "own_bill")
     })),
-    Fault { name: "converted line by line", plant: by_line },
+    Fault { name: "converted line by line", inject: by_line },
     mutated!("the rate of the next month", |case| {
         let until = start_of(case.cycle + 1) + DAY;
         rate_until(case, until)
@@ -262,9 +262,9 @@ pub const FAULTS: &[Fault] = &[
             clauses.len() < before
         })
     }),
-    Fault { name: "groups as of the cycle's first day", plant: |case| without_amendment(case, true) },
-    Fault { name: "groups as of the next cycle", plant: |case| without_amendment(case, false) },
-    Fault { name: "a group's ladders shared with the family", plant: all_in_one_group },
+    Fault { name: "groups as of the cycle's first day", inject: |case| without_amendment(case, true) },
+    Fault { name: "groups as of the next cycle", inject: |case| without_amendment(case, false) },
+    Fault { name: "a group's ladders shared with the family", inject: all_in_one_group },
     mutated!("the widest rule of a group wins", |case| each_group(case, |own| {
         let rules = own["rules"].as_array_mut().expect("a list");
         let narrow = rules.iter().position(|rule| rule["scope"]["sku"].is_string());

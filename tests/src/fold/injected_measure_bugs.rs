@@ -205,7 +205,7 @@ pub const FAULTS: &[Fault] = &[
         };
         changes.map(late).fold(false, |any, changed| any | changed)
     })),
-    Fault { name: "pools begin anew where a price changes", plant: pools_anew },
+    Fault { name: "pools begin anew where a price changes", inject: pools_anew },
     mutated!("a ladder climbed by the mean level", |case| each(case, "prices", |price| remove(price, "prorate"))),
 ];
 

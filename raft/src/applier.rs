@@ -319,7 +319,7 @@ pub(crate) fn write_view(
     manifest.position = view.applied.as_ref().map(wire::position_out);
     manifest.membership_position = view.members.log_id().as_ref().map(wire::position_out);
     manifest.membership = Some(wire::members_out(view.members.membership()));
-    let stored = writer.seal(manifest)?;
+    let stored = writer.finish(manifest)?;
     store.adopt(group, &stored)?;
     Ok(stored)
 }

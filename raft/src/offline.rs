@@ -239,8 +239,8 @@ pub fn found_from(
         byte_count,
         digest,
     };
-    let sealed = writer.seal(manifest)?;
-    snapshots.adopt(group, &sealed)?;
+    let finished = writer.finish(manifest)?;
+    snapshots.adopt(group, &finished)?;
 
     // The log begins behind the image, in a term that nobody has voted in.
     let mark = wire::record_out(journal.formats(), &at);

@@ -187,7 +187,7 @@ impl Host {
     }
 
     async fn end_snapshot(&self, group: &Group, number: u64) -> Result<Answer, RefusedCall> {
-        let (vote, stored) = self.seal_transfer(group.id(), number).await?;
+        let (vote, stored) = self.finish_transfer(group.id(), number).await?;
         let snapshot = snapshot_of(stored)?;
         let answer = group.inner.raft.install_full_snapshot(vote, snapshot).await?;
         Ok(Answer::SnapshotInstalled(proto::SnapshotInstalled { vote: Some(wire::vote_out(&answer.vote)) }))
@@ -195,7 +195,7 @@ impl Host {
 
     /// The same for a group that is closed until its state is here: whoever opens it next goes on from the snapshot.
     async fn end_awaited(&self, group: GroupId, number: u64) -> Result<Answer, RefusedCall> {
-        let (vote, stored) = self.seal_transfer(group, number).await?;
+        let (vote, stored) = self.finish_transfer(group, number).await?;
         let snapshots = self.inner.config.snapshots.clone();
         on_worker(self.inner.config.workers.as_ref(), move || snapshots.adopt(group, &stored)).await?;
         self.inner.pending_snapshots.came(group);
@@ -203,12 +203,16 @@ impl Host {
     }
 
     /// Makes a transfer a complete snapshot.
-    async fn seal_transfer(&self, group: GroupId, number: u64) -> Result<(Vote, Arc<dyn StoredSnapshot>), RefusedCall> {
+    async fn finish_transfer(
+        &self,
+        group: GroupId,
+        number: u64,
+    ) -> Result<(Vote, Arc<dyn StoredSnapshot>), RefusedCall> {
         let transfer = self.inner.transfers.take(group, number)?;
         self.inner.transfers.end(group);
         let config = &self.inner.config;
         let vote = transfer.vote;
-        let stored = on_worker(config.workers.as_ref(), move || transfer.writer.seal(transfer.manifest)).await?;
+        let stored = on_worker(config.workers.as_ref(), move || transfer.writer.finish(transfer.manifest)).await?;
         Ok((vote, stored))
     }
 }

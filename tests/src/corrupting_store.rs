@@ -117,7 +117,7 @@ impl SnapshotWriter for CollectedChunks {
         Ok(())
     }
 
-    fn seal(self: Box<Self>, _manifest: Manifest) -> io::Result<Arc<dyn StoredSnapshot>> {
+    fn finish(self: Box<Self>, _manifest: Manifest) -> io::Result<Arc<dyn StoredSnapshot>> {
         Err(io::Error::other("pages are only collected"))
     }
 }

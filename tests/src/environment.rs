@@ -131,7 +131,7 @@ fn entry_step(group: GroupId, payload: &[u8]) -> Option<(&'static str, &'static 
         Command::Billed { .. } => Some(("billed", "billed-flushed")),
         Command::FreezeSlots { .. } => Some(("freeze", "freeze-flushed")),
         Command::ImportSlots { .. } => Some(("stage", "stage-flushed")),
-        Command::VerifySlots { .. } => Some(("seal", "seal-flushed")),
+        Command::VerifySlots { .. } => Some(("verify", "verify-flushed")),
         Command::FinishMigration { .. } => Some(("settle", "settle-flushed")),
         Command::TransferAccount { step, .. } => Some(match step {
             TransferStep::End => ("account-end", "account-end-flushed"),
@@ -326,11 +326,11 @@ impl SnapshotWriter for FaultyWriter {
         self.inner.page(page)
     }
 
-    fn seal(self: Box<Self>, manifest: Manifest) -> io::Result<Arc<dyn StoredSnapshot>> {
-        self.life.step("snapshot-seal")?;
+    fn finish(self: Box<Self>, manifest: Manifest) -> io::Result<Arc<dyn StoredSnapshot>> {
+        self.life.step("snapshot-finish")?;
         let strips = self.strips();
         let FaultyWriter { inner, life, bug, pages } = *self;
-        let sealed = if let Some(bug) = bug.filter(|_| strips) {
+        let finished = if let Some(bug) = bug.filter(|_| strips) {
             let mut chunks = ChunkReader::new(Box::new(Pages(pages.into_iter())));
             let mut writer = PageWriter::new(inner, manifest.format);
             while let Some((section, chunk)) = chunks.next()? {
@@ -338,12 +338,12 @@ impl SnapshotWriter for FaultyWriter {
             }
             let (inner, counts) = writer.finish()?;
             let Manifest { page_count, byte_count, digest, .. } = counts;
-            inner.seal(Manifest { page_count, byte_count, digest, ..manifest })?
+            inner.finish(Manifest { page_count, byte_count, digest, ..manifest })?
         } else {
-            inner.seal(manifest)?
+            inner.finish(manifest)?
         };
-        life.step("snapshot-sealed")?;
-        Ok(sealed)
+        life.step("snapshot-finished")?;
+        Ok(finished)
     }
 }
 

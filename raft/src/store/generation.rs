@@ -57,7 +57,7 @@ struct GroupGenerations {
     /// What `CURRENT` names, newest first.
     current: Vec<Arc<Generation>>,
     /// Complete and not adopted yet.
-    sealed: Vec<Weak<Generation>>,
+    finished: Vec<Weak<Generation>>,
 }
 
 /// One generation on disk. Its folder goes when it is not kept and nobody reads it any more.
@@ -181,7 +181,7 @@ impl SnapshotStore for SledSnapshots {
             return Ok(());
         }
         let generation = kept
-            .sealed
+            .finished
             .iter()
             .filter_map(Weak::upgrade)
             .find(|generation| generation.name == snapshot.name())
@@ -192,7 +192,7 @@ impl SnapshotStore for SledSnapshots {
         write_current(&self.inner.group_dir(group), &self.inner.formats, &current)?;
         current[0].kept.store(true, Ordering::SeqCst);
         kept.current = current;
-        kept.sealed.retain(|sealed| sealed.strong_count() > 0);
+        kept.finished.retain(|finished| finished.strong_count() > 0);
         for generation in older {
             generation.kept.store(false, Ordering::SeqCst);
         }
@@ -261,14 +261,14 @@ struct Writer {
     group: GroupId,
     store: Arc<Inner>,
     database: Option<Database>,
-    /// Present until sealed.
+    /// Present until finished.
     path: Option<PathBuf>,
     tally: Tally,
 }
 
 impl Writer {
     fn database(&self) -> io::Result<&Database> {
-        self.database.as_ref().ok_or_else(|| io::Error::other("the snapshot is sealed"))
+        self.database.as_ref().ok_or_else(|| io::Error::other("the snapshot is finished"))
     }
 }
 
@@ -282,7 +282,7 @@ impl SnapshotWriter for Writer {
         Ok(())
     }
 
-    fn seal(mut self: Box<Self>, manifest: Manifest) -> io::Result<Arc<dyn StoredSnapshot>> {
+    fn finish(mut self: Box<Self>, manifest: Manifest) -> io::Result<Arc<dyn StoredSnapshot>> {
         self.store.formats.check(manifest.format, "the snapshot")?;
         self.tally.check(&manifest)?;
         let position = manifest.position.unwrap_or_default();
@@ -290,7 +290,7 @@ impl SnapshotWriter for Writer {
         self.database()?.insert(MANIFEST_KEY, &wire::record_out(&self.store.formats, &manifest))?;
         self.database()?.flush()?;
         drop(self.database.take());
-        let built = self.path.take().ok_or_else(|| io::Error::other("the snapshot is sealed"))?;
+        let built = self.path.take().ok_or_else(|| io::Error::other("the snapshot is finished"))?;
         let moved = self.store.settle(self.group, &built, &position);
         if moved.is_err() {
             // Given back, so that dropping this removes it.
@@ -301,7 +301,7 @@ impl SnapshotWriter for Writer {
         let generation = Arc::new(Generation { path, name, manifest, kept, open, room });
         let mut state = self.store.state.lock();
         let kept = state.entry(self.group).or_default();
-        kept.sealed.push(Arc::downgrade(&generation));
+        kept.finished.push(Arc::downgrade(&generation));
         Ok(Arc::new(StoredGeneration(generation)))
     }
 }

@@ -38,7 +38,7 @@ fn write(store: &SledSnapshots, index: u64, chunks: &Chunks) -> Arc<dyn StoredSn
     }
     let (writer, mut manifest) = pages.finish().expect("finished");
     manifest.position = Some(LogPosition { term: 2, index });
-    writer.seal(manifest).expect("sealed")
+    writer.finish(manifest).expect("finished")
 }
 
 fn adopt(store: &SledSnapshots, index: u64, chunks: &Chunks) {

@@ -431,7 +431,7 @@ impl SnapshotWriter for MemoryWriter {
         Ok(())
     }
 
-    fn seal(self: Box<Self>, manifest: Manifest) -> io::Result<Arc<dyn StoredSnapshot>> {
+    fn finish(self: Box<Self>, manifest: Manifest) -> io::Result<Arc<dyn StoredSnapshot>> {
         self.tally.check(&manifest)?;
         Ok(Arc::new(MemorySnapshot { manifest, pages: Arc::new(self.pages), corrupt: false }))
     }

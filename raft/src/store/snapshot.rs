@@ -1,4 +1,4 @@
-//! Where snapshots are kept, as traits: a generation is written page by page, sealed by its manifest, adopted as the
+//! Where snapshots are kept, as traits: a generation is written page by page, finished by its manifest, adopted as the
 //! current one, and two generations are kept.
 //!
 //! [`crate::store::generation`] keeps them in sled, [`crate::store::memory`] is its twin. How a machine's chunks become
@@ -13,7 +13,7 @@ use crate::formats::Formats;
 use crate::types::GroupId;
 use crate::wire::proto::Manifest;
 
-/// A snapshot being written. Dropped without [`SnapshotWriter::seal`], it leaves nothing behind.
+/// A snapshot being written. Dropped without [`SnapshotWriter::finish`], it leaves nothing behind.
 pub trait SnapshotWriter: Send {
     /// Adds the next page.
     fn page(&mut self, page: &[u8]) -> io::Result<()>;
@@ -22,7 +22,7 @@ pub trait SnapshotWriter: Send {
     ///
     /// # Errors
     /// The disk's, or a count or digest in `manifest` that is not what was written.
-    fn seal(self: Box<Self>, manifest: Manifest) -> io::Result<Arc<dyn StoredSnapshot>>;
+    fn finish(self: Box<Self>, manifest: Manifest) -> io::Result<Arc<dyn StoredSnapshot>>;
 }
 
 /// A complete snapshot. It stays readable as long as it is held, even when newer ones replace it.
@@ -73,7 +73,7 @@ pub trait SnapshotStore: Send + Sync + 'static {
     /// [`io::ErrorKind::StorageFull`] where that does not fit the disk now: nothing was begun.
     fn begin(&self, group: GroupId, bytes: u64) -> io::Result<Box<dyn SnapshotWriter>>;
 
-    /// Makes a sealed snapshot the current generation and keeps the one before it; older ones go.
+    /// Makes a finished snapshot the current generation and keeps the one before it; older ones go.
     fn adopt(&self, group: GroupId, snapshot: &Arc<dyn StoredSnapshot>) -> io::Result<()>;
 
     /// Removes everything kept for `group`.

@@ -1,5 +1,5 @@
 //! The front of the fast path: records in, under numbers or ids; full means that the caller waits. How they are
-//! gathered is `gather`'s matter, what happens to a sealed body `driver`'s.
+//! gathered is `gather`'s matter, what happens to a dispatched body `driver`'s.
 //!
 //! ```no_run
 //! # async fn example(client: reckoner_client::client::Client) -> Result<(), reckoner_client::error::Error> {
@@ -345,7 +345,7 @@ impl Batcher {
             let done = self.shared.done.notified();
             tokio::pin!(done);
             done.as_mut().enable();
-            self.shared.seal_all();
+            self.shared.dispatch_all();
             let settled = self.shared.outstanding.load(Ordering::Acquire) == 0;
             // After the count: a failure is told before the last of its records is settled.
             if self.shared.failed.get().is_some() {
@@ -354,7 +354,7 @@ impl Batcher {
             if settled {
                 return Ok(self.totals());
             }
-            // Sealing may have found no room: the verdicts that make room also wake this loop, by time at the latest.
+            // Dispatching may have found no room: the verdicts that make room also wake this loop, by time at the latest.
             let _ = tokio::time::timeout(Duration::from_millis(20), done).await;
         }
     }

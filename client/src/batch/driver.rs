@@ -143,7 +143,7 @@ impl Driver {
                 () = self.shared.work.notified(), if idle => {}
                 () = tokio::time::sleep_until(tick), if !idle => {
                     tick = Instant::now() + TICK;
-                    self.shared.seal_old();
+                    self.shared.dispatch_old();
                     self.on_tick();
                 }
             }
@@ -171,7 +171,7 @@ impl Driver {
                 self.sink.settled(SettledRecords { verdict: &Verdict::Refused(refusal), records });
                 self.shared.settle(1);
             }
-            Message::Sealed(body) => body.into_runs(false).into_iter().for_each(|run| self.route(run)),
+            Message::Dispatched(body) => body.into_runs(false).into_iter().for_each(|run| self.route(run)),
             Message::Found(body) => body.into_runs(true).into_iter().for_each(|run| self.route(run)),
             Message::Lost(astray) => self.give_up(&astray),
         }

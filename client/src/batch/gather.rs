@@ -1,5 +1,5 @@
-//! What gathers a producer's records, shared by the front and the driver: bodies by shard, sealed by count, bytes and
-//! age, and the counts of what is under way. What a sealed body becomes is `driver`'s matter.
+//! What gathers a producer's records, shared by the front and the driver: bodies by shard, dispatched by count, bytes and
+//! age, and the counts of what is under way. What a dispatched body becomes is `driver`'s matter.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -195,7 +195,7 @@ pub(super) enum Message {
     /// A new series, under the next index.
     Series(SeriesKey, u8),
     /// Gathered records.
-    Sealed(Body),
+    Dispatched(Body),
     /// Records that were refused where their account was, under the series of where it is.
     Found(Body),
     /// A record that was refused, and has no other home.
@@ -235,8 +235,8 @@ impl BatcherShared {
         if !open.bodies[at].is_full(&self.config) {
             return Ok(&mut open.bodies[at]);
         }
-        self.try_seal(open, at)?;
-        // Sealing may have followed a new map.
+        self.try_dispatch(open, at)?;
+        // Dispatching may have followed a new map.
         let at = usize::from(open.body_of[usize::from(series.slot)]);
         Ok(&mut open.bodies[at])
     }
@@ -250,7 +250,7 @@ impl BatcherShared {
     }
 
     /// Hands a gathered body over, if there is room for its records.
-    fn try_seal(&self, open: &mut Open, at: usize) -> Result<(), NotTaken> {
+    fn try_dispatch(&self, open: &mut Open, at: usize) -> Result<(), NotTaken> {
         if self.failed.get().is_some() {
             return Err(NotTaken::Failed);
         }
@@ -273,7 +273,7 @@ impl BatcherShared {
         let next = OpenBatch::of(self.config.records_max, open.skipped);
         let gathering = std::mem::replace(&mut open.bodies[at], next);
         if let Some(driver) = self.driver.upgrade() {
-            let _ = driver.send(Message::Sealed(gathering.body));
+            let _ = driver.send(Message::Dispatched(gathering.body));
         }
     }
 
@@ -303,26 +303,26 @@ impl BatcherShared {
         open.map_epoch = epoch;
     }
 
-    /// Seals what is old enough; called by the driver.
-    pub fn seal_old(&self) {
+    /// Dispatches what is old enough; called by the driver.
+    pub fn dispatch_old(&self) {
         let mut open = self.open.lock();
         let mut at = 0;
-        // Sealing may follow a new map, which has fewer shards.
+        // Dispatching may follow a new map, which has fewer shards.
         while let Some(body) = open.bodies.get(at) {
             let is_old = body.since.is_some_and(|since| since.elapsed() >= self.config.age_max);
-            if is_old && self.try_seal(&mut open, at).is_err() {
+            if is_old && self.try_dispatch(&mut open, at).is_err() {
                 return;
             }
             at += 1;
         }
     }
 
-    /// Seals everything for which there is room.
-    pub fn seal_all(&self) {
+    /// Dispatches everything for which there is room.
+    pub fn dispatch_all(&self) {
         let mut open = self.open.lock();
         let mut at = 0;
         while at < open.bodies.len() {
-            if self.try_seal(&mut open, at).is_err() {
+            if self.try_dispatch(&mut open, at).is_err() {
                 return;
             }
             at += 1;

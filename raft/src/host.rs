@@ -81,7 +81,7 @@ pub(crate) struct Inner {
     budget: Arc<CacheBudget>,
     groups: Mutex<Groups>,
     stopped: watch::Sender<bool>,
-    keeper: Mutex<Option<tokio::task::JoinHandle<()>>>,
+    maintenance: Mutex<Option<tokio::task::JoinHandle<()>>>,
 }
 
 #[derive(Default)]
@@ -109,7 +109,7 @@ impl Host {
         self.inner.config.journal.formats()
     }
 
-    /// A host without groups. Opening the first one starts its keeper, on the runtime of that call.
+    /// A host without groups. Opening the first one starts its maintenance task, on the runtime of that call.
     pub fn new(config: HostConfig) -> Self {
         let seed = config.seed.unwrap_or_else(rand::random);
         let caller = Arc::new(Caller {
@@ -134,7 +134,7 @@ impl Host {
                 budget,
                 groups: Mutex::default(),
                 stopped: watch::Sender::new(false),
-                keeper: Mutex::new(None),
+                maintenance: Mutex::new(None),
             }),
         }
     }
@@ -165,7 +165,7 @@ impl Host {
         machine: Box<dyn Machine>,
     ) -> Result<Group, Error> {
         let busy = self.reserve(group, false)?;
-        self.start_keeper();
+        self.start_maintenance();
         let opened = self.inner.seeds.scope(self.open_reserved(group, bootstrap, machine)).await?;
         {
             let mut groups = self.inner.groups.lock();
@@ -248,8 +248,8 @@ impl Host {
     /// Stops every group, then the journal. Safe to repeat.
     pub async fn stop(&self) {
         self.inner.stopped.send_replace(true);
-        if let Some(keeper) = self.inner.keeper.lock().take() {
-            keeper.abort();
+        if let Some(maintenance) = self.inner.maintenance.lock().take() {
+            maintenance.abort();
         }
         // On a full disk groups would wait for the log before they stop.
         if self.log_waits().is_some() {
@@ -391,11 +391,11 @@ impl Host {
         tokio::spawn(seeds.scope(founding));
     }
 
-    fn start_keeper(&self) {
-        let mut keeper = self.inner.keeper.lock();
-        if keeper.is_none() {
+    fn start_maintenance(&self) {
+        let mut maintenance = self.inner.maintenance.lock();
+        if maintenance.is_none() {
             let host = Arc::downgrade(&self.inner);
-            *keeper = Some(tokio::spawn(keep(host)));
+            *maintenance = Some(tokio::spawn(keep(host)));
         }
     }
 }
@@ -423,7 +423,7 @@ fn usable(
     Ok(newest)
 }
 
-/// What the keeper remembers of a group between two looks.
+/// What the maintenance task remembers of a group between two looks.
 struct SnapshotHistory {
     since: Instant,
     /// How long the last snapshot took.

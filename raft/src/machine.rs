@@ -1,4 +1,4 @@
-//! The one seam towards whatever is replicated: a machine that takes committed bytes in log order, can be frozen
+//! The one interface towards whatever is replicated: a machine that takes committed bytes in log order, can be frozen
 //! cheaply, and can be restored from chunks.
 //!
 //! Nothing here knows what the bytes mean, how they were agreed on, or where snapshots are kept.

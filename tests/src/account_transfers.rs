@@ -94,7 +94,7 @@ pub async fn work(world: World, going: TransferProgress, quiet: bool) -> turmoil
             ("running", _) => continue,
             ("done", _) => {
                 world.heard("the account has moved");
-                world.shared.lock().oracle.rehome(&account(), NEXT, &target());
+                world.shared.lock().oracle.reroute(&account(), NEXT, &target());
             }
             (_, Some(refusal)) if refusal.reason == "EFFECTIVE_TOO_EARLY" && is_rash => {
                 world.heard("the account stays");
@@ -132,7 +132,7 @@ pub async fn by_files(world: World, going: TransferProgress) -> turmoil::Result 
         world.heard(job);
         going.may_come.store(true, Ordering::SeqCst);
     }
-    world.shared.lock().oracle.rehome(&account(), NEXT, &target());
+    world.shared.lock().oracle.reroute(&account(), NEXT, &target());
     Ok(())
 }
 

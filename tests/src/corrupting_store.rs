@@ -26,7 +26,7 @@ pub struct CorruptingSnapshots {
     pub next: Arc<AtomicBool>,
     /// Whether its snapshots cannot be removed, so that it stays as it is found.
     pub kept: Arc<AtomicBool>,
-    /// Whose snapshots are twisted.
+    /// Whose snapshots are corrupted.
     pub group: GroupId,
     /// How.
     pub bug: ClusterBug,

@@ -93,7 +93,7 @@ impl Oracle {
     }
 
     /// Usage of an account in a cycle is another hierarchy's, whenever it was sent.
-    pub fn rehome(&mut self, account: &str, cycle: &str, root: &str) {
+    pub fn reroute(&mut self, account: &str, cycle: &str, root: &str) {
         let of = |sent: &&mut SentRecord| sent.place.account == account && sent.place.cycle == cycle;
         self.sent.values_mut().filter(of).for_each(|sent| sent.place.root = root.to_owned());
         self.homes.insert((account.to_owned(), cycle.to_owned()), root.to_owned());

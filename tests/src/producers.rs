@@ -52,7 +52,7 @@ fn draw(random: &mut SmallRng, id: String) -> (UsageRecord, RecordPlace, i128) {
 }
 
 /// The same of the account that moves.
-fn draw_nomad(random: &mut SmallRng, going: &TransferProgress) -> (UsageRecord, RecordPlace, i128) {
+fn draw_transferred(random: &mut SmallRng, going: &TransferProgress) -> (UsageRecord, RecordPlace, i128) {
     let (usage_type, amount) = draw_amount(random);
     let cycle = going.cycle(random, CYCLE, NEXT).to_owned();
     let (root, account) = (root(1), account_transfers::account());
@@ -135,7 +135,7 @@ impl Producer {
     }
 
     /// A producer of usage of the account that moves.
-    pub fn of_nomad(world: World, number: u64, going: TransferProgress) -> Self {
+    pub fn of_transfer(world: World, number: u64, going: TransferProgress) -> Self {
         Producer { going: Some(going), ..Producer::new(world, number, false) }
     }
 
@@ -240,7 +240,7 @@ impl Producer {
             let next = self.records.len() as u64 + 1;
             let id = if self.by_id { format!("{}-{next}", self.name) } else { String::new() };
             let (record, place, amount) = match &self.going {
-                Some(going) => draw_nomad(&mut self.random, going),
+                Some(going) => draw_transferred(&mut self.random, going),
                 None => draw(&mut self.random, id),
             };
             let name = Name { producer: self.name.clone(), number: next };

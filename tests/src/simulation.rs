@@ -100,8 +100,8 @@ fn documents() -> Vec<proto::Document> {
         }),
     )];
     documents.extend((1..=ROOTS).map(|number| {
-        let nomad = (number == 1).then(|| json!({ "id": account_transfers::account() }));
-        document("Hierarchy", hierarchy(number, nomad))
+        let transferred = (number == 1).then(|| json!({ "id": account_transfers::account() }));
+        document("Hierarchy", hierarchy(number, transferred))
     }));
     documents
 }
@@ -269,8 +269,8 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         } else {
             sim.client("mover", account_transfers::work(world.clone(), going.clone(), plan.quiet));
         }
-        let nomad = Producer::of_nomad(world.clone(), SEQUENCED + BY_ID + 1, going);
-        sim.client(nomad.name.clone(), nomad.work());
+        let transferred = Producer::of_transfer(world.clone(), SEQUENCED + BY_ID + 1, going);
+        sim.client(transferred.name.clone(), transferred.work());
     }
 
     // A clock that goes wrong, by hours or days, for a part of the storm: never those of a majority. In half of these

@@ -37,18 +37,18 @@ const SNAPSHOTS_MAX: Duration = Duration::from_secs(30);
 type BilledQuantities = BTreeMap<RecordPlace, i128>;
 
 /// After the end: what every node says against what clients were told.
-pub async fn judge(world: World) -> turmoil::Result {
+pub async fn verify(world: World) -> turmoil::Result {
     let client = world.client(3);
     let mut bodies = Vec::new();
     for number in 1..=ROOTS {
         let name = root(number);
-        let (hashes, billed) = judge_bills(&world, &client, &name).await;
+        let (hashes, billed) = verify_bills(&world, &client, &name).await;
         bodies.extend(hashes);
-        judge_usage(&world, &client, &name, CYCLE, Some(&billed)).await;
-        judge_usage(&world, &client, &name, NEXT, None).await;
+        verify_usage(&world, &client, &name, CYCLE, Some(&billed)).await;
+        verify_usage(&world, &client, &name, NEXT, None).await;
     }
-    judge_replicas(&world).await;
-    judge_snapshots(&world).await;
+    verify_replicas(&world).await;
+    verify_snapshots(&world).await;
     for machine in &world.machines {
         let Some(context) = machine.context() else { continue };
         let Some(map) = context.meta.map() else { continue };
@@ -74,7 +74,7 @@ pub async fn judge(world: World) -> turmoil::Result {
 }
 
 /// What a cycle holds. Of a closed one the node keeps in its archive what came in time, and shows it as `billed`.
-async fn judge_usage(world: &World, client: &Client, root: &str, cycle: &str, billed: Option<&BilledQuantities>) {
+async fn verify_usage(world: &World, client: &Client, root: &str, cycle: &str, billed: Option<&BilledQuantities>) {
     // Small pages exercise paging; late usage is summed separately.
     let mut found: BTreeMap<RecordPlace, (i128, i128)> = BTreeMap::new();
     let mut page_token = String::new();
@@ -127,7 +127,7 @@ async fn judge_usage(world: &World, client: &Client, root: &str, cycle: &str, bi
 }
 
 /// The bills of the closed cycle: their lines are what counted in time, at the stated prices.
-async fn judge_bills(world: &World, client: &Client, root: &str) -> (Vec<(String, [u8; 32])>, BilledQuantities) {
+async fn verify_bills(world: &World, client: &Client, root: &str) -> (Vec<(String, [u8; 32])>, BilledQuantities) {
     let request = proto::ShowBillsRequest { root: root.to_owned(), cycle: CYCLE.to_owned(), ..Default::default() };
     let mut bodies = Vec::new();
     let mut billed = BilledQuantities::new();
@@ -212,7 +212,7 @@ pub(crate) fn millionths(decimal: &str) -> Option<i128> {
 }
 
 /// Every group takes a snapshot of what it has applied before long, so that its log can be purged.
-async fn judge_snapshots(world: &World) {
+async fn verify_snapshots(world: &World) {
     for machine in &world.machines {
         let Some(context) = machine.context() else { continue };
         for group in context.host.groups() {
@@ -229,7 +229,7 @@ async fn judge_snapshots(world: &World) {
 }
 
 /// All replicas of a shard, once they have applied the same, have the same state.
-pub(crate) async fn judge_replicas(world: &World) {
+pub(crate) async fn verify_replicas(world: &World) {
     let maps = world.machines.iter().filter_map(|machine| machine.context()?.meta.map());
     let newest = maps.max_by_key(|map| map.epoch);
     for ShardId(shard) in newest.map(|map| map.shards()).unwrap_or_default() {

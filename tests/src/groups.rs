@@ -106,7 +106,7 @@ struct GroupsShared {
     units: BTreeMap<u32, u64>,
 }
 
-/// State of a run that nodes, clients and the judge share.
+/// State of a run that nodes, clients and the final checks share.
 #[derive(Clone)]
 struct World {
     seed: u64,
@@ -536,7 +536,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
 
         if done && calm_since.is_some() && !storm.any_down() {
             match settled(&world) {
-                Some(tallies) if again => break judge(&world, tallies),
+                Some(tallies) if again => break verify(&world, tallies),
                 // Before the last word everything has to work again.
                 Some(_) => {
                     again = true;
@@ -572,7 +572,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     judged.map(|()| report).map_err(|words| Failure { seed, words, story: storm.story.clone() })
 }
 
-fn judge(world: &World, tallies: BTreeMap<u32, Tally>) -> Result<(), String> {
+fn verify(world: &World, tallies: BTreeMap<u32, Tally>) -> Result<(), String> {
     let mut shared = world.shared.lock();
     if let (Some(other), Some(first)) = (tallies.get(&0), tallies.get(&u32::MAX)) {
         return Err(format!("replicas differ at entry {}: {first:?} and {other:?}", first.applied));

@@ -25,7 +25,7 @@ use crate::cluster::{Machine, Settings};
 use crate::cluster_bugs::ClusterBug;
 use crate::crash::Steps;
 use crate::faults::{Storm, Victim, Wire};
-use crate::final_checks::judge;
+use crate::final_checks::verify;
 use crate::layouts;
 use crate::members::{self, Operator};
 use crate::mix::{InjectedFaults, Mix};
@@ -356,7 +356,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
                 break Ok(());
             }
             judging = true;
-            sim.client("judge", judge(world.clone()));
+            sim.client("judge", verify(world.clone()));
         }
         if calm_since.is_some_and(|since| sim.elapsed() > since + HEALING_MAX) {
             let missing = world.shared.lock().oracle.unanswered();

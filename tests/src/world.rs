@@ -53,7 +53,7 @@ pub fn hierarchy(number: u64, other: Option<serde_json::Value>) -> serde_json::V
     })
 }
 
-/// Everything that is shared by clients and the judge.
+/// Everything that is shared by clients and the final checks.
 pub struct SharedWorld {
     /// What was heard and checked.
     pub run: Run,

@@ -20,7 +20,7 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 use crate::cluster::{Machine, Settings};
 use crate::crash::Steps;
 use crate::faults::{Storm, Victim, Wire};
-use crate::final_checks::{judge_replicas, millionths};
+use crate::final_checks::{millionths, verify_replicas};
 use crate::mix::Mix;
 use crate::oracle::Oracle;
 use crate::report::{self, Failure, Plan, Report, Run};
@@ -125,7 +125,7 @@ async fn push(world: &World, client: &Client, mut rows: Vec<proto::UsageRow>, ru
 }
 
 /// After the end: every month of every hierarchy has its bill, on all nodes.
-async fn judge(world: World, used: RequestCounts) -> turmoil::Result {
+async fn verify(world: World, used: RequestCounts) -> turmoil::Result {
     let client = world.client(21);
     let used = used.lock().clone();
     for ((root, cycle), requests) in &used {
@@ -151,7 +151,7 @@ async fn judge(world: World, used: RequestCounts) -> turmoil::Result {
         }
         world.heard(&format!("{root} {cycle} {total:?}"));
     }
-    judge_replicas(&world).await;
+    verify_replicas(&world).await;
 
     // A replica serves before it has every old bill.
     for machine in &world.machines {
@@ -238,7 +238,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
                 break Ok(());
             }
             is_judged = true;
-            sim.client("judge", judge(world.clone(), used.clone()));
+            sim.client("judge", verify(world.clone(), used.clone()));
         }
         if calm_since.is_some_and(|since| sim.elapsed() > since + HEALING_MAX) {
             break Err(format!("not healed {HEALING_MAX:?} after the storm"));

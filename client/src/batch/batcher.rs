@@ -354,7 +354,8 @@ impl Batcher {
             if settled {
                 return Ok(self.totals());
             }
-            // Dispatching may have found no room: the verdicts that make room also wake this loop, by time at the latest.
+            // Dispatching may have found no room: the verdicts that make room also wake this loop, by time at the
+            // latest.
             let _ = tokio::time::timeout(Duration::from_millis(20), done).await;
         }
     }

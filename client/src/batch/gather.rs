@@ -1,5 +1,5 @@
-//! What gathers a producer's records, shared by the front and the driver: bodies by shard, dispatched by count, bytes and
-//! age, and the counts of what is under way. What a dispatched body becomes is `driver`'s matter.
+//! What gathers a producer's records, shared by the front and the driver: bodies by shard, dispatched by count, bytes
+//! and age, and the counts of what is under way. What a dispatched body becomes is `driver`'s matter.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -16,73 +16,73 @@ use crate::pricing::catalogue::Catalogue;
 
 #[test]
 fn a_cycle_billed_in_parts_comes_to_the_same_as_at_once() {
-    let mut books = TestBillStore::new(None);
-    books.push("2024-09", 150);
-    assert_eq!(books.start_run("2024-09"), money(&["1.5"]));
+    let mut store = TestBillStore::new(None);
+    store.push("2024-09", 150);
+    assert_eq!(store.start_run("2024-09"), money(&["1.5"]));
     // Nothing new: no bill, no number.
-    assert_eq!(books.start_run("2024-09"), money(&[]));
-    books.push("2024-09", 50);
+    assert_eq!(store.start_run("2024-09"), money(&[]));
+    store.push("2024-09", 50);
     // What comes after the billing run is not in it, also when the billing run has gone through a snapshot.
-    books.kit.ok(Command::StartBillingRun { root: account("acme"), cycle: cycle("2024-09"), cause: Cause::Asked });
-    books.push("2024-09", 1_000);
-    books.restart();
-    assert_eq!(books.bill("2024-09"), money(&["0.5"]));
-    assert_eq!(books.close("2024-09"), money(&["10"]));
-    let cycles = books.kit.state.view().cycles(&account("acme")).unwrap();
+    store.shard.ok(Command::StartBillingRun { root: account("acme"), cycle: cycle("2024-09"), cause: Cause::Asked });
+    store.push("2024-09", 1_000);
+    store.restart();
+    assert_eq!(store.bill("2024-09"), money(&["0.5"]));
+    assert_eq!(store.close("2024-09"), money(&["10"]));
+    let cycles = store.shard.state.view().cycles(&account("acme")).unwrap();
     let numbers: Vec<u64> = cycles.bills_of(cycle("2024-09")).map(|(_, bill)| bill.number).collect();
     assert_eq!((numbers, cycles.off_cycle.len(), cycles.run.is_none()), (vec![1, 2, 3], 2, true));
-    books.restart();
+    store.restart();
 }
 
 #[test]
 fn late_usage_is_billed_by_the_next_close_or_by_hand() {
-    let mut books = TestBillStore::new(None);
+    let mut store = TestBillStore::new(None);
     let start_run = |cause| Command::StartBillingRun { root: account("acme"), cycle: cycle("2024-09"), cause };
-    books.push("2024-09", 100);
-    assert_eq!(books.close("2024-09"), money(&["1"]));
-    assert_eq!(books.kit.command(start_run(Cause::Asked)), Err(Reason::CycleClosed));
+    store.push("2024-09", 100);
+    assert_eq!(store.close("2024-09"), money(&["1"]));
+    assert_eq!(store.shard.command(start_run(Cause::Asked)), Err(Reason::CycleClosed));
 
     // Before the next close, only a request by hand bills late usage.
-    assert_eq!(books.push("2024-09", 7), "1 late");
-    let due = |books: &mut TestBillStore| books.kit.state.due(time("2024-10-20"), usize::MAX).len();
-    assert_eq!((due(&mut books), books.kit.command(start_run(Cause::Late))), (0, Err(Reason::CycleClosed)));
-    assert_eq!(books.start_run("2024-09"), money(&["0.07"]));
+    assert_eq!(store.push("2024-09", 7), "1 late");
+    let due = |store: &mut TestBillStore| store.shard.state.due(time("2024-10-20"), usize::MAX).len();
+    assert_eq!((due(&mut store), store.shard.command(start_run(Cause::Late))), (0, Err(Reason::CycleClosed)));
+    assert_eq!(store.start_run("2024-09"), money(&["0.07"]));
 
     // The next close makes the correction due, also across restarts.
-    assert_eq!(books.push("2024-09", 3), "1 late");
-    books.push("2024-10", 20);
-    books.restart();
-    assert_eq!(books.close("2024-10"), money(&["0.2"]));
-    assert_eq!(due(&mut books), 1);
-    books.kit.ok(start_run(Cause::Late));
-    books.restart();
+    assert_eq!(store.push("2024-09", 3), "1 late");
+    store.push("2024-10", 20);
+    store.restart();
+    assert_eq!(store.close("2024-10"), money(&["0.2"]));
+    assert_eq!(due(&mut store), 1);
+    store.shard.ok(start_run(Cause::Late));
+    store.restart();
 
     // Meanwhile more comes late, for the next correction.
-    assert_eq!(books.push("2024-09", 1), "1 late");
-    assert_eq!((books.bill("2024-09"), due(&mut books)), (money(&["0.03"]), 0));
-    assert_eq!(books.start_run("2024-09"), money(&["0.01"]));
-    let cycles = books.kit.state.view().cycles(&account("acme")).unwrap();
+    assert_eq!(store.push("2024-09", 1), "1 late");
+    assert_eq!((store.bill("2024-09"), due(&mut store)), (money(&["0.03"]), 0));
+    assert_eq!(store.start_run("2024-09"), money(&["0.01"]));
+    let cycles = store.shard.state.view().cycles(&account("acme")).unwrap();
     let numbers: Vec<u64> = cycles.bills_of(cycle("2024-09")).map(|(_, bill)| bill.number).collect();
     assert_eq!(numbers, [1, 2, 4, 5]);
 
     // The archive of the last correction holds everything: 111 bytes.
-    let view = books.kit.state.view();
-    let archive = &books.archives[&cycles.archive_of(cycle("2024-09")).unwrap()];
-    let catalogue = books.kit.blobs.0.values().next().unwrap();
+    let view = store.shard.state.view();
+    let archive = &store.archives[&cycles.archive_of(cycle("2024-09")).unwrap()];
+    let catalogue = store.shard.blobs.0.values().next().unwrap();
     let counters = super::archive::read_archive(archive, catalogue).unwrap();
     assert_eq!((counters.len(), counters[0].value, counters[0].records), (1, 111, 4));
 
     // An estimate of an archived cycle says what a correction would come to.
-    assert_eq!(books.push("2024-09", 9), "1 late");
-    let own = &books.archives[&view.archives_of(&account("acme"), cycle("2024-09")).unwrap()[0]];
-    let source = books.kit.state.view().known_source(
+    assert_eq!(store.push("2024-09", 9), "1 late");
+    let own = &store.archives[&view.archives_of(&account("acme"), cycle("2024-09")).unwrap()[0]];
+    let source = store.shard.state.view().known_source(
         &account("acme"),
         cycle("2024-09"),
-        &books.kit.blobs,
+        &store.shard.blobs,
         KnownUsage::WithLate(own),
     );
     let source = source.unwrap();
-    let earlier: Vec<BillBody> = source.earlier.iter().map(|bill| books.bodies[&bill.body_hash].clone()).collect();
+    let earlier: Vec<BillBody> = source.earlier.iter().map(|bill| store.bodies[&bill.body_hash].clone()).collect();
     let bodies = source.bills(&earlier).unwrap();
     assert_eq!(bodies.iter().map(|body| body.payable).collect::<Vec<_>>(), money(&["0.09"]));
 }
@@ -90,14 +90,14 @@ fn late_usage_is_billed_by_the_next_close_or_by_hand() {
 #[test]
 fn a_correction_draws_only_what_later_bills_left() {
     // A credit of 1.50: September draws 1 of it, October the other half.
-    let mut books = TestBillStore::new(Some(r#"{"id":"promo","mechanism":"credit","amount":"1.50"}"#));
-    books.push("2024-09", 100);
-    assert_eq!(books.close("2024-09"), money(&["0"]));
-    books.push("2024-10", 80);
-    assert_eq!(books.close("2024-10"), money(&["0.3"]));
-    assert_eq!(books.push("2024-09", 40), "1 late");
-    assert_eq!(books.start_run("2024-09"), money(&["0.4"]));
-    let cycles = books.kit.state.view().cycles(&account("acme")).unwrap();
+    let mut store = TestBillStore::new(Some(r#"{"id":"promo","mechanism":"credit","amount":"1.50"}"#));
+    store.push("2024-09", 100);
+    assert_eq!(store.close("2024-09"), money(&["0"]));
+    store.push("2024-10", 80);
+    assert_eq!(store.close("2024-10"), money(&["0.3"]));
+    assert_eq!(store.push("2024-09", 40), "1 late");
+    assert_eq!(store.start_run("2024-09"), money(&["0.4"]));
+    let cycles = store.shard.state.view().cycles(&account("acme")).unwrap();
     assert_eq!(cycles.balances[&"credit/promo".parse().unwrap()], "1.5".parse().unwrap());
 }
 
@@ -105,33 +105,33 @@ fn a_correction_draws_only_what_later_bills_left() {
 fn a_pool_of_a_year_goes_on_through_interim_bills_corrections_and_restores() {
     // 1,000 bytes a year at 0.10, the rest at 0.05; the years begin with the hierarchy's first cycle, 2024-09.
     let price = json!({"model": "graduated", "tiers": [{"up_to": "1000", "rate": "0.10"}, {"rate": "0.05"}]});
-    let mut books = TestBillStore::new(None);
-    books.kit.activate(yearly_list("2024-09", &price), 2).unwrap();
-    books.push("2024-09", 600);
-    assert_eq!(books.start_run("2024-09"), money(&["60"]));
-    books.push("2024-09", 200);
-    books.restart();
-    assert_eq!(books.close("2024-09"), money(&["20"]));
-    books.restart();
+    let mut store = TestBillStore::new(None);
+    store.shard.activate(yearly_list("2024-09", &price), 2).unwrap();
+    store.push("2024-09", 600);
+    assert_eq!(store.start_run("2024-09"), money(&["60"]));
+    store.push("2024-09", 200);
+    store.restart();
+    assert_eq!(store.close("2024-09"), money(&["20"]));
+    store.restart();
     // 200 are left of the first tier.
-    books.push("2024-10", 300);
-    assert_eq!(books.start_run("2024-10"), money(&["25"]));
-    assert_eq!(books.push("2024-09", 100), "1 late");
+    store.push("2024-10", 300);
+    assert_eq!(store.start_run("2024-10"), money(&["25"]));
+    assert_eq!(store.push("2024-09", 100), "1 late");
     // The year stands at 1,100, whatever month that was of: 100 more cost 0.05 each, and October's bills stay.
-    assert_eq!(books.start_run("2024-09"), money(&["5"]));
-    books.restart();
-    assert_eq!(books.close("2024-10"), money(&[]));
-    let units = |books: &mut TestBillStore| books.kit.state.view().cycles(&account("acme")).unwrap().balances.clone();
+    assert_eq!(store.start_run("2024-09"), money(&["5"]));
+    store.restart();
+    assert_eq!(store.close("2024-10"), money(&[]));
+    let units = |store: &mut TestBillStore| store.shard.state.view().cycles(&account("acme")).unwrap().balances.clone();
     let name: BalanceKey = "pool_units/year/2024-09-01..2025-09-01/acme".parse().unwrap();
     let cost: BalanceKey = "pool_cost/year/2024-09-01..2025-09-01/acme".parse().unwrap();
     let expected = [(name.clone(), "1200"), (cost, "110")].map(|(key, amount)| (key, amount.parse().unwrap()));
-    let climbed = units(&mut books).into_iter().filter(|(key, _)| key.is_ladder());
+    let climbed = units(&mut store).into_iter().filter(|(key, _)| key.is_ladder());
     assert_eq!(climbed.collect::<Vec<_>>(), expected);
-    assert_eq!(books.push("2024-09", 40), "1 late");
-    assert_eq!(books.start_run("2024-09"), money(&["2"]));
-    books.push("2024-11", 10);
-    assert_eq!(books.close("2024-11"), money(&["0.5"]));
-    assert_eq!(units(&mut books)[&name], "1250".parse().unwrap());
+    assert_eq!(store.push("2024-09", 40), "1 late");
+    assert_eq!(store.start_run("2024-09"), money(&["2"]));
+    store.push("2024-11", 10);
+    assert_eq!(store.close("2024-11"), money(&["0.5"]));
+    assert_eq!(units(&mut store)[&name], "1250".parse().unwrap());
 }
 
 #[test]
@@ -139,18 +139,18 @@ fn a_year_costs_the_same_in_whatever_order_it_is_billed() {
     // September has 8 and October 10; then 5 of September come late, and 9 of it are taken back. The year ends with
     // October.
     fn check(price: Value, expected: [&str; 4]) {
-        let mut books = TestBillStore::new(None);
-        books.kit.activate(yearly_list("2024-09", &price), 2).unwrap();
-        books.contract(r#""clauses":[],"until":"2024-11""#);
+        let mut store = TestBillStore::new(None);
+        store.shard.activate(yearly_list("2024-09", &price), 2).unwrap();
+        store.contract(r#""clauses":[],"until":"2024-11""#);
 
-        books.push("2024-09", 8);
-        let mut bills = books.close("2024-09");
-        books.push("2024-10", 10);
-        bills.extend(books.close("2024-10"));
+        store.push("2024-09", 8);
+        let mut bills = store.close("2024-09");
+        store.push("2024-10", 10);
+        bills.extend(store.close("2024-10"));
         for late in [5, -9] {
-            assert_eq!(books.push("2024-09", late), "1 late");
-            bills.extend(books.start_run("2024-09"));
-            books.restart();
+            assert_eq!(store.push("2024-09", late), "1 late");
+            bills.extend(store.start_run("2024-09"));
+            store.restart();
         }
         assert_eq!(bills, money(&expected), "{price}");
     }
@@ -180,17 +180,17 @@ fn a_new_price_list_leaves_a_year_what_earlier_ones_charged() {
             let tiers = json!([{"up_to": "1000", "rate": first}, {"rate": beyond}]);
             yearly_list(effective, &json!({"model": model, "tiers": tiers}))
         };
-        let mut books = TestBillStore::new(None);
-        books.kit.activate(list("2024-09", old), 2).unwrap();
-        books.push("2024-09", 1_000);
-        let mut bills = books.close("2024-09");
-        books.close("2024-10");
-        books.kit.activate(list("2024-11", new), 3).unwrap();
-        books.push("2024-11", 10);
-        bills.extend(books.close("2024-11"));
+        let mut store = TestBillStore::new(None);
+        store.shard.activate(list("2024-09", old), 2).unwrap();
+        store.push("2024-09", 1_000);
+        let mut bills = store.close("2024-09");
+        store.close("2024-10");
+        store.shard.activate(list("2024-11", new), 3).unwrap();
+        store.push("2024-11", 10);
+        bills.extend(store.close("2024-11"));
         for (month, bytes) in [("2024-09", -500), ("2024-11", -10), ("2024-09", -500)] {
-            books.push(month, bytes);
-            bills.extend(books.start_run(month));
+            store.push(month, bytes);
+            bills.extend(store.start_run(month));
         }
         assert_eq!(bills, money(&expected), "{model}");
     }
@@ -204,18 +204,18 @@ fn a_new_price_list_leaves_a_year_what_earlier_ones_charged() {
 /// What a year is billed with 1,000 bytes in November and as many in September, of which the first part comes in time
 /// and the others late. `agree`: puts the documents from September on, then those from November on.
 fn billed_in_parts(parts: [i128; 3], agree: impl Fn(&mut TestBillStore, bool)) -> Money {
-    let mut books = TestBillStore::new(None);
-    agree(&mut books, false);
-    books.push("2024-09", parts[0]);
-    let mut bills = books.close("2024-09");
-    books.close("2024-10");
-    agree(&mut books, true);
-    books.push("2024-11", 1_000);
-    bills.extend(books.close("2024-11"));
+    let mut store = TestBillStore::new(None);
+    agree(&mut store, false);
+    store.push("2024-09", parts[0]);
+    let mut bills = store.close("2024-09");
+    store.close("2024-10");
+    agree(&mut store, true);
+    store.push("2024-11", 1_000);
+    bills.extend(store.close("2024-11"));
     for late in parts.into_iter().skip(1).filter(|late| *late != 0) {
-        books.push("2024-09", late);
-        bills.extend(books.start_run("2024-09"));
-        books.restart();
+        store.push("2024-09", late);
+        bills.extend(store.start_run("2024-09"));
+        store.restart();
     }
     Money(bills.iter().map(|bill| bill.0).sum())
 }
@@ -225,9 +225,9 @@ fn a_year_with_two_price_lists_costs_the_same_however_late_its_usage_comes() {
     // September uses 1,000 and November as much, under another list; what September is billed comes late or in time.
     fn check(old: Value, new: Value, expected: &str) {
         for parts in [[1_000, 0, 0], [0, 1_000, 0], [600, 0, 400], [300, 300, 400]] {
-            let sum = billed_in_parts(parts, |books, is_new| {
+            let sum = billed_in_parts(parts, |store, is_new| {
                 let (effective, price, version) = if is_new { ("2024-11", &new, 3) } else { ("2024-09", &old, 2) };
-                books.kit.activate(yearly_list(effective, price), version).unwrap();
+                store.shard.activate(yearly_list(effective, price), version).unwrap();
             });
             assert_eq!([sum], money(&[expected])[..], "{old} {new} {parts:?}");
         }
@@ -258,15 +258,15 @@ fn who_uses_something_only_after_the_year_owes_its_minimum_too() {
     let pool = json!({"period": "contract_year"});
     document["prices"] = json!([{"id": "year", "model": "per_unit", "pool": pool, "rate": "1", "minimum": "20"}]);
     for late in ["2024-09", "2024-10"] {
-        let mut books = TestBillStore::new(None);
+        let mut store = TestBillStore::new(None);
         let catalogue = Catalogue::compile(&serde_json::from_value(document.clone()).unwrap()).unwrap();
-        books.kit.activate(catalogue, 2).unwrap();
-        books.contract(r#""clauses":[],"until":"2024-11""#);
-        assert_eq!((books.close("2024-09"), books.close("2024-10")), (money(&[]), money(&["0"])));
+        store.shard.activate(catalogue, 2).unwrap();
+        store.contract(r#""clauses":[],"until":"2024-11""#);
+        assert_eq!((store.close("2024-09"), store.close("2024-10")), (money(&[]), money(&["0"])));
         for (bytes, expected) in [(5, "20"), (3, "0"), (15, "3"), (-23, "-23")] {
-            books.push(late, bytes);
-            assert_eq!(books.start_run(late), money(&[expected]), "{late} {bytes}");
-            books.restart();
+            store.push(late, bytes);
+            assert_eq!(store.start_run(late), money(&[expected]), "{late} {bytes}");
+            store.restart();
         }
     }
 }
@@ -275,14 +275,14 @@ fn who_uses_something_only_after_the_year_owes_its_minimum_too() {
 fn ladders_of_clauses_go_on_from_where_the_year_stands() {
     // September has 800 bytes at a cent and October 300; then 100 of September come late.
     fn check(clause: &str, expected: [&str; 3]) {
-        let mut books =
+        let mut store =
             TestBillStore::new(Some(&format!(r#"{{"id":"year","scope":{{}},"period":"contract_year",{clause}}}"#)));
-        books.push("2024-09", 800);
-        let mut bills = books.close("2024-09");
-        books.push("2024-10", 300);
-        bills.extend(books.close("2024-10"));
-        assert_eq!(books.push("2024-09", 100), "1 late");
-        bills.extend(books.start_run("2024-09"));
+        store.push("2024-09", 800);
+        let mut bills = store.close("2024-09");
+        store.push("2024-10", 300);
+        bills.extend(store.close("2024-10"));
+        assert_eq!(store.push("2024-09", 100), "1 late");
+        bills.extend(store.start_run("2024-09"));
         assert_eq!(bills, money(&expected), "{clause}");
     }
     // 1,000 at 0.009 and 200 at 0.005 are 10.00 in all.
@@ -302,9 +302,9 @@ fn a_year_with_two_contract_versions_costs_the_same_however_late_its_usage_comes
             format!(r#""clauses":[{{"id":"year","scope":{{}},"period":"contract_year","starts":"2024-09",{rest}}}]"#)
         };
         for parts in [[1_000, 0, 0], [0, 1_000, 0], [600, 0, 400], [300, 300, 400], [1_000, 500, -500]] {
-            let sum = billed_in_parts(parts, |books, is_new| match is_new {
-                false => books.contract(&clause(old)),
-                true => books.contract_from("2024-11", &clause(new)),
+            let sum = billed_in_parts(parts, |store, is_new| match is_new {
+                false => store.contract(&clause(old)),
+                true => store.contract_from("2024-11", &clause(new)),
             });
             assert_eq!([sum], money(&[expected])[..], "{old} {new} {parts:?}");
         }
@@ -330,12 +330,12 @@ fn a_contract_goes_on_with_a_year_that_has_a_minimum() {
     sku.remove("rate");
     sku.insert("price".to_owned(), json!("year"));
     document["prices"] = json!([{"id": "year", "model": "per_unit", "rate": "0.1", "pool": {"period": "contract_year"}, "minimum": "50"}]);
-    let mut books = TestBillStore::new(None);
-    books.kit.activate(Catalogue::compile(&serde_json::from_value(document).unwrap()).unwrap(), 2).unwrap();
+    let mut store = TestBillStore::new(None);
+    store.shard.activate(Catalogue::compile(&serde_json::from_value(document).unwrap()).unwrap(), 2).unwrap();
     let mut check = |terms: &str, expected: Result<(), Reason>| {
         let document = format!(r#"{{"kind":"Contract","root":"acme","clauses":[],{terms}}}"#);
         let put = Command::PutContract { document: document.into_bytes(), job: String::new() };
-        assert_eq!(books.kit.command(put).map(drop), expected, "{terms}");
+        assert_eq!(store.shard.command(put).map(drop), expected, "{terms}");
     };
     // Without a contract the year began with 2024-09.
     check(r#""effective":"2024-11""#, Err(Reason::InvalidDocument));
@@ -353,24 +353,24 @@ fn a_cycle_is_billed_at_the_rate_of_its_first_bill() {
         let rates = format!(r#"[{{"effective":"2024-09-01","rate":"{rate}"}}]"#);
         format!(r#"{{"id":"yen","mechanism":"currency","from":"USD","to":"JPY","rates":{rates}}}"#)
     };
-    let mut books = TestBillStore::new(Some(&yen("150")));
-    books.push("2024-09", 150);
-    assert_eq!(books.start_run("2024-09"), money(&["225"]));
+    let mut store = TestBillStore::new(Some(&yen("150")));
+    store.push("2024-09", 150);
+    assert_eq!(store.start_run("2024-09"), money(&["225"]));
     let clauses = yen("160");
     let document = format!(r#"{{"kind":"Contract","root":"acme","effective":"2024-09","clauses":[{clauses}]}}"#);
-    books.kit.ok(Command::PutContract { document: document.into_bytes(), job: String::new() });
-    books.restart();
+    store.shard.ok(Command::PutContract { document: document.into_bytes(), job: String::new() });
+    store.restart();
     // 2.01 x 150 = 301.5, so 302 in all.
-    books.push("2024-09", 51);
-    assert_eq!(books.start_run("2024-09"), money(&["77"]));
-    books.push("2024-09", 3);
-    assert_eq!(books.close("2024-09"), money(&["4"]));
+    store.push("2024-09", 51);
+    assert_eq!(store.start_run("2024-09"), money(&["77"]));
+    store.push("2024-09", 3);
+    assert_eq!(store.close("2024-09"), money(&["4"]));
     // 2.11 x 150 = 316.5, so 317.
-    books.push("2024-09", 7);
-    assert_eq!(books.start_run("2024-09"), money(&["11"]));
+    store.push("2024-09", 7);
+    assert_eq!(store.start_run("2024-09"), money(&["11"]));
     // The next cycle has the new rate.
-    books.push("2024-10", 100);
-    assert_eq!(books.close("2024-10"), money(&["160"]));
+    store.push("2024-10", 100);
+    assert_eq!(store.close("2024-10"), money(&["160"]));
 }
 
 /// A contract of `acme` from a cycle on.
@@ -383,15 +383,15 @@ fn agreed(effective: &str, clauses: &str) -> Command {
 fn a_correction_takes_nothing_back_that_was_drawn() {
     for of in [r#""mechanism":"credit""#, r#""mechanism":"fixed_discount","lasting":true"#] {
         let with = |amount: &str| format!(r#"{{"id":"welcome",{of},"amount":"{amount}"}}"#);
-        let mut books = TestBillStore::new(Some(&with("1")));
-        books.push("2024-09", 80);
-        assert_eq!(books.close("2024-09"), money(&["0"]));
+        let mut store = TestBillStore::new(Some(&with("1")));
+        store.push("2024-09", 80);
+        assert_eq!(store.close("2024-09"), money(&["0"]));
         // More is granted from October on, and October uses it.
-        books.kit.ok(agreed("2024-10", &with("2")));
-        books.push("2024-10", 100);
-        assert_eq!(books.close("2024-10"), money(&["0"]));
-        books.push("2024-09", 1);
-        assert_eq!(books.start_run("2024-09"), money(&["0.01"]), "{of}");
+        store.shard.ok(agreed("2024-10", &with("2")));
+        store.push("2024-10", 100);
+        assert_eq!(store.close("2024-10"), money(&["0"]));
+        store.push("2024-09", 1);
+        assert_eq!(store.start_run("2024-09"), money(&["0.01"]), "{of}");
     }
 }
 
@@ -400,14 +400,14 @@ fn late_usage_counts_against_a_shortfall_whatever_ends_with_it() {
     // A year that ends by itself, with its clause, and a clause that ends before its year.
     for (until, months) in [("2026-09", 12), ("2025-09", 12), ("2024-12", 3)] {
         let clause = format!(r#"{{"id":"edp","mechanism":"commitment","years":["12","0"],"until":"{until}"}}"#);
-        let mut books = TestBillStore::new(Some(&clause));
+        let mut store = TestBillStore::new(Some(&clause));
         let names = std::iter::successors(Some(cycle("2024-09")), |cycle| Some(cycle.next()));
-        let bills: Vec<_> = names.take(months).map(|name| books.close(&name.to_string())).collect();
+        let bills: Vec<_> = names.take(months).map(|name| store.close(&name.to_string())).collect();
         assert_eq!(bills.last(), Some(&money(&["12"])), "{until}");
-        books.push("2024-10", 500);
-        assert_eq!(books.start_run("2024-10"), money(&["0"]), "{until}");
-        books.push("2024-10", 800);
-        assert_eq!(books.start_run("2024-10"), money(&["1"]), "5 + 8 are 1 more than was committed until {until}");
+        store.push("2024-10", 500);
+        assert_eq!(store.start_run("2024-10"), money(&["0"]), "{until}");
+        store.push("2024-10", 800);
+        assert_eq!(store.start_run("2024-10"), money(&["1"]), "5 + 8 are 1 more than was committed until {until}");
     }
 }
 
@@ -417,32 +417,32 @@ fn a_commitment_counts_what_a_years_usage_costs_by_now() {
     let clauses = r#"{"id":"half","mechanism":"volume","model":"graduated","period":"contract_year","bands":[
         {"up_to":"100","percent":"0"},{"percent":"50"}]},
         {"id":"edp","mechanism":"commitment","years":["200"],"until":"2024-12"}"#;
-    let mut books = TestBillStore::new(Some(clauses));
-    books.push("2024-09", 8_000);
-    assert_eq!(books.close("2024-09"), money(&["80"]));
-    books.push("2024-10", 4_000);
-    assert_eq!(books.close("2024-10"), money(&["30"]));
-    books.push("2024-09", -2_000);
-    assert_eq!(books.start_run("2024-09"), money(&["-10"]));
-    assert_eq!(books.close("2024-11"), money(&["100"]), "what is missing of 200");
+    let mut store = TestBillStore::new(Some(clauses));
+    store.push("2024-09", 8_000);
+    assert_eq!(store.close("2024-09"), money(&["80"]));
+    store.push("2024-10", 4_000);
+    assert_eq!(store.close("2024-10"), money(&["30"]));
+    store.push("2024-09", -2_000);
+    assert_eq!(store.start_run("2024-09"), money(&["-10"]));
+    assert_eq!(store.close("2024-11"), money(&["100"]), "what is missing of 200");
 }
 
 #[test]
 fn a_clause_goes_on_with_its_year() {
     let edp = |starts: &str| format!(r#"{{"id":"edp","mechanism":"commitment","years":["12"]{starts}}}"#);
-    let mut books = TestBillStore::new(Some(&edp("")));
-    assert_eq!(books.kit.command(agreed("2024-11", &edp(""))), Err(Reason::InvalidDocument));
-    assert!(books.kit.command(agreed("2024-11", &edp(r#","starts":"2024-09""#))).is_ok());
+    let mut store = TestBillStore::new(Some(&edp("")));
+    assert_eq!(store.shard.command(agreed("2024-11", &edp(""))), Err(Reason::InvalidDocument));
+    assert!(store.shard.command(agreed("2024-11", &edp(r#","starts":"2024-09""#))).is_ok());
 }
 
 #[test]
 fn many_subscriptions_of_long_ago_are_not_compared_for_ever() {
-    let mut kit = TestShard::new();
+    let mut shard = TestShard::new();
     let mut priced = document("2024-01", "0.01", &[]);
     priced["fees"] = json!([{ "id": "seat", "amount": "1", "period": "week" }]);
     priced["effective"] = json!("2024-02");
-    kit.activate(Catalogue::compile(&serde_json::from_value(priced).unwrap()).unwrap(), 2).unwrap();
-    kit.put("acme", "").unwrap();
+    shard.activate(Catalogue::compile(&serde_json::from_value(priced).unwrap()).unwrap(), 2).unwrap();
+    shard.put("acme", "").unwrap();
     // A seat of nothing changes no bill; 2,000 of them are compared over 150 years.
     let seat =
         |at| json!({ "id": format!("s{at}"), "account": "acme", "fee": "seat", "quantity": "0", "from": "2024-09-01" });
@@ -451,7 +451,7 @@ fn many_subscriptions_of_long_ago_are_not_compared_for_ever() {
         let contract = json!({
             "kind": "Contract", "root": "acme", "effective": "2174-09", "clauses": [], "subscriptions": subscriptions,
         });
-        kit.command(Command::PutContract { document: contract.to_string().into_bytes(), job: String::new() })
+        shard.command(Command::PutContract { document: contract.to_string().into_bytes(), job: String::new() })
     };
     assert_eq!(put(2_000), Err(Reason::InvalidDocument));
     assert!(put(50).is_ok());

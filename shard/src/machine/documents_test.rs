@@ -17,40 +17,40 @@ use crate::usage::segment_writer::HeadMode;
 
 #[test]
 fn hierarchies_are_put_once_and_amended() {
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let rest = r#","accounts":[{"id":"a"},{"id":"b"}]"#;
-    assert_eq!(kit.put("acme", rest), Ok(Done::Unchanged));
+    assert_eq!(shard.put("acme", rest), Ok(Done::Unchanged));
     let with_job = |rest: &str, job: &str| {
         let document = hierarchy("acme", "2024-09", rest);
         Command::PutHierarchy { document, job: job.to_owned() }
     };
-    assert_eq!(kit.ok(with_job("", "j-1")), Done::Changed);
-    assert_eq!(kit.ok(with_job(rest, "j-2")), Done::Changed);
+    assert_eq!(shard.ok(with_job("", "j-1")), Done::Changed);
+    assert_eq!(shard.ok(with_job(rest, "j-2")), Done::Changed);
     // A late repeat of an older job does not undo the newer.
-    assert_eq!(kit.ok(with_job("", "j-1")), Done::Unchanged);
-    assert_eq!(kit.state.view().hierarchy(&account("acme")).unwrap().accounts().len(), 3);
-    assert_eq!(kit.put("acme", r#","accounts":[{"id":"a","payer":"x"}]"#), Err(Reason::InvalidDocument));
+    assert_eq!(shard.ok(with_job("", "j-1")), Done::Unchanged);
+    assert_eq!(shard.state.view().hierarchy(&account("acme")).unwrap().accounts().len(), 3);
+    assert_eq!(shard.put("acme", r#","accounts":[{"id":"a","payer":"x"}]"#), Err(Reason::InvalidDocument));
     let unreadable = Command::PutHierarchy { document: b"{}".to_vec(), job: String::new() };
-    assert_eq!(kit.command(unreadable), Err(Reason::InvalidDocument));
+    assert_eq!(shard.command(unreadable), Err(Reason::InvalidDocument));
     let early = Command::PutHierarchy { document: hierarchy("x", "2023-12", ""), job: String::new() };
-    assert_eq!(kit.command(early), Err(Reason::EffectiveTooEarly));
+    assert_eq!(shard.command(early), Err(Reason::EffectiveTooEarly));
     let other = String::from_utf8(hierarchy("x", "2024-09", "")).unwrap().replace(r#""c""#, r#""d""#);
     let other = Command::PutHierarchy { document: other.into_bytes(), job: String::new() };
-    assert_eq!(kit.command(other), Err(Reason::UnknownCatalogue));
-    assert_eq!(kit.put("y", r#","currency":"EUR""#), Err(Reason::InvalidDocument));
+    assert_eq!(shard.command(other), Err(Reason::UnknownCatalogue));
+    assert_eq!(shard.put("y", r#","currency":"EUR""#), Err(Reason::InvalidDocument));
 }
 
 #[test]
 fn the_directory_finds_roots() {
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let period = |from: &str, until: &str| crate::base::time::Period { from: time(from), until: time(until) };
     let put = |root: &str, periods| Command::PutDirectory { account: account("a"), root: account(root), periods };
     let september = period("2024-09-01", "2024-10-01");
-    assert_eq!(kit.ok(put("acme", vec![september])), Done::Changed);
-    assert_eq!(kit.ok(put("acme", vec![september])), Done::Unchanged);
-    assert_eq!(kit.command(put("globex", vec![september])), Err(Reason::VersionConflict));
-    kit.ok(put("globex", vec![period("2024-10-01", "2024-11-01")]));
-    let view = kit.state.view();
+    assert_eq!(shard.ok(put("acme", vec![september])), Done::Changed);
+    assert_eq!(shard.ok(put("acme", vec![september])), Done::Unchanged);
+    assert_eq!(shard.command(put("globex", vec![september])), Err(Reason::VersionConflict));
+    shard.ok(put("globex", vec![period("2024-10-01", "2024-11-01")]));
+    let view = shard.state.view();
     let resolve = |at: &str| view.resolve(&account("a"), time(at)).map(|(root, slot)| (root.to_string(), slot));
     assert_eq!(resolve("2024-09-30"), Some(("acme".to_owned(), slot_of("acme"))));
     assert_eq!(resolve("2024-10-01"), Some(("globex".to_owned(), slot_of("globex"))));
@@ -59,45 +59,46 @@ fn the_directory_finds_roots() {
 
 #[test]
 fn producers_are_opened_at_home() {
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let progress = |lines, digest| FileProgress { lines, digest: [digest; 32] };
     let open = |epoch, file| Command::OpenProducer { slot: home("p"), producer: producer("p"), epoch, file };
-    assert_eq!(kit.ok(open(None, None)), Done::Producer { epoch: 1, file: None });
+    assert_eq!(shard.ok(open(None, None)), Done::Producer { epoch: 1, file: None });
     let file = Some(progress(10, 1));
-    assert_eq!(kit.ok(open(Some(1), file)), Done::Producer { epoch: 1, file });
-    assert_eq!(kit.ok(open(None, None)), Done::Producer { epoch: 2, file });
-    assert_eq!(kit.command(open(Some(1), Some(progress(12, 2)))), Err(Reason::StaleEpoch));
-    assert_eq!(kit.command(open(None, Some(progress(10, 2)))), Err(Reason::ProducerMismatch));
-    assert_eq!(kit.ok(open(None, file)), Done::Producer { epoch: 3, file });
+    assert_eq!(shard.ok(open(Some(1), file)), Done::Producer { epoch: 1, file });
+    assert_eq!(shard.ok(open(None, None)), Done::Producer { epoch: 2, file });
+    assert_eq!(shard.command(open(Some(1), Some(progress(12, 2)))), Err(Reason::StaleEpoch));
+    assert_eq!(shard.command(open(None, Some(progress(10, 2)))), Err(Reason::ProducerMismatch));
+    assert_eq!(shard.ok(open(None, file)), Done::Producer { epoch: 3, file });
     let elsewhere = Command::OpenProducer {
         slot: Slot((home("p").0 + 1) % 4096),
         producer: producer("p"),
         epoch: None,
         file: None,
     };
-    assert_eq!(kit.command(elsewhere), Err(Reason::WrongShard));
-    assert_eq!(kit.state.view().producer(&producer("p")).unwrap().epoch, 3);
+    assert_eq!(shard.command(elsewhere), Err(Reason::WrongShard));
+    assert_eq!(shard.state.view().producer(&producer("p")).unwrap().epoch, 3);
 }
 
 #[test]
 fn producers_that_are_used_once_cost_nothing_for_ever() {
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let open =
         |name: &str, epoch| Command::OpenProducer { slot: home(name), producer: producer(name), epoch, file: None };
     for pod in 0..2_000 {
-        kit.ok(open(&format!("pod-{pod}"), None));
+        shard.ok(open(&format!("pod-{pod}"), None));
     }
-    kit.ok(open("steady", None));
-    let at_home = |kit: &TestShard| kit.state.slots.iter().flatten().map(|live| live.data.homes.len()).sum::<usize>();
+    shard.ok(open("steady", None));
+    let at_home =
+        |shard: &TestShard| shard.state.slots.iter().flatten().map(|live| live.data.homes.len()).sum::<usize>();
     // The steady one asks every day; what the others leave is gone within three months.
     for day in 0..92 {
-        kit.stamp = Timestamp(kit.stamp.0 + DAY);
-        kit.ok(open("steady", Some(1)));
-        assert!(day > 61 || at_home(&kit) == 2_001, "day {day}");
+        shard.stamp = Timestamp(shard.stamp.0 + DAY);
+        shard.ok(open("steady", Some(1)));
+        assert!(day > 61 || at_home(&shard) == 2_001, "day {day}");
     }
-    assert_eq!(at_home(&kit), 1);
-    assert_eq!(kit.command(open("pod-7", Some(1))), Err(Reason::StaleEpoch));
-    assert_eq!(kit.ok(open("pod-7", None)), Done::Producer { epoch: 1, file: None });
+    assert_eq!(at_home(&shard), 1);
+    assert_eq!(shard.command(open("pod-7", Some(1))), Err(Reason::StaleEpoch));
+    assert_eq!(shard.ok(open("pod-7", None)), Done::Producer { epoch: 1, file: None });
 }
 
 /// A contract of `acme` with more JSON fields.
@@ -109,42 +110,42 @@ fn contract_of_acme(effective: &str, rest: &str) -> Command {
 
 #[test]
 fn a_running_commitment_goes_on_or_ends() {
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let edp = |more: &str| format!(r#","clauses":[{{"id":"edp","mechanism":"commitment","years":["100"]{more}}}]"#);
-    assert_eq!(kit.ok(contract_of_acme("2024-09", &edp(""))), Done::Changed);
-    assert_eq!(kit.command(contract_of_acme("2024-11", "")), Err(Reason::InvalidDocument));
+    assert_eq!(shard.ok(contract_of_acme("2024-09", &edp(""))), Done::Changed);
+    assert_eq!(shard.command(contract_of_acme("2024-11", "")), Err(Reason::InvalidDocument));
     let other = edp("").replace("edp", "other");
-    assert_eq!(kit.command(contract_of_acme("2024-11", &other)), Err(Reason::InvalidDocument));
+    assert_eq!(shard.command(contract_of_acme("2024-11", &other)), Err(Reason::InvalidDocument));
     // The contract year ends with August.
-    assert_eq!(kit.ok(contract_of_acme("2024-11", &edp(r#","starts":"2024-09","until":"2024-12""#))), Done::Changed);
-    assert_eq!(kit.ok(contract_of_acme("2024-12", "")), Done::Changed);
-    assert_eq!(kit.ok(contract_of_acme("2025-01", &edp(r#","starts":"2024-02""#))), Done::Changed);
-    assert_eq!(kit.ok(contract_of_acme("2025-02", "")), Done::Changed);
+    assert_eq!(shard.ok(contract_of_acme("2024-11", &edp(r#","starts":"2024-09","until":"2024-12""#))), Done::Changed);
+    assert_eq!(shard.ok(contract_of_acme("2024-12", "")), Done::Changed);
+    assert_eq!(shard.ok(contract_of_acme("2025-01", &edp(r#","starts":"2024-02""#))), Done::Changed);
+    assert_eq!(shard.ok(contract_of_acme("2025-02", "")), Done::Changed);
 }
 
 #[test]
 fn what_a_contract_names_is_known() {
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let currency = |from: &str, payer: &str| {
         let rates = r#"[{"effective":"2024-09-30","rate":"0.9"}]"#;
         format!(
             r#","clauses":[{{"id":"c","mechanism":"currency","from":"{from}","to":"JPY","payer":"{payer}","rates":{rates}}}]"#
         )
     };
-    assert_eq!(kit.command(contract_of_acme("2024-09", &currency("EUR", "acme"))), Err(Reason::InvalidDocument));
-    assert_eq!(kit.command(contract_of_acme("2024-09", &currency("USD", "nobody"))), Err(Reason::InvalidDocument));
-    assert_eq!(kit.ok(contract_of_acme("2024-09", &currency("USD", "acme"))), Done::Changed);
+    assert_eq!(shard.command(contract_of_acme("2024-09", &currency("EUR", "acme"))), Err(Reason::InvalidDocument));
+    assert_eq!(shard.command(contract_of_acme("2024-09", &currency("USD", "nobody"))), Err(Reason::InvalidDocument));
+    assert_eq!(shard.ok(contract_of_acme("2024-09", &currency("USD", "acme"))), Done::Changed);
     let group = r#","pro_forma":[{"group":"red","account":"acme"}]"#;
-    assert_eq!(kit.command(contract_of_acme("2024-10", group)), Err(Reason::InvalidDocument));
-    kit.put("acme", r#","groups":["red"],"accounts":[{"id":"a"},{"id":"b"}]"#).unwrap();
-    assert_eq!(kit.ok(contract_of_acme("2024-10", group)), Done::Changed);
+    assert_eq!(shard.command(contract_of_acme("2024-10", group)), Err(Reason::InvalidDocument));
+    shard.put("acme", r#","groups":["red"],"accounts":[{"id":"a"},{"id":"b"}]"#).unwrap();
+    assert_eq!(shard.ok(contract_of_acme("2024-10", group)), Done::Changed);
     let stranger = r#","pro_forma":[{"group":"red","account":"nobody"}]"#;
-    assert_eq!(kit.command(contract_of_acme("2024-11", stranger)), Err(Reason::InvalidDocument));
+    assert_eq!(shard.command(contract_of_acme("2024-11", stranger)), Err(Reason::InvalidDocument));
 }
 
 #[test]
 fn contracts_have_versions() {
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let contract = |effective: &str, share: &str| {
         let document = format!(
             r#"{{"kind":"Contract","root":"acme","effective":"{effective}","clauses":[{{"id":"d","mechanism":"percent","kind":"cross_service","percent":"{share}"}}]}}"#
@@ -152,57 +153,60 @@ fn contracts_have_versions() {
         let document: crate::contract::document::ContractDocument = serde_json::from_str(&document).unwrap();
         Command::PutContract { document: document.canonical(), job: String::new() }
     };
-    assert_eq!(kit.command(contract("2024-08", "5")), Err(Reason::EffectiveTooEarly));
-    assert_eq!(kit.ok(contract("2024-09", "5")), Done::Changed);
-    assert_eq!(kit.ok(contract("2024-09", "5")), Done::Unchanged);
-    assert_eq!(kit.ok(contract("2024-11", "7")), Done::Changed);
-    assert_eq!(kit.command(contract("2024-10", "6")), Err(Reason::EffectiveTooEarly));
-    let source = |kit: &mut TestShard, name: &str| {
-        let view = kit.state.view();
-        let source = view.fold_source(&account("acme"), cycle(name), &kit.blobs).unwrap();
+    assert_eq!(shard.command(contract("2024-08", "5")), Err(Reason::EffectiveTooEarly));
+    assert_eq!(shard.ok(contract("2024-09", "5")), Done::Changed);
+    assert_eq!(shard.ok(contract("2024-09", "5")), Done::Unchanged);
+    assert_eq!(shard.ok(contract("2024-11", "7")), Done::Changed);
+    assert_eq!(shard.command(contract("2024-10", "6")), Err(Reason::EffectiveTooEarly));
+    let source = |shard: &mut TestShard, name: &str| {
+        let view = shard.state.view();
+        let source = view.fold_source(&account("acme"), cycle(name), &shard.blobs).unwrap();
         source.contract.map(|contract| contract.version)
     };
-    assert_eq!((source(&mut kit, "2024-09"), source(&mut kit, "2024-10")), (Some(1), Some(1)));
-    kit.stamp = time("2024-10-01");
-    kit.ok(Command::Cut { root: account("acme"), cycle: cycle("2024-09"), manual: true });
-    assert_eq!(kit.command(contract("2024-09", "8")), Err(Reason::EffectiveTooEarly));
-    assert_eq!(source(&mut kit, "2024-11"), Some(2));
+    assert_eq!((source(&mut shard, "2024-09"), source(&mut shard, "2024-10")), (Some(1), Some(1)));
+    shard.stamp = time("2024-10-01");
+    shard.ok(Command::Cut { root: account("acme"), cycle: cycle("2024-09"), manual: true });
+    assert_eq!(shard.command(contract("2024-09", "8")), Err(Reason::EffectiveTooEarly));
+    assert_eq!(source(&mut shard, "2024-11"), Some(2));
     let stranger = r#"{"kind":"Contract","root":"nobody","effective":"2024-09"}"#;
     let stranger = Command::PutContract { document: stranger.into(), job: String::new() };
-    assert_eq!(kit.command(stranger), Err(Reason::UnknownRoot));
+    assert_eq!(shard.command(stranger), Err(Reason::UnknownRoot));
 }
 
 #[test]
 fn catalogue_versions_take_effect_at_open_cycles() {
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let (root, september) = (account("acme"), cycle("2024-09"));
-    kit.stamp = time("2024-10-01");
-    kit.ok(Command::Cut { root: root.clone(), cycle: september, manual: true });
-    assert_eq!(kit.activate(catalogue("2024-09", "0.02", &[]), 2), Err(Reason::EffectiveTooEarly));
-    assert_eq!(kit.activate(catalogue("2024-11", "0.02", &["new"]), 1), Err(Reason::VersionConflict));
-    assert_eq!(kit.activate(catalogue("2024-11", "0.02", &["new"]), 2), Ok(Done::Changed));
-    assert_eq!(kit.activate(catalogue("2024-11", "0.02", &["new"]), 2), Ok(Done::Unchanged));
-    assert_eq!(kit.activate(catalogue("2024-10", "0.03", &["new"]), 3), Err(Reason::EffectiveTooEarly));
+    shard.stamp = time("2024-10-01");
+    shard.ok(Command::Cut { root: root.clone(), cycle: september, manual: true });
+    assert_eq!(shard.activate(catalogue("2024-09", "0.02", &[]), 2), Err(Reason::EffectiveTooEarly));
+    assert_eq!(shard.activate(catalogue("2024-11", "0.02", &["new"]), 1), Err(Reason::VersionConflict));
+    assert_eq!(shard.activate(catalogue("2024-11", "0.02", &["new"]), 2), Ok(Done::Changed));
+    assert_eq!(shard.activate(catalogue("2024-11", "0.02", &["new"]), 2), Ok(Done::Unchanged));
+    assert_eq!(shard.activate(catalogue("2024-10", "0.03", &["new"]), 3), Err(Reason::EffectiveTooEarly));
     // A meter never goes away.
-    assert_eq!(kit.activate(catalogue("2024-12", "0.03", &[]), 3), Err(Reason::VersionConflict));
-    let version = |kit: &mut TestShard, name: &str| {
-        kit.state.view().fold_source(&root, cycle(name), &kit.blobs).unwrap().version.version
+    assert_eq!(shard.activate(catalogue("2024-12", "0.03", &[]), 3), Err(Reason::VersionConflict));
+    let version = |shard: &mut TestShard, name: &str| {
+        shard.state.view().fold_source(&root, cycle(name), &shard.blobs).unwrap().version.version
     };
-    assert_eq!((version(&mut kit, "2024-09"), version(&mut kit, "2024-10"), version(&mut kit, "2024-11")), (1, 1, 2));
+    assert_eq!(
+        (version(&mut shard, "2024-09"), version(&mut shard, "2024-10"), version(&mut shard, "2024-11")),
+        (1, 1, 2)
+    );
     // The new meter counts from its first cycle on.
     let mut sent = rows("a", 1, &[1, 2]);
     (sent[0].key, sent[1].key) = (key("a", "new"), key("a", "new"));
     (sent[0].start, sent[1].start) = (time("2024-10-31"), time("2024-11-01"));
     assert_eq!(
-        kit.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous: None }, &sent),
+        shard.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous: None }, &sent),
         "1 UNKNOWN_METER, 1 accepted"
     );
 }
 
 #[test]
 fn what_a_price_list_is_for_waits_while_others_are_asked() {
-    let mut kit = TestShard::acme();
-    kit.stamp = time("2024-12-01");
+    let mut shard = TestShard::acme();
+    shard.stamp = time("2024-12-01");
     let next = catalogue("2024-10", "0.02", &[]);
     let (name, hash, effective) = (next.name.clone(), next.hash, next.effective);
     let hold = |holds| {
@@ -210,22 +214,22 @@ fn what_a_price_list_is_for_waits_while_others_are_asked() {
         Command::HoldCatalogue { name, hash, effective, stages: u32::MAX, not_for, holds }
     };
     let cut = |name: &str| Command::Cut { root: account("acme"), cycle: cycle(name), manual: true };
-    assert_eq!((kit.ok(hold(true)), kit.ok(hold(true))), (Done::Changed, Done::Unchanged));
+    assert_eq!((shard.ok(hold(true)), shard.ok(hold(true))), (Done::Changed, Done::Unchanged));
     // September has its price, October has not; nor can anybody come who would have to have it.
-    kit.close("acme", "2024-09");
-    assert_eq!(kit.command(cut("2024-10")), Err(Reason::CatalogueChanging));
-    assert_eq!(kit.put("new", ""), Err(Reason::CatalogueChanging));
+    shard.close("acme", "2024-09");
+    assert_eq!(shard.command(cut("2024-10")), Err(Reason::CatalogueChanging));
+    assert_eq!(shard.put("new", ""), Err(Reason::CatalogueChanging));
     let mut parts = Vec::new();
-    kit.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
-    assert_eq!(State::restore(parts).unwrap().hash(), kit.state.hash(), "a snapshot knows it");
-    assert_eq!((kit.ok(hold(false)), kit.ok(hold(false))), (Done::Changed, Done::Unchanged));
+    shard.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
+    assert_eq!(State::restore(parts).unwrap().hash(), shard.state.hash(), "a snapshot knows it");
+    assert_eq!((shard.ok(hold(false)), shard.ok(hold(false))), (Done::Changed, Done::Unchanged));
     // Whoever asked and was never heard of again holds up nobody for longer than a day.
-    kit.ok(hold(true));
-    kit.stamp = time("2024-12-02");
-    assert!(matches!(kit.ok(cut("2024-10")), Done::Cut { .. }));
+    shard.ok(hold(true));
+    shard.stamp = time("2024-12-02");
+    assert!(matches!(shard.ok(cut("2024-10")), Done::Cut { .. }));
     // Now it comes too late, and the answer says whose cycles stand in its way.
-    let entry = encode_commands(kit.stamp, 1, &[hold(true)]);
-    let Outcome::Commands(outcomes) = kit.apply(entry) else { panic!("commands come back as commands") };
+    let entry = encode_commands(shard.stamp, 1, &[hold(true)]);
+    let Outcome::Commands(outcomes) = shard.apply(entry) else { panic!("commands come back as commands") };
     let CommandOutcome::Refused(refused) = &outcomes[0] else { panic!("{outcomes:?}") };
     assert!(
         refused.detail.contains("closed for 1 customers: acme; the earliest possible cycle is 2024-11"),
@@ -235,29 +239,29 @@ fn what_a_price_list_is_for_waits_while_others_are_asked() {
 
 #[test]
 fn customers_may_stay_on_the_price_list_before_by_name() {
-    let mut kit = TestShard::acme();
-    kit.put("globex", "").unwrap();
-    kit.stamp = time("2024-12-01");
-    kit.close("acme", "2024-09");
-    kit.close("acme", "2024-10");
+    let mut shard = TestShard::acme();
+    shard.put("globex", "").unwrap();
+    shard.stamp = time("2024-12-01");
+    shard.close("acme", "2024-09");
+    shard.close("acme", "2024-10");
     let version = |effective: &str, rate: &str, more: &[&str], not_for: &[&str]| {
         let mut document = document(effective, rate, more);
         document["not_for"] = json!(not_for);
         Catalogue::compile(&serde_json::from_value(document).unwrap()).unwrap()
     };
     // October is closed for acme, so that the new price is for all others, or for nobody.
-    assert_eq!(kit.activate(version("2024-10", "0.02", &[], &[]), 2), Err(Reason::EffectiveTooEarly));
-    assert_eq!(kit.activate(version("2024-10", "0.02", &["new"], &["acme"]), 2), Err(Reason::VersionConflict));
-    assert_eq!(kit.activate(version("2024-10", "0.02", &[], &["acme"]), 2), Ok(Done::Changed));
-    let governs = |kit: &mut TestShard, root: &str, name: &str| {
-        kit.state.view().fold_source(&account(root), cycle(name), &kit.blobs).unwrap().version.version
+    assert_eq!(shard.activate(version("2024-10", "0.02", &[], &[]), 2), Err(Reason::EffectiveTooEarly));
+    assert_eq!(shard.activate(version("2024-10", "0.02", &["new"], &["acme"]), 2), Err(Reason::VersionConflict));
+    assert_eq!(shard.activate(version("2024-10", "0.02", &[], &["acme"]), 2), Ok(Done::Changed));
+    let governs = |shard: &mut TestShard, root: &str, name: &str| {
+        shard.state.view().fold_source(&account(root), cycle(name), &shard.blobs).unwrap().version.version
     };
-    assert_eq!((governs(&mut kit, "globex", "2024-09"), governs(&mut kit, "globex", "2024-10")), (1, 2));
-    assert_eq!((governs(&mut kit, "acme", "2024-11"), governs(&mut kit, "acme", "2024-12")), (1, 1));
+    assert_eq!((governs(&mut shard, "globex", "2024-09"), governs(&mut shard, "globex", "2024-10")), (1, 2));
+    assert_eq!((governs(&mut shard, "acme", "2024-11"), governs(&mut shard, "acme", "2024-12")), (1, 1));
     let mut parts = Vec::new();
-    kit.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
-    assert_eq!(State::restore(parts).unwrap().hash(), kit.state.hash(), "a snapshot knows who stayed");
+    shard.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
+    assert_eq!(State::restore(parts).unwrap().hash(), shard.state.hash(), "a snapshot knows who stayed");
     // The next version is theirs again.
-    assert_eq!(kit.activate(version("2024-12", "0.03", &[], &[]), 3), Ok(Done::Changed));
-    assert_eq!((governs(&mut kit, "acme", "2024-11"), governs(&mut kit, "acme", "2024-12")), (1, 3));
+    assert_eq!(shard.activate(version("2024-12", "0.03", &[], &[]), 3), Ok(Done::Changed));
+    assert_eq!((governs(&mut shard, "acme", "2024-11"), governs(&mut shard, "acme", "2024-12")), (1, 3));
 }

@@ -45,7 +45,7 @@ const TIME_MAX: Duration = Duration::from_secs(5);
 type SentNumbers = ((u16, String), Option<(u64, u64)>);
 
 struct World {
-    kit: TestShard,
+    shard: TestShard,
     draw: Draw,
     /// Commands that follow from earlier ones, in order.
     next: VecDeque<Command>,
@@ -63,20 +63,22 @@ struct World {
 
 impl World {
     fn new(seed: u64) -> World {
-        let mut kit = TestShard::new();
+        let mut shard = TestShard::new();
         let versions = catalogues();
         for catalogue in &versions {
-            kit.blobs.0.insert(catalogue.hash, catalogue.clone());
+            shard.blobs.0.insert(catalogue.hash, catalogue.clone());
         }
-        kit.activate((*versions[0]).clone(), 2).unwrap();
+        shard.activate((*versions[0]).clone(), 2).unwrap();
         for root in &ROOTS[..2] {
             let accounts: Vec<String> = NAMES[..4].iter().map(|name| format!(r#"{{"id":"{name}-{root}"}}"#)).collect();
-            kit.put(root, &format!(r#","payers":["{root}","a-{root}"],"accounts":[{}]"#, accounts.join(","))).unwrap();
+            shard
+                .put(root, &format!(r#","payers":["{root}","a-{root}"],"accounts":[{}]"#, accounts.join(",")))
+                .unwrap();
         }
         let (next, latest) = (VecDeque::new(), VecDeque::new());
         let (numbers, bodies, archives) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         let answers = BTreeMap::new();
-        World { kit, draw: Draw::new(seed), next, numbers, bodies, archives, moves: 0, answers, latest }
+        World { shard, draw: Draw::new(seed), next, numbers, bodies, archives, moves: 0, answers, latest }
     }
 
     fn run(&mut self) {
@@ -86,7 +88,7 @@ impl World {
                 0..=3 => self.push(),
                 4..=6 => self.go_on(),
                 _ => {
-                    let drawn = command(&mut self.draw, self.kit.stamp);
+                    let drawn = command(&mut self.draw, self.shard.stamp);
                     if let Command::FreezeSlots { id, slots } = &drawn {
                         // Frozen for good, a state would learn nothing more.
                         self.next.push_front(Command::FinishMigration { id: *id, slots: *slots, epoch: Some(2) });
@@ -109,10 +111,10 @@ impl World {
             181..=188 => 25 * DAY,
             _ => 0,
         };
-        self.kit.stamp = match self.draw.below(3_000) {
+        self.shard.stamp = match self.draw.below(3_000) {
             0 => Timestamp(i64::MAX),
             1..=3 => Timestamp(i64::MIN),
-            _ => Timestamp(self.kit.state.stamp().0.saturating_add(step)),
+            _ => Timestamp(self.shard.state.stamp().0.saturating_add(step)),
         };
     }
 
@@ -123,34 +125,34 @@ impl World {
         if self.latest.len() > 6 {
             self.latest.pop_front();
         }
-        let mut twin = if self.draw.one_in(6) { Some(restored(&mut self.kit.state)) } else { None };
-        let before = self.kit.state.hash();
+        let mut twin = if self.draw.one_in(6) { Some(restored(&mut self.shard.state)) } else { None };
+        let before = self.shard.state.hash();
         let begun = Instant::now();
-        let applied = self.kit.state.apply(self.kit.index + 1, &entry, &self.kit.blobs);
+        let applied = self.shard.state.apply(self.shard.index + 1, &entry, &self.shard.blobs);
         assert!(begun.elapsed() < TIME_MAX, "an entry took {:?}", begun.elapsed());
         if let Some(twin) = &mut twin {
-            let careful = twin.apply_carefully(self.kit.index + 1, &entry, &self.kit.blobs);
+            let careful = twin.apply_carefully(self.shard.index + 1, &entry, &self.shard.blobs);
             assert_eq!(
                 careful,
                 applied.clone().map(|applied| (applied, Vec::new())),
                 "part by part it comes to the same"
             );
-            assert_eq!(twin.hash(), self.kit.state.hash(), "part by part it gives the same");
+            assert_eq!(twin.hash(), self.shard.state.hash(), "part by part it gives the same");
         }
         let outcome = match applied {
             Ok(applied) => decode_outcome(&applied.outcome).unwrap(),
             Err(halt) => {
-                assert_eq!(self.kit.state.hash(), before, "{halt} has changed something");
+                assert_eq!(self.shard.state.hash(), before, "{halt} has changed something");
                 return None;
             }
         };
-        self.kit.index += 1;
+        self.shard.index += 1;
         self.note(&outcome);
-        let mut again = restored(&mut self.kit.state);
-        assert_eq!(again.hash(), self.kit.state.hash(), "a snapshot tells all");
-        assert_eq!(again.id_memory.shares, self.kit.state.id_memory.shares, "ids are counted as they are");
+        let mut again = restored(&mut self.shard.state);
+        assert_eq!(again.hash(), self.shard.state.hash(), "a snapshot tells all");
+        assert_eq!(again.id_memory.shares, self.shard.state.id_memory.shares, "ids are counted as they are");
         if self.draw.one_in(4) {
-            self.kit.state = again;
+            self.shard.state = again;
         }
         Some(outcome)
     }
@@ -179,7 +181,7 @@ impl World {
     fn send(&mut self, commands: Vec<Command>) {
         let mut what = format!("{commands:?}");
         what.truncate(what.char_indices().nth(2_000).map_or(what.len(), |(at, _)| at));
-        let mut entry = encode_commands(self.kit.stamp, self.kit.generation, &commands);
+        let mut entry = encode_commands(self.shard.stamp, self.shard.generation, &commands);
         if self.draw.one_in(20) {
             self.draw.damage(&mut entry);
             what.push_str(" damaged");
@@ -196,7 +198,7 @@ impl World {
             0 => self.transfer_account(),
             1 => self.move_slot(),
             2 => {
-                let document = contract(&mut self.draw, self.kit.stamp).into_bytes();
+                let document = contract(&mut self.draw, self.shard.stamp).into_bytes();
                 self.send(vec![Command::PutContract { document, job: String::new() }]);
             }
             3 => {
@@ -204,7 +206,7 @@ impl World {
                 self.send(vec![Command::PutHierarchy { document, job: String::new() }]);
             }
             _ => {
-                let view = self.kit.state.view();
+                let view = self.shard.state.view();
                 let due = self.due();
                 let Some(due) = due.get(self.draw.below(due.len().max(1))) else { return };
                 let steps = self.steps(&view, due);
@@ -215,14 +217,14 @@ impl World {
 
     /// What is due now, which is the same as if nothing was remembered.
     fn due(&mut self) -> Vec<Due> {
-        let now = self.kit.state.stamp();
+        let now = self.shard.state.stamp();
         let sorted = |mut due: Vec<Due>| {
             due.sort_by(|one, other| one.root.cmp(&other.root));
             due
         };
-        let remembered = sorted(self.kit.state.due(now, usize::MAX));
-        self.kit.state.forget_due_times();
-        assert_eq!(remembered, sorted(self.kit.state.due(now, usize::MAX)));
+        let remembered = sorted(self.shard.state.due(now, usize::MAX));
+        self.shard.state.forget_due_times();
+        assert_eq!(remembered, sorted(self.shard.state.due(now, usize::MAX)));
         remembered
     }
 
@@ -233,7 +235,7 @@ impl World {
             DueStep::Cut => Command::Cut { root, cycle, manual: false },
             DueStep::BillingRun(cause) => Command::StartBillingRun { root, cycle, cause: cause.clone() },
             DueStep::Store => Command::StoreCycle { slot: due.slot, cycle },
-            DueStep::Recall => self.kit.recall_newest(&root),
+            DueStep::Recall => self.shard.recall_newest(&root),
             DueStep::Bill { .. } => match self.billed(view, &root, cycle) {
                 Some(billed) => Command::Billed { slot: due.slot, roots: vec![billed] },
                 None => Command::Tick,
@@ -263,7 +265,7 @@ impl World {
                     Some(_) => KnownUsage::AtRun(archive.as_ref()?.as_deref()),
                     None => KnownUsage::OnTime,
                 };
-                let source = view.known_source(root, cycle, &self.kit.blobs, what).unwrap();
+                let source = view.known_source(root, cycle, &self.shard.blobs, what).unwrap();
                 let earlier: Vec<BillBody> =
                     source.earlier.iter().filter_map(|bill| body_of(&bill.body_hash)).collect();
                 let bodies = source.bills(&earlier).unwrap_or_else(|error| panic!("{root} {cycle}: {error}"));
@@ -297,7 +299,7 @@ impl World {
             account: account(&format!("{}-{}", self.draw.of(&NAMES[..4]), self.draw.of(&ROOTS[..2]))),
             from: account(from),
             to: account(to),
-            at: self.draw.time(self.kit.stamp),
+            at: self.draw.time(self.shard.stamp),
             payer: None,
             group: None,
             job: format!("way {}", self.moves),
@@ -314,7 +316,7 @@ impl World {
         let (away, back) = (1_000 + 2 * self.moves, 1_001 + 2 * self.moves);
         self.moves += 1;
         self.send(vec![Command::FreezeSlots { id: away, slots }]);
-        let Ok((chunks, manifest)) = self.kit.state.view().pack_slots(slots) else { return };
+        let Ok((chunks, manifest)) = self.shard.state.view().pack_slots(slots) else { return };
         if self.draw.one_in(4) {
             return self.next.push_back(Command::FinishMigration { id: away, slots, epoch: Some(back) });
         }
@@ -329,7 +331,7 @@ impl World {
     fn push(&mut self) {
         // Writers are mostly known, as a node sees to it.
         for name in ["p", "q", "r", "s"] {
-            let is_known = self.kit.state.epochs().get(name, self.kit.stamp).is_some();
+            let is_known = self.shard.state.epochs().get(name, self.shard.stamp).is_some();
             if !is_known && !self.draw.one_in(10) {
                 self.send(vec![Command::FenceProducer { producer: super::test_shard::producer(name), epoch: 1 }]);
             }
@@ -347,7 +349,7 @@ impl World {
             self.draw.damage(&mut batch);
             what.push_str(" damaged");
         }
-        let outcome = self.apply(what, encode_usage_entry(self.kit.stamp, self.kit.generation, &batch));
+        let outcome = self.apply(what, encode_usage_entry(self.shard.stamp, self.shard.generation, &batch));
         let Some(Outcome::Usage(verdict)) = outcome.filter(|_| !is_damaged) else { return };
         for (at, (sender, sent)) in (0..).zip(last) {
             if let Some(sent) = sent.filter(|_| verdict.segment(at).is_none_or(|segment| segment.whole.is_none())) {
@@ -361,7 +363,7 @@ impl World {
         let (root, draw) = (self.draw.of(&ROOTS[..2]), &mut self.draw);
         let slot = if draw.one_in(12) { slot_of(draw.of(&NAMES)) } else { slot_of(root) };
         let producer = draw.of(&["p", "q", "r", "s"]);
-        let live = self.kit.state.slots[usize::from(slot.0)].as_ref();
+        let live = self.shard.state.slots[usize::from(slot.0)].as_ref();
         let (table, rows) =
             live.map_or((0, 0), |live| (live.data.series.generation, live.data.series.rows.len() as u32));
         let generation = if draw.one_in(3) { table } else { 0 };
@@ -377,9 +379,9 @@ impl World {
         };
 
         // Half of it is of the cycle that waits for its close, which may be long over.
-        let open = self.kit.state.view_of(slot_of(root)).cycles(&account(root)).map(|cycles| cycles.open);
-        let running = open.map_or(self.kit.stamp, |open| self.kit.stamp.min(Timestamp(open.end().0 - 1)));
-        let now = if draw.one_in(2) { running } else { self.kit.stamp };
+        let open = self.shard.state.view_of(slot_of(root)).cycles(&account(root)).map(|cycles| cycles.open);
+        let running = open.map_or(self.shard.stamp, |open| self.shard.stamp.min(Timestamp(open.end().0 - 1)));
+        let now = if draw.one_in(2) { running } else { self.shard.stamp };
         let mode = match (producer, draw.below(12)) {
             ("p" | "q", 0) => HeadMode::Rerouted { epoch },
             ("p" | "q", 1 | 2) => HeadMode::Unordered { epoch },
@@ -425,9 +427,9 @@ impl World {
     /// Everything that a node asks a view for.
     fn ask(&mut self) {
         let begun = Instant::now();
-        let view = self.kit.state.view();
+        let view = self.shard.state.view();
         let stamp = view.stamp;
-        drop((self.due(), self.kit.state.due(Timestamp(i64::MAX), 1), self.kit.state.thresholds(stamp)));
+        drop((self.due(), self.shard.state.due(Timestamp(i64::MAX), 1), self.shard.state.thresholds(stamp)));
         let named: usize = view.billed_cycles().into_iter().map(|cycle| view.contents_of(cycle).len()).sum();
         drop((named, view.halted()));
         for name in NAMES {
@@ -441,7 +443,7 @@ impl World {
             drop((view.is_busy(root), view.hierarchy(root).unwrap().document(None).canonical()));
             for cycle in [CycleId::FIRST, cycles.open.previous(), cycles.open, cycles.open.next(), CycleId::LAST] {
                 drop((view.usage(root, cycle), view.cycle_status(root, cycle), view.versions_of(root, cycle)));
-                let Ok(source) = view.fold_source(root, cycle, &self.kit.blobs) else { continue };
+                let Ok(source) = view.fold_source(root, cycle, &self.shard.blobs) else { continue };
                 let earlier = source.earlier.iter().filter_map(|bill| self.bodies.get(&bill.body_hash).cloned());
                 let earlier: Vec<BillBody> = earlier.collect();
                 if let Err(error) = source.bills(&earlier) {
@@ -474,10 +476,10 @@ fn whatever_is_sent_is_answered() {
         let mut world = World::new(seed);
         if catch_unwind(AssertUnwindSafe(|| world.run())).is_err() {
             let latest: Vec<String> = world.latest.into_iter().collect();
-            panic!("seed {seed}, entry {}, after\n{}", world.kit.index + 1, latest.join("\n"));
+            panic!("seed {seed}, entry {}, after\n{}", world.shard.index + 1, latest.join("\n"));
         }
         world.answers.into_iter().for_each(|(answer, count)| *answers.entry(answer).or_default() += count);
-        let view = world.kit.state.view();
+        let view = world.shard.state.view();
         closed += view.roots().map(|(_, root)| view.cycles(root).unwrap().cut.len()).sum::<usize>();
     }
     println!("{closed} months closed, {answers:#?}");
@@ -488,17 +490,17 @@ fn the_same_seed_gives_the_same_history() {
     let hash = |seed| {
         let mut world = World::new(seed);
         world.run();
-        world.kit.state.hash()
+        world.shard.state.hash()
     };
     assert_eq!(hash(1), hash(1));
 }
 
 #[test]
 fn the_least_number_names_nothing() {
-    let mut kit = World::new(0).kit;
+    let mut shard = World::new(0).shard;
     let of =
         |quantity| Row { key: key("a-acme", "users"), quantity, corrects: true, ..rows("a-acme", 1, &[0])[0].clone() };
-    let mut send = |quantity| kit.send("acme", "ids", HeadMode::ById, &[of(quantity)]);
+    let mut send = |quantity| shard.send("acme", "ids", HeadMode::ById, &[of(quantity)]);
     assert_eq!(send(i128::MIN), "1 QUANTITY_TOO_LARGE", "it has no opposite");
     assert_eq!(send(i128::MIN + 1), "1 CORRECTION_TOO_LARGE", "it never came");
 }

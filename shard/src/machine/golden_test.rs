@@ -49,40 +49,40 @@ fn priced() -> serde_json::Value {
 /// A history of two shards in which every command is done: hierarchies and a contract, usage of all kinds, a billing
 /// run, closes, late usage, an account that moves, slots that move.
 fn history() -> Vec<TestShard> {
-    let mut books = TestBillStore::new(Some(CLAUSES));
-    books.kit.put("globex", r#","accounts":[{"id":"g"}]"#).unwrap();
-    books.kit.ok(Command::UpgradeStateMachine { version: 1 });
+    let mut store = TestBillStore::new(Some(CLAUSES));
+    store.shard.put("globex", r#","accounts":[{"id":"g"}]"#).unwrap();
+    store.shard.ok(Command::UpgradeStateMachine { version: 1 });
     let file = Some(FileProgress { lines: 10, digest: [7; 32] });
     let open = |epoch, file| Command::OpenProducer { slot: home("p"), producer: producer("p"), epoch, file };
-    books.kit.ok(open(None, None));
-    books.kit.ok(open(Some(1), file));
+    store.shard.ok(open(None, None));
+    store.shard.ok(open(Some(1), file));
     let periods = vec![crate::base::time::Period { from: time("2024-09-01"), until: time("2025-01-01") }];
-    books.kit.ok(Command::PutDirectory { account: account("b"), root: account("acme"), periods });
+    store.shard.ok(Command::PutDirectory { account: account("b"), root: account("acme"), periods });
 
     // Usage arrives numbered, by id and rerouted.
-    books.push("2024-09", 150);
-    books.push_of("b", "2024-09", 30);
+    store.push("2024-09", 150);
+    store.push_of("b", "2024-09", 30);
     let mut fine = rows("a", 1, &[25, 26]);
     for row in &mut fine {
         (row.key, row.scale) = (key("a", "days"), 2);
     }
-    assert_eq!(books.kit.send("acme", "ids", HeadMode::ById, &fine), "2 accepted");
-    assert_eq!(books.kit.send("acme", "ids", HeadMode::ById, &fine), "2 duplicate");
+    assert_eq!(store.shard.send("acme", "ids", HeadMode::ById, &fine), "2 accepted");
+    assert_eq!(store.shard.send("acme", "ids", HeadMode::ById, &fine), "2 duplicate");
     let rerouted = HeadMode::Rerouted { epoch: 1 };
-    assert_eq!(books.kit.send("globex", "p", rerouted, &rows("g", 900, &[4])), "1 accepted");
+    assert_eq!(store.shard.send("globex", "p", rerouted, &rows("g", 900, &[4])), "1 accepted");
 
     // September gets an interim bill, its close and late usage.
-    books.start_run("2024-09");
-    books.push("2024-09", 50);
-    books.kit.ok(Command::Tick);
-    books.close("2024-09");
-    books.push("2024-09", 5);
-    books.push("2024-10", 70);
-    books.kit.ok(Command::Digest);
+    store.start_run("2024-09");
+    store.push("2024-09", 50);
+    store.shard.ok(Command::Tick);
+    store.close("2024-09");
+    store.push("2024-09", 5);
+    store.push("2024-10", 70);
+    store.shard.ok(Command::Digest);
 
     let priced = Catalogue::compile(&serde_json::from_value(priced()).unwrap()).unwrap();
     let (name, hash, effective) = (priced.name, priced.hash, priced.effective);
-    books.kit.ok(Command::HoldCatalogue {
+    store.shard.ok(Command::HoldCatalogue {
         name,
         hash,
         effective,
@@ -102,35 +102,35 @@ fn history() -> Vec<TestShard> {
         job: "move".to_owned(),
     };
     for step in [TransferStep::End, TransferStep::Begin, TransferStep::Learn, TransferStep::Settle] {
-        books.kit.ok(Command::TransferAccount { step, transfer: transfer.clone() });
+        store.shard.ok(Command::TransferAccount { step, transfer: transfer.clone() });
     }
     let AccountTransfer { account: moved, from, at, .. } = transfer;
-    books.kit.ok(Command::HandOverLevels { account: moved, root: from, at });
-    books.kit.ok(Command::ForgetLevelRecords { slot: slot_of("acme"), numbers: vec![1] });
-    books.close("2024-10");
-    books.run_for("2024-09", Cause::Late);
+    store.shard.ok(Command::HandOverLevels { account: moved, root: from, at });
+    store.shard.ok(Command::ForgetLevelRecords { slot: slot_of("acme"), numbers: vec![1] });
+    store.close("2024-10");
+    store.run_for("2024-09", Cause::Late);
 
     // The slot of acme migrates to a second shard.
     let mut other = empty(1 << 20);
     let (id, slot) = (1, slot_of("acme").0);
     let slots = SlotRange { first: slot, last: slot };
-    books.kit.ok(Command::FreezeSlots { id, slots });
-    let (chunks, manifest) = books.kit.state.view().pack_slots(slots).unwrap();
+    store.shard.ok(Command::FreezeSlots { id, slots });
+    let (chunks, manifest) = store.shard.state.view().pack_slots(slots).unwrap();
     for (at, chunk) in chunks.into_iter().enumerate() {
         other.ok(Command::ImportSlots { id, slots, at: at as u32, chunk });
     }
     other.ok(Command::VerifySlots { id, slots, manifest });
     other.ok(Command::FinishMigration { id, slots, epoch: Some(2) });
-    books.kit.ok(Command::FinishMigration { id, slots, epoch: None });
+    store.shard.ok(Command::FinishMigration { id, slots, epoch: None });
 
     // The second shard takes over the billing.
-    other.stamp = books.kit.stamp;
-    std::mem::swap(&mut books.kit, &mut other);
-    books.push("2024-11", 9);
-    books.close("2024-11");
-    books.store();
-    books.recall("2024-09");
-    vec![other, books.kit]
+    other.stamp = store.shard.stamp;
+    std::mem::swap(&mut store.shard, &mut other);
+    store.push("2024-11", 9);
+    store.close("2024-11");
+    store.store_old_cycles();
+    store.recall("2024-09");
+    vec![other, store.shard]
 }
 
 /// What is replayed and what comes of it.
@@ -204,11 +204,11 @@ impl Replay {
 fn written() -> String {
     let mut text = format!("machine {MACHINE_VERSION}\ncatalogue {}\n", priced());
     let blobs = shelf(&[priced()]);
-    for kit in history() {
-        let shard = kit.state.shard();
-        let mut replay = Replay::new(shard.0, &blobs);
-        text.push_str(&format!("shard {shard}\n"));
-        for entry in &kit.log {
+    for shard in history() {
+        let id = shard.state.shard();
+        let mut replay = Replay::new(id.0, &blobs);
+        text.push_str(&format!("shard {id}\n"));
+        for entry in &shard.log {
             replay.entry(entry);
             let bytes: String = entry.iter().map(|byte| format!("{byte:02x}")).collect();
             text.push_str(&format!("entry {bytes}\n"));
@@ -317,22 +317,22 @@ fn golden_logs_give_the_same_bytes() {
 
 #[test]
 fn versions_rise_by_an_entry_and_are_not_guessed_at() {
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let raise =
         |version| super::codec::encode_commands(time("2024-09-10"), 1, &[Command::UpgradeStateMachine { version }]);
-    let before = kit.state.hash();
-    let index = kit.index + 1;
-    let halt = kit.state.apply(index, &raise(MACHINE_VERSION + 1), &kit.blobs).unwrap_err();
+    let before = shard.state.hash();
+    let index = shard.index + 1;
+    let halt = shard.state.apply(index, &raise(MACHINE_VERSION + 1), &shard.blobs).unwrap_err();
     let known = MACHINE_VERSION;
     assert_eq!(halt, Halt::NewerMachine { index, version: known + 1, known });
-    assert_eq!(kit.state.hash(), before, "nothing was done");
+    assert_eq!(shard.state.hash(), before, "nothing was done");
     // As a newer program would.
     let mut newer = State::new(ShardId(1)).supporting(MACHINE_VERSION + 1);
-    kit.log.iter().zip(1..).for_each(|(entry, index)| drop(newer.apply(index, entry, &kit.blobs).unwrap()));
+    shard.log.iter().zip(1..).for_each(|(entry, index)| drop(newer.apply(index, entry, &shard.blobs).unwrap()));
     assert_eq!((newer.hash(), newer.machine()), (before, 1));
-    newer.apply(index, &raise(MACHINE_VERSION + 1), &kit.blobs).unwrap();
+    newer.apply(index, &raise(MACHINE_VERSION + 1), &shard.blobs).unwrap();
     assert_eq!(newer.machine(), MACHINE_VERSION + 1);
-    newer.apply(index + 1, &raise(MACHINE_VERSION), &kit.blobs).unwrap();
+    newer.apply(index + 1, &raise(MACHINE_VERSION), &shard.blobs).unwrap();
     assert_eq!(newer.machine(), MACHINE_VERSION + 1, "versions only rise");
     let mut parts = Vec::new();
     newer.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
@@ -342,7 +342,7 @@ fn versions_rise_by_an_entry_and_are_not_guessed_at() {
     assert_eq!(again.hash(), newer.hash());
     // What is cut now is billed by the version of now, and says so.
     let root = account("acme");
-    let source = again.view().fold_source(&root, cycle("2024-09"), &kit.blobs).unwrap();
+    let source = again.view().fold_source(&root, cycle("2024-09"), &shard.blobs).unwrap();
     assert_eq!(source.machine, MACHINE_VERSION + 1);
     let bodies = source.bills(&[]).unwrap();
     assert!(bodies.iter().all(|body| body.machine == MACHINE_VERSION + 1));

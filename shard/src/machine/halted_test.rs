@@ -30,15 +30,15 @@ fn neighbour() -> String {
     names.find(|name| slot_of(name) == slot_of("acme")).unwrap()
 }
 
-fn kit() -> TestShard {
-    let mut kit = TestShard::acme();
-    kit.put("globex", r#","accounts":[{"id":"g"}]"#).unwrap();
-    kit.put(&neighbour(), r#","accounts":[{"id":"n"}]"#).unwrap();
-    assert_eq!(kit.sequence(None, 1, &[5]), "1 accepted");
+fn shard() -> TestShard {
+    let mut shard = TestShard::acme();
+    shard.put("globex", r#","accounts":[{"id":"g"}]"#).unwrap();
+    shard.put(&neighbour(), r#","accounts":[{"id":"n"}]"#).unwrap();
+    assert_eq!(shard.sequence(None, 1, &[5]), "1 accepted");
     for name in ["odd", "r"] {
-        kit.ok(Command::FenceProducer { producer: producer(name), epoch: 1 });
+        shard.ok(Command::FenceProducer { producer: producer(name), epoch: 1 });
     }
-    kit
+    shard
 }
 
 fn restored(state: &mut State) -> State {
@@ -48,16 +48,16 @@ fn restored(state: &mut State) -> State {
 }
 
 /// Two replicas that apply an entry at which the machine panics: as a whole, which both lose by, and then part by part.
-fn halted(kit: &mut TestShard, fault: fn(&State) -> bool, entry: Vec<u8>) -> (Outcome, Vec<UndonePart>) {
-    let mut replicas = [restored(&mut kit.state), restored(&mut kit.state)];
-    kit.index += 1;
+fn halted(shard: &mut TestShard, fault: fn(&State) -> bool, entry: Vec<u8>) -> (Outcome, Vec<UndonePart>) {
+    let mut replicas = [restored(&mut shard.state), restored(&mut shard.state)];
+    shard.index += 1;
     let answers = replicas.each_mut().map(|replica| {
         let mut first = restored(replica);
         first.fault = Some(fault);
-        let whole = catch_unwind(AssertUnwindSafe(|| first.apply(kit.index, &entry, &kit.blobs)));
+        let whole = catch_unwind(AssertUnwindSafe(|| first.apply(shard.index, &entry, &shard.blobs)));
         assert!(whole.is_err(), "the fault is not met");
         replica.fault = Some(fault);
-        let (applied, undone) = replica.apply_carefully(kit.index, &entry, &kit.blobs).unwrap();
+        let (applied, undone) = replica.apply_carefully(shard.index, &entry, &shard.blobs).unwrap();
         replica.fault = None;
         (decode_outcome(&applied.outcome).unwrap(), undone)
     });
@@ -65,50 +65,50 @@ fn halted(kit: &mut TestShard, fault: fn(&State) -> bool, entry: Vec<u8>) -> (Ou
     let [mut one, mut other] = replicas;
     assert_eq!(one.hash(), other.hash());
     assert_eq!(one.hash(), restored(&mut one).hash(), "the halt is in the snapshot");
-    kit.state = one;
+    shard.state = one;
     answers[0].clone()
 }
 
 #[test]
 fn usage_that_panics_halts_its_hierarchy_alone() {
-    let (mut kit, neighbour) = (kit(), neighbour());
+    let (mut shard, neighbour) = (shard(), neighbour());
     let mut writer = Writer::new();
     write(&mut writer, "globex", "p", NUMBERED, &rows("g", 1, &[7]));
     write(&mut writer, "acme", "odd", NUMBERED, &rows("a", 1, &[13]));
     write(&mut writer, &neighbour, "r", NUMBERED, &rows("n", 1, &[9]));
-    let entry = encode_usage_entry(kit.stamp, kit.generation, &writer.finish());
-    let (outcome, undone) = halted(&mut kit, odd_usage, entry);
+    let entry = encode_usage_entry(shard.stamp, shard.generation, &writer.finish());
+    let (outcome, undone) = halted(&mut shard, odd_usage, entry);
     let Outcome::Usage(verdict) = outcome else { panic!("usage comes back as usage") };
     let told = [0, 1, 2].map(|segment| words(&verdict, segment, 1));
     assert_eq!(told, ["1 accepted", "whole: HIERARCHY_HALTED", "1 accepted"]);
     assert_eq!(undone, [UndonePart { roots: vec![account("acme")], panic: "a fault was injected".to_owned() }]);
-    assert_eq!(kit.state.view().halted(), [(slot_of("acme"), account("acme"), kit.index)]);
+    assert_eq!(shard.state.view().halted(), [(slot_of("acme"), account("acme"), shard.index)]);
 
     // What it had can be read; it takes nothing, and nothing of it is due.
-    assert_eq!(kit.value("acme", "2024-09", &key("a", "bytes")).0, 5);
-    assert_eq!(kit.send("acme", "ids", HeadMode::ById, &rows("a", 50, &[1])), "1 HIERARCHY_HALTED");
-    kit.stamp = time("2024-10-02");
+    assert_eq!(shard.value("acme", "2024-09", &key("a", "bytes")).0, 5);
+    assert_eq!(shard.send("acme", "ids", HeadMode::ById, &rows("a", 50, &[1])), "1 HIERARCHY_HALTED");
+    shard.stamp = time("2024-10-02");
     let cut = |root: &str| Command::Cut { root: account(root), cycle: cycle("2024-09"), manual: true };
-    assert_eq!(kit.command(cut("acme")), Err(Reason::HierarchyHalted));
-    assert_eq!(kit.put("acme", r#","accounts":[{"id":"more"}]"#), Err(Reason::HierarchyHalted));
-    assert!(kit.state.due(time("2030-01-01"), usize::MAX).iter().all(|due| due.root != account("acme")));
+    assert_eq!(shard.command(cut("acme")), Err(Reason::HierarchyHalted));
+    assert_eq!(shard.put("acme", r#","accounts":[{"id":"more"}]"#), Err(Reason::HierarchyHalted));
+    assert!(shard.state.due(time("2030-01-01"), usize::MAX).iter().all(|due| due.root != account("acme")));
 
     // Its neighbours go on.
     let next = HeadMode::Sequenced { epoch: 1, previous: Some(1) };
-    assert_eq!(kit.send(&neighbour, "r", next, &rows("n", 2, &[1])), "1 accepted");
-    assert!(matches!(kit.ok(cut(&neighbour)), Done::Cut { .. }));
+    assert_eq!(shard.send(&neighbour, "r", next, &rows("n", 2, &[1])), "1 accepted");
+    assert!(matches!(shard.ok(cut(&neighbour)), Done::Cut { .. }));
 
     // A newer program brings it back.
-    kit.state = restored(&mut kit.state).supporting(2);
-    kit.ok(Command::UpgradeStateMachine { version: 2 });
-    assert!(kit.state.view().halted().is_empty());
-    assert_eq!(kit.sequence(Some(1), 2, &[6]), "1 accepted");
-    assert_eq!(kit.value("acme", "2024-09", &key("a", "bytes")).0, 11);
+    shard.state = restored(&mut shard.state).supporting(2);
+    shard.ok(Command::UpgradeStateMachine { version: 2 });
+    assert!(shard.state.view().halted().is_empty());
+    assert_eq!(shard.sequence(Some(1), 2, &[6]), "1 accepted");
+    assert_eq!(shard.value("acme", "2024-09", &key("a", "bytes")).0, 11);
 }
 
 #[test]
 fn a_command_that_panics_halts_its_hierarchy_alone() {
-    let mut kit = kit();
+    let mut shard = shard();
     let contract = |root: &str| {
         let document = format!(r#"{{"kind":"Contract","root":"{root}","effective":"2024-09"}}"#).into_bytes();
         Command::PutContract { document, job: String::new() }
@@ -116,13 +116,13 @@ fn a_command_that_panics_halts_its_hierarchy_alone() {
     let open =
         |name: &str| Command::OpenProducer { slot: home(name), producer: producer(name), epoch: None, file: None };
     let commands = [open("x"), contract("acme"), open("y")];
-    let entry = encode_commands(kit.stamp, kit.generation, &commands);
-    let (outcome, undone) = halted(&mut kit, any_contract, entry);
+    let entry = encode_commands(shard.stamp, shard.generation, &commands);
+    let (outcome, undone) = halted(&mut shard, any_contract, entry);
     let Outcome::Commands(outcomes) = outcome else { panic!("commands come back as commands") };
     let opened = CommandOutcome::Done(Done::Producer { epoch: 1, file: None });
     assert_eq!((&outcomes[0], &outcomes[2]), (&opened, &opened));
     assert!(matches!(&outcomes[1], CommandOutcome::Refused(refusal) if refusal.reason == Reason::HierarchyHalted));
     assert_eq!(undone.iter().flat_map(|own| own.roots.clone()).collect::<Vec<_>>(), [account("acme")]);
-    assert!(kit.state.view().contracts(&account("acme")).unwrap().is_empty(), "nothing of it was done");
-    assert_eq!(kit.ok(contract("globex")), Done::Changed);
+    assert!(shard.state.view().contracts(&account("acme")).unwrap().is_empty(), "nothing of it was done");
+    assert_eq!(shard.ok(contract("globex")), Done::Changed);
 }

@@ -59,15 +59,15 @@ fn found(change: Change) -> Option<usize> {
     (1..=BUDGET).find(|_| {
         let steps = steps().new_tree(&mut runner).expect("steps are drawn").current();
         let history = || {
-            let (mut kit, mut other, mut model) = (begin(), empty(1 << 20), Model::default());
+            let (mut shard, mut other, mut model) = (begin(), empty(1 << 20), Model::default());
             for (place, step) in steps.iter().enumerate() {
                 if place == steps.len() / 2 {
-                    carry(&mut kit, &mut other, change);
-                    std::mem::swap(&mut kit, &mut other);
+                    carry(&mut shard, &mut other, change);
+                    std::mem::swap(&mut shard, &mut other);
                 }
-                model.step(&mut kit, step);
+                model.step(&mut shard, step);
             }
-            model.check(&mut kit);
+            model.check(&mut shard);
         };
         catch_unwind(AssertUnwindSafe(history)).is_err()
     })

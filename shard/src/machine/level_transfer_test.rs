@@ -2,7 +2,7 @@
 
 use super::command::*;
 use super::extremes_draw::Draw;
-use super::observation_test::{billed_to, kit};
+use super::observation_test::{billed_to, shard};
 use super::state::State;
 use super::test_shard::*;
 use crate::placement::slot_of;
@@ -33,13 +33,13 @@ impl LevelRow {
 }
 
 fn both() -> TestShard {
-    let mut kit = kit();
-    kit.put("globex", r#","accounts":[{"id":"g"}]"#).unwrap();
-    kit.stamp = time("2025-01-31");
-    kit
+    let mut shard = shard();
+    shard.put("globex", r#","accounts":[{"id":"g"}]"#).unwrap();
+    shard.stamp = time("2025-01-31");
+    shard
 }
 
-fn go(kit: &mut TestShard, from: &str, to: &str, at: &str) {
+fn go(shard: &mut TestShard, from: &str, to: &str, at: &str) {
     let transfer = AccountTransfer {
         account: account("a"),
         from: account(from),
@@ -50,21 +50,21 @@ fn go(kit: &mut TestShard, from: &str, to: &str, at: &str) {
         job: format!("{from}-{at}"),
     };
     for step in [TransferStep::End, TransferStep::Begin, TransferStep::Learn, TransferStep::Settle] {
-        assert_eq!(kit.ok(Command::TransferAccount { step, transfer: transfer.clone() }), Done::Changed);
+        assert_eq!(shard.ok(Command::TransferAccount { step, transfer: transfer.clone() }), Done::Changed);
     }
 }
 
 /// Does what a leader does for levels, once; whether there was anything.
-fn carry(kit: &mut TestShard) -> bool {
-    let (commands, records) = kit.state.levels_due(kit.stamp, 100);
+fn carry(shard: &mut TestShard) -> bool {
+    let (commands, records) = shard.state.levels_due(shard.stamp, 100);
     let is_idle = commands.is_empty() && records.is_empty();
     for command in commands {
-        kit.ok(command);
+        shard.ok(command);
     }
     for own in records {
         let record = &own.record;
         record.check().unwrap();
-        let (root, _) = kit.state.view().resolve(&record.account, record.start).unwrap();
+        let (root, _) = shard.state.view().resolve(&record.account, record.start).unwrap();
         for expected in ["accepted", "late", "duplicate"] {
             let mut writer = Writer::new();
             let slot = slot_of(root.as_str());
@@ -81,16 +81,16 @@ fn carry(kit: &mut TestShard) -> bool {
                 amount: None,
                 corrects: b"",
             });
-            let found = words(&kit.push(writer), 0, 1);
+            let found = words(&shard.push(writer), 0, 1);
             assert!(found == format!("1 {expected}") || expected != "duplicate", "{found}: {record:?}");
         }
-        kit.ok(Command::ForgetLevelRecords { slot: own.slot, numbers: vec![own.number] });
+        shard.ok(Command::ForgetLevelRecords { slot: own.slot, numbers: vec![own.number] });
     }
     let mut parts = Vec::new();
-    kit.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
-    let (before, mut after) = (kit.state.hash(), State::restore(parts).unwrap());
+    shard.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
+    let (before, mut after) = (shard.state.hash(), State::restore(parts).unwrap());
     assert_eq!(after.hash(), before, "a snapshot holds what waits");
-    kit.state = after;
+    shard.state = after;
     !is_idle
 }
 
@@ -110,7 +110,7 @@ fn expected(records: &[LevelRow], kind: &str, month: usize) -> i128 {
 fn a_level_is_its_accounts_wherever_that_goes() {
     for seed in 0..200 {
         let mut draw = Draw::new(seed);
-        let mut kit = both();
+        let mut shard = both();
         // Who has it in each month.
         let mut owners = vec!["acme"];
         for _ in 1..MONTHS.len() {
@@ -132,25 +132,25 @@ fn a_level_is_its_accounts_wherever_that_goes() {
         waiting.sort_by_cached_key(|_| draw.next());
         for month in 0..MONTHS.len() {
             if month > 0 && owners[month] != owners[month - 1] {
-                go(&mut kit, owners[month - 1], owners[month], &format!("{}-01", MONTHS[month].0));
+                go(&mut shard, owners[month - 1], owners[month], &format!("{}-01", MONTHS[month].0));
             }
             let is_last = month + 1 == MONTHS.len();
             let (now, later) =
                 waiting.into_iter().partition(|record| record.month <= month && (is_last || draw.one_in(2)));
             waiting = later;
             for record in now {
-                let found = kit.send(owners[record.month], "q", HeadMode::ById, &[record.row()]);
+                let found = shard.send(owners[record.month], "q", HeadMode::ById, &[record.row()]);
                 assert_eq!(found, "1 accepted", "seed {seed}: {record:?}");
                 if draw.one_in(3) {
-                    carry(&mut kit);
+                    carry(&mut shard);
                 }
             }
         }
-        while carry(&mut kit) {}
+        while carry(&mut shard) {}
 
         for (month, (name, _)) in MONTHS.iter().enumerate() {
             for root in ["acme", "globex"] {
-                let found: Vec<String> = billed_to(&mut kit, root, name);
+                let found: Vec<String> = billed_to(&mut shard, root, name);
                 let found: Vec<String> = found.into_iter().filter(|line| !line.ends_with(" 0")).collect();
                 let level = |kind: &str| Some(expected(&records, kind, month)).filter(|_| owners[month] == root);
                 let lines = ["change", "set"].into_iter().filter_map(|kind| Some((kind, level(kind)?)));
@@ -166,28 +166,28 @@ fn a_level_is_its_accounts_wherever_that_goes() {
 
 #[test]
 fn a_late_change_goes_after_its_account() {
-    let mut kit = both();
+    let mut shard = both();
     let set = |number, month, quantity| LevelRow { number, kind: "set", month, day: 0, quantity }.row();
     let change = |number, month, quantity| LevelRow { number, kind: "change", month, day: 0, quantity }.row();
     let first = [set(1, 0, 3 * UNITS), change(2, 0, 5 * UNITS)];
-    assert_eq!(kit.send("acme", "q", HeadMode::ById, &first), "2 accepted");
-    kit.close("acme", "2024-09");
-    go(&mut kit, "acme", "globex", "2024-10-01");
-    while carry(&mut kit) {}
-    assert_eq!(billed_to(&mut kit, "globex", "2024-10"), ["a change 4650", "a set 2790"]);
-    assert!(billed_to(&mut kit, "acme", "2024-10").is_empty());
+    assert_eq!(shard.send("acme", "q", HeadMode::ById, &first), "2 accepted");
+    shard.close("acme", "2024-09");
+    go(&mut shard, "acme", "globex", "2024-10-01");
+    while carry(&mut shard) {}
+    assert_eq!(billed_to(&mut shard, "globex", "2024-10"), ["a change 4650", "a set 2790"]);
+    assert!(billed_to(&mut shard, "acme", "2024-10").is_empty());
 
     // September is closed where they are sent to, October where they go to.
-    kit.close("globex", "2024-09");
-    kit.close("globex", "2024-10");
+    shard.close("globex", "2024-09");
+    shard.close("globex", "2024-10");
     let late = [Row { start: time("2024-09-20"), ..set(3, 0, 4 * UNITS) }, change(4, 0, UNITS)];
-    assert_eq!(kit.send("acme", "q", HeadMode::ById, &late), "2 late");
-    while carry(&mut kit) {}
-    assert_eq!(billed_to(&mut kit, "globex", "2024-11"), ["a change 5580", "a set 3720"]);
-    assert!(billed_to(&mut kit, "acme", "2024-11").is_empty());
+    assert_eq!(shard.send("acme", "q", HeadMode::ById, &late), "2 late");
+    while carry(&mut shard) {}
+    assert_eq!(billed_to(&mut shard, "globex", "2024-11"), ["a change 5580", "a set 3720"]);
+    assert!(billed_to(&mut shard, "acme", "2024-11").is_empty());
     // One that another followed changes no level of today.
     let old = [Row { start: time("2024-09-10"), ..set(5, 0, 9 * UNITS) }];
-    assert_eq!(kit.send("acme", "q", HeadMode::ById, &old), "1 late");
-    while carry(&mut kit) {}
-    assert_eq!(billed_to(&mut kit, "globex", "2024-11"), ["a change 5580", "a set 3720"]);
+    assert_eq!(shard.send("acme", "q", HeadMode::ById, &old), "1 late");
+    while carry(&mut shard) {}
+    assert_eq!(billed_to(&mut shard, "globex", "2024-11"), ["a change 5580", "a set 3720"]);
 }

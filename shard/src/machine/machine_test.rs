@@ -19,12 +19,12 @@ const SEQUENCED: HeadMode = HeadMode::Sequenced { epoch: 1, previous: None };
 #[test]
 fn a_record_needs_an_account_a_meter_and_a_fitting_quantity() {
     fn check(change: impl Fn(&mut Row), expected: &str) {
-        let mut kit = TestShard::acme();
+        let mut shard = TestShard::acme();
         let mut rows = rows("a", 1, &[3]);
         change(&mut rows[0]);
-        assert_eq!(kit.send("acme", "p", SEQUENCED, &rows), format!("1 {expected}"), "{:?}", rows[0]);
+        assert_eq!(shard.send("acme", "p", SEQUENCED, &rows), format!("1 {expected}"), "{:?}", rows[0]);
         let accepted = expected == "accepted";
-        assert_eq!(kit.value("acme", "2024-09", &rows[0].key).1, u64::from(accepted));
+        assert_eq!(shard.value("acme", "2024-09", &rows[0].key).1, u64::from(accepted));
     }
     let class = |name: &str| {
         let attributes = vec![(name.to_owned(), "x".to_owned())];
@@ -51,7 +51,7 @@ fn a_record_needs_an_account_a_meter_and_a_fitting_quantity() {
 
 #[test]
 fn ends_amounts_and_ceilings_are_checked() {
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let mut push = |number: u64, quantity: i128, end: i64, amount: Option<i128>| {
         let mut writer = Writer::new();
         let previous = number.checked_sub(1).filter(|previous| *previous > 0);
@@ -61,7 +61,7 @@ fn ends_amounts_and_ceilings_are_checked() {
         let start = time("2024-09-10");
         let end = Some(Timestamp(start.0 + end));
         writer.push(&PackedRecord { series, number, id: b"", quantity, start, end, amount, corrects: b"" });
-        words(&kit.push(writer), 0, 1)
+        words(&shard.push(writer), 0, 1)
     };
     let ceiling = crate::base::wide::power_of_ten(15);
     assert_eq!(push(1, 1, 0, None), "1 accepted");
@@ -75,7 +75,7 @@ fn ends_amounts_and_ceilings_are_checked() {
 
 #[test]
 fn meters_sum_or_count_by_month_day_or_hour() {
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let row = |number: u64, usage_type: &str, quantity: i128, start: &str, corrects| Row {
         number,
         key: key("a", usage_type),
@@ -93,77 +93,77 @@ fn meters_sum_or_count_by_month_day_or_hour() {
         row(6, "hours", 10, "2024-09-30T23:00:00Z", false),
         row(7, "days", 5, "2024-10-31T23:59:59Z", false),
     ];
-    assert_eq!(kit.send("acme", "p", SEQUENCED, &sent), "7 accepted");
-    let lines = kit.state.view().usage(&account("acme"), cycle("2024-09")).unwrap();
+    assert_eq!(shard.send("acme", "p", SEQUENCED, &sent), "7 accepted");
+    let lines = shard.state.view().usage(&account("acme"), cycle("2024-09")).unwrap();
     let seen: Vec<_> = lines.iter().map(|line| (line.meter.as_str(), line.bucket, line.value, line.records)).collect();
     assert_eq!(seen, [("calls", None, 1, 3), ("hours", Some(25), 400, 2), ("hours", Some(719), 10, 1)]);
-    let lines = kit.state.view().usage(&account("acme"), cycle("2024-10")).unwrap();
+    let lines = shard.state.view().usage(&account("acme"), cycle("2024-10")).unwrap();
     assert_eq!((lines[0].bucket, lines[0].value, lines[0].scale, lines.len()), (Some(30), 5, 2, 1));
 }
 
 #[test]
 fn two_cycles_count_and_late_usage_is_kept_apart() {
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let at = |number: u64, quantity: i128, start: &str| {
         let mut row = rows("a", number, &[quantity]);
         row[0].start = time(start);
         row
     };
-    let send = |kit: &mut TestShard, rows: &[Row]| {
+    let send = |shard: &mut TestShard, rows: &[Row]| {
         let previous = rows[0].number.checked_sub(1).filter(|previous| *previous > 0);
-        kit.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous }, rows)
+        shard.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous }, rows)
     };
     let sent = [at(1, 1, "2024-09-30"), at(2, 2, "2024-10-01"), at(3, 4, "2024-11-01")].concat();
-    assert_eq!(send(&mut kit, &sent), "2 accepted, 1 TOO_FAR_AHEAD");
-    kit.stamp = time("2024-10-01");
-    kit.ok(Command::Cut { root: account("acme"), cycle: cycle("2024-09"), manual: true });
+    assert_eq!(send(&mut shard, &sent), "2 accepted, 1 TOO_FAR_AHEAD");
+    shard.stamp = time("2024-10-01");
+    shard.ok(Command::Cut { root: account("acme"), cycle: cycle("2024-09"), manual: true });
     let sent = [at(4, 8, "2024-09-30"), at(5, 16, "2024-10-02"), at(6, 32, "2024-11-01")].concat();
-    assert_eq!(send(&mut kit, &sent), "1 late, 2 accepted");
+    assert_eq!(send(&mut shard, &sent), "1 late, 2 accepted");
     let a = key("a", "bytes");
-    assert_eq!(kit.value("acme", "2024-09", &a), (1, 1, 8, 1));
-    assert_eq!(kit.value("acme", "2024-10", &a), (18, 2, 0, 0));
+    assert_eq!(shard.value("acme", "2024-09", &a), (1, 1, 8, 1));
+    assert_eq!(shard.value("acme", "2024-10", &a), (18, 2, 0, 0));
     // September's counters leave memory; its late ones stay, and December begins to count where they were.
     let (root, september) = (account("acme"), cycle("2024-09"));
-    kit.ok(billed(&root, september, 1));
-    assert_eq!(kit.value("acme", "2024-09", &a), (0, 0, 8, 1));
-    kit.stamp = time("2024-11-01");
-    kit.close("acme", "2024-10");
-    assert_eq!(send(&mut kit, &[at(7, 64, "2024-12-01"), at(8, 128, "2024-10-31")].concat()), "1 accepted, 1 late");
-    assert_eq!(kit.value("acme", "2024-12", &a), (64, 1, 0, 0));
-    assert_eq!(kit.value("acme", "2024-10", &a), (0, 0, 128, 1));
-    assert_eq!(kit.value("acme", "2024-11", &a), (32, 1, 0, 0));
+    shard.ok(billed(&root, september, 1));
+    assert_eq!(shard.value("acme", "2024-09", &a), (0, 0, 8, 1));
+    shard.stamp = time("2024-11-01");
+    shard.close("acme", "2024-10");
+    assert_eq!(send(&mut shard, &[at(7, 64, "2024-12-01"), at(8, 128, "2024-10-31")].concat()), "1 accepted, 1 late");
+    assert_eq!(shard.value("acme", "2024-12", &a), (64, 1, 0, 0));
+    assert_eq!(shard.value("acme", "2024-10", &a), (0, 0, 128, 1));
+    assert_eq!(shard.value("acme", "2024-11", &a), (32, 1, 0, 0));
 }
 
 #[test]
 fn a_close_goes_step_by_step_and_every_step_repeats() {
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let (root, september) = (account("acme"), cycle("2024-09"));
     let cut = |manual| Command::Cut { root: account("acme"), cycle: cycle("2024-09"), manual };
-    assert_eq!(kit.command(cut(true)), Err(Reason::CycleRunning));
-    kit.stamp = time("2024-10-02");
-    assert_eq!(kit.command(cut(false)), Err(Reason::CycleRunning));
+    assert_eq!(shard.command(cut(true)), Err(Reason::CycleRunning));
+    shard.stamp = time("2024-10-02");
+    assert_eq!(shard.command(cut(false)), Err(Reason::CycleRunning));
     let stranger = Command::Cut { root: account("nobody"), cycle: september, manual: true };
-    assert_eq!(kit.command(stranger), Err(Reason::UnknownRoot));
-    kit.effects.clear();
-    let done = kit.ok(cut(true));
+    assert_eq!(shard.command(stranger), Err(Reason::UnknownRoot));
+    shard.effects.clear();
+    let done = shard.ok(cut(true));
     let cycle = september;
-    assert_eq!(done, Done::Cut { index: kit.index, at: time("2024-10-02"), ended_grace: true });
-    kit.stamp = time("2024-10-03");
-    assert_eq!(kit.ok(cut(true)), done);
+    assert_eq!(done, Done::Cut { index: shard.index, at: time("2024-10-02"), ended_grace: true });
+    shard.stamp = time("2024-10-03");
+    assert_eq!(shard.ok(cut(true)), done);
     let Command::Billed { slot, mut roots } = billed(&root, cycle, 1) else { unreachable!() };
     roots[0].archive = None;
     assert_eq!(
-        kit.command(Command::Billed { slot, roots }),
+        shard.command(Command::Billed { slot, roots }),
         Err(Reason::InvalidDocument),
         "its counters would be lost"
     );
-    assert_eq!(kit.ok(billed(&root, cycle, 1)), Done::Changed);
-    assert_eq!(kit.ok(billed(&root, cycle, 1)), Done::Unchanged);
-    assert_eq!(kit.command(billed(&root, cycle, 2)), Err(Reason::CycleClosed));
+    assert_eq!(shard.ok(billed(&root, cycle, 1)), Done::Changed);
+    assert_eq!(shard.ok(billed(&root, cycle, 1)), Done::Unchanged);
+    assert_eq!(shard.command(billed(&root, cycle, 2)), Err(Reason::CycleClosed));
     let expected =
         [Effect::CycleCut { slot, root: root.clone(), cycle }, Effect::CycleBilled { root: root.clone(), cycle }];
-    assert_eq!(kit.effects, expected);
-    let view = kit.state.view();
+    assert_eq!(shard.effects, expected);
+    let view = shard.state.view();
     let cycles = view.cycles(&root).unwrap();
     let (_, bill) = cycles.bills_of(cycle).next().unwrap();
     assert_eq!((bill.number, bill.issued_at, bill.previous), (1, time("2024-10-03"), [0; 32]));
@@ -172,105 +172,105 @@ fn a_close_goes_step_by_step_and_every_step_repeats() {
 
 #[test]
 fn what_is_due_follows_the_shards_time() {
-    let mut kit = TestShard::new();
+    let mut shard = TestShard::new();
     let automatic = r#"{"kind":"Hierarchy","root":"auto","catalogue":"c","cycles":{"first":"2024-09","grace":"2d"}}"#;
-    kit.ok(Command::PutHierarchy { document: automatic.into(), job: "j".into() });
-    kit.put("acme", "").unwrap();
-    let due = |kit: &mut TestShard, stamp: &str| {
-        let due = kit.state.due(time(stamp), usize::MAX);
+    shard.ok(Command::PutHierarchy { document: automatic.into(), job: "j".into() });
+    shard.put("acme", "").unwrap();
+    let due = |shard: &mut TestShard, stamp: &str| {
+        let due = shard.state.due(time(stamp), usize::MAX);
         due.into_iter().map(|due| (due.root.to_string(), due.step)).collect::<Vec<_>>()
     };
-    assert_eq!(due(&mut kit, "2024-10-02T23:59:59Z"), []);
-    assert_eq!(due(&mut kit, "2024-10-03"), [("auto".to_owned(), DueStep::Cut)]);
-    kit.stamp = time("2024-10-03");
+    assert_eq!(due(&mut shard, "2024-10-02T23:59:59Z"), []);
+    assert_eq!(due(&mut shard, "2024-10-03"), [("auto".to_owned(), DueStep::Cut)]);
+    shard.stamp = time("2024-10-03");
     let (root, cycle) = (account("auto"), cycle("2024-09"));
     assert_eq!(
-        kit.ok(Command::Cut { root: root.clone(), cycle, manual: false }),
-        Done::Cut { index: kit.index, at: kit.stamp, ended_grace: false }
+        shard.ok(Command::Cut { root: root.clone(), cycle, manual: false }),
+        Done::Cut { index: shard.index, at: shard.stamp, ended_grace: false }
     );
-    assert_eq!(due(&mut kit, "2025-01-01"), [("auto".to_owned(), DueStep::Bill { run: None })]);
-    kit.ok(billed(&root, cycle, 1));
-    assert_eq!(due(&mut kit, "2025-01-01"), [("auto".to_owned(), DueStep::Cut)]);
+    assert_eq!(due(&mut shard, "2025-01-01"), [("auto".to_owned(), DueStep::Bill { run: None })]);
+    shard.ok(billed(&root, cycle, 1));
+    assert_eq!(due(&mut shard, "2025-01-01"), [("auto".to_owned(), DueStep::Cut)]);
 }
 
 #[test]
 fn stamps_never_go_back() {
-    let mut kit = TestShard::acme();
-    kit.stamp = time("2024-10-02");
-    kit.ok(Command::Tick);
-    kit.stamp = time("2024-09-01");
-    let done = kit.ok(Command::Cut { root: account("acme"), cycle: cycle("2024-09"), manual: true });
-    assert_eq!(done, Done::Cut { index: kit.index, at: time("2024-10-02"), ended_grace: true });
+    let mut shard = TestShard::acme();
+    shard.stamp = time("2024-10-02");
+    shard.ok(Command::Tick);
+    shard.stamp = time("2024-09-01");
+    let done = shard.ok(Command::Cut { root: account("acme"), cycle: cycle("2024-09"), manual: true });
+    assert_eq!(done, Done::Cut { index: shard.index, at: time("2024-10-02"), ended_grace: true });
 }
 
 #[test]
 fn accounts_count_while_they_are_members() {
-    let mut kit = TestShard::new();
+    let mut shard = TestShard::new();
     let with = |row: &str| format!(r#","accounts":[{{"id":"a"{row}}}]"#);
-    kit.put("acme", &with(r#","from":"2024-09-05","until":"2024-09-20""#)).unwrap();
+    shard.put("acme", &with(r#","from":"2024-09-05","until":"2024-09-20""#)).unwrap();
     let mut number = 0;
-    let mut send = |kit: &mut TestShard, start: &str| {
+    let mut send = |shard: &mut TestShard, start: &str| {
         number += 1;
         let mut row = rows("a", number, &[1]);
         row[0].start = time(start);
         let previous = Some(number - 1).filter(|previous| *previous > 0);
-        kit.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous }, &row)
+        shard.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous }, &row)
     };
-    assert_eq!(send(&mut kit, "2024-09-04T23:59:59Z"), "1 UNKNOWN_ACCOUNT");
-    assert_eq!(send(&mut kit, "2024-09-05"), "1 accepted");
-    assert_eq!(send(&mut kit, "2024-09-20"), "1 UNKNOWN_ACCOUNT");
+    assert_eq!(send(&mut shard, "2024-09-04T23:59:59Z"), "1 UNKNOWN_ACCOUNT");
+    assert_eq!(send(&mut shard, "2024-09-05"), "1 accepted");
+    assert_eq!(send(&mut shard, "2024-09-20"), "1 UNKNOWN_ACCOUNT");
     // Widened, the same counters hear of it.
-    kit.put("acme", &with(r#","from":"2024-09-05""#)).unwrap();
-    assert_eq!(send(&mut kit, "2024-09-20"), "1 accepted");
-    kit.put("acme", &with("")).unwrap();
-    assert_eq!(send(&mut kit, "2024-09-01"), "1 accepted");
-    assert_eq!(kit.put("acme", &with(r#","from":"2024-09-02""#)), Err(Reason::EffectiveTooEarly));
-    assert_eq!(kit.put("acme", &with(r#","until":"2024-09-25""#)), Err(Reason::EffectiveTooEarly));
-    assert_eq!(kit.put("acme", ""), Err(Reason::VersionConflict));
-    kit.put("acme", &with(r#","until":"2024-10-01""#)).unwrap();
-    assert_eq!(send(&mut kit, "2024-09-30"), "1 accepted");
-    assert_eq!(send(&mut kit, "2024-10-01"), "1 UNKNOWN_ACCOUNT");
-    assert_eq!(kit.value("acme", "2024-09", &key("a", "bytes")).0, 4);
+    shard.put("acme", &with(r#","from":"2024-09-05""#)).unwrap();
+    assert_eq!(send(&mut shard, "2024-09-20"), "1 accepted");
+    shard.put("acme", &with("")).unwrap();
+    assert_eq!(send(&mut shard, "2024-09-01"), "1 accepted");
+    assert_eq!(shard.put("acme", &with(r#","from":"2024-09-02""#)), Err(Reason::EffectiveTooEarly));
+    assert_eq!(shard.put("acme", &with(r#","until":"2024-09-25""#)), Err(Reason::EffectiveTooEarly));
+    assert_eq!(shard.put("acme", ""), Err(Reason::VersionConflict));
+    shard.put("acme", &with(r#","until":"2024-10-01""#)).unwrap();
+    assert_eq!(send(&mut shard, "2024-09-30"), "1 accepted");
+    assert_eq!(send(&mut shard, "2024-10-01"), "1 UNKNOWN_ACCOUNT");
+    assert_eq!(shard.value("acme", "2024-09", &key("a", "bytes")).0, 4);
 }
 
 #[test]
 fn an_account_that_moves_within_a_slot_counts_where_it_is() {
     // A second root in the slot of `acme`, found by trying names.
     let other = (0..).map(|n| format!("r{n}")).find(|name| slot_of(name) == slot_of("acme")).unwrap();
-    let mut kit = TestShard::new();
-    kit.put("acme", r#","accounts":[{"id":"a","until":"2024-09-15"}]"#).unwrap();
+    let mut shard = TestShard::new();
+    shard.put("acme", r#","accounts":[{"id":"a","until":"2024-09-15"}]"#).unwrap();
     let early = rows("a", 1, &[1]);
-    assert_eq!(kit.send("acme", "p", SEQUENCED, &early), "1 accepted");
-    kit.put(&other, r#","accounts":[{"id":"a","from":"2024-09-15"}]"#).unwrap();
+    assert_eq!(shard.send("acme", "p", SEQUENCED, &early), "1 accepted");
+    shard.put(&other, r#","accounts":[{"id":"a","from":"2024-09-15"}]"#).unwrap();
     let mut late = rows("a", 2, &[2, 4]);
     late[1].start = time("2024-09-15");
     let mode = HeadMode::Sequenced { epoch: 1, previous: Some(1) };
-    assert_eq!(kit.send("acme", "p", mode, &late), "2 accepted");
-    assert_eq!(kit.value("acme", "2024-09", &key("a", "bytes")), (3, 2, 0, 0));
-    assert_eq!(kit.value(&other, "2024-09", &key("a", "bytes")), (4, 1, 0, 0));
+    assert_eq!(shard.send("acme", "p", mode, &late), "2 accepted");
+    assert_eq!(shard.value("acme", "2024-09", &key("a", "bytes")), (3, 2, 0, 0));
+    assert_eq!(shard.value(&other, "2024-09", &key("a", "bytes")), (4, 1, 0, 0));
 }
 
 #[test]
 fn a_missing_blob_changes_nothing() {
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let next = catalogue("2024-10", "0.02", &[]);
     let command =
         Command::ActivateCatalogue { name: next.name.clone(), version: 2, hash: next.hash, effective: next.effective };
-    let before = kit.state.hash();
+    let before = shard.state.hash();
     let entry = encode_commands(time("2025-01-01"), 1, std::slice::from_ref(&command));
-    let halt = kit.state.apply(kit.index + 1, &entry, &kit.blobs).unwrap_err();
-    assert_eq!((halt, kit.state.hash()), (Halt::BlobMissing { hash: next.hash }, before));
-    kit.blobs.0.insert(next.hash, std::sync::Arc::new(next));
-    assert_eq!(kit.ok(command), Done::Changed);
+    let halt = shard.state.apply(shard.index + 1, &entry, &shard.blobs).unwrap_err();
+    assert_eq!((halt, shard.state.hash()), (Halt::BlobMissing { hash: next.hash }, before));
+    shard.blobs.0.insert(next.hash, std::sync::Arc::new(next));
+    assert_eq!(shard.ok(command), Done::Changed);
 }
 
 #[test]
 fn a_fold_takes_what_was_counted_and_the_archive_gives_it_back() {
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let sent = [rows("b", 1, &[1]), rows("a", 2, &[2]), rows("acme", 3, &[4])].concat();
-    assert_eq!(kit.send("acme", "p", SEQUENCED, &sent), "3 accepted");
+    assert_eq!(shard.send("acme", "p", SEQUENCED, &sent), "3 accepted");
     let (root, september) = (account("acme"), cycle("2024-09"));
-    let estimate = kit.state.view().fold_source(&root, september, &kit.blobs).unwrap();
+    let estimate = shard.state.view().fold_source(&root, september, &shard.blobs).unwrap();
     let seen = |counters: &[super::fold_source::FoldCounter]| {
         counters.iter().map(|counter| (counter.series.account.to_string(), counter.value)).collect::<Vec<_>>()
     };
@@ -279,14 +279,14 @@ fn a_fold_takes_what_was_counted_and_the_archive_gives_it_back() {
     // Seven bytes at a cent each.
     let bills = crate::billing::fold::fold(&estimate.input()).unwrap();
     assert_eq!((bills.len(), bills[0].payable.to_string()), (1, "0.07".to_owned()));
-    assert!(kit.state.view().archive(&root, september).is_err());
-    kit.stamp = time("2024-10-01");
-    kit.ok(Command::Cut { root: root.clone(), cycle: september, manual: true });
-    let late = kit.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous: Some(3) }, &rows("a", 4, &[8]));
+    assert!(shard.state.view().archive(&root, september).is_err());
+    shard.stamp = time("2024-10-01");
+    shard.ok(Command::Cut { root: root.clone(), cycle: september, manual: true });
+    let late = shard.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous: Some(3) }, &rows("a", 4, &[8]));
     assert_eq!(late, "1 late");
-    let frozen = kit.state.view().fold_source(&root, september, &kit.blobs).unwrap();
+    let frozen = shard.state.view().fold_source(&root, september, &shard.blobs).unwrap();
     assert_eq!(frozen.counters, estimate.counters);
-    let archive = kit.state.view().archive(&root, september).unwrap();
+    let archive = shard.state.view().archive(&root, september).unwrap();
     assert_eq!(read_archive(&archive, &frozen.catalogue).unwrap(), frozen.counters);
     for length in 0..archive.len() {
         let _ = read_archive(&archive[..length], &frozen.catalogue);
@@ -295,15 +295,15 @@ fn a_fold_takes_what_was_counted_and_the_archive_gives_it_back() {
 
 #[test]
 fn a_view_does_not_change() {
-    let mut kit = TestShard::acme();
-    kit.sequence(None, 1, &[1]);
-    let view = kit.state.view();
+    let mut shard = TestShard::acme();
+    shard.sequence(None, 1, &[1]);
+    let view = shard.state.view();
     let (root, september) = (account("acme"), cycle("2024-09"));
     let before = (view.hash(), view.usage(&root, september).unwrap());
-    kit.sequence(Some(1), 2, &[2]);
-    kit.send("acme", "q", HeadMode::ById, &rows("b", 1, &[4]));
+    shard.sequence(Some(1), 2, &[2]);
+    shard.send("acme", "q", HeadMode::ById, &rows("b", 1, &[4]));
     assert_eq!((view.hash(), view.usage(&root, september).unwrap()), before);
-    assert_eq!(kit.state.view_of(slot_of("acme")).usage(&root, september).unwrap().len(), 2);
+    assert_eq!(shard.state.view_of(slot_of("acme")).usage(&root, september).unwrap().len(), 2);
 }
 
 #[test]
@@ -342,8 +342,8 @@ fn a_shard_answers_for_its_own_slots() {
 
 #[test]
 fn a_full_batch_answers_in_few_bytes() {
-    let mut kit = TestShard::acme();
-    kit.sequence(None, 1, &[1]);
+    let mut shard = TestShard::acme();
+    shard.sequence(None, 1, &[1]);
     let mut writer = Writer::new();
     let mode = HeadMode::Sequenced { epoch: 1, previous: Some(1) };
     writer.segment(&Head { slot: slot_of("acme"), generation: 77, producer: "p", mode });
@@ -361,20 +361,20 @@ fn a_full_batch_answers_in_few_bytes() {
         });
     }
     let batch = writer.finish();
-    let entry = encode_usage_entry(kit.stamp, 1, &batch);
-    let applied = kit.state.apply(kit.index + 1, &entry, &kit.blobs).unwrap();
+    let entry = encode_usage_entry(shard.stamp, 1, &batch);
+    let applied = shard.state.apply(shard.index + 1, &entry, &shard.blobs).unwrap();
     assert!(applied.outcome.len() < 32, "{} bytes", applied.outcome.len());
-    let again = kit.state.apply(kit.index + 2, &entry, &kit.blobs).unwrap();
+    let again = shard.state.apply(shard.index + 2, &entry, &shard.blobs).unwrap();
     assert!(again.outcome.len() < 64, "{} bytes", again.outcome.len());
-    assert_eq!(kit.value("acme", "2024-09", &key("a", "bytes")).0, 10_001);
+    assert_eq!(shard.value("acme", "2024-09", &key("a", "bytes")).0, 10_001);
 }
 
 #[test]
 fn hostile_bytes_never_panic() {
-    let mut kit = TestShard::acme();
-    kit.sequence(None, 1, &[1, -2]);
-    kit.stamp = time("2024-10-01");
-    kit.close("acme", "2024-09");
+    let mut shard = TestShard::acme();
+    shard.sequence(None, 1, &[1, -2]);
+    shard.stamp = time("2024-10-01");
+    shard.close("acme", "2024-09");
 
     // Each input is cut at every length and has every bit flipped in turn.
     let hostile = |bytes: &[u8], take: &mut dyn FnMut(&[u8])| {
@@ -392,10 +392,10 @@ fn hostile_bytes_never_panic() {
 
     // Damaged entries and outcomes may be refused, but must not panic.
     let mut index = 1_000;
-    for entry in kit.log.clone() {
+    for entry in shard.log.clone() {
         hostile(&entry, &mut |bytes| {
             index += 1;
-            if let Ok(applied) = kit.state.apply(index, bytes, &kit.blobs) {
+            if let Ok(applied) = shard.state.apply(index, bytes, &shard.blobs) {
                 decode_outcome(&applied.outcome).unwrap();
             }
         });
@@ -406,7 +406,7 @@ fn hostile_bytes_never_panic() {
     });
 
     let mut parts = Vec::new();
-    kit.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
+    shard.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
     // A snapshot's checksum finds every cut and every flipped bit.
     for place in [0, parts.len() / 2, parts.len() - 1] {
         let (section, good) = parts[place].clone();
@@ -427,7 +427,7 @@ fn hostile_bytes_never_panic() {
 #[test]
 fn one_account_has_so_many_series() {
     let max = crate::usage::series::SERIES_PER_ACCOUNT_MAX as u64;
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let of = |name: &str, number: u64| Row {
         key: crate::usage::series::SeriesKey::new(
             account(name),
@@ -443,10 +443,10 @@ fn one_account_has_so_many_series() {
     for first in (1..=max).step_by(5_000) {
         let own: Vec<Row> = (first..first + 5_000).map(|number| of("a", number)).collect();
         let mode = HeadMode::Sequenced { epoch: 1, previous };
-        assert_eq!(kit.send("acme", "p", mode, &own), "5000 accepted");
+        assert_eq!(shard.send("acme", "p", mode, &own), "5000 accepted");
         previous = Some(first + 4_999);
     }
     let more = [of("a", max + 1), of("b", max + 2), Row { number: max + 3, ..of("a", 7) }];
     let mode = HeadMode::Sequenced { epoch: 1, previous };
-    assert_eq!(kit.send("acme", "p", mode, &more), "1 SERIES_LIMIT, 2 accepted");
+    assert_eq!(shard.send("acme", "p", mode, &more), "1 SERIES_LIMIT, 2 accepted");
 }

@@ -38,12 +38,12 @@ struct SeriesPlace {
 
 /// `roots` hierarchies of `accounts` accounts with ten series each, all defined.
 fn shard(roots: usize, accounts: usize) -> (TestShard, Vec<SeriesPlace>) {
-    let mut kit = TestShard::with_ids(1 << 30);
+    let mut shard = TestShard::with_ids(1 << 30);
     let mut places = Vec::new();
     for root in 0..roots {
         let names = (0..accounts).map(|n| format!(r#"{{"id":"a{root}-{n}"}}"#)).collect::<Vec<_>>();
-        kit.put(&format!("r{root}"), &format!(r#","accounts":[{}]"#, names.join(","))).unwrap();
-        kit.log.clear();
+        shard.put(&format!("r{root}"), &format!(r#","accounts":[{}]"#, names.join(","))).unwrap();
+        shard.log.clear();
         let slot = slot_of(&format!("r{root}"));
         for chunk in (0..accounts).collect::<Vec<_>>().chunks(BATCH / CLASSES) {
             let mut writer = Writer::new();
@@ -55,12 +55,12 @@ fn shard(roots: usize, accounts: usize) -> (TestShard, Vec<SeriesPlace>) {
                     writer.define(&SeriesKey::new(name, "s", "bytes", "", "eu", attributes), 0);
                 }
             }
-            let verdict = kit.push(writer);
-            kit.log.clear();
+            let verdict = shard.push(writer);
+            shard.log.clear();
             places.extend(verdict.segments[0].series.iter().map(|number| SeriesPlace { slot, number: *number }));
         }
     }
-    (kit, places)
+    (shard, places)
 }
 
 /// The series of one batch, sorted by slot, as a client gathers them.
@@ -119,16 +119,16 @@ fn processor_time() -> f64 {
 
 fn measure(name: &str, roots: usize, accounts: usize, by_id: bool, popular: bool) {
     const BATCHES: usize = 100;
-    let (mut kit, places) = shard(roots, accounts);
+    let (mut shard, places) = shard(roots, accounts);
     let mut pusher = Pusher { by_id, last: vec![None; usize::from(crate::placement::SLOTS)], number: 0 };
 
     // Every counter once: what is measured is the steady state.
     for some in places.chunks(BATCH) {
         let mut some = some.to_vec();
         some.sort_by_key(|place| place.slot);
-        let entry = encode_usage_entry(kit.stamp, 1, &pusher.write(&some));
-        kit.index += 1;
-        kit.state.apply(kit.index, &entry, &kit.blobs).unwrap();
+        let entry = encode_usage_entry(shard.stamp, 1, &pusher.write(&some));
+        shard.index += 1;
+        shard.state.apply(shard.index, &entry, &shard.blobs).unwrap();
     }
 
     // Draw the series beforehand, so that drawing is not timed.
@@ -148,21 +148,21 @@ fn measure(name: &str, roots: usize, accounts: usize, by_id: bool, popular: bool
     let from = processor_time();
     let segments: usize = batches.iter().map(|batch| Batch::read(batch).unwrap().segments.len()).sum();
     let read = per_record(from);
-    let entries: Vec<Vec<u8>> = batches.iter().map(|batch| encode_usage_entry(kit.stamp, 1, batch)).collect();
+    let entries: Vec<Vec<u8>> = batches.iter().map(|batch| encode_usage_entry(shard.stamp, 1, batch)).collect();
     let mut outcome = 0;
     let from = processor_time();
     for entry in &entries {
-        kit.index += 1;
-        outcome += kit.state.apply(kit.index, entry, &kit.blobs).unwrap().outcome.len();
+        shard.index += 1;
+        outcome += shard.state.apply(shard.index, entry, &shard.blobs).unwrap().outcome.len();
     }
     let applied = per_record(from);
 
     // A view and a fold input are timed once each, in milliseconds.
     let from = processor_time();
-    let view = kit.state.view();
+    let view = shard.state.view();
     let viewed = (processor_time() - from) / 1e6;
     let from = processor_time();
-    let source = view.fold_source(&account("r0"), cycle("2024-09"), &kit.blobs).unwrap();
+    let source = view.fold_source(&account("r0"), cycle("2024-09"), &shard.blobs).unwrap();
     let folded = (processor_time() - from) / 1e6;
 
     println!(

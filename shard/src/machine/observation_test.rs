@@ -46,10 +46,10 @@ fn catalogue_of_all() -> Catalogue {
 }
 
 /// `acme` with all kinds of meters.
-pub(super) fn kit() -> TestShard {
-    let mut kit = TestShard::acme();
-    kit.activate(catalogue_of_all(), 2).unwrap();
-    kit
+pub(super) fn shard() -> TestShard {
+    let mut shard = TestShard::acme();
+    shard.activate(catalogue_of_all(), 2).unwrap();
+    shard
 }
 
 fn row(number: u64, account: &str, usage_type: &str, quantity: i128, start: &str) -> Row {
@@ -57,13 +57,13 @@ fn row(number: u64, account: &str, usage_type: &str, quantity: i128, start: &str
 }
 
 /// What a cycle would be billed: each line's account, SKU quantity and amount.
-fn billed_now(kit: &mut TestShard, cycle_name: &str) -> Vec<String> {
-    billed_to(kit, "acme", cycle_name)
+fn billed_now(shard: &mut TestShard, cycle_name: &str) -> Vec<String> {
+    billed_to(shard, "acme", cycle_name)
 }
 
 /// The same of another hierarchy.
-pub(super) fn billed_to(kit: &mut TestShard, root: &str, cycle_name: &str) -> Vec<String> {
-    let source = kit.state.view().fold_source(&account(root), cycle(cycle_name), &kit.blobs).unwrap();
+pub(super) fn billed_to(shard: &mut TestShard, root: &str, cycle_name: &str) -> Vec<String> {
+    let source = shard.state.view().fold_source(&account(root), cycle(cycle_name), &shard.blobs).unwrap();
     let bodies = fold(&source.input()).unwrap();
     let shown = bodies.iter().flat_map(|body| {
         body.lines.iter().filter_map(|line| {
@@ -75,15 +75,15 @@ pub(super) fn billed_to(kit: &mut TestShard, root: &str, cycle_name: &str) -> Ve
     shown.collect()
 }
 
-fn restored(kit: &mut TestShard) -> Result<State, BadSnapshot> {
+fn restored(shard: &mut TestShard) -> Result<State, BadSnapshot> {
     let mut parts = Vec::new();
-    kit.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
+    shard.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
     State::restore(parts)
 }
 
 #[test]
 fn every_kind_is_kept_restored_and_archived() {
-    let mut kit = kit();
+    let mut shard = shard();
     let rows = [
         row(1, "a", "peak", 4, "2024-09-10"),
         row(2, "a", "peak", 9, "2024-09-10T01:00:00Z"),
@@ -100,43 +100,46 @@ fn every_kind_is_kept_restored_and_archived() {
         row(13, "a", "each", 3, "2024-09-21"),
         row(14, "a", "each", 4, "2024-09-20"),
     ];
-    assert_eq!(kit.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous: None }, &rows), "14 accepted");
+    assert_eq!(shard.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous: None }, &rows), "14 accepted");
 
     // Both peaks: 9 together on the 10th; alone 9 and 3, so 9/12 and 3/12 of it. Levels: 30 * 10/30; 60 * 5/30 + 30 *
     // 10/30.
     let expected =
         ["a each 14", "a peak 6.75", "a users 1", "a last 5", "a set 10", "b change 20", "b peak 2.25", "b users 1"];
-    let mut found = billed_now(&mut kit, "2024-09");
+    let mut found = billed_now(&mut shard, "2024-09");
     found.sort();
     let mut sorted = expected.map(str::to_owned);
     sorted.sort();
     assert_eq!(found, sorted);
-    let mut twin = restored(&mut kit).unwrap();
-    assert_eq!(twin.hash(), kit.state.hash());
+    let mut twin = restored(&mut shard).unwrap();
+    assert_eq!(twin.hash(), shard.state.hash());
 
     // What is kept goes with the cycle, and levels begin the next one: 30, and 30.
     let root = account("acme");
-    let before = billed_now(&mut kit, "2024-10");
+    let before = billed_now(&mut shard, "2024-10");
     assert_eq!(before, ["a set 30", "b change 30"]);
-    kit.stamp = time("2024-10-02");
-    kit.ok(super::command::Command::Cut { root: root.clone(), cycle: cycle("2024-09"), manual: true });
-    let frozen = kit.state.view().fold_source(&root, cycle("2024-09"), &kit.blobs).unwrap();
-    let archive = kit.state.view().archive(&root, cycle("2024-09")).unwrap();
+    shard.stamp = time("2024-10-02");
+    shard.ok(super::command::Command::Cut { root: root.clone(), cycle: cycle("2024-09"), manual: true });
+    let frozen = shard.state.view().fold_source(&root, cycle("2024-09"), &shard.blobs).unwrap();
+    let archive = shard.state.view().archive(&root, cycle("2024-09")).unwrap();
     assert_eq!(read_archive(&archive, &frozen.catalogue).unwrap(), frozen.counters);
 
     // Late: the level of October is 40 now, September's counters stay.
     let late = [row(15, "b", "change", 10, "2024-09-25")];
-    assert_eq!(kit.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous: Some(14) }, &late), "1 late");
-    assert_eq!(billed_now(&mut kit, "2024-10"), ["a set 30", "b change 40"]);
-    assert_eq!(kit.state.view().fold_source(&root, cycle("2024-09"), &kit.blobs).unwrap().counters, frozen.counters);
-    kit.ok(billed(&root, cycle("2024-09"), 1));
-    assert_eq!(billed_now(&mut kit, "2024-10"), ["a set 30", "b change 40"]);
-    assert_eq!(restored(&mut kit).unwrap().hash(), kit.state.hash());
+    assert_eq!(shard.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous: Some(14) }, &late), "1 late");
+    assert_eq!(billed_now(&mut shard, "2024-10"), ["a set 30", "b change 40"]);
+    assert_eq!(
+        shard.state.view().fold_source(&root, cycle("2024-09"), &shard.blobs).unwrap().counters,
+        frozen.counters
+    );
+    shard.ok(billed(&root, cycle("2024-09"), 1));
+    assert_eq!(billed_now(&mut shard, "2024-10"), ["a set 30", "b change 40"]);
+    assert_eq!(restored(&mut shard).unwrap().hash(), shard.state.hash());
 }
 
 #[test]
 fn such_meters_refuse_what_they_could_not_take_back() {
-    let mut kit = kit();
+    let mut shard = shard();
     let mut rows = vec![
         row(1, "a", "peak", -1, "2024-09-10"),
         row(2, "a", "last", -1, "2024-09-10"),
@@ -145,17 +148,17 @@ fn such_meters_refuse_what_they_could_not_take_back() {
         row(5, "a", "users", -1, "2024-09-10"),
     ];
     let mode = HeadMode::Sequenced { epoch: 1, previous: None };
-    assert_eq!(kit.send("acme", "p", mode, &rows), "3 NEGATIVE_QUANTITY, 1 accepted, 1 NEGATIVE_QUANTITY");
+    assert_eq!(shard.send("acme", "p", mode, &rows), "3 NEGATIVE_QUANTITY, 1 accepted, 1 NEGATIVE_QUANTITY");
     rows.iter_mut().for_each(|row| row.corrects = true);
     assert_eq!(
-        kit.send("acme", "q", HeadMode::Sequenced { epoch: 1, previous: None }, &rows),
+        shard.send("acme", "q", HeadMode::Sequenced { epoch: 1, previous: None }, &rows),
         "1 INVALID_VALUE, 1 INVALID_VALUE, 1 INVALID_VALUE, 1 INVALID_VALUE, 1 CORRECTION_TOO_LARGE"
     );
 }
 
 #[test]
 fn a_share_of_the_cycle_comes_with_its_record() {
-    let mut kit = kit();
+    let mut shard = shard();
     let mut push = |number: u64, quantity: i128, share: Option<&str>| {
         let mut writer = Writer::new();
         let mode = HeadMode::Sequenced { epoch: 1, previous: number.checked_sub(1).filter(|previous| *previous > 0) };
@@ -163,7 +166,7 @@ fn a_share_of_the_cycle_comes_with_its_record() {
         let (series, start) = (writer.define(&key("a", "added"), 0), time("2024-09-16"));
         let amount = share.map(|share| share.parse::<Money>().unwrap().0);
         writer.push(&PackedRecord { series, number, id: b"", quantity, start, end: None, amount, corrects: b"" });
-        words(&kit.push(writer), 0, 1)
+        words(&shard.push(writer), 0, 1)
     };
     assert_eq!(push(1, 40, Some("0.25")), "1 accepted");
     assert_eq!(push(2, 6, None), "1 accepted");
@@ -171,8 +174,8 @@ fn a_share_of_the_cycle_comes_with_its_record() {
     assert_eq!(push(4, 1, Some("-0.1")), "1 INVALID_VALUE");
     assert_eq!(push(5, -1, Some("0.1")), "1 NEGATIVE_QUANTITY");
     // 40 x 0.25, and 6 for the 15 of 30 days that are left.
-    assert_eq!(billed_now(&mut kit, "2024-09"), ["a added 13"]);
-    assert_eq!(restored(&mut kit).unwrap().hash(), kit.state.hash());
+    assert_eq!(billed_now(&mut shard, "2024-09"), ["a added 13"]);
+    assert_eq!(restored(&mut shard).unwrap().hash(), shard.state.hash());
 }
 
 proptest! {
@@ -190,7 +193,7 @@ proptest! {
             row
         }).collect();
         let run = |rows: &[Row], cut: usize| {
-            let mut kit = kit();
+            let mut shard = shard();
             // The series in one order, so that their numbers agree.
             let mut definitions = crate::usage::segment_writer::Writer::new();
             let head = crate::usage::segment_writer::Head { slot: crate::placement::slot_of("acme"), generation: 0, producer: "p", mode: HeadMode::ById };
@@ -200,14 +203,14 @@ proptest! {
                     definitions.define(&key(who, name), 0);
                 }
             }
-            kit.push(definitions);
+            shard.push(definitions);
             for part in [&rows[..cut], &rows[cut..]] {
                 if !part.is_empty() {
-                    assert_eq!(kit.send("acme", "p", HeadMode::ById, part), format!("{} accepted", part.len()));
+                    assert_eq!(shard.send("acme", "p", HeadMode::ById, part), format!("{} accepted", part.len()));
                 }
             }
-            let counters = kit.state.view().fold_source(&account("acme"), cycle("2024-09"), &kit.blobs).unwrap().counters;
-            (counters, billed_now(&mut kit, "2024-09"))
+            let counters = shard.state.view().fold_source(&account("acme"), cycle("2024-09"), &shard.blobs).unwrap().counters;
+            (counters, billed_now(&mut shard, "2024-09"))
         };
         let first = run(&rows, 0);
         let mut other = rows.clone();

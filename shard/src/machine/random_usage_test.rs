@@ -75,39 +75,44 @@ fn start(month: u32) -> crate::base::time::Timestamp {
 
 impl Model {
     /// Does a step to the machine and to the lists, and compares the verdicts.
-    pub(super) fn step(&mut self, kit: &mut TestShard, step: &Step) {
+    pub(super) fn step(&mut self, shard: &mut TestShard, step: &Step) {
         match step {
             Step::Sequence { producer, back, quantities, month } => {
-                self.sequence(kit, *producer, *back, quantities, *month)
+                self.sequence(shard, *producer, *back, quantities, *month)
             }
-            Step::Ids { ids } => self.by_id(kit, ids),
+            Step::Ids { ids } => self.by_id(shard, ids),
             Step::Close => {
                 let mut of = cycle("2024-09");
                 (0..self.cut).for_each(|_| of = of.next());
-                kit.stamp = kit.stamp.max(of.end());
-                kit.close("acme", &of.to_string());
+                shard.stamp = shard.stamp.max(of.end());
+                shard.close("acme", &of.to_string());
                 self.cut += 1;
             }
             Step::Amend { accounts } => {
                 // Accounts 0 to 4 stay, more come: the document only ever grows.
                 let names = (0..ACCOUNTS + accounts).map(|n| format!(r#"{{"id":"a{n}"}}"#)).collect::<Vec<_>>();
-                kit.put("acme", &format!(r#","accounts":[{}]"#, names.join(","))).ok();
+                shard.put("acme", &format!(r#","accounts":[{}]"#, names.join(","))).ok();
             }
             Step::Open { producer: name } => {
                 let name = format!("p{name}");
-                kit.ok(Command::OpenProducer { slot: home(&name), producer: producer(&name), epoch: None, file: None });
+                shard.ok(Command::OpenProducer {
+                    slot: home(&name),
+                    producer: producer(&name),
+                    epoch: None,
+                    file: None,
+                });
             }
             Step::Definitions => {
                 let mut writer = Writer::new();
                 let mode = HeadMode::ById;
                 writer.segment(&Head { slot: home("acme"), generation: 0, producer: "definer", mode });
                 writer.define(&key("a0", "hours"), 2);
-                kit.push(writer);
+                shard.push(writer);
             }
         }
     }
 
-    fn sequence(&mut self, kit: &mut TestShard, producer: u8, back: u64, quantities: &[i8], month: u8) {
+    fn sequence(&mut self, shard: &mut TestShard, producer: u8, back: u64, quantities: &[i8], month: u8) {
         let sent = self.sent.entry(producer).or_default();
         let seen = sent.len();
         let from = seen.saturating_sub(back as usize);
@@ -130,7 +135,7 @@ impl Model {
             .collect();
         let previous = Some(from as u64).filter(|previous| *previous > 0);
         let name = format!("p{producer}");
-        let verdict = kit.send("acme", &name, HeadMode::Sequenced { epoch: 1, previous }, &rows);
+        let verdict = shard.send("acme", &name, HeadMode::Sequenced { epoch: 1, previous }, &rows);
         assert!(!verdict.starts_with("whole"), "{verdict}");
         // What was refused counts when it comes again and its month has come; what counted is a duplicate, and nothing
         // else is.
@@ -147,7 +152,7 @@ impl Model {
         assert_eq!(told.map(|count| count.parse::<usize>().unwrap()).sum::<usize>(), repeated, "{verdict}");
     }
 
-    fn by_id(&mut self, kit: &mut TestShard, ids: &[(u8, i8)]) {
+    fn by_id(&mut self, shard: &mut TestShard, ids: &[(u8, i8)]) {
         let mut sent = Vec::new();
         for (id, quantity) in ids {
             let mut row = rows("a0", u64::from(*id), &[i128::from(*quantity)]).remove(0);
@@ -171,7 +176,7 @@ impl Model {
                 }
             });
         }
-        let verdict = kit.send("acme", "ids", HeadMode::ById, &sent);
+        let verdict = shard.send("acme", "ids", HeadMode::ById, &sent);
         let told: Vec<String> = verdict
             .split(", ")
             .flat_map(|run| {
@@ -183,8 +188,8 @@ impl Model {
     }
 
     /// Everything that the shard counted, archived months left out.
-    pub(super) fn check(&self, kit: &mut TestShard) {
-        let view = kit.state.view();
+    pub(super) fn check(&self, shard: &mut TestShard) {
+        let view = shard.state.view();
         for month in self.cut..self.cut + 2 {
             let mut of = cycle("2024-09");
             (0..month).for_each(|_| of = of.next());
@@ -202,10 +207,10 @@ impl Model {
 }
 
 pub(super) fn begin() -> TestShard {
-    let mut kit = TestShard::new();
+    let mut shard = TestShard::new();
     let names = (0..ACCOUNTS).map(|n| format!(r#"{{"id":"a{n}"}}"#)).collect::<Vec<_>>();
-    kit.put("acme", &format!(r#","accounts":[{}]"#, names.join(","))).unwrap();
-    kit
+    shard.put("acme", &format!(r#","accounts":[{}]"#, names.join(","))).unwrap();
+    shard
 }
 
 fn restored(state: &mut State) -> State {
@@ -219,34 +224,34 @@ proptest! {
 
     #[test]
     fn a_history_counts_what_a_list_would(steps in steps()) {
-        let (mut kit, mut model) = (begin(), Model::default());
+        let (mut shard, mut model) = (begin(), Model::default());
         for step in &steps {
-            model.step(&mut kit, step);
+            model.step(&mut shard, step);
         }
-        model.check(&mut kit);
+        model.check(&mut shard);
     }
 
     #[test]
     fn a_snapshot_at_any_point_goes_on_the_same(steps in steps(), at in 0usize..30) {
-        let (mut kit, mut model) = (begin(), Model::default());
+        let (mut shard, mut model) = (begin(), Model::default());
         for (place, step) in steps.iter().enumerate() {
             if place == at {
-                let hash = kit.state.hash();
-                kit.state = restored(&mut kit.state);
-                prop_assert_eq!(kit.state.hash(), hash);
+                let hash = shard.state.hash();
+                shard.state = restored(&mut shard.state);
+                prop_assert_eq!(shard.state.hash(), hash);
             }
-            model.step(&mut kit, step);
+            model.step(&mut shard, step);
         }
-        model.check(&mut kit);
+        model.check(&mut shard);
         // The same log without the restart, and with a view taken and dropped between all entries.
         let mut other = State::new(crate::base::id::ShardId(1));
-        for (place, entry) in kit.log.iter().enumerate() {
-            other.apply(place as u64 + 1, entry, &kit.blobs).unwrap();
+        for (place, entry) in shard.log.iter().enumerate() {
+            other.apply(place as u64 + 1, entry, &shard.blobs).unwrap();
             if place % 3 == 0 {
                 drop(other.view());
             }
         }
-        prop_assert_eq!(other.hash(), kit.state.hash());
+        prop_assert_eq!(other.hash(), shard.state.hash());
     }
 
     #[test]
@@ -254,17 +259,17 @@ proptest! {
         steps in steps(),
         moves in prop::collection::btree_map(0usize..30, any::<bool>(), 0..6),
     ) {
-        let (mut kit, mut other, mut model) = (begin(), empty(1 << 20), Model::default());
+        let (mut shard, mut other, mut model) = (begin(), empty(1 << 20), Model::default());
         for (place, step) in steps.iter().enumerate() {
             if let Some(commit) = moves.get(&place) {
-                move_all(&mut kit, &mut other, place as u64 + 1, *commit);
+                move_all(&mut shard, &mut other, place as u64 + 1, *commit);
                 if *commit {
-                    std::mem::swap(&mut kit, &mut other);
+                    std::mem::swap(&mut shard, &mut other);
                 }
             }
-            model.step(&mut kit, step);
+            model.step(&mut shard, step);
         }
-        model.check(&mut kit);
+        model.check(&mut shard);
         prop_assert!(other.state.view().roots().next().is_none(), "nothing is left behind");
     }
 

@@ -13,22 +13,22 @@ use crate::pricing::catalogue::Catalogue;
 /// Account `a` has a plan from October on, 92 a quarter in advance, and gives it up on the 1st of December: 31 of 92
 /// days are left. Bytes cost a cent.
 fn plan(clauses: &str) -> TestBillStore {
-    let mut kit = TestShard::acme();
+    let mut shard = TestShard::acme();
     let mut document = document("2024-09", "0.01", &[]);
     document["fees"] = json!([{"id": "plan", "amount": "92", "period": "quarter", "in": "advance"}]);
     let document = serde_json::from_value(document).unwrap();
-    kit.activate(Catalogue::compile(&document).unwrap_or_else(|problems| panic!("{problems:#?}")), 2).unwrap();
-    let mut books = TestBillStore::of(kit);
-    books.contract(&format!(
+    shard.activate(Catalogue::compile(&document).unwrap_or_else(|problems| panic!("{problems:#?}")), 2).unwrap();
+    let mut store = TestBillStore::of(shard);
+    store.contract(&format!(
         r#""clauses":[{clauses}],"subscriptions":[
         {{"id":"seat","account":"a","fee":"plan","from":"2024-10-01","to":"2024-12-01"}}]"#
     ));
-    books
+    store
 }
 
 /// Pays back of the latest bill of a month that is no refund.
-fn refund(books: &mut TestBillStore, name: &str, amount: &str) -> Vec<Money> {
-    let bills = books.listed(name);
+fn refund(store: &mut TestBillStore, name: &str, amount: &str) -> Vec<Money> {
+    let bills = store.listed(name);
     let (number, ..) = bills.iter().rfind(|(_, kind, _)| *kind != "refund").unwrap();
     let asked = Refund {
         payer: account("acme"),
@@ -37,25 +37,25 @@ fn refund(books: &mut TestBillStore, name: &str, amount: &str) -> Vec<Money> {
         reason: "asked for".to_owned(),
         reference: format!("r{}", bills.len()),
     };
-    books.run_for(name, Cause::Refund(asked))
+    store.run_for(name, Cause::Refund(asked))
 }
 
 #[test]
 fn a_fee_comes_back_without_what_was_refunded_of_it() {
     fn check(clauses: &str, refunds: &[&str], october: &str, december: &str) {
-        let mut books = plan(clauses);
-        books.close("2024-09");
-        assert_eq!(books.close("2024-10"), money(&[october]));
+        let mut store = plan(clauses);
+        store.close("2024-09");
+        assert_eq!(store.close("2024-10"), money(&[october]));
         for amount in refunds {
-            assert_eq!(refund(&mut books, "2024-10", amount), money(&[&format!("-{amount}")]));
+            assert_eq!(refund(&mut store, "2024-10", amount), money(&[&format!("-{amount}")]));
         }
-        books.close("2024-11");
-        books.restart();
-        assert_eq!(books.close("2024-12"), money(&[december]), "{refunds:?}");
+        store.close("2024-11");
+        store.restart();
+        assert_eq!(store.close("2024-12"), money(&[december]), "{refunds:?}");
         // What comes late in December finds what its bill gave back.
-        books.push("2024-12", 200);
+        store.push("2024-12", 200);
         let late = if clauses.is_empty() { "2" } else { "2.2" };
-        assert_eq!(books.start_run("2024-12"), money(&[late]), "{refunds:?}");
+        assert_eq!(store.start_run("2024-12"), money(&[late]), "{refunds:?}");
     }
     check("", &[], "92", "-31");
     check("", &["10"], "92", "-21");
@@ -78,18 +78,18 @@ fn a_fee_comes_back_as_the_price_list_of_then_says() {
                 json!([{"id": "plan", "amount": amount, "period": "quarter", "in": "advance", "prorate": prorate}]);
             Catalogue::compile(&serde_json::from_value(document).unwrap()).unwrap()
         };
-        let mut books = TestBillStore::of(TestShard::acme());
-        books.kit.activate(list("2024-09", then, "92"), 2).unwrap();
-        books.contract(
+        let mut store = TestBillStore::of(TestShard::acme());
+        store.shard.activate(list("2024-09", then, "92"), 2).unwrap();
+        store.contract(
             r#""clauses":[],"subscriptions":[
             {"id":"seat","account":"a","fee":"plan","from":"2024-10-01","to":"2024-12-01"}]"#,
         );
-        books.close("2024-09");
-        assert_eq!(books.close("2024-10"), money(&["92"]));
-        books.kit.activate(list("2024-11", now, amount), 3).unwrap();
-        books.close("2024-11");
-        books.push("2024-12", 100);
-        assert_eq!(books.close("2024-12"), money(&[december]), "{then} {now} {amount}");
+        store.close("2024-09");
+        assert_eq!(store.close("2024-10"), money(&["92"]));
+        store.shard.activate(list("2024-11", now, amount), 3).unwrap();
+        store.close("2024-11");
+        store.push("2024-12", 100);
+        assert_eq!(store.close("2024-12"), money(&[december]), "{then} {now} {amount}");
     }
     check(["days", "days"], "184", "-30");
     check(["days", "none"], "92", "-30");
@@ -102,20 +102,20 @@ fn a_fee_comes_back_as_the_price_list_of_then_says() {
 fn a_refund_counts_for_whichever_fee_of_its_bill_comes_back() {
     // Two seats of 92 a quarter on one bill, of which 31 are refunded; 31 of 92 days are left on the 1st of December.
     fn check(ends: [&str; 2], refunded: &str, december: &str) {
-        let mut kit = TestShard::acme();
+        let mut shard = TestShard::acme();
         let mut document = document("2024-09", "0.01", &[]);
         document["fees"] = json!([{"id": "plan", "amount": "92", "period": "quarter", "in": "advance"}]);
-        kit.activate(Catalogue::compile(&serde_json::from_value(document).unwrap()).unwrap(), 2).unwrap();
-        let mut books = TestBillStore::of(kit);
+        shard.activate(Catalogue::compile(&serde_json::from_value(document).unwrap()).unwrap(), 2).unwrap();
+        let mut store = TestBillStore::of(shard);
         let seat =
             |id: &str, ends: &str| format!(r#"{{"id":"{id}","account":"a","fee":"plan","from":"2024-10-01"{ends}}}"#);
         let seats = [seat("one", ends[0]), seat("two", ends[1])].join(",");
-        books.contract(&format!(r#""clauses":[],"subscriptions":[{seats}]"#));
-        books.close("2024-09");
-        assert_eq!(books.close("2024-10"), money(&["184"]));
-        assert_eq!(refund(&mut books, "2024-10", refunded), money(&[&format!("-{refunded}")]));
-        books.close("2024-11");
-        assert_eq!(books.close("2024-12"), money(&[december]), "{ends:?} {refunded}");
+        store.contract(&format!(r#""clauses":[],"subscriptions":[{seats}]"#));
+        store.close("2024-09");
+        assert_eq!(store.close("2024-10"), money(&["184"]));
+        assert_eq!(refund(&mut store, "2024-10", refunded), money(&[&format!("-{refunded}")]));
+        store.close("2024-11");
+        assert_eq!(store.close("2024-12"), money(&[december]), "{ends:?} {refunded}");
     }
     let (goes_on, ends) = ("", r#","to":"2024-12-01""#);
     check([ends, goes_on], "31", "0");
@@ -132,8 +132,8 @@ fn a_fee_comes_back_with_the_taxes_of_then() {
             "" => String::new(),
             percent => format!(r#"{{"id":"vat","mechanism":"tax","rates":[{{"name":"VAT","percent":"{percent}"}}]}}"#),
         };
-        let mut books = plan(&tax(then));
-        books.contract_from(
+        let mut store = plan(&tax(then));
+        store.contract_from(
             "2024-11",
             &format!(
                 r#""clauses":[{}],"subscriptions":[
@@ -141,13 +141,13 @@ fn a_fee_comes_back_with_the_taxes_of_then() {
                 tax(now)
             ),
         );
-        books.close("2024-09");
-        assert_eq!(books.close("2024-10"), money(&[october]));
-        books.close("2024-11");
-        books.restart();
+        store.close("2024-09");
+        assert_eq!(store.close("2024-10"), money(&[october]));
+        store.close("2024-11");
+        store.restart();
         // 31 of 92 days come back, and what is used has the tax of now.
-        books.push("2024-12", 1_000);
-        assert_eq!(books.close("2024-12"), money(&[december]), "{then} {now}");
+        store.push("2024-12", 1_000);
+        assert_eq!(store.close("2024-12"), money(&[december]), "{then} {now}");
     }
     check("", "20", "92", "-19"); // -31 + 12
     check("20", "", "110.4", "-27.2"); // -37.2 + 10
@@ -158,36 +158,36 @@ fn a_fee_comes_back_with_the_taxes_of_then() {
 fn a_fee_comes_back_at_the_exchange_rate_of_then() {
     let euros = r#"{"id":"eur","mechanism":"currency","from":"USD","to":"EUR","rates":[
         {"effective":"2024-09-01","rate":"0.5"},{"effective":"2024-12-01","rate":"0.8"}]}"#;
-    let mut books = plan(euros);
-    books.close("2024-09");
-    assert_eq!(books.close("2024-10"), money(&["46"]));
-    assert_eq!(refund(&mut books, "2024-10", "3"), money(&["-3"]));
-    books.close("2024-11");
+    let mut store = plan(euros);
+    store.close("2024-09");
+    assert_eq!(store.close("2024-10"), money(&["46"]));
+    assert_eq!(refund(&mut store, "2024-10", "3"), money(&["-3"]));
+    store.close("2024-11");
     // Of 31 USD, 15.50 EUR of then, refunds have paid back 3 EUR.
-    assert_eq!(books.close("2024-12"), money(&["-12.5"]));
+    assert_eq!(store.close("2024-12"), money(&["-12.5"]));
     // 46 were paid, and 3 and 12.50 came back.
-    assert_eq!(refund(&mut books, "2024-10", "46"), money(&["-30.5"]));
+    assert_eq!(refund(&mut store, "2024-10", "46"), money(&["-30.5"]));
 }
 
 #[test]
 fn a_fee_that_a_prepayment_paid_comes_back_to_it() {
-    let mut books = plan(r#"{"id":"prepaid","mechanism":"prepayment","amount":"100"}"#);
-    books.close("2024-09");
-    assert_eq!(books.close("2024-10"), money(&["0"]));
-    books.close("2024-11");
-    assert_eq!(books.close("2024-12"), money(&["0"]));
+    let mut store = plan(r#"{"id":"prepaid","mechanism":"prepayment","amount":"100"}"#);
+    store.close("2024-09");
+    assert_eq!(store.close("2024-10"), money(&["0"]));
+    store.close("2024-11");
+    assert_eq!(store.close("2024-12"), money(&["0"]));
     // 8 were left, and 31 came back.
-    books.push("2025-01", 5_000);
-    assert_eq!(books.close("2025-01"), money(&["11"]));
+    store.push("2025-01", 5_000);
+    assert_eq!(store.close("2025-01"), money(&["11"]));
 }
 
 #[test]
 fn a_bill_says_what_of_a_returned_fee_was_refunded_before() {
-    let mut books = plan("");
-    ["2024-09", "2024-10"].iter().for_each(|name| drop(books.close(name)));
-    refund(&mut books, "2024-10", "10");
-    ["2024-11", "2024-12"].iter().for_each(|name| drop(books.close(name)));
-    let body = books.bodies.values().find(|body| body.cycle.to_string() == "2024-12").unwrap();
+    let mut store = plan("");
+    ["2024-09", "2024-10"].iter().for_each(|name| drop(store.close(name)));
+    refund(&mut store, "2024-10", "10");
+    ["2024-11", "2024-12"].iter().for_each(|name| drop(store.close(name)));
+    let body = store.bodies.values().find(|body| body.cycle.to_string() == "2024-12").unwrap();
     let lines: Vec<(String, String)> =
         body.lines.iter().map(|line| (line.kind().name().to_owned(), line.amount.to_string())).collect();
     assert_eq!(lines, [("fee", "-31"), ("refund", "10")].map(|(kind, amount)| (kind.to_owned(), amount.to_owned())));
@@ -198,18 +198,18 @@ fn a_bill_says_what_of_a_returned_fee_was_refunded_before() {
 #[test]
 fn what_a_credit_paid_of_a_fee_that_comes_back_can_be_used_again() {
     fn check(amount: &str, october: &str, december: &str, left: &str) {
-        let mut books = plan(&format!(r#"{{"id":"promo","mechanism":"credit","amount":"{amount}"}}"#));
-        books.close("2024-09");
-        assert_eq!(books.close("2024-10"), money(&[october]));
-        books.close("2024-11");
-        assert_eq!(books.close("2024-12"), money(&[december]), "{amount}");
-        books.restart();
-        books.push("2025-01", 10_000);
+        let mut store = plan(&format!(r#"{{"id":"promo","mechanism":"credit","amount":"{amount}"}}"#));
+        store.close("2024-09");
+        assert_eq!(store.close("2024-10"), money(&[october]));
+        store.close("2024-11");
+        assert_eq!(store.close("2024-12"), money(&[december]), "{amount}");
+        store.restart();
+        store.push("2025-01", 10_000);
         let january: Money = "100".parse().unwrap();
-        assert_eq!(books.close("2025-01"), [january.checked_sub(left.parse().unwrap()).unwrap()], "{amount}");
+        assert_eq!(store.close("2025-01"), [january.checked_sub(left.parse().unwrap()).unwrap()], "{amount}");
         // Of December nothing changes, though January has used what came back.
-        books.push("2024-12", 100);
-        assert_eq!(books.start_run("2024-12"), money(&["1"]), "{amount}");
+        store.push("2024-12", 100);
+        assert_eq!(store.start_run("2024-12"), money(&["1"]), "{amount}");
     }
     // 31 of 92 days come back: half of them were paid with 46 of the credit, all with 92 of 100.
     check("46", "46", "-15.5", "15.5");
@@ -219,62 +219,62 @@ fn what_a_credit_paid_of_a_fee_that_comes_back_can_be_used_again() {
 
 #[test]
 fn a_refund_leaves_out_what_came_back_since() {
-    let mut books = plan("");
-    ["2024-09", "2024-10", "2024-11", "2024-12"].iter().for_each(|name| drop(books.close(name)));
-    assert_eq!(refund(&mut books, "2024-10", "92"), money(&["-61"]));
+    let mut store = plan("");
+    ["2024-09", "2024-10", "2024-11", "2024-12"].iter().for_each(|name| drop(store.close(name)));
+    assert_eq!(refund(&mut store, "2024-10", "92"), money(&["-61"]));
     // Nor does a correction of December take the refund for one of what it gave back.
-    books.push("2024-12", 200);
-    assert_eq!(books.start_run("2024-12"), money(&["2"]));
+    store.push("2024-12", 200);
+    assert_eq!(store.start_run("2024-12"), money(&["2"]));
 }
 
 #[test]
 fn a_shortfall_shrinks_without_what_was_refunded_of_it() {
-    let mut books = TestBillStore::new(Some(r#"{"id":"edp","mechanism":"commitment","years":["12","0"]}"#));
+    let mut store = TestBillStore::new(Some(r#"{"id":"edp","mechanism":"commitment","years":["12","0"]}"#));
     for month in 9..=20 {
-        books.close(&format!("{}-{:02}", 2024 + (month - 1) / 12, (month - 1) % 12 + 1));
+        store.close(&format!("{}-{:02}", 2024 + (month - 1) / 12, (month - 1) % 12 + 1));
     }
     // Of 12 that were missing 2 shrink in money, 5 are refunded, and of 7 more only 2 come back.
-    books.push("2024-10", 200);
-    assert_eq!(books.start_run("2024-10"), money(&["0"]));
-    assert_eq!(refund(&mut books, "2025-08", "5"), money(&["-5"]));
-    books.push("2024-10", 300);
-    assert_eq!(books.start_run("2024-10"), money(&["3"]));
-    books.push("2024-11", 400);
-    assert_eq!(books.start_run("2024-11"), money(&["2"]));
+    store.push("2024-10", 200);
+    assert_eq!(store.start_run("2024-10"), money(&["0"]));
+    assert_eq!(refund(&mut store, "2025-08", "5"), money(&["-5"]));
+    store.push("2024-10", 300);
+    assert_eq!(store.start_run("2024-10"), money(&["3"]));
+    store.push("2024-11", 400);
+    assert_eq!(store.start_run("2024-11"), money(&["2"]));
     // 3 are still missing, and that is all that is left to pay back.
-    assert_eq!(refund(&mut books, "2025-08", "12"), money(&["-3"]));
+    assert_eq!(refund(&mut store, "2025-08", "12"), money(&["-3"]));
 }
 
 #[test]
 fn an_account_that_had_left_before_a_cycle_was_closed_has_its_fees_back() {
     // A quarter is paid with 92 and a month with 31, 1 for each day that is not used. In January it is told that the
     // account had left on the 16th of November.
-    let mut books = plan("");
+    let mut store = plan("");
     let mut document = document("2024-09", "0.01", &[]);
     document["fees"] = json!([
         {"id": "plan", "amount": "92", "period": "quarter", "in": "advance"},
         {"id": "room", "amount": "31", "period": "month", "in": "advance", "days": 31},
     ]);
     let document = serde_json::from_value(document).unwrap();
-    books.kit.activate(Catalogue::compile(&document).unwrap_or_else(|problems| panic!("{problems:#?}")), 3).unwrap();
-    books.contract(
+    store.shard.activate(Catalogue::compile(&document).unwrap_or_else(|problems| panic!("{problems:#?}")), 3).unwrap();
+    store.contract(
         r#""clauses":[],"subscriptions":[
         {"id":"seat","account":"a","fee":"plan","from":"2024-10-01"},
         {"id":"desk","account":"a","fee":"room","from":"2024-10-01"}]"#,
     );
     let months = ["2024-09", "2024-10", "2024-11", "2024-12"];
-    assert_eq!(months.map(|name| books.close(name)), [&[][..], &["123"], &["31"], &["31"]].map(money));
+    assert_eq!(months.map(|name| store.close(name)), [&[][..], &["123"], &["31"], &["31"]].map(money));
     let left = r#","accounts":[{"id":"a","until":"2024-11-16"},{"id":"b"}]"#;
-    books.kit.put("acme", left).unwrap();
-    books.restart();
-    assert_eq!(books.due("2025-01-02"), None);
-    assert_eq!(books.close("2025-01"), money(&[]), "and nothing is due from then on");
+    store.shard.put("acme", left).unwrap();
+    store.restart();
+    assert_eq!(store.due("2025-01-02"), None);
+    assert_eq!(store.close("2025-01"), money(&[]), "and nothing is due from then on");
     // 46 days of the quarter and 16 of November, whose fee counts 31; then all of December.
-    assert_eq!(books.due("2025-02-01"), Some(("2024-11".to_owned(), Cause::Late)));
-    assert_eq!(books.run_for("2024-11", Cause::Late), money(&["-62"]));
-    assert_eq!(books.due("2025-02-01"), Some(("2024-12".to_owned(), Cause::Late)));
-    assert_eq!(books.run_for("2024-12", Cause::Late), money(&["-31"]));
-    assert_eq!(books.due("2025-02-01"), None);
+    assert_eq!(store.due("2025-02-01"), Some(("2024-11".to_owned(), Cause::Late)));
+    assert_eq!(store.run_for("2024-11", Cause::Late), money(&["-62"]));
+    assert_eq!(store.due("2025-02-01"), Some(("2024-12".to_owned(), Cause::Late)));
+    assert_eq!(store.run_for("2024-12", Cause::Late), money(&["-31"]));
+    assert_eq!(store.due("2025-02-01"), None);
 }
 
 #[test]
@@ -282,13 +282,13 @@ fn what_is_taken_back_comes_off_the_top_of_a_clauses_year() {
     // 8,000 bytes in September and 4,000 in October, at a cent each; then 2,000 of September are taken back.
     fn check(clause: &str, bills: [&str; 3]) {
         let clause = format!(r#"{{"id":"year","period":"contract_year",{clause}}}"#);
-        let mut books = TestBillStore::new(Some(&clause));
-        books.push("2024-09", 8_000);
-        assert_eq!(books.close("2024-09"), money(&bills[..1]), "{clause}");
-        books.push("2024-10", 4_000);
-        assert_eq!(books.close("2024-10"), money(&bills[1..2]), "{clause}");
-        books.push("2024-09", -2_000);
-        assert_eq!(books.start_run("2024-09"), money(&bills[2..]), "{clause}");
+        let mut store = TestBillStore::new(Some(&clause));
+        store.push("2024-09", 8_000);
+        assert_eq!(store.close("2024-09"), money(&bills[..1]), "{clause}");
+        store.push("2024-10", 4_000);
+        assert_eq!(store.close("2024-10"), money(&bills[1..2]), "{clause}");
+        store.push("2024-09", -2_000);
+        assert_eq!(store.start_run("2024-09"), money(&bills[2..]), "{clause}");
     }
     // 10,000 are left of the year, just within the first step of each.
     check(r#""mechanism":"usage_commitment","quantity":"10000","overage_factor":"2""#, ["80", "60", "-40"]);
@@ -302,22 +302,22 @@ fn what_is_taken_back_comes_off_the_top_of_a_clauses_year() {
 #[test]
 fn a_refunded_prepayment_pays_for_nothing() {
     fn check(late: bool, refunds: &[&str], october: &str) {
-        let mut books =
+        let mut store =
             TestBillStore::new(Some(r#"{"id":"pp","mechanism":"prepayment","amount":"90","purchase":true}"#));
         // 30 of the 90 that September's bill charges are used up.
-        books.push("2024-09", 3_000);
-        assert_eq!(books.close("2024-09"), money(&["90"]));
+        store.push("2024-09", 3_000);
+        assert_eq!(store.close("2024-09"), money(&["90"]));
         for amount in refunds {
-            assert_eq!(refund(&mut books, "2024-09", amount), money(&[&format!("-{amount}")]));
+            assert_eq!(refund(&mut store, "2024-09", amount), money(&[&format!("-{amount}")]));
         }
-        books.restart();
+        store.restart();
         // In its own month too.
         if late {
-            books.push("2024-09", 8_000);
-            assert_eq!(books.start_run("2024-09"), money(&[october]), "{refunds:?}");
+            store.push("2024-09", 8_000);
+            assert_eq!(store.start_run("2024-09"), money(&[october]), "{refunds:?}");
         } else {
-            books.push("2024-10", 8_000);
-            assert_eq!(books.close("2024-10"), money(&[october]), "{refunds:?}");
+            store.push("2024-10", 8_000);
+            assert_eq!(store.close("2024-10"), money(&[october]), "{refunds:?}");
         }
     }
     for late in [false, true] {
@@ -331,61 +331,61 @@ fn a_refunded_prepayment_pays_for_nothing() {
 #[test]
 fn what_comes_back_to_a_refunded_prepayment_pays_for_nothing() {
     // 30 of 90 are used up, all 90 are refunded, and then the 30 are taken back.
-    let mut books = TestBillStore::new(Some(r#"{"id":"pp","mechanism":"prepayment","amount":"90","purchase":true}"#));
-    books.push("2024-09", 3_000);
-    assert_eq!(books.close("2024-09"), money(&["90"]));
-    assert_eq!(refund(&mut books, "2024-09", "90"), money(&["-90"]));
-    books.push("2024-09", -3_000);
-    assert_eq!(books.start_run("2024-09"), money(&["0"]));
-    books.push("2024-10", 10_000);
-    assert_eq!(books.close("2024-10"), money(&["100"]));
+    let mut store = TestBillStore::new(Some(r#"{"id":"pp","mechanism":"prepayment","amount":"90","purchase":true}"#));
+    store.push("2024-09", 3_000);
+    assert_eq!(store.close("2024-09"), money(&["90"]));
+    assert_eq!(refund(&mut store, "2024-09", "90"), money(&["-90"]));
+    store.push("2024-09", -3_000);
+    assert_eq!(store.start_run("2024-09"), money(&["0"]));
+    store.push("2024-10", 10_000);
+    assert_eq!(store.close("2024-10"), money(&["100"]));
 }
 
 #[test]
 fn what_came_back_of_a_fee_follows_what_was_paid_for_it() {
     // Above 50 a month a tenth of everything is off, the fee too.
     let volume = r#"{"id":"more","mechanism":"volume","bands":[{"up_to":"100","percent":"0"},{"percent":"10"}]}"#;
-    let mut books = plan(volume);
-    books.close("2024-09");
-    assert_eq!(books.close("2024-10"), money(&["92"]));
-    books.close("2024-11");
-    assert_eq!(books.close("2024-12"), money(&["-31"]));
+    let mut store = plan(volume);
+    store.close("2024-09");
+    assert_eq!(store.close("2024-10"), money(&["92"]));
+    store.close("2024-11");
+    assert_eq!(store.close("2024-12"), money(&["-31"]));
     // October comes to 192 and 19.20 less: 9.20 of that are the fee's, of which 3.10 came back too much.
-    books.push("2024-10", 10_000);
-    books.close("2025-01");
-    assert_eq!(books.due("2025-02-01"), Some(("2024-10".to_owned(), Cause::Late)));
-    assert_eq!(books.run_for("2024-10", Cause::Late), money(&["80.8"]));
-    assert_eq!(books.due("2025-02-01"), Some(("2024-12".to_owned(), Cause::Late)));
-    assert_eq!(books.run_for("2024-12", Cause::Late), money(&["3.1"]));
-    assert_eq!(books.due("2025-02-01"), None);
+    store.push("2024-10", 10_000);
+    store.close("2025-01");
+    assert_eq!(store.due("2025-02-01"), Some(("2024-10".to_owned(), Cause::Late)));
+    assert_eq!(store.run_for("2024-10", Cause::Late), money(&["80.8"]));
+    assert_eq!(store.due("2025-02-01"), Some(("2024-12".to_owned(), Cause::Late)));
+    assert_eq!(store.run_for("2024-12", Cause::Late), money(&["3.1"]));
+    assert_eq!(store.due("2025-02-01"), None);
 }
 
 #[test]
 fn what_came_back_to_a_credit_and_was_used_since_is_charged_where_less_comes_back() {
     fn check(mechanism: &str, used: i128, january: &str, december: &str) {
-        let mut books = plan(&format!(
+        let mut store = plan(&format!(
             r#"{{"id":"more","mechanism":"volume","bands":[{{"up_to":"100","percent":"0"}},{{"percent":"10"}}]}},
             {{"id":"promo","mechanism":"{mechanism}","amount":"46"}}"#
         ));
-        books.close("2024-09");
-        assert_eq!(books.close("2024-10"), money(&["46"]));
-        books.close("2024-11");
+        store.close("2024-09");
+        assert_eq!(store.close("2024-10"), money(&["46"]));
+        store.close("2024-11");
         // 15.50 come back in money, as much to the credit.
-        assert_eq!(books.close("2024-12"), money(&["-15.5"]));
-        books.push("2025-01", used);
-        assert_eq!(books.close("2025-01"), money(&[january]));
+        assert_eq!(store.close("2024-12"), money(&["-15.5"]));
+        store.push("2025-01", used);
+        assert_eq!(store.close("2025-01"), money(&[january]));
 
         // Late usage makes October cheaper by a tenth, and takes the credit away from the fee.
-        books.push("2024-10", 10_000);
-        assert_eq!(books.run_for("2024-10", Cause::Asked), money(&["80.8"]));
-        assert_eq!(books.run_for("2024-12", Cause::Late), money(&[december]), "{mechanism}");
+        store.push("2024-10", 10_000);
+        assert_eq!(store.run_for("2024-10", Cause::Asked), money(&["80.8"]));
+        assert_eq!(store.run_for("2024-12", Cause::Late), money(&[december]), "{mechanism}");
 
         // It stays so, and nothing is left of the credit.
-        books.restart();
-        books.push("2024-12", 100);
-        assert_eq!(books.start_run("2024-12"), money(&["1"]), "{mechanism}");
-        books.push("2025-02", 5_000);
-        assert_eq!(books.close("2025-02"), money(&["50"]), "{mechanism}");
+        store.restart();
+        store.push("2024-12", 100);
+        assert_eq!(store.start_run("2024-12"), money(&["1"]), "{mechanism}");
+        store.push("2025-02", 5_000);
+        assert_eq!(store.close("2025-02"), money(&["50"]), "{mechanism}");
     }
     // 27.90 of the fee come back instead of 31, whoever paid them. Of the credit 46 can be used in all.
     for mechanism in ["credit", "prepayment"] {
@@ -397,47 +397,47 @@ fn what_came_back_to_a_credit_and_was_used_since_is_charged_where_less_comes_bac
 
 #[test]
 fn a_shortfall_shrinks_with_its_taxes_month_after_month() {
-    let mut books = TestBillStore::new(Some(
+    let mut store = TestBillStore::new(Some(
         r#"{"id":"edp","mechanism":"commitment","years":["100","0"]},
         {"id":"vat","mechanism":"tax","rates":[{"name":"VAT","percent":"20"}]}"#,
     ));
     for month in 9..=20 {
-        books.close(&format!("{}-{:02}", 2024 + (month - 1) / 12, (month - 1) % 12 + 1));
+        store.close(&format!("{}-{:02}", 2024 + (month - 1) / 12, (month - 1) % 12 + 1));
     }
     // What is used late was paid as a shortfall, taxes and all.
     for (month, bytes) in [("2024-10", 1_000), ("2024-11", 2_000), ("2025-08", 3_000)] {
-        books.push(month, bytes);
-        assert_eq!(books.start_run(month), money(&["0"]), "{month}");
+        store.push(month, bytes);
+        assert_eq!(store.start_run(month), money(&["0"]), "{month}");
     }
 }
 
 #[test]
 fn what_comes_back_of_a_fee_follows_who_paid_it() {
     // 92 of 100 are left of the credit once October has used nothing but the fee.
-    let mut books = plan(r#"{"id":"promo","mechanism":"credit","amount":"92"}"#);
-    books.close("2024-09");
-    books.push("2024-10", 20_000);
+    let mut store = plan(r#"{"id":"promo","mechanism":"credit","amount":"92"}"#);
+    store.close("2024-09");
+    store.push("2024-10", 20_000);
     // 200 of usage take the credit first, and the fee is paid in money.
-    assert_eq!(books.close("2024-10"), money(&["200"]));
-    books.close("2024-11");
-    assert_eq!(books.close("2024-12"), money(&["-31"]));
+    assert_eq!(store.close("2024-10"), money(&["200"]));
+    store.close("2024-11");
+    assert_eq!(store.close("2024-12"), money(&["-31"]));
     // All usage is taken back, so that the credit paid the fee: it gets back what came back in money.
-    books.push("2024-10", -20_000);
-    assert_eq!(books.start_run("2024-10"), money(&["-200"]));
-    assert_eq!(books.run_for("2024-12", Cause::Late), money(&["31"]));
-    books.push("2025-01", 5_000);
-    assert_eq!(books.close("2025-01"), money(&["19"]));
+    store.push("2024-10", -20_000);
+    assert_eq!(store.start_run("2024-10"), money(&["-200"]));
+    assert_eq!(store.run_for("2024-12", Cause::Late), money(&["31"]));
+    store.push("2025-01", 5_000);
+    assert_eq!(store.close("2025-01"), money(&["19"]));
 }
 
 #[test]
 fn percentages_of_a_fee_come_back_with_it() {
     fn check(clauses: &str, refunded: Option<&str>, december: &str) {
-        let mut books = plan(&format!(r#"{clauses}{{"id":"support","mechanism":"percent_fee","percent":"10"}}"#));
-        ["2024-09", "2024-10"].iter().for_each(|name| drop(books.close(name)));
-        refunded.iter().for_each(|amount| drop(refund(&mut books, "2024-10", amount)));
-        books.close("2024-11");
-        books.push("2024-12", 5_000);
-        assert_eq!(books.close("2024-12"), money(&[december]), "{clauses} {refunded:?}");
+        let mut store = plan(&format!(r#"{clauses}{{"id":"support","mechanism":"percent_fee","percent":"10"}}"#));
+        ["2024-09", "2024-10"].iter().for_each(|name| drop(store.close(name)));
+        refunded.iter().for_each(|amount| drop(refund(&mut store, "2024-10", amount)));
+        store.close("2024-11");
+        store.push("2024-12", 5_000);
+        assert_eq!(store.close("2024-12"), money(&[december]), "{clauses} {refunded:?}");
     }
     // 50 were used with 5 of support; 31 come back, and the 3.10 that they had cost.
     check("", None, "20.9");
@@ -449,13 +449,13 @@ fn percentages_of_a_fee_come_back_with_it() {
 #[test]
 fn a_discount_that_came_late_leaves_the_rest_to_be_refunded() {
     let volume = r#"{"id":"more","mechanism":"volume","bands":[{"up_to":"100","percent":"0"},{"percent":"10"}]}"#;
-    let mut books = plan(volume);
-    books.close("2024-09");
-    assert_eq!(books.close("2024-10"), money(&["92"]));
+    let mut store = plan(volume);
+    store.close("2024-09");
+    assert_eq!(store.close("2024-10"), money(&["92"]));
     // 192 less a tenth.
-    books.push("2024-10", 10_000);
-    assert_eq!(books.start_run("2024-10"), money(&["80.8"]));
-    assert_eq!(refund(&mut books, "2024-10", "80.8"), money(&["-80.8"]));
+    store.push("2024-10", 10_000);
+    assert_eq!(store.start_run("2024-10"), money(&["80.8"]));
+    assert_eq!(refund(&mut store, "2024-10", "80.8"), money(&["-80.8"]));
     let first = Refund {
         payer: account("acme"),
         number: 1,
@@ -463,5 +463,5 @@ fn a_discount_that_came_late_leaves_the_rest_to_be_refunded() {
         reason: "asked for".to_owned(),
         reference: "first".to_owned(),
     };
-    assert_eq!(books.run_for("2024-10", Cause::Refund(first)), money(&["-92"]));
+    assert_eq!(store.run_for("2024-10", Cause::Refund(first)), money(&["-92"]));
 }

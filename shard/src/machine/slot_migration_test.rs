@@ -15,12 +15,12 @@ use crate::usage::segment_writer::HeadMode;
 
 /// A shard that owns no slot, with the catalogue of [`TestShard::new`].
 pub fn empty(ids_bytes_max: u64) -> TestShard {
-    let mut kit =
+    let mut shard =
         TestShard { state: State::new(ShardId(2)), index: 0, log: Vec::new(), generation: 78, ..TestShard::new() };
-    kit.effects.clear();
-    kit.ok(Command::Genesis { shard: ShardId(2), slots: Vec::new(), epoch: 1, ids_bytes_max });
-    kit.activate(catalogue("2024-01", "0.01", &[]), 1).unwrap();
-    kit
+    shard.effects.clear();
+    shard.ok(Command::Genesis { shard: ShardId(2), slots: Vec::new(), epoch: 1, ids_bytes_max });
+    shard.activate(catalogue("2024-01", "0.01", &[]), 1).unwrap();
+    shard
 }
 
 /// Carries every slot of one shard to another under a move; in the end they are there, or stay.
@@ -49,13 +49,13 @@ fn slots() -> SlotRange {
 }
 
 /// The state as its snapshot tells it.
-fn restore(kit: &mut TestShard) {
+fn restore(shard: &mut TestShard) {
     let mut parts = Vec::new();
-    kit.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
-    let (before, mut after) = (kit.state.hash(), State::restore(parts).unwrap());
+    shard.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
+    let (before, mut after) = (shard.state.hash(), State::restore(parts).unwrap());
     assert_eq!(after.hash(), before, "a snapshot holds everything");
-    assert_eq!(after.id_memory.shares, kit.state.id_memory.shares);
-    kit.state = after;
+    assert_eq!(after.id_memory.shares, shard.state.id_memory.shares);
+    shard.state = after;
 }
 
 fn freeze(id: u64) -> Command {
@@ -66,7 +66,7 @@ fn settle(id: u64, epoch: Option<u64>) -> Command {
     Command::FinishMigration { id, slots: slots(), epoch }
 }
 
-/// Stages and seals what the frozen slots hold.
+/// Imports and verifies what the frozen slots hold.
 fn carry(from: &mut TestShard, to: &mut TestShard, id: u64) -> Result<Done, Reason> {
     let (chunks, manifest) = from.state.view().pack_slots(slots()).unwrap();
     for (at, chunk) in chunks.into_iter().enumerate() {
@@ -76,13 +76,13 @@ fn carry(from: &mut TestShard, to: &mut TestShard, id: u64) -> Result<Done, Reas
     to.command(Command::VerifySlots { id, slots: slots(), manifest })
 }
 
-fn numbered(kit: &mut TestShard, previous: Option<u64>, first: u64, quantities: &[i128]) -> String {
+fn numbered(shard: &mut TestShard, previous: Option<u64>, first: u64, quantities: &[i128]) -> String {
     let rows = rows("a", first, quantities);
-    kit.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous }, &rows)
+    shard.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous }, &rows)
 }
 
-fn by_id(kit: &mut TestShard, first: u64, quantities: &[i128]) -> String {
-    kit.send("acme", "q", HeadMode::ById, &rows("b", first, quantities))
+fn by_id(shard: &mut TestShard, first: u64, quantities: &[i128]) -> String {
+    shard.send("acme", "q", HeadMode::ById, &rows("b", first, quantities))
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn a_slot_comes_back() {
 fn only_what_left_is_taken_in() {
     let (mut from, mut to) = (TestShard::acme(), empty(1 << 20));
     numbered(&mut from, None, 1, &[5]);
-    let packed = |kit: &mut TestShard| kit.state.view().pack_slots(slots());
+    let packed = |shard: &mut TestShard| shard.state.view().pack_slots(slots());
     assert_eq!(packed(&mut from).unwrap_err().reason, Reason::InvalidValue, "not frozen");
     from.ok(freeze(3));
     let (chunks, manifest) = packed(&mut from).unwrap();
@@ -268,13 +268,13 @@ fn bills_that_are_being_made_move_too() {
     from.ok(freeze(1));
     carry(&mut from, &mut to, 1).unwrap();
     to.ok(settle(1, Some(2)));
-    let start_run = |kit: &mut TestShard| kit.state.view().cycles(&account("acme")).unwrap().run.clone();
+    let start_run = |shard: &mut TestShard| shard.state.view().cycles(&account("acme")).unwrap().run.clone();
     assert_eq!(start_run(&mut from), start_run(&mut to));
     assert!(to.state.due(to.stamp, usize::MAX).len() == 1, "its bills are due there");
     // A billing run has what was known when it began.
-    let archive = |kit: &mut TestShard| {
+    let archive = |shard: &mut TestShard| {
         let claimed = super::billing_runs::KnownUsage::AtRun(None);
-        kit.state.view().known_source(&account("acme"), september, &kit.blobs, claimed).unwrap().counters
+        shard.state.view().known_source(&account("acme"), september, &shard.blobs, claimed).unwrap().counters
     };
     assert_eq!(archive(&mut from), archive(&mut to));
     assert_eq!(archive(&mut to)[0].value, 5);
@@ -283,7 +283,7 @@ fn bills_that_are_being_made_move_too() {
 #[test]
 fn commands_of_a_move_are_bytes() {
     let (mut from, manifest) =
-        (TestShard::acme(), |kit: &mut TestShard| kit.state.view().pack_slots(slots()).unwrap().1);
+        (TestShard::acme(), |shard: &mut TestShard| shard.state.view().pack_slots(slots()).unwrap().1);
     from.ok(freeze(1));
     let commands = [
         freeze(7),

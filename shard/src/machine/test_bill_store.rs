@@ -19,7 +19,7 @@ use crate::usage::segment_writer::HeadMode;
 
 /// A machine with what a node keeps beside it.
 pub struct TestBillStore {
-    pub kit: TestShard,
+    pub shard: TestShard,
     pub bodies: BTreeMap<Hash, BillBody>,
     pub archives: BTreeMap<Hash, Vec<u8>>,
     pushed: u64,
@@ -27,16 +27,16 @@ pub struct TestBillStore {
 
 impl TestBillStore {
     pub fn new(contract: Option<&str>) -> TestBillStore {
-        let mut books = TestBillStore::of(TestShard::acme());
+        let mut store = TestBillStore::of(TestShard::acme());
         if let Some(clauses) = contract {
-            books.contract(&format!(r#""clauses":[{clauses}]"#));
+            store.contract(&format!(r#""clauses":[{clauses}]"#));
         }
-        books
+        store
     }
 
-    /// With a hierarchy `acme` that bills by the kit's catalogue.
-    pub fn of(kit: TestShard) -> TestBillStore {
-        TestBillStore { kit, bodies: BTreeMap::new(), archives: BTreeMap::new(), pushed: 0 }
+    /// With a hierarchy `acme` that bills by the shard's catalogue.
+    pub fn of(shard: TestShard) -> TestBillStore {
+        TestBillStore { shard, bodies: BTreeMap::new(), archives: BTreeMap::new(), pushed: 0 }
     }
 
     /// Agrees on a contract from 2024-09 on; `rest` are its fields besides.
@@ -47,7 +47,7 @@ impl TestBillStore {
     /// The same from another cycle on.
     pub fn contract_from(&mut self, effective: &str, rest: &str) {
         let document = format!(r#"{{"kind":"Contract","root":"acme","effective":"{effective}",{rest}}}"#);
-        self.kit.ok(Command::PutContract { document: document.into_bytes(), job: String::new() });
+        self.shard.ok(Command::PutContract { document: document.into_bytes(), job: String::new() });
     }
 
     /// Account `a` uses bytes on the 10th, at a cent each.
@@ -62,14 +62,14 @@ impl TestBillStore {
         let mut row = rows(account, self.pushed, &[bytes]);
         row[0].start = time(&format!("{month}-10"));
         row[0].corrects = bytes < 0;
-        self.kit.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous }, &row)
+        self.shard.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous }, &row)
     }
 
     /// Bills cut cycles and billing runs.
     pub fn bill(&mut self, name: &str) -> Vec<Money> {
         let (root, cycle) = (account("acme"), cycle(name));
-        let view = self.kit.state.view();
-        let bytes = |hash: &Hash| self.archives.get(hash).map_or_else(|| self.kit.content(hash), Vec::as_slice);
+        let view = self.shard.state.view();
+        let bytes = |hash: &Hash| self.archives.get(hash).map_or_else(|| self.shard.content(hash), Vec::as_slice);
         let archive = view.archives_of(&root, cycle).map(|all| all.iter().map(bytes).collect::<Vec<_>>().concat());
         let archive = archive.as_deref();
         let what = if view.run_of(&root, cycle).is_some() { KnownUsage::AtRun(archive) } else { KnownUsage::OnTime };
@@ -81,7 +81,7 @@ impl TestBillStore {
             let body = refund(&self.bodies[&billed], &earlier, &cycles.posted(), asked);
             return self.agree(name, body.into_iter().collect(), run.map(|run| run.index), None);
         }
-        let source = view.known_source(&root, cycle, &self.kit.blobs, what).unwrap();
+        let source = view.known_source(&root, cycle, &self.shard.blobs, what).unwrap();
         let earlier: Vec<BillBody> = source.earlier.iter().map(|bill| self.bodies[&bill.body_hash].clone()).collect();
         let bodies = source.bills(&earlier).unwrap();
         let (run, archive) = match source.run {
@@ -105,7 +105,7 @@ impl TestBillStore {
         let billed =
             BilledRoot { root: root.clone(), cycle, bills, postings: postings(&bodies), run, archive, failure: None };
         let command = Command::Billed { slot: slot_of("acme"), roots: vec![billed] };
-        assert_eq!((self.kit.ok(command.clone()), self.kit.ok(command)), (Done::Changed, Done::Unchanged));
+        assert_eq!((self.shard.ok(command.clone()), self.shard.ok(command)), (Done::Changed, Done::Unchanged));
         bodies.iter().map(|body| body.payable).collect()
     }
 
@@ -115,13 +115,13 @@ impl TestBillStore {
 
     pub fn run_for(&mut self, name: &str, cause: Cause) -> Vec<Money> {
         self.recall(name);
-        self.kit.ok(Command::StartBillingRun { root: account("acme"), cycle: cycle(name), cause });
+        self.shard.ok(Command::StartBillingRun { root: account("acme"), cycle: cycle(name), cause });
         self.bill(name)
     }
 
     /// What is to be billed automatically at a time.
     pub fn due(&mut self, at: &str) -> Option<(String, Cause)> {
-        let due = self.kit.state.due(time(at), usize::MAX);
+        let due = self.shard.state.due(time(at), usize::MAX);
         due.into_iter().find_map(|due| match due.step {
             DueStep::BillingRun(cause) => Some((due.cycle.to_string(), cause)),
             _ => None,
@@ -130,7 +130,7 @@ impl TestBillStore {
 
     /// Number, kind and payable of each bill of a cycle, refunds last.
     pub fn listed(&mut self, name: &str) -> Vec<(u64, &'static str, String)> {
-        let cycles = self.kit.state.view().cycles(&account("acme")).unwrap();
+        let cycles = self.shard.state.view().cycles(&account("acme")).unwrap();
         let bills = cycles.bills_of(cycle(name)).chain(cycles.refunds_of(cycle(name)));
         let row = |(run, bill): (Option<&BillingRun>, &IssuedBill)| {
             let kind = run.map_or(Kind::Anniversary, BillingRun::kind);
@@ -141,33 +141,33 @@ impl TestBillStore {
 
     pub fn close(&mut self, name: &str) -> Vec<Money> {
         let (root, cycle) = (account("acme"), cycle(name));
-        self.kit.stamp = cycle.end();
-        self.kit.ok(Command::Cut { root, cycle, manual: true });
+        self.shard.stamp = cycle.end();
+        self.shard.ok(Command::Cut { root, cycle, manual: true });
         self.bill(name)
     }
 
     /// Stores every cycle that may leave memory.
-    pub fn store(&mut self) {
-        while let Some(cycle) = self.kit.state.view().cycles(&account("acme")).unwrap().storable() {
-            assert_eq!(self.kit.ok(Command::StoreCycle { slot: slot_of("acme"), cycle }), Done::Changed);
+    pub fn store_old_cycles(&mut self) {
+        while let Some(cycle) = self.shard.state.view().cycles(&account("acme")).unwrap().storable() {
+            assert_eq!(self.shard.ok(Command::StoreCycle { slot: slot_of("acme"), cycle }), Done::Changed);
         }
     }
 
     /// Brings a cycle back where it is stored.
     pub fn recall(&mut self, name: &str) {
-        while self.kit.state.view().cycles(&account("acme")).unwrap().is_stored(cycle(name)) {
-            let command = self.kit.recall_newest(&account("acme"));
-            assert_eq!((self.kit.ok(command.clone()), self.kit.ok(command)), (Done::Changed, Done::Unchanged));
+        while self.shard.state.view().cycles(&account("acme")).unwrap().is_stored(cycle(name)) {
+            let command = self.shard.recall_newest(&account("acme"));
+            assert_eq!((self.shard.ok(command.clone()), self.shard.ok(command)), (Done::Changed, Done::Unchanged));
         }
     }
 
     /// Through a snapshot: equal states go on equally.
     pub fn restart(&mut self) {
-        let hash = self.kit.state.hash();
+        let hash = self.shard.state.hash();
         let mut parts = Vec::new();
-        self.kit.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
-        self.kit.state = State::restore(parts).unwrap();
-        assert_eq!(self.kit.state.hash(), hash);
+        self.shard.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
+        self.shard.state = State::restore(parts).unwrap();
+        assert_eq!(self.shard.state.hash(), hash);
     }
 }
 

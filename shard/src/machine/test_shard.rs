@@ -121,7 +121,7 @@ impl TestShard {
 
     pub fn with_ids(ids_bytes_max: u64) -> TestShard {
         let state = State::new(ShardId(1));
-        let mut kit = TestShard {
+        let mut shard = TestShard {
             state,
             blobs: Shelf::default(),
             index: 0,
@@ -131,16 +131,16 @@ impl TestShard {
             generation: 77,
         };
         let slots = vec![SlotRange { first: 0, last: SLOTS - 1 }];
-        kit.ok(Command::Genesis { shard: ShardId(1), slots, epoch: 1, ids_bytes_max });
-        kit.activate(catalogue("2024-01", "0.01", &[]), 1).unwrap();
-        kit
+        shard.ok(Command::Genesis { shard: ShardId(1), slots, epoch: 1, ids_bytes_max });
+        shard.activate(catalogue("2024-01", "0.01", &[]), 1).unwrap();
+        shard
     }
 
     /// With hierarchy `acme` (accounts `acme`, `a`, `b`) from 2024-09 on, closed by hand.
     pub fn acme() -> TestShard {
-        let mut kit = TestShard::new();
-        kit.put("acme", r#","accounts":[{"id":"a"},{"id":"b"}]"#).unwrap();
-        kit
+        let mut shard = TestShard::new();
+        shard.put("acme", r#","accounts":[{"id":"a"},{"id":"b"}]"#).unwrap();
+        shard
     }
 
     pub fn put(&mut self, root: &str, rest: &str) -> Result<Done, Reason> {

@@ -9,14 +9,14 @@ use crate::billing::kind::{Cause, Refund};
 use crate::contract::balance::BalanceKey;
 
 /// Bills by such a price from September on.
-fn books(price: Value, contract: &str) -> TestBillStore {
-    let mut kit = TestShard::acme();
-    kit.activate(yearly_list("2024-09", &price), 2).unwrap();
-    let mut books = TestBillStore::of(kit);
+fn store(price: Value, contract: &str) -> TestBillStore {
+    let mut shard = TestShard::acme();
+    shard.activate(yearly_list("2024-09", &price), 2).unwrap();
+    let mut store = TestBillStore::of(shard);
     if !contract.is_empty() {
-        books.contract(contract);
+        store.contract(contract);
     }
-    books
+    store
 }
 
 /// 1.00 up to 100, all units of the year at 0.50 beyond: September's 90 cost 90, with October's 30 all cost 60.
@@ -24,25 +24,25 @@ fn volume() -> Value {
     json!({"model": "volume", "tiers": [{"up_to": "100", "rate": "1"}, {"rate": "0.5"}]})
 }
 
-fn refund(books: &mut TestBillStore, month: &str, amount: &str) -> Vec<Money> {
-    let (number, ..) = books.listed(month)[0];
+fn refund(store: &mut TestBillStore, month: &str, amount: &str) -> Vec<Money> {
+    let (number, ..) = store.listed(month)[0];
     let (payer, reference) = (account("acme"), format!("{month} {amount}"));
     let asked = Refund { payer, number, amount: amount.parse().unwrap(), reason: "asked for".to_owned(), reference };
-    books.run_for(month, Cause::Refund(asked))
+    store.run_for(month, Cause::Refund(asked))
 }
 
 #[test]
 fn earlier_months_come_back_as_they_were_paid() {
     /// The bills of September and October, and of what comes late of September: 10 more, which cost 5.
     fn check(clause: &str, expected: [&str; 3]) {
-        let mut books = books(volume(), &format!(r#""clauses":[{clause}]"#));
-        books.push("2024-09", 90);
-        let mut bills = books.close("2024-09");
-        books.push("2024-10", 30);
-        bills.extend(books.close("2024-10"));
-        books.restart();
-        books.push("2024-09", 10);
-        bills.extend(books.start_run("2024-09"));
+        let mut store = store(volume(), &format!(r#""clauses":[{clause}]"#));
+        store.push("2024-09", 90);
+        let mut bills = store.close("2024-09");
+        store.push("2024-10", 30);
+        bills.extend(store.close("2024-10"));
+        store.restart();
+        store.push("2024-09", 10);
+        bills.extend(store.start_run("2024-09"));
         assert_eq!(bills, money(&expected), "{clause}");
     }
     check("", ["90", "-30", "5"]);
@@ -57,20 +57,20 @@ fn earlier_months_come_back_as_they_were_paid() {
 
 #[test]
 fn a_credit_gets_back_what_it_paid_of_earlier_months() {
-    let mut books = books(volume(), r#""clauses":[{"id":"promo","mechanism":"credit","amount":"60","stage":"after"}]"#);
-    books.push("2024-09", 90);
-    assert_eq!(books.close("2024-09"), money(&["30"]));
+    let mut store = store(volume(), r#""clauses":[{"id":"promo","mechanism":"credit","amount":"60","stage":"after"}]"#);
+    store.push("2024-09", 90);
+    assert_eq!(store.close("2024-09"), money(&["30"]));
     // Of September's 45 the credit had paid 30, and 15 were money; October's 15 are due.
-    books.push("2024-10", 30);
-    assert_eq!(books.close("2024-10"), money(&["0"]));
-    let used = |books: &mut TestBillStore| {
+    store.push("2024-10", 30);
+    assert_eq!(store.close("2024-10"), money(&["0"]));
+    let used = |store: &mut TestBillStore| {
         let promo: BalanceKey = "credit/promo".parse().unwrap();
-        books.kit.state.view().cycles(&account("acme")).unwrap().balances[&promo]
+        store.shard.state.view().cycles(&account("acme")).unwrap().balances[&promo]
     };
-    assert_eq!(used(&mut books), "30".parse().unwrap());
-    books.push("2024-11", 100);
-    assert_eq!(books.close("2024-11"), money(&["20"]));
-    assert_eq!(used(&mut books), "60".parse().unwrap());
+    assert_eq!(used(&mut store), "30".parse().unwrap());
+    store.push("2024-11", 100);
+    assert_eq!(store.close("2024-11"), money(&["20"]));
+    assert_eq!(used(&mut store), "60".parse().unwrap());
 }
 
 #[test]
@@ -78,16 +78,16 @@ fn months_with_other_terms_come_back_with_theirs() {
     let off = |percent: &str| {
         format!(r#""clauses":[{{"id":"off","mechanism":"percent","kind":"cross_service","percent":"{percent}"}}]"#)
     };
-    let mut books = books(volume(), &format!(r#""starts":"2024-09",{}"#, off("10")));
-    books.push("2024-09", 60);
-    assert_eq!(books.close("2024-09"), money(&["54"]));
-    books.contract_from("2024-10", &format!(r#""starts":"2024-09",{}"#, off("20")));
-    books.push("2024-10", 30);
-    assert_eq!(books.close("2024-10"), money(&["24"]));
-    books.contract_from("2024-11", &format!(r#""starts":"2024-09",{}"#, off("0")));
+    let mut store = store(volume(), &format!(r#""starts":"2024-09",{}"#, off("10")));
+    store.push("2024-09", 60);
+    assert_eq!(store.close("2024-09"), money(&["54"]));
+    store.contract_from("2024-10", &format!(r#""starts":"2024-09",{}"#, off("20")));
+    store.push("2024-10", 30);
+    assert_eq!(store.close("2024-10"), money(&["24"]));
+    store.contract_from("2024-11", &format!(r#""starts":"2024-09",{}"#, off("0")));
     // Half of 54 and half of 24 come back; 15 are due.
-    books.push("2024-11", 30);
-    assert_eq!(books.close("2024-11"), money(&["-24"]));
+    store.push("2024-11", 30);
+    assert_eq!(store.close("2024-11"), money(&["-24"]));
 }
 
 #[test]
@@ -96,19 +96,19 @@ fn each_month_of_a_volume_price_keeps_its_own_list() {
     fn check(new: &str, expected: [&str; 3], late: &str) {
         let volume =
             |first: &str| json!({"model": "volume", "tiers": [{"up_to": "100", "rate": first}, {"rate": "0.5"}]});
-        let mut books = books(volume("1"), "");
+        let mut store = store(volume("1"), "");
         for month in ["2024-09", "2024-10"] {
-            books.push(month, 40);
+            store.push(month, 40);
         }
-        let mut bills = [books.close("2024-09"), books.close("2024-10")].concat();
-        books.kit.activate(yearly_list("2024-11", &volume(new)), 3).unwrap();
-        books.push("2024-11", 40);
-        bills.extend(books.close("2024-11"));
+        let mut bills = [store.close("2024-09"), store.close("2024-10")].concat();
+        store.shard.activate(yearly_list("2024-11", &volume(new)), 3).unwrap();
+        store.push("2024-11", 40);
+        bills.extend(store.close("2024-11"));
         assert_eq!(bills, money(&expected), "{new}");
-        books.restart();
+        store.restart();
         // 30 of October are taken back: the year is at its first tier again, each month at its own list's.
-        books.push("2024-10", -30);
-        assert_eq!(books.start_run("2024-10"), money(&[late]), "{new}");
+        store.push("2024-10", -30);
+        assert_eq!(store.start_run("2024-10"), money(&[late]), "{new}");
     }
     // 120 at 0.50 are 60. Then 50 at 1.00 and 40 at the new list's rate are left.
     check("0.6", ["40", "40", "-20"], "14");
@@ -122,10 +122,10 @@ fn a_private_rate_holds_until_the_list_is_lower() {
         let price = json!({"model": "volume", "tiers": [{"up_to": "100", "rate": "1"}, {"rate": "0.7"}]});
         let clause =
             format!(r#""clauses":[{{"id":"own","mechanism":"private_rate","scope":{{"sku":"all"}},"rate":"{rate}"}}]"#);
-        let mut books = books(price, &clause);
+        let mut store = store(price, &clause);
         for (month, expected) in ["2024-09", "2024-10", "2024-11", "2024-12"].into_iter().zip(expected) {
-            books.push(month, 40);
-            assert_eq!(books.close(month), money(&[expected]), "{rate} {month}");
+            store.push(month, 40);
+            assert_eq!(store.close(month), money(&[expected]), "{rate} {month}");
         }
     }
     // In November 28 are due, and 0.10 of each of the 80 before come back.
@@ -140,30 +140,30 @@ fn late_usage_leaves_alone_what_other_months_had_back() {
     // comes late.
     let price = json!({"model": "volume", "tiers": [{"up_to": "100", "rate": "1"}, {"rate": "0.7"}]});
     let clause = r#""clauses":[{"id":"bought","mechanism":"prepayment","amount":"50","percent":"50"}]"#;
-    let mut books = books(price, clause);
+    let mut store = store(price, clause);
     for (month, bytes, expected) in [("2024-09", 100, "0"), ("2024-10", 80, "56"), ("2024-11", 80, "26")] {
-        books.push(month, bytes);
-        assert_eq!(books.close(month), money(&[expected]), "{month}");
+        store.push(month, bytes);
+        assert_eq!(store.close(month), money(&[expected]), "{month}");
     }
     for _ in 0..2 {
-        books.push("2024-10", 1);
-        assert_eq!(books.start_run("2024-10"), money(&["0.7"]));
+        store.push("2024-10", 1);
+        assert_eq!(store.start_run("2024-10"), money(&["0.7"]));
     }
 }
 
 #[test]
 fn refunded_months_come_back_once() {
     fn check(before: Option<&str>, october: &str, after: Option<(&str, &[&str])>) {
-        let mut books = books(volume(), "");
-        books.push("2024-09", 90);
-        assert_eq!(books.close("2024-09"), money(&["90"]));
+        let mut store = store(volume(), "");
+        store.push("2024-09", 90);
+        assert_eq!(store.close("2024-09"), money(&["90"]));
         if let Some(amount) = before {
-            assert_eq!(refund(&mut books, "2024-09", amount), money(&[&format!("-{amount}")]));
+            assert_eq!(refund(&mut store, "2024-09", amount), money(&[&format!("-{amount}")]));
         }
-        books.push("2024-10", 30);
-        assert_eq!(books.close("2024-10"), money(&[october]));
+        store.push("2024-10", 30);
+        assert_eq!(store.close("2024-10"), money(&[october]));
         if let Some((asked, refunded)) = after {
-            assert_eq!(refund(&mut books, "2024-09", asked), money(refunded));
+            assert_eq!(refund(&mut store, "2024-09", asked), money(refunded));
         }
     }
     check(None, "-30", Some(("90", &["-45"])));
@@ -175,17 +175,17 @@ fn refunded_months_come_back_once() {
 fn a_refunded_minimum_is_not_given_back_to_late_usage() {
     fn check(refunded: Option<&str>, late: &str) {
         let price = json!({"model": "per_unit", "rate": "1", "minimum": "100"});
-        let mut books = books(price, r#""clauses":[],"until":"2024-11""#);
-        books.push("2024-09", 30);
-        assert_eq!(books.close("2024-09"), money(&["30"]));
+        let mut store = store(price, r#""clauses":[],"until":"2024-11""#);
+        store.push("2024-09", 30);
+        assert_eq!(store.close("2024-09"), money(&["30"]));
         // Short of 40.
-        books.push("2024-10", 30);
-        assert_eq!(books.close("2024-10"), money(&["70"]));
+        store.push("2024-10", 30);
+        assert_eq!(store.close("2024-10"), money(&["70"]));
         if let Some(amount) = refunded {
-            assert_eq!(refund(&mut books, "2024-10", amount), money(&[&format!("-{amount}")]));
+            assert_eq!(refund(&mut store, "2024-10", amount), money(&[&format!("-{amount}")]));
         }
-        books.push("2024-09", 25);
-        assert_eq!(books.start_run("2024-09"), money(&[late]), "{refunded:?}");
+        store.push("2024-09", 25);
+        assert_eq!(store.start_run("2024-09"), money(&[late]), "{refunded:?}");
     }
     check(None, "0");
     check(Some("10"), "10");
@@ -196,11 +196,11 @@ fn a_refunded_minimum_is_not_given_back_to_late_usage() {
 fn what_comes_back_leaves_the_ladders_of_clauses() {
     /// Three months of 90, 30 and 80 units at the volume price come to what 200 cost at once: 100 at the list.
     fn check(clause: &str, expected: [&str; 3]) {
-        let mut books = books(volume(), &format!(r#""clauses":[{{"id":"year","period":"contract_year",{clause}}}]"#));
+        let mut store = store(volume(), &format!(r#""clauses":[{{"id":"year","period":"contract_year",{clause}}}]"#));
         let mut bills = Vec::new();
         for (month, units) in [("2024-09", 90), ("2024-10", 30), ("2024-11", 80)] {
-            books.push(month, units);
-            bills.extend(books.close(month));
+            store.push(month, units);
+            bills.extend(store.close(month));
         }
         assert_eq!(bills, money(&expected), "{clause}");
     }
@@ -224,10 +224,10 @@ fn what_comes_back_leaves_the_ladders_of_clauses() {
 fn a_commitment_loses_what_it_had_counted_and_not_what_was_paid() {
     let clauses = r#""until":"2024-11","clauses":[{"id":"deal","mechanism":"commitment","years":["100"]},
         {"id":"support","mechanism":"percent_fee","percent":"10"}]"#;
-    let mut books = books(volume(), clauses);
-    books.push("2024-09", 90);
-    assert_eq!(books.close("2024-09"), money(&["99"]));
+    let mut store = store(volume(), clauses);
+    store.push("2024-09", 90);
+    assert_eq!(store.close("2024-09"), money(&["99"]));
     // The year's usage costs 60 and its support 6, so 33 come back; 40 of the commitment are missing.
-    books.push("2024-10", 30);
-    assert_eq!(books.close("2024-10"), money(&["7"]));
+    store.push("2024-10", 30);
+    assert_eq!(store.close("2024-10"), money(&["7"]));
 }

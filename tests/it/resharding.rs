@@ -101,3 +101,31 @@ async fn slots_move_under_load() -> anyhow::Result<()> {
     cluster.stop().await;
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slots_move_although_their_bills_are_lost_on_every_node() -> anyhow::Result<()> {
+    let mut cluster = LocalCluster::start(LocalConfig { nodes: 1, shards: 2, ..LocalConfig::default() }).await?;
+    let client = cluster.client();
+    set_up(&client).await?;
+    let pusher = Pusher::begin(&client).await?;
+    pusher.push(1..=400, "2024-08-10T00:00:00Z").await?;
+    pusher.flush().await?;
+    close(&client, "2024-08").await?;
+
+    // Without snapshots the log would make the bills again.
+    for shard in cluster.node(1).expect("it runs").context().shards.all() {
+        shard.group().snapshot_now().await?;
+    }
+    cluster.stop_node(1).await;
+    std::fs::remove_dir_all(cluster.folder().join("node-1/bills"))?;
+    cluster.restart(1).await?;
+    assert!(bills(&client.clone().with_deadline(Duration::from_secs(2)), "2024-08").await.is_err());
+
+    client.set_layout(scale(1, false)).await?;
+    settled(&client, 1).await?;
+    pusher.push(401..=800, "2024-09-10T00:00:00Z").await?;
+    pusher.flush().await?;
+    assert_eq!(counted(&client, "2024-09").await?, expected(401..=800));
+    cluster.stop().await;
+    Ok(())
+}

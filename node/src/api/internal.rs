@@ -29,7 +29,7 @@ use crate::base::internal::{
     StageBlobReply, StageBlobRequest, TransferLeadershipReply, TransferLeadershipRequest,
 };
 use crate::drive::rebalancer;
-use crate::peers::{blobs, contents};
+use crate::peers::{blobs, calls, contents};
 use crate::replica::folds::FoldTask;
 use crate::routing::context::Context;
 use crate::routing::roster::{self, Page, RosterQuery};
@@ -104,8 +104,11 @@ impl Internal for InternalService {
             hashes.push(digest.unwrap_or_default());
         }
         if !new.is_empty() {
-            let read = shard.view(None).await.map_err(|error| ApiError::of_group(error, request.shard, 0))?;
-            shard.folds().begin(&read.view, new.iter().map(|task| (&task.root, task.cycle)));
+            // A replica that waits for its disk must not hold up the leader, which asks again.
+            tokio::spawn(async move {
+                let Ok(Ok(read)) = tokio::time::timeout(calls::CALL_TIMEOUT, shard.view(None)).await else { return };
+                shard.folds().begin(&read.view, new.iter().map(|task| (&task.root, task.cycle)));
+            });
         }
         Ok(Response::new(FoldedReply { hashes }))
     }
@@ -254,7 +257,7 @@ impl Internal for InternalService {
 
     async fn completeness(&self, request: Request<CompletenessRequest>) -> Result<Response<CompletenessReply>, Status> {
         let shard = self.0.shards.get(ShardId(request.into_inner().shard));
-        let missing = shard.and_then(|shard| shard.completeness().missing());
+        let missing = shard.and_then(|shard| shard.completeness().lost());
         Ok(Response::new(CompletenessReply { missing }))
     }
 

@@ -63,7 +63,7 @@ pub struct Config {
     /// group's.
     pub memory_max_bytes: u64,
     /// Bytes of the data directory's disk that stay free: with less, usage and documents are refused with a delay; 0: a
-    /// tenth of the disk, 1 GiB at most.
+    /// tenth of the disk, 1 GiB at most. It is never less than 32 MiB.
     pub disk_free_min_bytes: u64,
     /// Memory for the ids of producers without sequences, over all shards of the node, bytes.
     pub ids_bytes_max: u64,

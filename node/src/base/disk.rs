@@ -57,7 +57,7 @@ impl Disks {
         let Ok(Space { free, total }) = self.room.space() else { return };
         self.free.store(free, Ordering::Relaxed);
         self.total.store(total, Ordering::Relaxed);
-        let (free_min, was_short) = (self.room.free_min(total), self.is_short());
+        let (free_min, was_short) = (self.free_min(total), self.is_short());
         let is_short = free < if was_short { free_min / 100 * EASES_AT_PERCENT } else { free_min };
         if is_short && !was_short {
             tracing::warn!(free, free_min, "the disk is short: usage and documents are refused until there is room");
@@ -65,6 +65,11 @@ impl Disks {
             tracing::info!(free, free_min, "the disk has room again");
         }
         self.is_short.store(is_short, Ordering::Relaxed);
+    }
+
+    /// The bytes that are to stay free. Whatever is set, a disk counts as short before bills wait for it.
+    fn free_min(&self, total: u64) -> u64 {
+        self.room.free_min(total).max(2 * FOLD_ROOM)
     }
 
     /// What this node's disk had at the last look.
@@ -97,7 +102,7 @@ impl Disks {
     pub fn admit(&self, voters: impl FnOnce() -> BTreeSet<u64>) -> Result<(), Full> {
         if self.is_short() {
             let Space { free, total } = self.space();
-            return Err(full(Scarce::Disk { free, free_min: self.room.free_min(total) }));
+            return Err(full(Scarce::Disk { free, free_min: self.free_min(total) }));
         }
         let short = self.short_elsewhere.lock();
         if short.is_empty() {
@@ -166,7 +171,7 @@ mod tests {
     use super::*;
 
     fn disks(disk: &MemoryDisk) -> Disks {
-        Disks::new(Room::new(Arc::new(disk.clone()), 100), CancellationToken::new())
+        Disks::new(Room::new(Arc::new(disk.clone()), 100 << 20), CancellationToken::new())
     }
 
     #[test]
@@ -174,12 +179,19 @@ mod tests {
         let disk = MemoryDisk::new();
         let disks = disks(&disk);
         for (free, is_short) in [(101, false), (99, true), (110, true), (126, false), (101, false), (0, true)] {
-            disk.set_free(free);
+            disk.set_free(free << 20);
             disks.look();
             assert_eq!((disks.is_short(), disks.admit(BTreeSet::new).is_err()), (is_short, is_short), "{free} free");
         }
         let full = disks.admit(BTreeSet::new).unwrap_err();
-        assert_eq!((full.scarce, full.retry_after), (Scarce::Disk { free: 0, free_min: 100 }, RETRY_AFTER));
+        assert_eq!((full.scarce, full.retry_after), (Scarce::Disk { free: 0, free_min: 100 << 20 }, RETRY_AFTER));
+    }
+
+    #[test]
+    fn a_disk_without_room_for_bills_is_short_whatever_is_set() {
+        let disk = MemoryDisk::new();
+        disk.set_free(FOLD_ROOM - 1);
+        assert!(Disks::new(Room::new(Arc::new(disk), 100), CancellationToken::new()).is_short());
     }
 
     #[test]

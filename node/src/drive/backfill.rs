@@ -37,7 +37,7 @@ pub async fn complete(context: Weak<Context>, shard: ShardId, completeness: Arc<
                 Err(reason) => return tracing::debug!(%shard, reason, "bills are not looked for any more"),
             }
         };
-        completeness.note(search, missing);
+        completeness.finish(search, missing);
         if missing == 0 {
             patience = RETRY;
             completeness.again().await;

@@ -171,12 +171,13 @@ impl Rebalancer {
     }
 
     /// Whether those who are to get a vote have every bill that the state names: a replica that leaves for them may be
-    /// the last that has some.
+    /// the last that has some. What the leader has found on no node either is not waited for.
     async fn have_bills(&self, state: &MetaState, group: &Group, status: &Status, voters: &BTreeSet<NodeId>) -> bool {
         let shard = ShardId(group.id().0);
+        let lost = self.context.shards.get(shard).and_then(|own| own.completeness().lost()).unwrap_or(0);
         let is_complete = async |node: &NodeId| {
             let address = state.address(node.0).unwrap_or_default();
-            contents::missing_at(&self.context, address, shard).await == Some(0)
+            contents::missing_at(&self.context, address, shard).await.is_some_and(|own| own == 0 || own == lost)
         };
         let new = voters.difference(&status.voters).filter(|node| node.0 != self.context.node);
         group.id() == meta::GROUP || join_all(new.map(is_complete)).await.into_iter().all(|complete| complete)

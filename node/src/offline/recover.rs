@@ -13,9 +13,11 @@ use reckoner_raft::store::engine::EngineJournal;
 use reckoner_raft::store::generation::SledSnapshots;
 use reckoner_raft::store::journal::Journal as _;
 use reckoner_raft::types::{GroupId, NodeId};
+use reckoner_shard::machine::state::MACHINE_VERSION;
 use serde::Serialize;
 
 use crate::base::datadir::{DataDir, DataDirError, Identity, RECOVERY};
+use crate::replica::actor::restored;
 use crate::tables::command::{Command, NodeState, Recover, encode};
 use crate::tables::group::GROUP;
 use crate::tables::state::MetaState;
@@ -98,6 +100,11 @@ pub enum RecoverError {
         "there is no replica of shards {shards:?} here; recover on a node that has all shards, or restore a backup"
     )]
     Missing { shards: Vec<u32> },
+    #[error(
+        "slots have moved between the last snapshots of shard {shard} and of the cluster's tables, and the log that \
+         told of it is lost; recover on another node, or restore a backup"
+    )]
+    Disagree { shard: u32 },
 }
 
 impl RecoverError {
@@ -224,6 +231,20 @@ impl StoppedNode {
         RecoverError::of_store(self.data.path().to_owned(), source)
     }
 
+    /// Refuses a shard of which only a snapshot is left, where that owns other slots than the tables say.
+    fn check_slots(&self, shard: u32) -> Result<(), RecoverError> {
+        let kept = offline::kept(GroupId(shard), &self.journal, &self.snapshots);
+        let (snapshot, entries) = kept.map_err(|source| self.failed(source))?;
+        let Some(snapshot) = snapshot.filter(|_| entries.is_empty()) else { return Ok(()) };
+        let state = restored(MACHINE_VERSION, snapshot);
+        let mut state = state.map_err(|halt| self.failed(io::Error::other(halt.to_string())))?;
+
+        let ranges = state.view().identity.map(|own| own.slots).unwrap_or_default();
+        let owned: BTreeSet<u32> = ranges.iter().flat_map(|range| range.first..=range.last).map(u32::from).collect();
+        let mapped = self.state.ranges().iter().filter(|row| row.shard == shard).flat_map(|row| row.first..=row.last);
+        if owned == mapped.collect() { Ok(()) } else { Err(RecoverError::Disagree { shard }) }
+    }
+
     fn report(&self) -> Result<Report, RecoverError> {
         let node = self.identity.node_id;
         let own = self.state.node(node).filter(|row| row.state() != NodeState::Removed);
@@ -245,6 +266,9 @@ impl StoppedNode {
         let others: Vec<u64> = self.state.nodes().map(|row| row.id).filter(|id| *id != node).collect();
         let is_begun = self.data.unfinished().is_some();
         let lost = self.journal.lost_end().or_else(|| (!self.had_log).then(|| "the log is gone".to_owned()));
+        if lost.is_some() {
+            groups[1..].iter().try_for_each(|group| self.check_slots(group.shard))?;
+        }
         let changes = is_begun || lost.is_some() || groups.iter().any(|group| group.voters != [node]);
         Ok(Report {
             cluster: self.identity.cluster.clone(),

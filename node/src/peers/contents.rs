@@ -82,13 +82,31 @@ pub async fn named(resources: &Arc<Resources>, view: &Arc<View>, cycle: CycleId)
     list().await
 }
 
-/// Makes sure that everything is durably here that a view names.
+/// Makes sure that everything is durably here that a view names and any node has; whether that is all. Waiting would
+/// not bring back what every node says that it lacks.
 ///
 /// # Errors
-/// As [`ensure`].
-pub async fn ensure_named(resources: &Arc<Resources>, view: &Arc<View>) -> Result<(), String> {
+/// A node that may have what is missing does not answer, or this node's disk fails.
+pub async fn ensure_named(resources: &Arc<Resources>, view: &Arc<View>) -> Result<bool, String> {
+    let mut is_all = true;
     for cycle in view.billed_cycles() {
-        ensure(resources, named(resources, view, cycle).await?.complete()?).await?;
+        let NamedContents { ids, lost_pages } = named(resources, view, cycle).await?;
+        let left = [bring(resources, ids).await, lost_pages].concat();
+        is_all &= left.is_empty();
+        for asked in left.chunks(ASKED_MAX) {
+            confirm_loss(resources, asked).await?;
+        }
+    }
+    Ok(is_all)
+}
+
+/// Succeeds where every other node answers that it has none of `ids`.
+async fn confirm_loss(resources: &Resources, ids: &[ContentId]) -> Result<(), String> {
+    let state = resources.meta.state();
+    for node in state.nodes().filter(|node| node.id != resources.node) {
+        if let Some((id, _)) = ask(resources, &node.address, ids).await?.next().await? {
+            return Err(format!("the bill or archive {} has not come from node {} yet", hex(&id.hash), node.id));
+        }
     }
     Ok(())
 }

@@ -313,11 +313,16 @@ impl ActorState {
         }
     }
 
-    /// Waits until everything is here that slots name which have come.
+    /// Waits until the bills of slots that have come are here, but for those that are lost on every node.
     async fn wait_for_contents(&self, id: u64) {
         let Some(view) = self.state.arrived(id).map(Arc::new) else { return };
-        while let Err(reason) = contents::ensure_named(&self.parts.resources, &view).await {
-            tracing::warn!(shard = %self.id, slot_move = id, reason, "slots wait for their bills");
+        loop {
+            match contents::ensure_named(&self.parts.resources, &view).await {
+                Ok(true) => return,
+                // A new search counts what is lost.
+                Ok(false) => return self.parts.completeness.replaced(),
+                Err(reason) => tracing::warn!(shard = %self.id, slot_move = id, reason, "slots wait for their bills"),
+            }
             tokio::time::sleep(BLOB_RETRY).await;
         }
     }
@@ -385,7 +390,7 @@ async fn write_contents(resources: Arc<Resources>) {
 }
 
 /// The state that a snapshot holds, for a program that supports versions of the machine up to `newest`.
-fn restored(newest: u32, mut source: Box<dyn ChunkSource>) -> Result<State, Halt> {
+pub fn restored(newest: u32, mut source: Box<dyn ChunkSource>) -> Result<State, Halt> {
     let mut failed: Option<io::Error> = None;
     let parts = std::iter::from_fn(|| match source.next() {
         Ok(part) => part.map(|(section, bytes)| (section, bytes.to_vec())),

@@ -15,6 +15,8 @@ pub struct Completeness {
 struct State {
     /// `None` before all were looked for.
     missing: Option<u64>,
+    /// What the last search that ended found on no node.
+    lost: Option<u64>,
     /// How often the state was replaced by another replica's.
     replaced: u64,
 }
@@ -27,6 +29,11 @@ impl Completeness {
     /// How many bills and archives are missing here; `None` before all were looked for.
     pub fn missing(&self) -> Option<u64> {
         self.known.lock().missing
+    }
+
+    /// How many of them no node had that answers; `None` before a search has ended.
+    pub fn lost(&self) -> Option<u64> {
+        self.known.lock().lost
     }
 
     /// Whether all are here, so that one that is not was lost.
@@ -47,6 +54,14 @@ impl Completeness {
         }
     }
 
+    /// A search has ended, and so many were on no node.
+    pub fn finish(&self, search: Search, lost: u64) {
+        let mut known = self.known.lock();
+        if known.replaced == search.0 {
+            (known.missing, known.lost) = (Some(lost), Some(lost));
+        }
+    }
+
     /// Returns when the state was replaced.
     pub async fn again(&self) {
         self.again.notified().await;
@@ -56,7 +71,7 @@ impl Completeness {
     pub fn replaced(&self) {
         {
             let mut known = self.known.lock();
-            (known.missing, known.replaced) = (None, known.replaced + 1);
+            *known = State { replaced: known.replaced + 1, ..State::default() };
         }
         self.again.notify_one();
     }

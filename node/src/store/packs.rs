@@ -119,7 +119,8 @@ impl PackStore {
         }
         let is_lost = |(slot, hash): &(Slot, Hash)| !matches!(self.get(*slot, hash), Ok(Some(_)));
         let lost: BTreeSet<(Slot, Hash)> = unsure.into_iter().filter(is_lost).collect();
-        if damage.is_some() || !lost.is_empty() {
+        // Damage that was mended stays in the file. What it hides is missed by the shards that name it.
+        if !lost.is_empty() {
             let (file, from, lost) = (self.path.display(), damage.unwrap_or(flushed), lost.len());
             tracing::warn!(%file, from, lost, "a month's bills are damaged, or were being written when the node ended");
         }
@@ -175,6 +176,9 @@ impl PackStore {
         let mut end = self.end.lock();
         let mut known = self.hashes(slot)?;
         let new: Vec<(Hash, Bytes)> = contents.into_iter().filter(|(hash, _)| known.insert(*hash)).collect();
+        if new.is_empty() {
+            return Ok(());
+        }
         let bytes = new.iter().map(|(_, bytes)| bytes.len() as u64).sum();
         self.disk.room.ask(bytes, &format!("bills in {}", self.path.display()))?;
         new.chunks(PACK_CONTENTS_MAX).try_for_each(|contents| self.put_pack(&mut end, slot, contents))

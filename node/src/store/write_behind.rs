@@ -67,15 +67,12 @@ impl BillStore for WriteBehind {
     }
 
     fn missing(&self, wanted: &[ContentId]) -> io::Result<Vec<ContentId>> {
-        // Callers take what is not missing for durable.
-        let is_queued = {
+        // What is queued is as durable as the log that makes it again.
+        let others: Vec<ContentId> = {
             let queue = self.queue.lock();
-            !queue.is_empty() && wanted.iter().any(|id| queue.contains_key(id))
+            wanted.iter().filter(|id| !queue.contains_key(id)).copied().collect()
         };
-        if is_queued {
-            self.write_queue()?;
-        }
-        self.store.missing(wanted)
+        self.store.missing(&others)
     }
 
     fn mend(&self, id: &ContentId, bytes: Bytes) -> io::Result<()> {
@@ -105,6 +102,7 @@ mod tests {
         store.enqueue(id, page.clone());
         assert_eq!((store.get(&id).unwrap(), open().get(&id).unwrap()), (Some(page.clone()), None));
         assert_eq!(store.missing(&[id]).unwrap(), []);
+        store.write_queue().unwrap();
 
         let file = folder.path().join("2024-09.packs");
         let sound = std::fs::read(&file).unwrap();

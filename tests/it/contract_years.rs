@@ -42,7 +42,7 @@ const MEETS: &[&str] = &[
     "committed",
     "units",
     "spend",
-    "year_to_date",
+    "a later month corrected",
     "pool_units",
     "pool_free",
     "pool_charge",
@@ -81,4 +81,11 @@ fn a_bug_between_bills_is_found() {
     let caught = injected_bugs::run(injected_bugs::CUSTOMERS_MAX);
     let never: Vec<&str> = caught.iter().filter(|caught| caught.after.is_none()).map(|caught| caught.name).collect();
     assert!(never.is_empty(), "not found by {} customers: {never:?}", injected_bugs::CUSTOMERS_MAX);
+}
+
+#[test]
+fn customers_who_once_differed_agree() {
+    for seed in [1_000_762, 1_001_470, 1_051_080] {
+        live(seed, None);
+    }
 }

@@ -9,6 +9,7 @@ use reckoner_shard::billing::bill::{BillBody, Source};
 use reckoner_shard::billing::cycle::{Cycles, Posting};
 use reckoner_shard::billing::kind::Kind;
 use reckoner_shard::billing::stage_amount::USED_SINCE;
+use reckoner_shard::billing::surplus::NEVER_PAID;
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 use reckoner_shard::pricing::order::Stage;
 
@@ -36,7 +37,7 @@ fn posted<'a>(bodies: impl IntoIterator<Item = &'a BillBody>) -> BTreeMap<Balanc
 /// A fold finds the same whether the cycles before its own are stored or not.
 fn check_storing(whole: &Cycles) {
     let terms = |cycles: &Cycles, cycle| -> Vec<_> {
-        let terms = cycles.billed_terms(cycle, ([0; 32], None)).into_iter();
+        let terms = cycles.billed_terms(cycle, [0; 32]).into_iter();
         terms.map(|own| (own.first, own.inputs.clone(), own.brought)).collect()
     };
     let mut stored = whole.clone();
@@ -152,12 +153,18 @@ impl Pair {
         };
 
         // All other closed cycles must match the model, unless they have late usage.
+        let paid_out = |cycle: Cycle| {
+            let mut lines =
+                self.issued.get(&(root.to_owned(), cycle)).into_iter().flatten().flat_map(|body| &body.lines);
+            lines.any(|line| matches!(&line.source, Source::Clause { text, .. } if text.as_ref() == NEVER_PAID))
+        };
         let (mut again, mut newest) = (0, None);
         for cycle in known.first..known.open {
             let own = latest(cycle);
             if own > newest
                 && !gave_back(cycle, own)
                 && !took_of_later(cycle)
+                && !paid_out(cycle)
                 && !cycles.late.contains_key(&cycle_id(cycle))
             {
                 self.compare_cycle(root, cycle, &known.whole_bills(cycle));

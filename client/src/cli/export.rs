@@ -177,10 +177,8 @@ async fn fetch_once(
     // Each set of terms in the contract year has its own catalogue, contract and balances.
     let mut year_terms = Vec::new();
     for terms in documents.year_terms {
-        let contract = terms.contract.map(|contract| serde_json::from_slice(&contract.json)).transpose();
         year_terms.push(BundledTerms {
             catalogue: catalogue_of(client, &terms.catalogue.unwrap_or_default()).await?,
-            contract: contract.map_err(|error| unreadable("contract", error.to_string()))?,
             first: terms.first.parse().map_err(|error: BadId| unreadable("contract year", error.to_string()))?,
             brought: balances(terms.brought)?,
         });

@@ -68,13 +68,11 @@ pub struct Bundle {
     pub archive: String,
 }
 
-/// A price list and contract of later cycles within the contract year.
+/// A price list of other cycles within the contract year.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BundledTerms {
     pub catalogue: CatalogueDocument,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub contract: Option<ContractDocument>,
     /// The first of these cycles.
     pub first: CycleId,
     /// What their bills brought to ladders of the year.
@@ -436,14 +434,7 @@ fn refunded_again(
 impl BundledTerms {
     fn read(&self) -> Result<YearTerms, Error> {
         let catalogue = Catalogue::read(&self.catalogue).map_err(|problems| said("other catalogue", &problems))?;
-        let contract = self.contract.as_ref().map(Contract::read).transpose();
-        let contract = contract.map_err(|problems| said("other contract", &problems))?;
-        Ok(YearTerms {
-            first: self.first,
-            catalogue: Arc::new(catalogue),
-            contract: contract.map(Arc::new),
-            brought: self.brought.clone(),
-        })
+        Ok(YearTerms { first: self.first, catalogue: Arc::new(catalogue), brought: self.brought.clone() })
     }
 }
 

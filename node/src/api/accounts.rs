@@ -153,13 +153,9 @@ impl AccountsService {
         };
         let mut year_terms = Vec::new();
         if let (Some((cycle, then)), Some(own)) = (&then, &catalogue) {
-            let known = read.view.contracts(&root)?;
-            let own = (own.hash, contracts.first().map(|contract| contract.hash));
-            for BilledTerms { first, inputs, brought } in then.billed_terms(*cycle, own) {
-                let version = inputs.contract.as_ref().map(|(version, _)| *version);
+            for BilledTerms { first, inputs, brought } in then.billed_terms(*cycle, own.hash) {
                 year_terms.push(YearTerms {
                     catalogue: Some(catalogue_out(inputs.catalogue_version, inputs.catalogue_hash)),
-                    contract: known.iter().find(|known| Some(known.version) == version).map(contract_out),
                     brought: balances_out(&brought),
                     first: first.to_string(),
                 });

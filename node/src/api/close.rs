@@ -12,7 +12,7 @@ use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::cycle::Status;
+use reckoner_shard::billing::cycle::{Late, Status};
 use reckoner_shard::billing::kind::{Cause, Kind, Refund};
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::query::View;
@@ -144,10 +144,27 @@ async fn made(
         };
         // What was cut is taken back where its bills cannot be made.
         view.cycles(root)?.check_billable(cycle, view.stamp)?;
-        if is_made {
+        // Corrections that follow from these bills are waited for too, as long as there is time.
+        let cycles = view.cycles(root)?;
+        let is_due =
+            |(own, late): (&CycleId, &Late)| late.due && *own < cycles.open && !cycles.is_unbillable(*own, view.stamp);
+        let has_more =
+            cycles.late.iter().any(is_due) || cycles.run.as_ref().is_some_and(|run| run.cause == Cause::Late);
+        if is_made && (!has_more || Instant::now() >= deadline) {
             let mut summaries = Vec::new();
             let mut bills = issued::of_cycle(context, view, root, cycle).await?;
             bills.retain(|bill| bill.run == run);
+            let later =
+                cycles.off_cycle.iter().map(|own| &own.run).filter(|own| own.cycle > cycle && own.cause == Cause::Late);
+            let asked = cycles
+                .off_cycle_of(cycle)
+                .map(|own| &own.run)
+                .find(|own| Some(own.index) == run && own.cause == Cause::Asked);
+            for follower in later.filter(|own| asked.is_some_and(|asked| (own.at, own.index) > (asked.at, asked.index)))
+            {
+                let all = issued::of_cycle(context, view, root, follower.cycle).await?;
+                bills.extend(all.into_iter().filter(|bill| bill.run == Some(follower.index)));
+            }
             for bill in &bills {
                 summaries.push(issued::summary(context, root, bill).await?);
             }

@@ -2,6 +2,7 @@
 //! have left memory and earlier bills of the cycle, is fetched first where this node lacks it. Estimates, thresholds
 //! and what is issued all go this way; what a replica folds in the background is in [`super::folds`].
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -129,18 +130,30 @@ pub async fn expected(
     cycle: CycleId,
 ) -> Result<Vec<(CycleId, Posting)>, Refusal> {
     let mut expected = Vec::new();
-    for earlier in to_come(&*view.cycles(root)?, cycle) {
+    let mut queue = VecDeque::from(to_come(&*view.cycles(root)?, cycle));
+    let oldest = queue.iter().min().copied().unwrap_or(CycleId::LAST);
+    let view = &history::recalled(resources, view, root, |carried| carried.until > oldest).await?;
+    while let Some(earlier) = queue.pop_front() {
         let mut source = source_alone(resources, view, root, earlier, FoldScope::Now).await?;
         if !source.fold.looks_at_balances() {
             continue;
         }
+        // A cycle that comes twice is folded anew as a whole.
+        expected.retain(|(own, _)| *own != earlier);
         source.fold.expect(&expected);
         let bills = workers::run(resources.workers.as_ref(), move || source.estimates()).await;
         let bills = bills.map_err(|lost| lost.to_string()).and_then(|bills| bills);
         let bills = bills.map_err(|why| Refusal::new(Reason::InvalidDocument, why))?;
         let postings = postings(&bills.into_iter().map(|(_, body)| body).collect::<Vec<_>>());
+
+        // Corrections that follow from this one come next.
+        for dependent in view.cycles(root)?.dependents(earlier, &postings).into_iter().rev() {
+            queue.retain(|own| *own != dependent);
+            queue.push_front(dependent);
+        }
         expected.extend(postings.into_iter().map(|own| (earlier, own)));
     }
+    expected.retain(|(own, _)| *own != cycle);
     Ok(expected)
 }
 

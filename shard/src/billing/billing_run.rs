@@ -244,7 +244,10 @@ impl Cycles {
         };
         let bills = self.numbered(result.bills, stamp);
         self.post(result.postings);
-        self.note_returns(result);
+        for cycle in self.dependents(result.cycle, result.postings) {
+            self.note_late(cycle);
+            self.late.entry(cycle).or_default().due = true;
+        }
         (self.run, _) = (None, self.unbillable.remove(&result.cycle));
         // What posts without a bill is remembered too: other cycles look at it.
         if !bills.is_empty() || !result.postings.is_empty() {
@@ -254,26 +257,31 @@ impl Cycles {
         Ok(true)
     }
 
-    /// Notes the closed cycles that gave back a part of a fee, where a correction changes what was paid for it: each
-    /// has a correction too, as if a record had come late.
-    fn note_returns(&mut self, result: &BillingRunResult<'_>) {
-        let fee_of = |own: &Posting| {
-            let (subscription, _) = own.balance.ahead()?;
-            Some((subscription, own.balance.period, own.balance.payer.clone()))
+    /// The closed cycles that built on what a correction of an earlier one changes, oldest first. Each has a correction
+    /// too: it gave back a part of a fee whose payment changes, gave back to a balance that paid less after all, or
+    /// climbed a clause's ladder from another height.
+    pub fn dependents(&self, corrected: CycleId, postings: &[Posting]) -> Vec<CycleId> {
+        use BalanceKind::{PoolCredited, PoolPrepaid, Spend, Units};
+        // All ways in which one fee was paid are one matter.
+        let matter = |key: &BalanceKey| match key.ahead() {
+            Some((of, _)) => BalanceKey { kind: BalanceKind::PaidAhead, of: of.into(), ..key.clone() },
+            None => key.clone(),
         };
-        let changed = result.postings.iter().filter(|own| !own.amount.is_zero());
-        let paid: BTreeSet<_> = changed.filter_map(fee_of).collect();
-        let is_paid = |own: &Posting| fee_of(own).is_some_and(|fee| paid.contains(&fee));
-        let gave_back = |cut: &&CutCycle| {
-            let mut off_cycle = self.off_cycle_of(cut.cycle).flat_map(|own_run| &own_run.postings);
-            !paid.is_empty() && (cut.postings.iter().any(is_paid) || off_cycle.any(is_paid))
+        let is_built_on = |own: &&Posting| match own.balance.kind {
+            PoolCredited | PoolPrepaid => {
+                own.amount < Money::ZERO && own.balance.period.is_some_and(|period| period.from == corrected.start())
+            }
+            kind => !own.amount.is_zero() && (matches!(kind, Spend | Units) || own.balance.ahead().is_some()),
         };
-        let later = self.cut.iter().rev().take_while(|cut| cut.cycle > result.cycle);
-        let due: Vec<CycleId> = later.filter(gave_back).map(|cut| cut.cycle).collect();
-        for cycle in due {
-            self.note_late(cycle);
-            self.late.entry(cycle).or_default().due = true;
-        }
+        let changed: BTreeSet<BalanceKey> =
+            postings.iter().filter(is_built_on).map(|own| matter(&own.balance)).collect();
+
+        let depends = |cut: &&CutCycle| {
+            let off_cycle = self.off_cycle_of(cut.cycle).flat_map(|own_run| &own_run.postings);
+            cut.postings.iter().chain(off_cycle).any(|own| changed.contains(&matter(&own.balance)))
+        };
+        let later = self.cut.iter().filter(|cut| cut.cycle > corrected && !changed.is_empty());
+        later.filter(depends).map(|cut| cut.cycle).collect()
     }
 
     /// Notes a record that came after its cycle's cut.

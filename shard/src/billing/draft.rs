@@ -10,7 +10,6 @@ use super::input::{Counter, FoldError, FoldInput, LINES_MAX};
 use super::returned::ReturnedCharge;
 use super::tallies::ReturnedTally;
 use super::usage_stage::{ChargeReason, PricedSeries};
-use super::year_ladders::YearLadders;
 use crate::account::tree::Hierarchy;
 use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
@@ -104,6 +103,17 @@ impl<'a> Draft<'a> {
             percentages: Vec::new(),
             tallies: BTreeMap::new(),
             returned_tallies: Vec::new(),
+        }
+    }
+
+    /// The place of a payer's draft, made where the payer has none.
+    pub fn place_of(payer: &'a AccountId, drafts: &mut Vec<Draft<'a>>) -> usize {
+        match drafts.binary_search_by(|draft| draft.payer.cmp(payer)) {
+            Ok(place) => place,
+            Err(place) => {
+                drafts.insert(place, Draft::new(payer));
+                place
+            }
         }
     }
 
@@ -260,7 +270,6 @@ pub struct Terms<'a> {
     pub drawn_later: &'a BTreeMap<BalanceKey, Money>,
     /// What earlier bills of the cycle drew.
     pub drawn: &'a BTreeMap<BalanceKey, Money>,
-    pub ladders: YearLadders<'a>,
     pub input: &'a FoldInput<'a>,
     /// Minima and shortfalls wait for the bill that closes the cycle.
     pub interim: bool,
@@ -488,17 +497,6 @@ impl<'a> Terms<'a> {
         let known = account.and_then(|account| hierarchy.payer_of(account, self.cycle));
         let payer = known.or_else(|| hierarchy.payer_of(&hierarchy.root, self.cycle));
         payer.or(hierarchy.payers().first()).unwrap_or(&hierarchy.root)
-    }
-
-    /// The place of a payer's draft, made where the payer has none.
-    pub fn draft_of(&self, payer: &'a AccountId, drafts: &mut Vec<Draft<'a>>) -> usize {
-        match drafts.binary_search_by(|draft| draft.payer.cmp(payer)) {
-            Ok(place) => place,
-            Err(place) => {
-                drafts.insert(place, Draft::new(payer));
-                place
-            }
-        }
     }
 }
 

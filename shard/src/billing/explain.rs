@@ -12,6 +12,7 @@ use super::refund::ALREADY_REFUNDED;
 use super::return_stage::GOES_BACK;
 use super::stage_amount::USED_SINCE;
 use super::stage_rate::YEAR_TO_DATE;
+use super::surplus::NEVER_PAID;
 use super::view::LineView;
 use crate::base::money::{Money, Rate, print_scaled};
 use crate::base::time::{DAY, Period};
@@ -270,6 +271,9 @@ fn clause_sentence(body: &BillBody, line: &Line) -> String {
     }
     if text.as_ref() == GOES_BACK {
         return format!("gets {} {} back, which it had paid of it", body.priced_in(), line.amount);
+    }
+    if text.as_ref() == NEVER_PAID {
+        return format!("pays out {} {base} that came back to it and that it had not paid", body.priced_in());
     }
     if text.as_ref() == USED_SINCE {
         return format!("charges {} {} that came back to it and were used since", body.priced_in(), line.amount);

@@ -70,7 +70,13 @@ fn due(
     }
     let mut parts = Vec::new();
     for span in &spans {
-        parts.extend(fee.due_in(input.cycle, quantity, span, input.until)?);
+        parts.extend(fee.due_in(
+            input.cycle,
+            quantity,
+            span,
+            input.until,
+            contract.until == Some(input.cycle.next()),
+        )?);
     }
     Some(parts)
 }

@@ -14,6 +14,7 @@ use super::paid_terms::{exchange_of, return_taxes};
 use super::payments::PaymentNotes;
 use super::rating_input::{RatingInput, gather};
 use super::return_stage::{Returns, give_back};
+use super::surplus::pay_out_surplus;
 use super::tallies::ReturnedTally;
 use super::tallies::Tallies;
 use super::usage_stage::{ChargeContext, Draw, PricedSeries, UsageCharges, charge};
@@ -30,13 +31,10 @@ use crate::pricing::order::Stage;
 pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
     let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
     let contract = input.contract.filter(|contract| contract.is_in_force(cycle));
-    // What was paid in advance comes back, and what was taken in arrears is due, when a contract ends.
-    let ended = input.contract.filter(|contract| contract.until == Some(cycle));
-    let subscribing = contract.or(ended);
     let mut counters = input.counters.clone();
     let gathered = gather(input, &mut counters)?;
     let mut idle_series = gathered.homes(input);
-    idle_series.extend(subscribing.map_or_else(Vec::new, |contract| fees::idle_series(input, contract)));
+    idle_series.extend(contract.map_or_else(Vec::new, |contract| fees::idle_series(input, contract)));
     idle_series.extend(year_pools(input));
     idle_series.extend(year_returns::idle_series(input));
     let RatingInput { used, selectors, unpriced } = gathered.with_idle(&idle_series, input);
@@ -52,8 +50,7 @@ pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
     let mut charged = charge(catalogue, &context, &used, &selectors, &counters)?;
     let mut tallies = Tallies::of(input);
     let Fees { charges, mut returned } =
-        subscribing.map_or(Ok(Fees::default()), |contract| fees::fees(input, contract, &used, &mut tallies))?;
-    let has_fees = !charges.is_empty() || !returned.is_empty();
+        contract.map_or(Ok(Fees::default()), |contract| fees::fees(input, contract, &used, &mut tallies))?;
     charged.add(charges);
 
     // What earlier bills charged comes back as it was paid.
@@ -95,7 +92,6 @@ pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
             balances: &input.balances,
             drawn_later: &input.drawn_later,
             drawn: &input.drawn,
-            ladders: YearLadders::new(input),
             input,
             interim: input.interim,
             own_shortfalls: input.own_shortfalls,
@@ -113,9 +109,8 @@ pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
         found.map_or(Ok(()), |(item, draft)| draft.add(item, line))?;
     }
     drafts.iter_mut().try_for_each(|draft| return_taxes(draft, &catalogue.rounding))?;
-    // Clauses of a contract year also ask payers who had something of the cycle, and may find nothing.
+    pay_out_surplus(input, &mut drafts)?;
     drafts.retain(|draft| !draft.is_empty() || unpriced.contains_key(draft.payer));
-    let contract = contract.or(ended.filter(|_| has_fees));
     let builder = BillBuilder { input, contract, stages, used: &used, charged: &charged };
     drafts.into_iter().map(|draft| builder.body(unpriced.remove(draft.payer).unwrap_or_default(), draft)).collect()
 }
@@ -216,7 +211,7 @@ impl BillBuilder<'_> {
         let total = checked_sum(lines.iter().map(|line| line.amount)).ok_or_else(overflow)?;
         let by_item = checked_sum(net).ok_or_else(overflow)?;
         assert!(total == by_item, "lines and items sum to the same total");
-        let exchange = exchange_of(self.input, payer, self.contract.is_some());
+        let exchange = exchange_of(self.input, payer);
         let payable = match &exchange {
             Some(exchange) => exchange.payable(total, catalogue.rounding.mode).ok_or_else(overflow)?,
             None => round(total, &catalogue.rounding, &mut lines).ok_or_else(overflow)?,

@@ -36,6 +36,7 @@ pub mod stage_charge;
 pub mod stage_commitment;
 pub mod stage_rate;
 pub mod stage_waiver;
+pub mod surplus;
 mod tallies;
 mod time_weighted_tiers;
 pub mod unbillable;

@@ -60,18 +60,12 @@ pub fn exchange_difference(
     worth.and_then(|worth| Money(worth).checked_sub(back)).unwrap_or_default()
 }
 
-/// How a payer's bill is converted: as the cycle's first bill settled it, else by the contract. One that has ended is
-/// settled (`settles`) in the currency of its last bills.
-pub fn exchange_of(input: &FoldInput<'_>, payer: &AccountId, settles: bool) -> Option<Exchange> {
+/// How a payer's bill is converted: as the cycle's first bill settled it, else by the contract.
+pub fn exchange_of(input: &FoldInput<'_>, payer: &AccountId) -> Option<Exchange> {
     if let Some(settled) = input.settled.get(payer) {
         return settled.clone();
     }
-    let contract = input.contract?;
-    match contract.until == Some(input.cycle) {
-        true if settles => contract.exchange(payer, input.cycle.previous()),
-        true => None,
-        false => contract.exchange(payer, input.cycle),
-    }
+    input.contract.filter(|contract| contract.is_in_force(input.cycle))?.exchange(payer, input.cycle)
 }
 
 impl Terms<'_> {
@@ -98,7 +92,7 @@ impl Terms<'_> {
                 noted.push((charge.taxed(clause.id.as_str(), &rate.text), share));
             }
         }
-        let exchange = exchange_of(self.input, draft.payer, false);
+        let exchange = exchange_of(self.input, draft.payer);
         noted.extend(exchange.map(|exchange| (charge.exchanged(exchange.to), exchange.rate)));
         for (key, rate) in noted {
             draft.draw(&key, Money::ZERO, of_a_million(rate))?;

@@ -153,7 +153,7 @@ impl<'a> ReturnStage<'_, 'a> {
         let is_earlier = balance.period.is_none_or(|period| period.from < input.cycle.start());
         let terms = if is_earlier { &input.balances } else { &input.drawn_later };
         let mut rest = back.checked_sub(refunded)?;
-        if let Some(exchange) = exchange_of(input, payer, true) {
+        if let Some(exchange) = exchange_of(input, payer) {
             let more = exchange_difference(terms, balance, Some(&exchange), rest);
             let more = -input.catalogue.rounding.of_line(-more)?;
             let end = ReturnsTo { stage: Stage::Usage, clause: exchange.clause, text: AT_RATE_OF_THEN };

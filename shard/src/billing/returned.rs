@@ -43,7 +43,7 @@ pub struct PaidTax {
 pub struct ReturnedCharge<'a> {
     pub payer: &'a AccountId,
     pub service: Box<str>,
-    /// Above zero, without taxes.
+    /// Without taxes; below zero only where a shortfall grows.
     pub amount: Money,
     pub taxes: Vec<PaidTax>,
 }

@@ -43,15 +43,6 @@ impl<'a> Terms<'a> {
     /// Applies one stage's clauses, in their order, to all bills of the hierarchy.
     pub fn apply(&self, stage: Stage, drafts: &mut Vec<Draft<'a>>) -> Result<(), FoldError> {
         for clause in self.contract.clauses_of(stage, self.cycle) {
-            // Also who has nothing left of the cycle: what is taken back changes what the year's other bills cost.
-            let is_yearly = clause.mechanism.yearly().is_some();
-            for payer in is_yearly.then(|| self.ladders.climbers(clause.id.as_str())).into_iter().flatten() {
-                let known = payer.and_then(|payer| self.hierarchy.account(payer)).map(|entry| &entry.id);
-                if payer.is_none() || known.is_some() {
-                    self.draft_of(known.unwrap_or_else(|| self.payer_of(None)), drafts);
-                }
-            }
-
             match &clause.mechanism {
                 Mechanism::PrivateRate(rate) => {
                     for draft in drafts.iter_mut() {

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use super::attribute::prorata;
 use super::draft::{DerivedLine, Draft, ItemPlace, Terms, derived, overflow, tier_of};
 use super::input::FoldError;
-use super::stage_commitment::average;
 use crate::base::id::AccountId;
 use crate::base::ladder_span::LadderSpan;
 use crate::base::money::{Money, Quantity, checked_sum};
@@ -82,11 +81,7 @@ impl<'a> Terms<'a> {
 
             let Some(progress) = progress else { continue };
             let shown = volume.bands.cut_span(&span, whole).ok_or_else(overflow)?;
-            let unseen = progress.unseen(&volume.bands, whole, &shown, drafts).ok_or_else(overflow)?;
-            let unseen = match volume.measure {
-                Measure::Spend => unseen,
-                Measure::Quantity => average(unseen, total, whole).ok_or_else(overflow)?,
-            };
+            let unseen = progress.unseen(&volume.bands, whole, &shown).ok_or_else(overflow)?;
             self.year_to_date(clause, volume.per, &group, -unseen, drafts)?;
         }
         Ok(())
@@ -216,7 +211,7 @@ impl<'a> Terms<'a> {
         }
         let line = DerivedLine { base: missing, amount, text: Some(USED_SINCE.into()), ..DerivedLine::default() };
         self.charge_one(clause, owner, clause.id.as_str(), derived(clause, line), drafts)?;
-        let place = self.draft_of(self.payer_of(owner), drafts);
+        let place = Draft::place_of(self.payer_of(owner), drafts);
         drafts[place].draw(balance, self.used_of(balance), -amount).ok_or_else(overflow)
     }
 

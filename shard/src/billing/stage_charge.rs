@@ -149,7 +149,7 @@ impl<'a> Terms<'a> {
             let line = derived(clause, DerivedLine { base: exact, quantity, rate, amount, ..DerivedLine::default() });
             self.charge_one(clause, fee.account.as_ref(), &fee.service, line, drafts)?;
             if fee.once {
-                let place = self.draft_of(self.payer_of(fee.account.as_ref()), drafts);
+                let place = Draft::place_of(self.payer_of(fee.account.as_ref()), drafts);
                 drafts[place].draw(&balance, Money::ZERO, amount).ok_or_else(overflow)?;
             }
         }
@@ -165,7 +165,7 @@ impl<'a> Terms<'a> {
         line: super::bill::Line,
         drafts: &mut Vec<Draft<'a>>,
     ) -> Result<(), FoldError> {
-        let place = self.draft_of(self.payer_of(account), drafts);
+        let place = Draft::place_of(self.payer_of(account), drafts);
         let bearer = self.bearer(account, &drafts[place]);
         drafts[place].charge(&bearer, service, &clause.id, line)?;
         Ok(())
@@ -265,7 +265,7 @@ impl<'a> Terms<'a> {
             let missing = amount.checked_sub(base).and_then(|missing| self.round(missing)).ok_or_else(overflow)?;
             if missing > Money::ZERO {
                 let line = derived(clause, DerivedLine { base, amount: missing, ..DerivedLine::default() });
-                let place = self.draft_of(payer, drafts);
+                let place = Draft::place_of(payer, drafts);
                 drafts[place].charge(payer, &limit.service, &clause.id, line)?;
             }
         }
@@ -306,7 +306,7 @@ impl<'a> Terms<'a> {
             let amount = self.round(new).ok_or_else(overflow)?;
             let (stage, base) = (Some(Stage::Fees), prepayment.amount);
             let line = derived(clause, DerivedLine { base, amount, stage, ..DerivedLine::default() });
-            let place = self.draft_of(payer, drafts);
+            let place = Draft::place_of(payer, drafts);
             drafts[place].charge(payer, &purchase.service, &clause.id, line)?;
             drafts[place].draw(&name, before, new).ok_or_else(overflow)?;
         }
@@ -371,17 +371,23 @@ impl<'a> Terms<'a> {
         if settles_here.is_some() {
             // On any bill that there is: nobody needs one that charges nothing.
             let known = drafts.iter().position(|draft| !draft.is_empty());
-            let place = known.unwrap_or_else(|| self.draft_of(payer, drafts));
+            let place = known.unwrap_or_else(|| Draft::place_of(payer, drafts));
             drafts[place].draw(&of_part(BalanceKind::Committed), Money::ZERO, committed).ok_or_else(overflow)?;
         }
         if !amount.is_zero() {
             let base = committed.checked_sub(missing).ok_or_else(overflow)?;
             let stage = Some(Stage::Shortfall);
             let line = derived(clause, DerivedLine { base, amount, stage, ..DerivedLine::default() });
-            let place = self.draft_of(payer, drafts);
+            let place = Draft::place_of(payer, drafts);
             drafts[place].charge(payer, clause.id.as_str(), &clause.id, line)?;
-            drafts[place].draw(&shortfall, Money::ZERO, amount).ok_or_else(overflow)?;
-            if charged.is_zero() {
+            drafts[place].draw(&shortfall, self.used_of(&shortfall), amount).ok_or_else(overflow)?;
+
+            // The cycle that charged it first notes its taxes and its rate; all others change it on those terms.
+            let has_terms = |all: &&BTreeMap<BalanceKey, Money>| {
+                all.iter().any(|(key, own)| key.is_term_of(&shortfall) && !own.is_zero())
+            };
+            let elsewhere = [self.balances, self.drawn_later].into_iter().find(has_terms);
+            if elsewhere.is_none() && (charged.is_zero() || has_terms(&self.drawn)) {
                 let draft = &mut drafts[place];
                 let is_own = |charge: &Charge| charge.clause == clause.id && charge.stage == Stage::Shortfall;
                 let item = draft.items.len() + draft.charges.iter().position(is_own).unwrap_or_default();
@@ -402,8 +408,8 @@ impl<'a> Terms<'a> {
                 drafts[place].draw(&key, self.used_of(&key), -refunded).ok_or_else(overflow)?;
             }
             let rest = -amount.checked_add(refunded).ok_or_else(overflow)?;
-            if rest > Money::ZERO {
-                self.return_shortfall(clause, &shortfall, rest, &mut drafts[place])?;
+            if rest > Money::ZERO || rest < Money::ZERO && elsewhere.is_some() {
+                self.return_shortfall(clause, (&shortfall, elsewhere.unwrap_or(self.drawn)), rest, &mut drafts[place])?;
             }
             if counts {
                 drafts[place].draw(&own, self.used_of(&own), amount).ok_or_else(overflow)?;
@@ -412,20 +418,18 @@ impl<'a> Terms<'a> {
         Ok(())
     }
 
-    /// Makes what comes back of a shortfall, without what refunds paid back of it, worth what was paid.
+    /// Makes what comes back of a shortfall, without what refunds paid back of it, worth what was paid. Below zero it
+    /// is what the shortfall grows by, on the same terms.
     fn return_shortfall(
         &self,
         clause: &Clause,
-        shortfall: &BalanceKey,
+        (shortfall, balances): (&BalanceKey, &BTreeMap<BalanceKey, Money>),
         rest: Money,
         draft: &mut Draft<'_>,
     ) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
-        // Corrections of months before the close have posted to it too, and know no terms.
-        let was_before = self.used_of(shortfall) > Money::ZERO;
-        let balances = if was_before { self.balances } else { self.drawn_later };
         let (payer, service) = (draft.payer, clause.id.as_str());
-        let exchange = exchange_of(self.input, payer, false);
+        let exchange = exchange_of(self.input, payer);
         let more = exchange_difference(balances, shortfall, exchange.as_ref(), rest);
         let more = self.round_off(more).ok_or_else(overflow)?;
         if !more.is_zero() {
@@ -503,7 +507,13 @@ impl<'a> Terms<'a> {
             for item in 0..own.net.len() {
                 let charge = item.checked_sub(own.items.len()).map(|place| &own.charges[place]);
                 let is_returned = match charge {
-                    Some(charge) => charge.stage == Stage::Shortfall && own.net[item] < Money::ZERO,
+                    Some(charge) => {
+                        let is_it = |other: &ReturnedCharge<'_>| {
+                            other.amount < Money::ZERO && *other.service == *charge.clause.as_str()
+                        };
+                        charge.stage == Stage::Shortfall
+                            && (own.net[item] < Money::ZERO || own.returned.iter().any(is_it))
+                    }
                     None => self.used[own.items[item]].reason == ChargeReason::Returned && !self.input.without_history,
                 };
                 // What comes back takes the taxes of then with it.

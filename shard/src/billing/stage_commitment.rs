@@ -7,7 +7,6 @@ use super::draft::{DerivedLine, Draft, ItemPlace, Terms, derived, overflow, tier
 use super::input::FoldError;
 use super::stage_rate::{Cuts, Ladder, PaidSlice, cut};
 use crate::base::money::{Money, Quantity, checked_sum};
-use crate::base::wide::{Rounding, multiply_divide};
 use crate::contract::balance::BalanceKind;
 use crate::contract::document_clause::Measure;
 use crate::contract::document_scope::Per;
@@ -15,11 +14,6 @@ use crate::contract::steps::Run;
 use crate::contract::terms::Clause;
 use crate::contract::usage_commitment::{OVERAGE, UsageCommitment};
 use crate::pricing::order::Stage;
-
-/// What some units cost where `all` of them cost so much; nothing where there are none. `None` on overflow.
-pub(super) fn average(units: Money, cost: Money, all: i128) -> Option<Money> {
-    if all <= 0 { Some(Money::ZERO) } else { multiply_divide(units.0, cost.0, all, Rounding::HalfUp).map(Money) }
-}
 
 impl<'a> Terms<'a> {
     pub(super) fn usage_commitment(
@@ -42,14 +36,6 @@ impl<'a> Terms<'a> {
         let Cuts { runs, unseen } = cut(&own.steps, progress, &mut paid, &ladders, drafts).ok_or_else(overflow)?;
         self.tally_ladder(clause, BalanceKind::Spend, paid.iter().map(|paid| (paid.place, paid.current)), drafts)?;
         self.charge_overage(clause, own, &runs, &paid, drafts)?;
-        let unseen = match own.measure {
-            Measure::Spend => unseen,
-            // Others' units are taken for what the cycle's own cost on average.
-            Measure::Quantity => {
-                let cost = checked_sum(paid.iter().map(|paid| paid.current)).ok_or_else(overflow)?;
-                average(unseen, cost, used).ok_or_else(overflow)?
-            }
-        };
         self.year_to_date(clause, Per::Root, &group, unseen, drafts)?;
 
         // What is missing is due once the cycle is over.
@@ -64,7 +50,7 @@ impl<'a> Terms<'a> {
                 }
             };
             let payer = self.payer_of(true_up.payer.as_ref());
-            let place = self.draft_of(payer, drafts);
+            let place = Draft::place_of(payer, drafts);
             drafts[place].charge(
                 payer,
                 clause.id.as_str(),

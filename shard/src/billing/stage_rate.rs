@@ -6,7 +6,6 @@ use super::attribute::prorata;
 use super::bill::{Line, Source};
 use super::draft::{DerivedLine, Draft, ItemPlace, Terms, derived, overflow, tier_of};
 use super::input::FoldError;
-use super::year_ladders::YearLadders;
 use crate::base::ladder_span::LadderSpan;
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
 use crate::contract::balance::{BalanceKey, BalanceKind};
@@ -36,62 +35,38 @@ type Cut = Vec<(usize, i128, Money)>;
 /// A public ladder: slices by tier, each with its lines, as indexes.
 pub(super) type Ladder = BTreeMap<u32, Vec<usize>>;
 
-/// A ladder of a contract year.
-pub(super) struct AnnualProgress<'a> {
+/// A clause's ladder of a contract year. Cycles climb it in the order of the calendar: where a correction changes what
+/// one brought, the later ones are corrected too (`Cycles::dependents`).
+pub(super) struct AnnualProgress {
     balance: BalanceKey,
-    /// The first draft that has something of it.
-    first: usize,
-    ladders: YearLadders<'a>,
+    /// What earlier cycles brought.
+    before: i128,
     /// Spend of other cycles that comes back, by the places of drafts.
     returned: Vec<(usize, i128)>,
     /// What the clause's steps had made of that spend. It comes back with it, so the ladder must not count it again.
     returned_steps: Money,
 }
 
-impl AnnualProgress<'_> {
+impl AnnualProgress {
     /// What a cycle covers that brings `whole` in all: an amount, or units in its decimals. It begins lower by what
     /// comes back of other cycles.
     pub(super) fn span(&self, whole: i128) -> LadderSpan {
-        let returned = self.returned();
-        let begin = self.ladders.before_cycle(&self.balance).0.max(returned);
-        self.ladders.span(&self.balance, whole - returned).with(begin - returned, begin)
+        let begin = self.before.saturating_sub(self.returned()).max(0);
+        LadderSpan::default().with(begin, begin.saturating_add(whole))
     }
 
     fn returned(&self) -> i128 {
         self.returned.iter().fold(0, |sum, (_, own)| own.saturating_add(sum))
     }
 
-    /// What the year comes to beside what the cycle shows of it, as [`Steps::unseen`] says. Where later cycles had
-    /// other steps it matters by how much what is new moves those up: that is noted on a draft of the group, since
-    /// the cycle's next bill only sees what is new then. `None` on overflow.
-    pub(super) fn unseen(
-        &self,
-        steps: &Steps,
-        whole: i128,
-        shown: &[(usize, i128)],
-        drafts: &mut [Draft<'_>],
-    ) -> Option<Money> {
-        let AnnualProgress { balance, first, ladders, .. } = self;
-        let whole = whole.checked_sub(self.returned())?;
-        let moved_before = BalanceKey { kind: BalanceKind::YearToDate, ..balance.clone() };
-        let (known, later) = (ladders.of_cycle(&moved_before), ladders.later_steps(balance));
-        let new = whole.checked_sub(ladders.of_cycle(balance))?;
-        let mut moved = Money::ZERO;
-        if later.iter().any(|(own, _)| *own != steps) {
-            // The cycle ends where the next begins, and not at the top, where it is charged.
-            let end = ladders.before_cycle(balance).0.checked_add(ladders.of_cycle(balance))?;
-            moved = moved.checked_sub(steps.moved((end, ladders.height(balance)), new)?)?;
-            let mut from = end;
-            for (steps, brought) in later {
-                let to = from.checked_add(brought)?;
-                moved = moved.checked_add(steps.moved((from, to), new)?)?;
-                from = to;
-            }
+    /// What the year comes to beside what the cycle shows of it: spend that comes back leaves the top of the ladder,
+    /// and not the steps that it was paid at. Of steps by volume each cycle keeps its own. `None` on overflow.
+    pub(super) fn unseen(&self, steps: &Steps, whole: i128, shown: &[(usize, i128)]) -> Option<Money> {
+        if steps.model == TierModel::Volume {
+            return Some(Money::ZERO);
         }
-        let moved = Money(known).checked_add(moved)?;
-        drafts[*first].draw(&moved_before, ladders.before_cycle(&moved_before), moved)?;
-        let returned = if steps.model == TierModel::Volume { Money::ZERO } else { self.returned_steps };
-        steps.unseen(&ladders.span(balance, whole), shown)?.checked_add(moved)?.checked_add(returned)
+        let end = self.before.checked_add(whole)?.checked_sub(self.returned())?;
+        steps.unseen(&LadderSpan::default().with(self.before, end), shown)?.checked_add(self.returned_steps)
     }
 
     /// Adds what drafts bring, by their places. `None` on overflow.
@@ -100,7 +75,7 @@ impl AnnualProgress<'_> {
         brought: impl IntoIterator<Item = (usize, i128)>,
         drafts: &mut [Draft<'_>],
     ) -> Option<()> {
-        let before = Money(self.ladders.height(&self.balance));
+        let before = Money(self.before);
         let mut sum = before;
         let mut by_draft: BTreeMap<usize, i128> = BTreeMap::new();
         for (draft, amount) in brought.into_iter().chain(self.returned.iter().map(|(draft, own)| (*draft, -own))) {
@@ -135,7 +110,7 @@ impl Line {
 /// what it has of which run. `None` on overflow.
 pub(super) fn cut(
     tiers: &Steps,
-    progress: Option<AnnualProgress<'_>>,
+    progress: Option<AnnualProgress>,
     paid: &mut [PaidSlice],
     ladders: &[Ladder],
     drafts: &mut [Draft<'_>],
@@ -160,7 +135,7 @@ pub(super) fn cut(
     }
     let shown: Vec<(usize, i128)> = runs.iter().map(|run| (run.tier, run.units)).collect();
     let unseen = match progress {
-        Some(progress) => progress.unseen(tiers, whole, &shown, drafts)?,
+        Some(progress) => progress.unseen(tiers, whole, &shown)?,
         None => Money::ZERO,
     };
     Some(Cuts { unseen, runs })
@@ -175,7 +150,7 @@ impl<'a> Terms<'a> {
         per: Per,
         group: &[usize],
         drafts: &[Draft<'_>],
-    ) -> Option<AnnualProgress<'a>> {
+    ) -> Option<AnnualProgress> {
         let (yearly, first) = (yearly?, group.first()?);
         let own = Some(drafts[*first].payer).filter(|_| per == Per::Payer);
         let balance = yearly.balance(&clause.id, yearly.begins(self.cycle)?, own);
@@ -191,7 +166,7 @@ impl<'a> Terms<'a> {
         let returned = group.iter().map(|place| (*place, returned_of(*place, BalanceKind::Spend))).collect();
         let of_steps = group.iter().map(|place| returned_of(*place, BalanceKind::YearToDate));
         let returned_steps = Money(of_steps.fold(0, i128::saturating_add));
-        Some(AnnualProgress { balance, first: *first, ladders: self.ladders, returned, returned_steps })
+        Some(AnnualProgress { before: self.used_of(&balance).0, balance, returned, returned_steps })
     }
 
     /// Notes amounts of items as tallies of a clause, where its ladder is one of spend over a contract year.
@@ -214,15 +189,14 @@ impl<'a> Terms<'a> {
         &self,
         clause: &Clause,
         rate: &TieredRate,
-        drafts: &mut Vec<Draft<'a>>,
+        drafts: &mut [Draft<'a>],
     ) -> Result<(), FoldError> {
         for group in self.together(rate.per, drafts) {
             let (mut paid, ladders) = self.paid(clause, &group, drafts)?;
             let progress = self.progress(clause, rate.yearly.as_ref(), rate.per, &group, drafts);
             let cut = cut(&rate.tiers, progress, &mut paid, &ladders, drafts);
-            let Cuts { runs, unseen } = cut.ok_or_else(|| overflow(clause))?;
+            let Cuts { runs, .. } = cut.ok_or_else(|| overflow(clause))?;
             self.price(clause, rate, &runs, paid, drafts)?;
-            self.year_to_date(clause, rate.per, &group, unseen, drafts)?;
         }
         Ok(())
     }
@@ -242,7 +216,7 @@ impl<'a> Terms<'a> {
         }
         let own = group.first().filter(|_| per == Per::Payer).map(|place| drafts[*place].payer);
         let payer = own.unwrap_or_else(|| self.payer_of(None));
-        let place = self.draft_of(payer, drafts);
+        let place = Draft::place_of(payer, drafts);
         let line = derived(clause, DerivedLine { amount, text: Some(YEAR_TO_DATE.into()), ..DerivedLine::default() });
         drafts[place].charge(payer, clause.id.as_str(), &clause.id, line)?;
         Ok(())

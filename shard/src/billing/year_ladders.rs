@@ -1,5 +1,5 @@
 //! Ladders that go on over a contract year: how far all bills so far have come, and what those of the cycle cover of
-//! them (BILLING.md decision 4). What climbs them is in `annual_tiers.rs` and `stage_rate.rs`.
+//! them (BILLING.md decision 4). What climbs them is in `annual_tiers.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,6 @@ use crate::base::ladder_span::LadderSpan;
 use crate::base::money::Money;
 use crate::base::time::CycleId;
 use crate::contract::balance::{BalanceKey, BalanceKind};
-use crate::contract::steps::Steps;
 use crate::contract::year::{PoolYear, billed_balance, ends_year, year_of};
 use crate::pricing::catalogue::Price;
 
@@ -58,14 +57,6 @@ impl<'a> YearLadders<'a> {
     /// ended at other heights.
     pub fn has_climbed(&self, balance: &BalanceKey) -> bool {
         self.spans.get(balance).is_some_and(|span| !span.is_empty())
-    }
-
-    /// Whose ladders of a clause the cycle's earlier bills come to anything on; `None`: those of all payers together.
-    pub fn climbers(&self, clause: &str) -> impl Iterator<Item = Option<&'a AccountId>> {
-        let is_its =
-            |key: &BalanceKey| matches!(key.kind, BalanceKind::Units | BalanceKind::Spend) && *key.of == *clause;
-        let own = self.spans.iter().filter(move |(key, span)| is_its(key) && !span.is_empty());
-        own.map(|(key, _)| key.payer.as_ref())
     }
 
     /// What bills of all other cycles did, later ones too where this is a correction.
@@ -140,16 +131,6 @@ impl<'a> YearLadders<'a> {
             Some((price, brought.fold(0, i128::saturating_add)))
         });
         prices.filter(|(_, brought)| *brought != 0).collect()
-    }
-
-    /// The steps of later cycles' bills of the clause that a balance is of, with what those brought to it.
-    pub fn later_steps(&self, balance: &BalanceKey) -> Vec<(&'a Steps, i128)> {
-        let steps = self.later_terms().filter_map(|terms| {
-            let brought = terms.brought.get(balance)?.0;
-            let clause = terms.contract.as_ref()?.clauses.iter().find(|clause| *clause.id.as_str() == *balance.of)?;
-            Some((clause.mechanism.steps()?, brought))
-        });
-        steps.filter(|(_, brought)| *brought != 0).collect()
     }
 
     /// What a cycle that brings `whole` in all covers: what its earlier bills did, and what is new from where the year

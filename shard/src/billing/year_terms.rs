@@ -11,16 +11,14 @@ use crate::base::money::Money;
 use crate::base::time::CycleId;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::commitment::YEAR;
-use crate::contract::terms::Contract;
 use crate::pricing::catalogue::Catalogue;
 
-/// One price list and contract of other cycles, and what their bills brought to ladders of the year.
+/// One price list of other cycles, and what their bills brought to ladders of the year.
 #[derive(Clone, Debug)]
 pub struct YearTerms {
     /// The first of these cycles.
     pub first: CycleId,
     pub catalogue: Arc<Catalogue>,
-    pub contract: Option<Arc<Contract>>,
     pub brought: BTreeMap<BalanceKey, Money>,
 }
 
@@ -34,9 +32,8 @@ pub struct BilledTerms<'a> {
 
 impl Cycles {
     /// What the cycles within a year of one were billed by, oldest first, and what they brought to ladders that may go
-    /// on over it. Nothing where all of them had the same price list and contract as this one, given by their hashes.
-    pub fn billed_terms(&self, cycle: CycleId, own: (Hash, Option<Hash>)) -> Vec<BilledTerms<'_>> {
-        let documents = |inputs: &Inputs| (inputs.catalogue_hash, inputs.contract.as_ref().map(|(_, hash)| *hash));
+    /// on over it. Nothing where all of them had the same price list as this one, given by its hash.
+    pub fn billed_terms(&self, cycle: CycleId, own: Hash) -> Vec<BilledTerms<'_>> {
         let mut all: Vec<BilledTerms<'_>> = Vec::new();
         let (at, within) = (cycle.ordinal(), YEAR - 1);
         let others = (at.saturating_sub(within)..=at + within).filter_map(CycleId::from_ordinal);
@@ -44,7 +41,7 @@ impl Cycles {
         for other in others {
             let Some((inputs, brought)) = self.ladder_postings(other) else { continue };
             let goes_on = |before: &BilledTerms<'_>| {
-                documents(before.inputs) == documents(inputs) && (before.first < cycle) == (other < cycle)
+                before.inputs.catalogue_hash == inputs.catalogue_hash && (before.first < cycle) == (other < cycle)
             };
             if !all.last().is_some_and(goes_on) {
                 all.push(BilledTerms { first: other, inputs, brought: BTreeMap::new() });
@@ -53,7 +50,7 @@ impl Cycles {
                 brought.into_iter().for_each(|own| post(&mut terms.brought, &own.balance, own.amount));
             }
         }
-        if all.iter().all(|terms| documents(terms.inputs) == own) {
+        if all.iter().all(|terms| terms.inputs.catalogue_hash == own) {
             all.clear();
         }
         all
@@ -75,8 +72,8 @@ impl Cycles {
     }
 }
 
-/// Whether something climbed a ladder of a contract year, or was free before it.
+/// Whether something climbed a price's ladder of a contract year, or was free before it.
 fn is_climbed(posting: &Posting) -> bool {
-    use BalanceKind::{PoolFree, PoolUnits, Spend, Units};
-    matches!(posting.balance.kind, PoolUnits | PoolFree | Units | Spend)
+    use BalanceKind::{PoolFree, PoolUnits};
+    matches!(posting.balance.kind, PoolUnits | PoolFree)
 }

@@ -36,7 +36,7 @@ pub enum BalanceKind {
     Units,
     /// Spend that did.
     Spend,
-    /// What later cycles of a contract year cost more or less at a clause's steps, since late usage of one moved them.
+    /// What a clause's steps made of spend; only as a [`Tally`].
     YearToDate,
     /// Units that climbed the ladder of a price in a contract year.
     PoolUnits,
@@ -253,6 +253,13 @@ impl BalanceKey {
         (is_its && is_same_kind && of == *charge.of).then_some((clause, rate))
     }
 
+    /// Whether this is a tax or an exchange rate that `charge` was paid with.
+    pub fn is_term_of(&self, charge: &BalanceKey) -> bool {
+        matches!(self.kind, BalanceKind::TaxShare | BalanceKind::ExchangeRate)
+            && (self.period, &self.payer) == (charge.period, &charge.payer)
+            && self.of.starts_with(&*charge.first_tax().of)
+    }
+
     /// The balance of a tally of this charge.
     pub fn tallied(&self, tally: &Tally) -> BalanceKey {
         let (_, kind) = KINDS[tally.kind as usize];
@@ -298,10 +305,11 @@ impl BalanceKey {
         BalanceKey { kind: BalanceKind::RefundedUse, ..self.clone() }
     }
 
-    /// Whether it says how far a ladder was climbed, which every bill goes on with where the latest has left it.
+    /// Whether it says how far a price's ladder was climbed, which every bill goes on with where the latest has left
+    /// it.
     pub fn is_ladder(&self) -> bool {
-        use BalanceKind::{PoolCharge, PoolCost, PoolUnits, Spend, Units};
-        matches!(self.kind, Units | Spend | PoolUnits | PoolCharge | PoolCost)
+        use BalanceKind::{PoolCharge, PoolCost, PoolUnits};
+        matches!(self.kind, PoolUnits | PoolCharge | PoolCost)
     }
 }
 

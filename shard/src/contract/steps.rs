@@ -73,11 +73,8 @@ impl Steps {
 
     /// What a cycle's bills come to at the steps' rates beyond `parts`, which are what it shows of them. None of those
     /// is below zero; but what is taken back comes off the top of a ladder that goes on from bill to bill, where other
-    /// cycles were. Of steps by volume each cycle keeps its own. `None` on overflow.
+    /// cycles were. `None` on overflow.
     pub fn unseen(&self, span: &LadderSpan, parts: &[(usize, i128)]) -> Option<Money> {
-        if self.model == TierModel::Volume {
-            return Some(Money::ZERO);
-        }
         let mut unseen = Money::ZERO;
         for (index, step) in self.steps.iter().enumerate() {
             let inside =
@@ -87,16 +84,6 @@ impl Steps {
             unseen = unseen.checked_add(Money::of(Quantity(all.checked_sub(shown)?), step.rate)?)?;
         }
         Some(unseen)
-    }
-
-    /// What a cycle that goes from one height of a year to another costs more at the steps' rates, or less, where all
-    /// of it moves up by some units. Of steps by volume each cycle keeps its own. `None` on overflow.
-    pub fn moved(&self, (from, to): (i128, i128), by: i128) -> Option<Money> {
-        if self.model == TierModel::Volume {
-            return Some(Money::ZERO);
-        }
-        let span = LadderSpan::default().with(from.checked_add(by)?, to.checked_add(by)?).with(to, from);
-        self.unseen(&span, &[])
     }
 
     /// Cuts public ladders, each a list of its slices' units (or amounts) in their order, at a contract's own tiers.

@@ -15,7 +15,6 @@ use super::percent::Percent;
 use super::prepayment::Prepayment;
 use super::private_rate::PrivateRate;
 use super::scope::{Granularity, Scope, Subject};
-use super::steps::Steps;
 use super::subscription::Subscription;
 use super::tax::Tax;
 use super::tiered_rate::TieredRate;
@@ -106,16 +105,6 @@ impl Mechanism {
             Mechanism::TieredRate(own) => own.yearly,
             Mechanism::UsageCommitment(own) => own.yearly,
             Mechanism::Volume(own) => own.yearly,
-            _ => None,
-        }
-    }
-
-    /// The same ladder's steps.
-    pub fn steps(&self) -> Option<&Steps> {
-        match self {
-            Mechanism::TieredRate(own) => Some(&own.tiers),
-            Mechanism::UsageCommitment(own) => Some(&own.steps),
-            Mechanism::Volume(own) => Some(&own.bands),
             _ => None,
         }
     }

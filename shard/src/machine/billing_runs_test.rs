@@ -214,7 +214,7 @@ fn billed_in_parts(parts: [i128; 3], agree: impl Fn(&mut TestBillStore, bool)) -
     bills.extend(store.close("2024-11"));
     for late in parts.into_iter().skip(1).filter(|late| *late != 0) {
         store.push("2024-09", late);
-        bills.extend(store.start_run("2024-09"));
+        bills.extend(store.correct("2024-09"));
         store.restart();
     }
     Money(bills.iter().map(|bill| bill.0).sum())
@@ -272,9 +272,10 @@ fn who_uses_something_only_after_the_year_owes_its_minimum_too() {
 }
 
 #[test]
-fn ladders_of_clauses_go_on_from_where_the_year_stands() {
-    // September has 800 bytes at a cent and October 300; then 100 of September come late.
-    fn check(clause: &str, expected: [&str; 3]) {
+fn ladders_of_clauses_are_climbed_by_the_calendar() {
+    // September has 800 bytes at a cent and October 300; then 100 of September come late. They are billed
+    // where September stands, and a correction moves October up by as much.
+    fn check(clause: &str, expected: [&str; 4]) {
         let mut store =
             TestBillStore::new(Some(&format!(r#"{{"id":"year","scope":{{}},"period":"contract_year",{clause}}}"#)));
         store.push("2024-09", 800);
@@ -282,16 +283,16 @@ fn ladders_of_clauses_go_on_from_where_the_year_stands() {
         store.push("2024-10", 300);
         bills.extend(store.close("2024-10"));
         assert_eq!(store.push("2024-09", 100), "1 late");
-        bills.extend(store.start_run("2024-09"));
+        bills.extend(store.correct("2024-09"));
         assert_eq!(bills, money(&expected), "{clause}");
     }
     // 1,000 at 0.009 and 200 at 0.005 are 10.00 in all.
     let tiers = r#""tiers":[{"up_to":"1000","rate":"0.009"},{"rate":"0.005"}]"#;
-    check(&format!(r#""mechanism":"private_rate",{tiers}"#), ["7.2", "2.3", "0.5"]);
+    check(&format!(r#""mechanism":"private_rate",{tiers}"#), ["7.2", "2.3", "0.9", "-0.4"]);
     // Half of what lies above 10.00.
     let bands = r#""bands":[{"up_to":"10","percent":"0"},{"percent":"50"}]"#;
-    check(&format!(r#""mechanism":"volume","model":"graduated",{bands}"#), ["8", "2.5", "0.5"]);
-    check(r#""mechanism":"usage_commitment","amount":"10","overage_factor":"2""#, ["8", "4", "2"]);
+    check(&format!(r#""mechanism":"volume","model":"graduated",{bands}"#), ["8", "2.5", "1", "-0.5"]);
+    check(r#""mechanism":"usage_commitment","amount":"10","overage_factor":"2""#, ["8", "4", "1", "1"]);
 }
 
 #[test]
@@ -423,7 +424,7 @@ fn a_commitment_counts_what_a_years_usage_costs_by_now() {
     store.push("2024-10", 4_000);
     assert_eq!(store.close("2024-10"), money(&["30"]));
     store.push("2024-09", -2_000);
-    assert_eq!(store.start_run("2024-09"), money(&["-10"]));
+    assert_eq!(store.correct("2024-09"), money(&["-20", "10"]));
     assert_eq!(store.close("2024-11"), money(&["100"]), "what is missing of 200");
 }
 

@@ -51,6 +51,8 @@ mod billing_runs_test;
 #[cfg(test)]
 mod charges_test;
 #[cfg(test)]
+mod dependents_test;
+#[cfg(test)]
 mod documents_test;
 #[cfg(test)]
 mod extremes_draw;

@@ -350,13 +350,11 @@ impl View {
         let billed = row.cycles.bills_of(cycle).chain(row.cycles.refunds_of(cycle));
 
         // Yearly tiers also need the terms that other cycles were billed under.
-        let own = (version.hash, contract.map(|contract| contract.hash));
         let year_terms =
-            row.cycles.billed_terms(cycle, own).into_iter().map(|BilledTerms { first, inputs, brought }| {
-                let (version, contract) = self.inputs(row, cycle, Some(inputs))?;
+            row.cycles.billed_terms(cycle, version.hash).into_iter().map(|BilledTerms { first, inputs, brought }| {
+                let (version, _) = self.inputs(row, cycle, Some(inputs))?;
                 let catalogue = blobs.catalogue(&version.hash).ok_or(NoSource::BlobMissing(version.hash))?;
-                let contract = contract.map(compile).transpose()?.map(|own| own.contract);
-                Ok(YearTerms { first, catalogue, contract, brought })
+                Ok(YearTerms { first, catalogue, brought })
             });
         let year_terms = year_terms.collect::<Result<_, NoSource>>()?;
 

@@ -278,9 +278,9 @@ fn an_account_that_had_left_before_a_cycle_was_closed_has_its_fees_back() {
 }
 
 #[test]
-fn what_is_taken_back_comes_off_the_top_of_a_clauses_year() {
+fn what_is_taken_back_moves_later_months_down_a_clauses_ladder() {
     // 8,000 bytes in September and 4,000 in October, at a cent each; then 2,000 of September are taken back.
-    fn check(clause: &str, bills: [&str; 3]) {
+    fn check(clause: &str, bills: [&str; 4]) {
         let clause = format!(r#"{{"id":"year","period":"contract_year",{clause}}}"#);
         let mut store = TestBillStore::new(Some(&clause));
         store.push("2024-09", 8_000);
@@ -288,15 +288,15 @@ fn what_is_taken_back_comes_off_the_top_of_a_clauses_year() {
         store.push("2024-10", 4_000);
         assert_eq!(store.close("2024-10"), money(&bills[1..2]), "{clause}");
         store.push("2024-09", -2_000);
-        assert_eq!(store.start_run("2024-09"), money(&bills[2..]), "{clause}");
+        assert_eq!(store.correct("2024-09"), money(&bills[2..]), "{clause}");
     }
     // 10,000 are left of the year, just within the first step of each.
-    check(r#""mechanism":"usage_commitment","quantity":"10000","overage_factor":"2""#, ["80", "60", "-40"]);
-    check(r#""mechanism":"usage_commitment","amount":"100","overage_factor":"2""#, ["80", "60", "-40"]);
+    check(r#""mechanism":"usage_commitment","quantity":"10000","overage_factor":"2""#, ["80", "60", "-20", "-20"]);
+    check(r#""mechanism":"usage_commitment","amount":"100","overage_factor":"2""#, ["80", "60", "-20", "-20"]);
     let tiers = r#""tiers":[{"up_to":"10000","rate":"0.009"},{"rate":"0.005"}]"#;
-    check(&format!(r#""mechanism":"private_rate","scope":{{}},{tiers}"#), ["72", "28", "-10"]);
+    check(&format!(r#""mechanism":"private_rate","scope":{{}},{tiers}"#), ["72", "28", "-18", "8"]);
     let bands = r#""bands":[{"up_to":"100","percent":"0"},{"percent":"50"}]"#;
-    check(&format!(r#""mechanism":"volume","model":"graduated",{bands}"#), ["80", "30", "-10"]);
+    check(&format!(r#""mechanism":"volume","model":"graduated",{bands}"#), ["80", "30", "-20", "10"]);
 }
 
 #[test]

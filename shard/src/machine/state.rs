@@ -183,8 +183,7 @@ impl RootRow {
     pub(super) fn plan(&self, stamp: Timestamp) -> Plan<'_> {
         let cycles = &self.cycles;
         let running = if stamp < cycles.open.end() { cycles.open } else { cycles.open.next() };
-        let goes_on = |contract: &&ContractVersion| contract.until != Some(running) && contract.automatic.purchases;
-        let bought = self.contract_at(running).filter(goes_on);
+        let bought = self.contract_at(running).filter(|contract| contract.automatic.purchases);
         let settles =
             |version: u32| self.contracts.iter().any(|own| own.version == version && own.automatic.shortfalls);
         let last = cycles.cut.last().and_then(|cut| cut.inputs.contract.as_ref());
@@ -195,10 +194,10 @@ impl RootRow {
         }
     }
 
-    /// The contract version that governs a cycle, or has ended with the one before and is settled in it.
+    /// The contract version that governs a cycle.
     pub fn contract_at(&self, cycle: CycleId) -> Option<&ContractVersion> {
         let latest = self.contracts.iter().rev().find(|version| version.effective <= cycle)?;
-        latest.until.is_none_or(|until| cycle <= until).then_some(latest)
+        latest.until.is_none_or(|until| cycle < until).then_some(latest)
     }
 }
 

@@ -113,6 +113,15 @@ impl TestBillStore {
         self.run_for(name, Cause::Asked)
     }
 
+    /// Corrects a cycle, then those that follow from it.
+    pub fn correct(&mut self, name: &str) -> Vec<Money> {
+        let mut bills = self.start_run(name);
+        while let Some((later, cause)) = self.due(&self.shard.stamp.to_string()) {
+            bills.extend(self.run_for(&later, cause));
+        }
+        bills
+    }
+
     pub fn run_for(&mut self, name: &str, cause: Cause) -> Vec<Money> {
         self.recall(name);
         self.shard.ok(Command::StartBillingRun { root: account("acme"), cycle: cycle(name), cause });

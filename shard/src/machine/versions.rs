@@ -130,8 +130,9 @@ fn check_subscriptions(
     let known: BTreeMap<&ClauseId, &Subscription> = earlier.iter().map(|own| (&own.id, own)).collect();
     let next: BTreeSet<&ClauseId> = contract.subscriptions.iter().map(|own| &own.id).collect();
 
-    // In the middle of a period nothing changes, and nobody leaves.
-    for own in &contract.subscriptions {
+    // In the middle of a period nothing changes, and nobody leaves. A version that ended has settled its periods.
+    let has_ended = before.is_some_and(|before| before.until == Some(effective));
+    for own in contract.subscriptions.iter().filter(|_| !has_ended) {
         let known = known.get(&own.id);
         if let Some(fee) = known.and_then(|known| changes_within_period(known, own, catalogue, start)) {
             return refuse(format!(
@@ -142,7 +143,9 @@ fn check_subscriptions(
             ));
         }
     }
-    for lost in earlier.iter().filter(|own| own.span.to.is_none_or(|to| to > start) && !next.contains(&own.id)) {
+    for lost in
+        earlier.iter().filter(|own| !has_ended && own.span.to.is_none_or(|to| to > start) && !next.contains(&own.id))
+    {
         let SubscribedItem::Fee(fee, _) = &lost.what else { continue };
         if catalogue.fee_by_id(fee.as_str()).is_some_and(|fee| fee.goes_on_at(start)) {
             return refuse(format!(
@@ -161,7 +164,10 @@ fn check_subscriptions(
             let is_once = matches!(&own.what, SubscribedItem::Fee(fee, _) if is_once(catalogue, fee));
             (known.span.from, end(known)) == (own.span.from, end(own)) && (known.what == own.what || !is_once)
         };
-        known.get(&own.id).is_some_and(is_same)
+        let is_running = |fee: &SkuId| catalogue.fee_by_id(fee.as_str()).is_some_and(|fee| fee.goes_on_at(start));
+        let is_settled =
+            has_ended && end(own).is_none() && matches!(&own.what, SubscribedItem::Fee(fee, _) if is_running(fee));
+        !is_settled && known.get(&own.id).is_some_and(is_same)
     };
     let is_fee = |own: &&Subscription| matches!(own.what, SubscribedItem::Fee(..));
     let begun = contract.subscriptions.iter().filter(is_fee).filter(|own| own.span.from < start && !is_kept(own));
@@ -182,7 +188,7 @@ fn check_subscriptions(
             if matches!(&own.what, SubscribedItem::Fee(fee, _) if is_once(catalogue, fee)) {
                 spans.truncate(1);
             }
-            checked_sum(spans.iter().map(|span| cost_between(own, span, catalogue, (first, effective))))
+            checked_sum(spans.iter().map(|span| cost_between(contract, own, span, catalogue, (first, effective))))
                 .unwrap_or_default()
         };
         let known = known.get(&own.id).zip(before);
@@ -206,12 +212,19 @@ fn is_once(catalogue: &Catalogue, fee: &SkuId) -> bool {
 }
 
 /// What a subscription's fee comes to in a part of its time, from one cycle to before another.
-fn cost_between(own: &Subscription, span: &Span, catalogue: &Catalogue, (first, until): (CycleId, CycleId)) -> Money {
+fn cost_between(
+    contract: &Contract,
+    own: &Subscription,
+    span: &Span,
+    catalogue: &Catalogue,
+    (first, until): (CycleId, CycleId),
+) -> Money {
     let SubscribedItem::Fee(fee, quantity) = &own.what else { return Money::ZERO };
     let Some(fee) = catalogue.fee_by_id(fee.as_str()) else { return Money::ZERO };
     let begin = span.from.cycle().max(first);
     let cycles = std::iter::successors(Some(begin), |cycle| Some(cycle.next())).take_while(|cycle| *cycle < until);
-    let due = cycles.filter_map(|cycle| fee.due_in(cycle, *quantity, span, cycle.end()));
+    let due = cycles
+        .filter_map(|cycle| fee.due_in(cycle, *quantity, span, cycle.end(), contract.until == Some(cycle.next())));
     checked_sum(due.flatten().map(|part| part.amount)).unwrap_or_default()
 }
 

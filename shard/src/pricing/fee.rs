@@ -49,8 +49,16 @@ impl UnusedShare {
 
 impl Fee {
     /// What of `quantity` of the fee, taken for a time, is due in a cycle as far as it is known `by` an instant; in
-    /// order of time. `None` on overflow, which the limits exclude.
-    pub fn due_in(&self, cycle: CycleId, quantity: Quantity, span: &Span, by: Timestamp) -> Option<Vec<FeePart>> {
+    /// order of time. The cycle that `is_last` of a contract also settles what ends with it. `None` on overflow, which
+    /// the limits exclude.
+    pub fn due_in(
+        &self,
+        cycle: CycleId,
+        quantity: Quantity,
+        span: &Span,
+        by: Timestamp,
+        is_last: bool,
+    ) -> Option<Vec<FeePart>> {
         let (within, Span { from, to }) = (cycle.period(), *span);
 
         // A one-time fee is due in full when the subscription begins.
@@ -68,6 +76,7 @@ impl Fee {
             Prorate::Days | Prorate::None => (day_of(from), to.map(day_of), day_of(by)),
         };
         let end = to.unwrap_or(Timestamp(i64::MAX));
+        let has_end = within.contains(end) || is_last && end == within.until;
 
         // Every fee period that overlaps the cycle may have a part due.
         let mut parts = Vec::new();
@@ -81,7 +90,7 @@ impl Fee {
                     FeeDue::Arrears => {
                         // An end within the period makes it due at once.
                         let is_due = match end < of.until {
-                            true => within.contains(end),
+                            true => has_end,
                             false => within.from < of.until && of.until <= within.until,
                         };
                         let part = Period { until: used.until.min(by), ..used };
@@ -97,7 +106,7 @@ impl Fee {
                         if is_new && begin <= by {
                             parts.push(FeePart { of, part: paid, amount: whole, returned: None });
                         }
-                        if within.contains(end) && end < of.until && end <= by {
+                        if has_end && end < of.until && end <= by {
                             let amount = self.share(quantity, &used, &of)?.checked_sub(whole)?;
                             let part = Period { from: end, until: of.until };
                             let returned = if is_new { None } else { Some(self.unused(&used, &paid, &of)) };
@@ -287,7 +296,7 @@ mod tests {
     fn check(fee: &Fee, cycle: &str, from: &str, to: &str, expected: &[&str]) {
         let to = (!to.is_empty()).then(|| to.parse().unwrap());
         let (cycle, span): (CycleId, _) = (cycle.parse().unwrap(), Span { from: from.parse().unwrap(), to });
-        let parts = fee.due_in(cycle, Quantity::ONE, &span, cycle.end()).unwrap();
+        let parts = fee.due_in(cycle, Quantity::ONE, &span, cycle.end(), false).unwrap();
         let day = |at: Timestamp| at.date().strftime("%m-%d").to_string();
         let shown: Vec<String> = parts
             .iter()
@@ -365,7 +374,7 @@ mod tests {
         let check = |fee: &Fee, from: &str, by: &str, expected: &[&str]| {
             let (cycle, span): (CycleId, _) =
                 ("2026-09".parse().unwrap(), Span { from: from.parse().unwrap(), to: None });
-            let parts = fee.due_in(cycle, Quantity::ONE, &span, by.parse().unwrap()).unwrap();
+            let parts = fee.due_in(cycle, Quantity::ONE, &span, by.parse().unwrap(), false).unwrap();
             assert_eq!(parts.iter().map(|part| part.amount.to_string()).collect::<Vec<_>>(), expected, "{by}");
         };
         let month = fee(FeePeriod::Month, FeeDue::Arrears, Prorate::Days, None);
@@ -383,7 +392,7 @@ mod tests {
         let quarter = fee(FeePeriod::Quarter, FeeDue::Advance, Prorate::Days, None);
         let span = Span { from: "2025-01-01".parse().unwrap(), to: Some("2025-02-01".parse().unwrap()) };
         let february: CycleId = "2025-02".parse().unwrap();
-        let parts = quarter.due_in(february, Quantity::ONE, &span, february.end()).unwrap();
+        let parts = quarter.due_in(february, Quantity::ONE, &span, february.end(), false).unwrap();
         // 59 of 90 days of the 15 that half the price was.
         let back = parts[0].returned.unwrap().of("15".parse().unwrap()).unwrap();
         assert_eq!(back.to_string(), "9.833333333333");

@@ -146,7 +146,9 @@ impl Ladder {
                 let amount = Money(span.sum(|height| self.cost(height))?);
                 vec![Slice { tier: self.reached(Quantity(span.top())), quantity: units, amount }]
             }
-            _ => self.slices_of_span(span, units)?,
+            Model::PerUnit | Model::Graduated | Model::Percentage | Model::GraduatedPercentage | Model::Dynamic => {
+                self.slices_of_span(span, units)?
+            }
         })
     }
 

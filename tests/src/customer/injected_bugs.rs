@@ -88,8 +88,15 @@ pub const BUGS: &[InjectedBug] = &[
         change: |run, _| run.source.year_terms.clear(),
     },
     InjectedBug {
-        name: "late usage leaves later months at a clause's other steps where they were",
-        change: |run, _| run.source.year_terms.iter_mut().for_each(|terms| terms.contract = None),
+        name: "late usage climbs a clause's ladder behind later months",
+        change: |run, _| {
+            let later = run
+                .source
+                .drawn_later
+                .iter()
+                .filter(|(key, _)| matches!(key.kind, BalanceKind::Units | BalanceKind::Spend));
+            later.for_each(|(key, amount)| post(&mut run.source.balances, key, *amount));
+        },
     },
     InjectedBug {
         name: "late usage has the year's free units once more",
@@ -271,7 +278,7 @@ fn price_returns(run: &mut BillingRun) {
         };
         let Some(fee) = run.source.catalogue.fee_by_id(fee.as_str()) else { continue };
         let span = own.expect("found just before").span;
-        let due = fee.due_in(period.from.cycle(), *quantity, &span, Timestamp(i64::MAX)).unwrap_or_default();
+        let due = fee.due_in(period.from.cycle(), *quantity, &span, Timestamp(i64::MAX), false).unwrap_or_default();
         if let Some(now) = due.iter().find(|due| due.part == period) {
             *paid = now.amount;
         }

@@ -11,7 +11,7 @@ use reckoner_shard::billing::kind::Cause;
 use serde_json::{Value, json};
 
 use crate::billing_run::InjectedBug;
-use crate::differential::Pair;
+use crate::differential::{Pair, cycle_id};
 use crate::draw::words::{chance, one, quantity};
 use crate::draw::{catalogue, contract, currency, fees, hierarchy, refine, usage};
 use crate::model::balance;
@@ -98,7 +98,7 @@ impl Customer {
             let late = self.rng.random_range(FIRST..=cycle);
             self.use_something(late);
             if chance(&mut self.rng, 80) {
-                self.pair.issue(ROOT, late, Cause::Asked, |_| {});
+                self.correct(late);
             }
         }
         if chance(&mut self.rng, 15) {
@@ -108,7 +108,34 @@ impl Customer {
             // Now and then it turns out that nothing was used at all.
             if chance(&mut self.rng, 40) {
                 self.take_back(paid);
-                self.pair.issue(ROOT, paid, Cause::Asked, |_| {});
+                self.correct(paid);
+            }
+        }
+    }
+
+    /// Corrects a month, and the later ones that the shard then wants corrected. Among them must be each that now
+    /// begins at another height of a clause's ladder.
+    fn correct(&mut self, first: Cycle) {
+        let ladders = |pair: &Pair, cycle: Cycle| {
+            let mut posted = pair.ledger.roots[ROOT].posted.get(&cycle).cloned().unwrap_or_default();
+            posted.retain(|name, _| ["units", "spend"].contains(&balance::parts(name).0));
+            posted
+        };
+        let mut changed: Vec<String> = Vec::new();
+        for cycle in first..self.pair.ledger.roots[ROOT].open {
+            let cycles = self.pair.machine.state.view().cycles(&ROOT.parse().expect("a name")).expect("a known root");
+            let is_due = cycles.late.get(&cycle_id(cycle)).is_some_and(|late| late.due);
+            let before = ladders(&self.pair, cycle);
+            if changed.iter().any(|name| before.contains_key(name)) {
+                assert!(is_due, "{} climbed from another height and is not corrected", cycle_name(cycle));
+                self.pair.meet("a later month corrected");
+            }
+            if is_due || cycle == first {
+                self.pair.issue(ROOT, cycle, Cause::Asked, |_| {});
+                let now = ladders(&self.pair, cycle);
+                changed.extend(
+                    before.keys().chain(now.keys()).filter(|name| before.get(*name) != now.get(*name)).cloned(),
+                );
             }
         }
     }

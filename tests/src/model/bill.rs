@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::calendar::{Cycle, cycle_name, months};
+use super::calendar::Cycle;
 use super::contract;
 use super::currency::{Exchange, exchange_of};
 use super::draft::{Draft, Item};
@@ -19,7 +19,7 @@ use super::pool_payments::{note_charges, note_payments, returned_parts};
 use super::pool_year::{Year, add_ends};
 use super::record::Record;
 use super::refunds::Others;
-use super::returned::{ReturnedCharges, give_back};
+use super::returned::{ReturnedCharges, give_back, pay_out_surplus};
 use super::rounding::payable_of;
 use super::series::{Counter, Member, Series, in_force, list, selects, text, without_attributes};
 use super::subscriptions::{Fees, add_subscribed, fees, paid_ahead};
@@ -154,29 +154,22 @@ pub fn fold(
     }
     let bills_of_year = YearBills { earlier: balances, later: whose.later, own: whose.drawn, covered: whose.covered };
     let mut year = Year::of(agreed, whose.first, cycle, bills_of_year, whose.year_terms);
+    year.is_interim = whose.until != i64::MAX;
     add_ends(catalogue, &year, (whose.root, whose.payers), member, &mut used);
     used.sort_by_key(|used| {
         let sku = text(&used.sku["id"], "").to_owned();
         (used.series.account.clone(), sku, used.series.clone(), used.member.group.clone())
     });
     bills.lines = usage_lines(catalogue, &mut used, &measured, span, &mut year);
-    // A contract that ends where the cycle begins is settled in it.
-    let ended = contract.filter(|contract| contract["until"] == cycle);
     let others = Others { earlier: balances, later: whose.later, own: whose.drawn };
-    // What a contract left to settle is settled in the currency of its last bills.
-    let exchange = |payer: &str, settles: bool| match (whose.exchanged.get(payer), agreed) {
-        (Some(settled), _) => settled.clone(),
-        (None, Some(contract)) => exchange_of(contract, payer, cycle),
-        (None, None) => {
-            ended.filter(|_| settles).and_then(|own| exchange_of(own, payer, &cycle_name(months(cycle) - 1)))
-        }
+    let exchange = |payer: &str| match whose.exchanged.get(payer) {
+        Some(settled) => settled.clone(),
+        None => exchange_of(agreed?, payer, cycle),
     };
-    let settling = |payer: &str| exchange(payer, true);
-    let Fees { lines: fees, returned: mut back, mut tallies } = match agreed.or(ended) {
+    let Fees { lines: fees, returned: mut back, mut tallies } = match agreed {
         Some(contract) => fees(catalogue, contract, (cycle, whose.until), member, balances),
         None => Fees::default(),
     };
-    let has_fees = !fees.is_empty() || !back.is_empty();
     bills.lines.extend(fees.iter().map(|fee| fee.line.clone()));
 
     // What earlier bills charged comes back as it was paid.
@@ -187,7 +180,7 @@ pub fn fold(
     bills.lines.extend(lines);
     year.postings.extend(billed);
     let ReturnedCharges { lines, given_back, in_money: returned, settled: ends } =
-        give_back(catalogue, cycle, &back, others, &settling);
+        give_back(catalogue, cycle, &back, others, &exchange);
     bills.lines.extend(lines);
     // That a year is settled is noted on any bill that there is.
     let is_used = used.iter().any(|used| !used.sum.is_zero()) || given_back.iter().any(|own| !own.amount.is_zero());
@@ -242,15 +235,13 @@ pub fn fold(
             tallies,
             balances,
             later,
-            year_terms: whose.year_terms,
             drawn,
-            covered: whose.covered,
             postings,
             settled,
             to_date,
             returned,
             percentages,
-            exchange: &settling,
+            exchange: &exchange,
             began,
             waived,
             member,
@@ -273,6 +264,7 @@ pub fn fold(
         bills.postings.extend(note_charges(catalogue, &bills.lines, (year.begins, cycle)));
     }
     bills.postings.extend(year.postings);
+    bills.lines.extend(pay_out_surplus(others, &mut bills.postings, cycle));
     for own in given_back.into_iter().filter(|own| !own.amount.is_zero()) {
         bills.payers.entry(own.payer).or_default();
     }
@@ -288,7 +280,7 @@ pub fn fold(
     for (payer, (total, payable)) in &mut bills.payers {
         *total = bills.lines.iter().filter(|line| line.payer == *payer).map(|line| &line.amount).total();
         *payable = payable_of(catalogue, total);
-        if let Some(exchange) = exchange(payer, has_fees) {
+        if let Some(exchange) = exchange(payer) {
             *payable = exchange.payable(catalogue, total);
             bills.exchanges.insert(payer.clone(), exchange);
         }

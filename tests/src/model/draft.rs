@@ -12,7 +12,6 @@ use super::line::{Line, ReturnedCharge};
 use super::rounding::{SCALE, decimals, is_by_line, payable_of};
 use super::series::{Member, Series, in_force, list, matches, names, text};
 use super::tallies::Tallies;
-use super::year_bills::{CoveredParts, YearTerms};
 
 /// What lines belong to: usage of a series, or what a clause itself charges.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,13 +53,10 @@ pub struct Draft<'a> {
     pub tallies: Tallies,
     /// What earlier bills used of lasting balances, and what these use.
     pub balances: &'a BTreeMap<String, Exact>,
-    /// What bills of later cycles did before this correction, and by what documents.
+    /// What bills of later cycles did before this correction.
     pub later: &'a BTreeMap<String, Exact>,
-    pub year_terms: &'a [YearTerms<'a>],
     /// What earlier bills of the cycle did.
     pub drawn: &'a BTreeMap<String, Exact>,
-    /// Where each of them began and ended on ladders of a contract year.
-    pub covered: &'a CoveredParts,
     pub postings: BTreeMap<String, Exact>,
     /// What usage of a year costs more or less by now, by the items that clauses charge it with.
     pub to_date: Vec<(usize, Exact)>,

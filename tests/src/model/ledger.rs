@@ -66,7 +66,7 @@ pub struct Root {
     counted: Vec<CountedRecord>,
     accepted: usize,
     /// What the bills of each cycle use of lasting balances, its corrections included.
-    pub(super) posted: BTreeMap<Cycle, BTreeMap<String, Exact>>,
+    pub posted: BTreeMap<Cycle, BTreeMap<String, Exact>>,
     /// What refunds of the bills of each cycle paid back of what may come back by itself.
     pub(super) refunds: BTreeMap<Cycle, BTreeMap<String, Exact>>,
     /// Where each bill of a cycle began and ended on ladders of a contract year.

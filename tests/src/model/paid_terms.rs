@@ -23,6 +23,15 @@ fn beside(charge: &str, kind: &str, more: &str) -> String {
     format!("{kind}/{of}%2F{more}{pool}/{whose}")
 }
 
+/// Whether any tax or exchange rate of a charge is among some balances.
+pub fn has_terms(balances: &BTreeMap<String, Exact>, charge: &str) -> bool {
+    ["tax_share", "exchange_rate"].iter().any(|kind| {
+        let pattern = beside(charge, kind, "*");
+        let (begins, ends) = pattern.split_once('*').expect("it was put in");
+        balances.iter().any(|(name, own)| name.starts_with(begins) && name.ends_with(ends) && !own.is_zero())
+    })
+}
+
 /// The taxes that a charge was paid with.
 pub fn taxes_of(balances: &BTreeMap<String, Exact>, charge: &str) -> Vec<(String, String, Exact)> {
     let own = balances.iter().filter_map(|(name, of_a_million)| {

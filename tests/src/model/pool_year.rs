@@ -24,6 +24,8 @@ pub struct Year<'a> {
     cycle: Cycle,
     /// The cycle is the year's last, or the contract's: what the year is short of is due.
     settles: bool,
+    /// The cycle goes on, so nothing is short of a minimum yet.
+    pub is_interim: bool,
     bills: YearBills<'a>,
     year_terms: &'a [YearTerms<'a>],
     pub postings: BTreeMap<String, Exact>,
@@ -52,7 +54,18 @@ impl<'a> Year<'a> {
         let settles = since == 11 || ends == Some(cycle + 1);
         let (postings, settled_on, taken_back) = (BTreeMap::new(), Vec::new(), Vec::new());
         let posted = posted_for_others(&bills, cycle);
-        Year { begins: cycle - since, cycle, settles, bills, year_terms, postings, settled_on, posted, taken_back }
+        Year {
+            begins: cycle - since,
+            cycle,
+            settles,
+            is_interim: false,
+            bills,
+            year_terms,
+            postings,
+            settled_on,
+            posted,
+            taken_back,
+        }
     }
 
     /// The balance of a pool; each payer has its own unless the price's pool is of all together.
@@ -214,7 +227,7 @@ pub fn charge_year(catalogue: &Value, pool: &mut Pool<'_>, price: &Value, year: 
         // A minimum is due when the year is settled; what comes later counts against what was missing then.
         let settles = year.settles;
         let least = if settles { least } else { year.bills.height(&minimum_name) };
-        let short = if is_used { (&least - whole_year).max(whole(0)) } else { whole(0) };
+        let short = if is_used && !year.is_interim { (&least - whole_year).max(whole(0)) } else { whole(0) };
         let charged: Vec<(Cycle, Exact)> = (year.begins..year.begins + 12)
             .map(|cycle| (cycle, year.bills.of_others(&year.shortfall(price, &payer, cycle))))
             .collect();

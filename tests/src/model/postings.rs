@@ -71,11 +71,10 @@ impl Root {
         for other in (cycle - 11..cycle + 12).filter(|other| *other != cycle) {
             let Some(posted) = self.posted.get(&other) else { continue };
             let catalogue = Root::governing(&self.catalogues, other).expect("a cycle with bills has a price list");
-            let contract = Root::governing(&self.contracts, other);
             let is_later = other > cycle;
-            let documents = (catalogue, contract, is_later);
-            if all.last().is_none_or(|last| (last.catalogue, last.contract, last.is_later) != documents) {
-                all.push(YearTerms { catalogue, contract, is_later, posted: BTreeMap::new() });
+            let documents = (catalogue, is_later);
+            if all.last().is_none_or(|last| (last.catalogue, last.is_later) != documents) {
+                all.push(YearTerms { catalogue, is_later, posted: BTreeMap::new() });
             }
             let sums = &mut all.last_mut().expect("there is one").posted;
             posted.iter().for_each(|(name, amount)| *sums.entry(name.clone()).or_insert_with(|| whole(0)) += amount);
@@ -105,8 +104,6 @@ impl Root {
         let name = cycle_name(cycle);
         let exchange = match Root::governing(&self.contracts, cycle) {
             Some(contract) if in_force(contract, &name) => exchange_of(contract, payer, &name),
-            // What it left to settle decides.
-            Some(contract) if contract["until"] == name => self.whole_bills(cycle).exchanges.remove(payer),
             _ => None,
         };
         self.exchanged.entry(cycle).or_default().entry(payer.to_owned()).or_insert(exchange);
@@ -188,5 +185,5 @@ impl Root {
 
 /// Whether a balance says how far a ladder was climbed.
 fn is_ladder(name: &str) -> bool {
-    ["units", "spend", "pool_units", "pool_charge", "pool_cost"].contains(&parts(name).0)
+    ["pool_units", "pool_charge", "pool_cost"].contains(&parts(name).0)
 }

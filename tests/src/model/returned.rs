@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::balance::paid_by;
-use super::calendar::months;
+use super::calendar::{months, start_of, time_of};
 use super::currency::Exchange;
-use super::exact::{Exact, whole};
+use super::exact::{Exact, Total as _, whole};
 use super::line::{Line, ReturnedCharge};
 use super::paid_terms::{taxes_of, worth};
 use super::refunds::{self, Others};
@@ -132,4 +132,53 @@ pub fn give_back(
         returned.settled.extend(ends.map(|(clause, amount)| part.line(format!("clause:{clause}"), amount)));
     }
     returned
+}
+
+/// Pays out what a credit or a prepayment would get back beyond all that it has paid.
+pub fn pay_out_surplus(others: Others<'_>, postings: &mut BTreeMap<String, Exact>, cycle: &str) -> Vec<Line> {
+    let all = [others.earlier, others.later, &*postings];
+    let posted = |name: &str| all.iter().filter_map(|own| own.get(name)).total();
+    let mut surpluses: BTreeMap<String, (String, Exact)> = BTreeMap::new();
+    for name in all.iter().flat_map(|own| own.keys()) {
+        let is_back = || posted(name) < whole(0) || postings.get(name).is_some_and(|own| *own < whole(0));
+        let Some(balance) = paid_by(name).filter(|by| posted(by) < whole(0) && is_back()) else {
+            continue;
+        };
+        let (until, payer) =
+            name.split_once("..").and_then(|(_, end)| end.split_once('/')).expect("a time and a payer");
+        if time_of(until) > start_of(months(cycle))
+            && surpluses.get(&balance).is_none_or(|(known, _)| payer < known.as_str())
+        {
+            surpluses.insert(balance.clone(), (payer.to_owned(), posted(&balance)));
+        }
+    }
+
+    let line = |(balance, (payer, amount)): (String, (String, Exact))| {
+        let id = balance.split_once('/').expect("a balance has a kind").1.to_owned();
+        *postings.entry(balance).or_default() -= &amount;
+        let (operation, region, attributes) = Default::default();
+        let series = Series {
+            account: payer.clone(),
+            service: id.clone(),
+            usage_type: id.clone(),
+            operation,
+            region,
+            attributes,
+        };
+        let (origin, (rate, quantity)) = (format!("clause:{id}"), Default::default());
+        Line {
+            payer,
+            series,
+            sku: id,
+            group: None,
+            is_returned: false,
+            origin,
+            of: None,
+            ladder: None,
+            rate,
+            quantity,
+            amount,
+        }
+    };
+    surpluses.into_iter().map(line).collect()
 }

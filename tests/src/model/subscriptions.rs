@@ -349,7 +349,8 @@ fn due(fee: &Value, contract: &Value, subscription: &Value, times: &[TakenTime],
     if fee["period"] == "once" {
         spans.truncate(1);
     }
-    spans.into_iter().flat_map(|span| due_of(fee, subscription, span, when)).collect()
+    let is_last = contract["until"] == cycle_name(months(when.0) + 1);
+    spans.into_iter().flat_map(|span| due_of(fee, subscription, span, when, is_last)).collect()
 }
 
 /// What a subscription is billed for its fee in the cycles from `first` up to another one.
@@ -377,7 +378,7 @@ pub fn is_within_period(catalogue: &Value, subscription: &Value, at: i64) -> boo
     goes_on && fee.is_some_and(within)
 }
 
-fn due_of(fee: &Value, subscription: &Value, span: TakenTime, (cycle, known): (&str, i64)) -> Vec<Due> {
+fn due_of(fee: &Value, subscription: &Value, span: TakenTime, (cycle, known): (&str, i64), is_last: bool) -> Vec<Due> {
     let (from, until) = bounds(cycle);
     let prorate = text(&fee["prorate"], "days");
     let full = number(&fee["amount"], "0") * number(&subscription["quantity"], "1");
@@ -392,6 +393,8 @@ fn due_of(fee: &Value, subscription: &Value, span: TakenTime, (cycle, known): (&
     // The first day counts, the end day does not.
     let instant = |at: i64| if prorate == "time" || at == i64::MAX { at } else { at.div_euclid(DAY) * DAY };
     let (begins, ends, known) = (instant(span.0), instant(span.1), instant(known));
+    // The last cycle of a contract settles what ends with it.
+    let has_end = (from..until).contains(&ends) || is_last && ends == until;
     let mut all = Vec::new();
     // A period that ends where the cycle begins is over.
     for (first, last) in periods(text(&fee["period"], ""), from, until) {
@@ -404,7 +407,7 @@ fn due_of(fee: &Value, subscription: &Value, span: TakenTime, (cycle, known): (&
         let due = |begins: i64, until: i64, amount: Exact| Due { begins, until, ends: last, amount, back: None };
         if text(&fee["in"], "arrears") == "arrears" {
             // An end within the period is settled in the cycle that has it.
-            let is_due = if ends < last { (from..until).contains(&ends) } else { last <= until };
+            let is_due = if ends < last { has_end } else { last <= until };
             let used_until = used_until.min(known);
             if is_due && begins < used_until {
                 all.push(due(begins, used_until, cost(used_until)));
@@ -417,7 +420,7 @@ fn due_of(fee: &Value, subscription: &Value, span: TakenTime, (cycle, known): (&
         if is_new && begins <= known {
             all.push(due(begins, last, cost(last)));
         }
-        if ends < last && (from..until).contains(&ends) && ends <= known {
+        if ends < last && has_end && ends <= known {
             // What stays is what the used part costs. What was paid in an earlier cycle comes back by the time,
             // whatever the fee costs now; where nothing of it can come back it was not noted.
             let by_time = if prorate == "none" { "days" } else { prorate };

@@ -1,7 +1,7 @@
 //! What a new version of a contract would do to what runs: cut a year short, lose a commitment, change what was billed.
 //! Such a version is refused.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::calendar::{Cycle, cycle_name, months, start_of, time_of};
 use super::exact::{exact, whole};
@@ -75,6 +75,7 @@ impl Root {
         let before = Root::governing(&self.contracts, effective - 1).filter(in_force);
         let earlier = before.map_or(&[][..], |before| list(before, "subscriptions"));
         let (start, next) = (start_of(effective), list(contract, "subscriptions"));
+        let has_ended = before.is_some_and(|before| before["until"] == cycle_name(effective));
         let same = |one: &Value, other: &Value| one["id"] == other["id"];
         let quantity = |own: &Value| exact(text(&own["quantity"], "1"));
         let goes_on = |own: &Value| own["to"].as_str().is_none_or(|to| time_of(to) > start);
@@ -85,10 +86,14 @@ impl Root {
             // What ends later is not known to have an end yet.
             let ended = |own: &Value| own["to"].as_str().map(time_of).filter(|to| *to < start);
             let is_once = list(catalogue, "fees").iter().any(|fee| fee["id"] == own["fee"] && fee["period"] == "once");
-            let is_kept = known.is_some_and(|known| {
-                let is_same = known["fee"] == own["fee"] && quantity(known) == quantity(own);
-                known["from"] == own["from"] && ended(known) == ended(own) && (is_same || !is_once)
-            });
+            let is_settled = has_ended
+                && ended(own).is_none()
+                && is_within_period(catalogue, &json!({"fee": own["fee"], "from": own["from"]}), start);
+            let is_kept = !is_settled
+                && known.is_some_and(|known| {
+                    let is_same = known["fee"] == own["fee"] && quantity(known) == quantity(own);
+                    known["from"] == own["from"] && ended(known) == ended(own) && (is_same || !is_once)
+                });
             let member = |account: &str| self.member(account, effective);
             let cost = |contract: &Value, own: &Value| {
                 total_before(catalogue, contract, own, &member, (self.first, effective))
@@ -108,8 +113,8 @@ impl Root {
 
         let begun = next.iter().filter(|own| time_of(text(&own["from"], "")) < start);
         let lost = earlier.iter().filter(|known| !next.iter().any(|own| same(known, own)));
-        next.iter().any(breaks)
+        !has_ended && next.iter().any(breaks)
             || begun.into_iter().any(changes)
-            || lost.into_iter().any(|known| is_within_period(catalogue, known, start))
+            || !has_ended && lost.into_iter().any(|known| is_within_period(catalogue, known, start))
     }
 }

@@ -52,7 +52,6 @@ impl YearBills<'_> {
 }
 
 /// Parts of a ladder that bills of one cycle cover; none begins where another ends.
-#[derive(Clone)]
 pub struct LadderParts(Vec<(Exact, Exact)>);
 
 impl LadderParts {
@@ -71,12 +70,6 @@ impl LadderParts {
             bills[at].1 = bills[next].1.clone();
             bills.remove(next);
         }
-    }
-
-    /// The same with one more part.
-    pub fn with(mut self, from: Exact, to: Exact) -> LadderParts {
-        self.0.push((from, to));
-        LadderParts::new(self.0)
     }
 
     /// What they cost, by what everything up to a height costs.
@@ -120,10 +113,9 @@ impl LadderParts {
     }
 }
 
-/// A price list and a contract of other cycles, and what their bills posted by them.
+/// A price list of other cycles, and what their bills posted by it.
 pub struct YearTerms<'a> {
     pub catalogue: &'a Value,
-    pub contract: Option<&'a Value>,
     /// They come after the one that is billed.
     pub is_later: bool,
     pub posted: BTreeMap<String, Exact>,

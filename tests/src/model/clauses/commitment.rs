@@ -10,7 +10,7 @@ use crate::model::calendar::{Cycle, months};
 use crate::model::draft::{Draft, Item, in_scope};
 use crate::model::exact::{Exact, exact, rounded, whole};
 use crate::model::line::ReturnedCharge;
-use crate::model::paid_terms::{note_terms, taxes_of, worth};
+use crate::model::paid_terms::{has_terms, note_terms, taxes_of, worth};
 use crate::model::refunds::{self, Others};
 use crate::model::rounding::{SCALE, is_by_line, payable_of};
 use crate::model::series::{list, text};
@@ -111,7 +111,8 @@ pub fn shortfall(draft: &mut Draft<'_>, clause: &Value) {
     let payer = draft.bearer(clause);
     let due = draft.charge(clause, &payer, missing - &before);
     draft.post(&charged, due.clone());
-    if before.is_zero() && !due.is_zero() {
+    let elsewhere = [draft.balances, draft.later].into_iter().find(|all| has_terms(all, &charged));
+    if !due.is_zero() && elsewhere.is_none() && (before.is_zero() || has_terms(draft.drawn, &charged)) {
         let is_own = |item: &Item| !item.is_usage && item.sku == id && item.series.account == payer;
         let item = draft.items.iter().position(is_own).expect("it was charged just now");
         let exchange = (draft.exchange)(&draft.items[item].member.payer);
@@ -124,8 +125,8 @@ pub fn shortfall(draft: &mut Draft<'_>, clause: &Value) {
     draft.charge(clause, &payer, kept.clone());
     draft.post(&refunds::refunded(&charged), -kept.clone());
     let rest = -due.clone() - kept;
-    if rest > whole(0) {
-        let paid = if draft.used_before(&charged) > whole(0) { draft.balances } else { draft.later };
+    if rest > whole(0) || rest < whole(0) && elsewhere.is_some() {
+        let paid = elsewhere.unwrap_or(draft.drawn);
         let amount = (draft.exchange)(&payer).map_or(rest.clone(), |now| worth(paid, &charged, &now, &rest));
         let more = -draft.charge(clause, &payer, rest.clone() - amount);
         let (service, taxes) = (id.to_owned(), taxes_of(paid, &charged));

@@ -17,7 +17,8 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     let mut bases: BTreeMap<(String, usize, String), Exact> = BTreeMap::new();
     for (item, own) in draft.items.iter().enumerate() {
         // What comes back has the taxes of then.
-        let is_returned = own.is_returned || is_of("commitment", own) && draft.net(item) < whole(0);
+        let grows = draft.returned.iter().any(|other| other.amount < whole(0) && other.service == own.sku);
+        let is_returned = own.is_returned || is_of("commitment", own) && (draft.net(item) < whole(0) || grows);
         if is_returned || is_of("tax", own) {
             continue;
         }

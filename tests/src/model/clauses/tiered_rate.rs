@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::bands::cut;
-use super::year::{climb, to_date, together};
+use super::year::climb;
 use crate::model::draft::Draft;
 use crate::model::exact::{Exact, Total as _, divided, rounded, whole};
 use crate::model::pool::parts;
@@ -17,7 +17,7 @@ use crate::model::series::{list, number, text};
 pub(super) type Ladder = Vec<(u32, Vec<usize>)>;
 
 pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
-    for payer in together(draft, clause) {
+    for payer in draft.together(clause, "payer") {
         // The slices in scope are grouped by their public ladder.
         let items = draft.chosen(clause, payer.as_deref());
         let mut slices: Vec<(String, usize, usize)> = Vec::new();
@@ -61,7 +61,6 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
             let off = off.min(draft.net(item).max(whole(0)));
             draft.add(clause, item, Some(slice), -off);
         }
-        to_date(draft, clause, payer.as_deref(), climbed.unseen(&total));
     }
 }
 

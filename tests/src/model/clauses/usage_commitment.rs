@@ -96,12 +96,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         draft.add(clause, own.item, Some(own.slice), part);
     }
 
-    let price = match by_unit {
-        false => whole(1),
-        true if used > whole(0) => charges.iter().map(|own| &own.cost).total() / &used,
-        true => whole(0),
-    };
-    to_date(draft, clause, None, rounded(&(climbed.unseen(&used) * price), SCALE));
+    to_date(draft, clause, None, climbed.unseen(&used));
 
     if clause["true_up"] == true && clause["waits"] != true {
         let missing = (committed - used).max(whole(0)) * number(&clause["true_up_rate"], "1");

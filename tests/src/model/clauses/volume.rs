@@ -3,14 +3,14 @@
 use serde_json::Value;
 
 use super::bands::shares;
-use super::year::{climb, tally, to_date, together};
+use super::year::{climb, tally, to_date};
 use crate::model::draft::Draft;
 use crate::model::exact::{Exact, Total as _, divided, rounded, whole};
 use crate::model::rounding::SCALE;
 use crate::model::series::text;
 
 pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
-    for payer in together(draft, clause) {
+    for payer in draft.together(clause, "payer") {
         let mut items = draft.chosen(clause, payer.as_deref());
         let spend: Exact = items.iter().map(|item| draft.net(*item)).filter(|net| *net > whole(0)).total();
         let (model, bound) = (text(&clause["model"], "volume"), text(&clause["bound"], "lower"));
@@ -38,13 +38,6 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
             tally(draft, clause, *item, (spend, off));
         }
 
-        let price = if !quantity {
-            whole(1)
-        } else if measure > whole(0) {
-            &spend / &measure
-        } else {
-            whole(0)
-        };
-        to_date(draft, clause, payer.as_deref(), -rounded(&(climbed.unseen(&measure) * price), SCALE));
+        to_date(draft, clause, payer.as_deref(), -climbed.unseen(&measure));
     }
 }

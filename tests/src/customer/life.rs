@@ -36,6 +36,8 @@ struct Customer {
     documents: u32,
     /// The price list is newer than the contract.
     is_new: bool,
+    /// The same prices have other rates every third month.
+    has_quarterly_rates: bool,
 }
 
 /// Lives through all months with a bug or without, and says what it came across. Panics at the first difference.
@@ -65,7 +67,15 @@ impl Customer {
         pair.activate(&catalogue, FIRST);
         let hierarchy = hierarchy::hierarchy(&mut rng, ROOT, &cycle_name(FIRST));
         pair.put_hierarchy(&hierarchy, FIRST, &catalogue, "create");
-        Customer { rng, pair, catalogue, sent: Vec::new(), documents: 0, is_new: false }
+        Customer {
+            rng,
+            pair,
+            catalogue,
+            sent: Vec::new(),
+            documents: 0,
+            is_new: false,
+            has_quarterly_rates: seed % 4 == 3,
+        }
     }
 
     fn month(&mut self, cycle: Cycle) {
@@ -78,6 +88,9 @@ impl Customer {
         }
         if chance(&mut self.rng, 8) {
             self.reprice(cycle + 1);
+        } else if self.has_quarterly_rates && cycle % 3 == 0 {
+            catalogue::change_rates(&mut self.rng, &mut self.catalogue["prices"]);
+            self.activate(cycle + 1);
         }
         self.use_something(cycle);
 
@@ -153,6 +166,10 @@ impl Customer {
     fn reprice(&mut self, effective: Cycle) {
         catalogue::reprice(&mut self.rng, &mut self.catalogue);
         fees::reprice(&mut self.rng, &mut self.catalogue);
+        self.activate(effective);
+    }
+
+    fn activate(&mut self, effective: Cycle) {
         self.catalogue["effective"] = json!(cycle_name(effective));
         self.pair.activate(&self.catalogue, effective);
         self.is_new = true;

@@ -374,6 +374,18 @@ pub fn reprice(rng: &mut SmallRng, document: &mut Value) {
     set_prices(rng, document, false);
 }
 
+/// Draws the rates of prices and their tiers anew. Ladders stay as they are, so that years go on under other rates.
+pub fn change_rates(rng: &mut SmallRng, prices: &mut Value) {
+    for own in prices.as_array_mut().into_iter().flatten() {
+        if let Some(rate) = own.get_mut("rate") {
+            *rate = json!(format!("{}.{:02}", rng.random_range(0..3), rng.random_range(0..100)));
+        }
+        if let Some(tiers) = own.get_mut("tiers") {
+            change_rates(rng, tiers);
+        }
+    }
+}
+
 fn set_prices(rng: &mut SmallRng, document: &mut Value, wide: bool) {
     let meters: Vec<Value> = document["meters"].as_array().expect("a list").clone();
     let mut skus = Vec::new();

@@ -88,7 +88,7 @@ impl Customer {
         }
         if chance(&mut self.rng, 8) {
             self.reprice(cycle + 1);
-        } else if self.has_quarterly_rates && cycle % 3 == 0 {
+        } else if self.has_quarterly_rates && cycle.is_multiple_of(3) {
             catalogue::change_rates(&mut self.rng, &mut self.catalogue["prices"]);
             self.activate(cycle + 1);
         }

@@ -116,10 +116,10 @@ pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
 }
 
 /// Hands each payer's draft the tallies that come back to it, and posts that they did. `None` on overflow.
-fn take_back<'a>(input: &FoldInput<'_>, tallies: Vec<ReturnedTally<'a>>, drafts: &mut [Draft<'a>]) -> Option<()> {
+fn take_back<'a>(input: &FoldInput<'_>, tallies: Vec<ReturnedTally<'a>>, drafts: &mut Vec<Draft<'a>>) -> Option<()> {
     for own in tallies {
-        let place = drafts.binary_search_by(|draft| draft.payer.cmp(own.payer));
-        let draft = &mut drafts[place.expect("the charge that comes back has made a draft")];
+        let place = Draft::place_of(own.payer, drafts);
+        let draft = &mut drafts[place];
         draft.draw(&own.balance, input.balances.get(&own.balance).copied().unwrap_or_default(), -own.amount)?;
         draft.returned_tallies.push(own);
     }

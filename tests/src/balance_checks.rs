@@ -152,6 +152,17 @@ impl Pair {
             off_cycle.any(is_later)
         };
 
+        // A share of a payment is rounded anew once a later cycle has taken its own share of the same.
+        let taken_by = |cycle: Cycle| {
+            let off_cycle = cycles.off_cycle_of(cycle_id(cycle)).flat_map(|own_run| &own_run.postings);
+            let all = cycles.find(cycle_id(cycle)).into_iter().flat_map(|cut| &cut.postings).chain(off_cycle);
+            all.filter(|own| own.balance.kind == BalanceKind::PoolBilled && own.amount < Money::ZERO)
+        };
+        let shares_with_later = |cycle: Cycle| {
+            let mut later = (cycle + 1..known.open).flat_map(taken_by);
+            later.any(|later| taken_by(cycle).any(|own| own.balance == later.balance))
+        };
+
         // All other closed cycles must match the model, unless they have late usage.
         let paid_out = |cycle: Cycle| {
             let mut lines =
@@ -164,6 +175,7 @@ impl Pair {
             if own > newest
                 && !gave_back(cycle, own)
                 && !took_of_later(cycle)
+                && !shares_with_later(cycle)
                 && !paid_out(cycle)
                 && !cycles.late.contains_key(&cycle_id(cycle))
             {

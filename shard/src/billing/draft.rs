@@ -56,6 +56,8 @@ pub struct Draft<'a> {
     pub tallies: BTreeMap<usize, BTreeMap<Tally, Money>>,
     /// What they had counted of the charges that come back now.
     pub returned_tallies: Vec<ReturnedTally<'a>>,
+    /// The items of `year to date` lines of clauses, each with the items that a later clause must hold to count it.
+    pub year_to_date: BTreeMap<usize, Vec<usize>>,
 }
 
 /// What a percentage of the bill, charged on an item of its own, comes to for one other item.
@@ -103,6 +105,7 @@ impl<'a> Draft<'a> {
             percentages: Vec::new(),
             tallies: BTreeMap::new(),
             returned_tallies: Vec::new(),
+            year_to_date: BTreeMap::new(),
         }
     }
 

@@ -46,6 +46,7 @@ mod wire;
 pub mod year_ladders;
 mod year_returns;
 pub mod year_terms;
+pub mod year_to_date;
 
 #[cfg(test)]
 pub(crate) mod case;

@@ -162,7 +162,7 @@ impl<'a> Terms<'a> {
                 draft.add(item, derived(clause, DerivedLine { base, rate, amount, ..DerivedLine::default() }))?;
             }
         }
-        Ok(())
+        self.share_of_year_to_date(clause, (Rate(-share.0), of), draft)
     }
 
     /// Percentages that add up take off no more than there is: what is too much for one series comes off the others of

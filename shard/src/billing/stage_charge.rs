@@ -17,7 +17,7 @@ use crate::base::wide::power_of_ten;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::commitment::{Commitment, Year};
 use crate::contract::document_clause::{FeeBase, FeePer};
-use crate::contract::document_scope::Per;
+use crate::contract::document_scope::{Per, PercentBase};
 use crate::contract::fee::{Custom, CustomLine, Fee, Limit, PercentFee};
 use crate::contract::prepayment::Prepayment;
 use crate::contract::tax::Tax;
@@ -26,13 +26,13 @@ use crate::pricing::order::Stage;
 
 /// What a percentage is taken of.
 #[derive(Default)]
-struct PercentBase {
+struct BaseAmounts {
     sum: Money,
     /// What each item brings to it.
     items: Vec<(usize, Money)>,
 }
 
-impl PercentBase {
+impl BaseAmounts {
     /// `None` on overflow.
     fn add(&mut self, item: usize, amount: Money) -> Option<()> {
         self.sum = self.sum.checked_add(amount)?;
@@ -50,8 +50,12 @@ impl<'a> Terms<'a> {
     ) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
         for draft in drafts.iter_mut() {
+            if fee.base == FeeBase::Net && !fee.tiered {
+                self.share_of_year_to_date(clause, (fee.tiers.steps[0].rate, PercentBase::Stage), draft)?;
+            }
+
             // Sum the spend under the account that bears its fee.
-            let mut bases: BTreeMap<AccountId, PercentBase> = BTreeMap::new();
+            let mut bases: BTreeMap<AccountId, BaseAmounts> = BTreeMap::new();
             for item in self.items_of_now(clause, draft) {
                 let bearer = match fee.per {
                     FeePer::Account => self.account(draft, item).clone(),
@@ -103,11 +107,11 @@ impl<'a> Terms<'a> {
         &self,
         clause: &Clause,
         fee: &PercentFee,
-        bases: BTreeMap<AccountId, PercentBase>,
+        bases: BTreeMap<AccountId, BaseAmounts>,
         draft: &mut Draft<'_>,
     ) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
-        let bases: Vec<(AccountId, PercentBase)> =
+        let bases: Vec<(AccountId, BaseAmounts)> =
             bases.into_iter().filter(|(_, base)| base.sum > Money::ZERO).collect();
         let (rate, whole) = (fee.tiers.steps[0].rate, checked_sum(bases.iter().map(|(_, base)| base.sum)));
         let amount = whole.and_then(|whole| whole.share(rate)).and_then(|amount| self.round(amount));
@@ -162,7 +166,7 @@ impl<'a> Terms<'a> {
         clause: &Clause,
         account: Option<&AccountId>,
         service: &str,
-        line: super::bill::Line,
+        line: Line,
         drafts: &mut Vec<Draft<'a>>,
     ) -> Result<(), FoldError> {
         let place = Draft::place_of(self.payer_of(account), drafts);
@@ -193,6 +197,7 @@ impl<'a> Terms<'a> {
         };
 
         for draft in drafts.iter_mut() {
+            self.share_of_year_to_date(clause, (share, PercentBase::Stage), draft)?;
             let items = self.items_of_now(clause, draft);
             let parts: Vec<(usize, Money)> = items.iter().map(|item| (*item, draft.net[*item])).collect();
             let rate = Some(share);
@@ -461,7 +466,6 @@ impl<'a> Terms<'a> {
         let last = place_of(Stage::CrossServicePercent);
         let counts =
             |stage: Stage| place_of(stage) <= last && (stage != Stage::CreditsBefore || commitment.credits_reduce);
-        let has_years = self.contract.clauses.iter().any(|clause| clause.mechanism.yearly().is_some());
         let before = (self.used_of(own), self.used_of(market));
         let mut retired = before.0.checked_add(self.used_later(own))?;
         let mut marketplace = before.1.checked_add(self.used_later(market))?;
@@ -485,11 +489,8 @@ impl<'a> Terms<'a> {
             }
 
             // What usage of the year costs more or less by now is on lines of clauses.
-            let is_last = |line: &&Line| place_of(line.stage) <= last && line.is_year_to_date();
-            for line in draft.lines.iter().filter(|_| has_years).filter(is_last) {
-                if line.item.is_some_and(|item| self.holds(clause, draft, item as usize)) {
-                    of_draft = of_draft.checked_add(line.amount)?;
-                }
+            for item in self.year_to_date_items(clause, draft) {
+                of_draft = of_draft.checked_add(self.sum(draft, item, counts)?)?;
             }
             retired = retired.checked_add(of_draft)?;
             marketplace = marketplace.checked_add(of_market)?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::attribute::prorata;
-use super::bill::{Line, Source};
+use super::bill::Source;
 use super::draft::{DerivedLine, Draft, ItemPlace, Terms, derived, overflow, tier_of};
 use super::input::FoldError;
 use crate::base::ladder_span::LadderSpan;
@@ -14,6 +14,7 @@ use crate::contract::steps::{Run, Steps};
 use crate::contract::terms::Clause;
 use crate::contract::tiered_rate::TieredRate;
 use crate::contract::year::{AnnualMeasure, Yearly};
+use crate::pricing::order::Stage;
 
 /// A paid usage line in a contract's pool.
 pub(super) struct PaidSlice {
@@ -96,16 +97,6 @@ pub(super) struct Cuts {
     pub unseen: Money,
 }
 
-/// The text of a line for what [`Steps::unseen`] says.
-pub const YEAR_TO_DATE: &str = "year to date";
-
-impl Line {
-    /// Whether a clause charges by it what other bills of its year cost more by now, or less.
-    pub fn is_year_to_date(&self) -> bool {
-        matches!(&self.source, Source::Clause { text, .. } if text.as_ref() == YEAR_TO_DATE)
-    }
-}
-
 /// Cuts the lines of a pool at a clause's own tiers, which go on where earlier bills ended, and notes in each line
 /// what it has of which run. `None` on overflow.
 pub(super) fn cut(
@@ -163,7 +154,15 @@ impl<'a> Terms<'a> {
                 all.filter(|own| year.zip(own.balance.period).is_some_and(|(year, own)| year.contains(own.from)));
             of_year.fold(0i128, |sum, own| sum.saturating_add(own.amount.0))
         };
-        let returned = group.iter().map(|place| (*place, returned_of(*place, BalanceKind::Spend))).collect();
+
+        // Earlier ladders have changed how much comes back; commitments on usage do not look at each other.
+        let changed = |draft: &Draft<'_>| {
+            let counts = |stage| stage != Stage::UsageCommitment || stage != clause.stages()[0];
+            let items = self.year_to_date_items(clause, draft).into_iter().filter(|_| year.is_some());
+            items.filter_map(|item| self.sum(draft, item, counts)).fold(0i128, |sum, own| sum.saturating_add(own.0))
+        };
+        let returned = |place: usize| returned_of(place, BalanceKind::Spend).saturating_sub(changed(&drafts[place]));
+        let returned = group.iter().map(|place| (*place, returned(*place))).collect();
         let of_steps = group.iter().map(|place| returned_of(*place, BalanceKind::YearToDate));
         let returned_steps = Money(of_steps.fold(0, i128::saturating_add));
         Some(AnnualProgress { before: self.used_of(&balance).0, balance, returned, returned_steps })
@@ -198,27 +197,6 @@ impl<'a> Terms<'a> {
             let Cuts { runs, .. } = cut.ok_or_else(|| overflow(clause))?;
             self.price(clause, rate, &runs, paid, drafts)?;
         }
-        Ok(())
-    }
-
-    /// Charges what other bills of a clause's year cost more by now, or less: each payer its own, or the root's.
-    pub(super) fn year_to_date(
-        &self,
-        clause: &Clause,
-        per: Per,
-        group: &[usize],
-        exact: Money,
-        drafts: &mut Vec<Draft<'a>>,
-    ) -> Result<(), FoldError> {
-        let amount = self.round(exact).ok_or_else(|| overflow(clause))?;
-        if amount.is_zero() {
-            return Ok(());
-        }
-        let own = group.first().filter(|_| per == Per::Payer).map(|place| drafts[*place].payer);
-        let payer = own.unwrap_or_else(|| self.payer_of(None));
-        let place = Draft::place_of(payer, drafts);
-        let line = derived(clause, DerivedLine { amount, text: Some(YEAR_TO_DATE.into()), ..DerivedLine::default() });
-        drafts[place].charge(payer, clause.id.as_str(), &clause.id, line)?;
         Ok(())
     }
 

@@ -231,3 +231,42 @@ fn a_commitment_loses_what_it_had_counted_and_not_what_was_paid() {
     store.push("2024-10", 30);
     assert_eq!(store.close("2024-10"), money(&["7"]));
 }
+
+#[test]
+fn stacked_clauses_come_to_what_the_year_costs_at_once() {
+    const DOUBLE: &str = r#"{"id":"double","period":"contract_year","mechanism":"usage_commitment","amount":"50",
+        "overage_factor":"2"}"#;
+    const HALF: &str = r#"{"id":"half","period":"contract_year","mechanism":"volume","model":"graduated",
+        "bands":[{"up_to":"60","percent":"0"},{"percent":"50"}]}"#;
+    const TENTH: &str = r#"{"id":"off","mechanism":"percent","kind":"cross_service","percent":"10"}"#;
+    const SUPPORT: &str = r#"{"id":"support","mechanism":"percent_fee","percent":"10"}"#;
+    const OF_LIST: &str = r#"{"id":"care","mechanism":"percent_fee","percent":"10","base":"list"}"#;
+    const AGREED: &str = r#"{"id":"agreed","mechanism":"custom_line","percent":"20"}"#;
+
+    /// 140 units cost 70 at the list, however they are spread over three months and September's correction.
+    fn check(clauses: &[&str], at_once: &str) {
+        for [first, second, third, late] in [[90, 30, 20, 0], [20, 60, 60, 0], [20, 50, 90, -20], [40, 40, 10, 50]] {
+            let mut store = store(volume(), &format!(r#""clauses":[{}]"#, clauses.join(",")));
+            let mut bills = Vec::new();
+            for (month, units) in [("2024-09", first), ("2024-10", second), ("2024-11", third)] {
+                store.push(month, units);
+                bills.extend(store.close(month));
+            }
+            if late != 0 {
+                store.push("2024-09", late);
+                bills.extend(store.correct("2024-09"));
+            }
+
+            // Each bill is rounded to a cent by itself.
+            let wrong = bills.iter().map(|bill| bill.0).sum::<i128>() - money(&[at_once])[0].0;
+            assert!(wrong.abs() <= Money::ONE.0 / 100, "{bills:?} under {clauses:?}");
+        }
+    }
+    // Double beyond 50 makes 90 of it, and half off beyond 60 makes 75 of that.
+    check(&[DOUBLE, HALF], "75");
+    check(&[DOUBLE, TENTH], "81");
+    check(&[HALF, TENTH], "58.5");
+    check(&[DOUBLE, HALF, TENTH, SUPPORT], "74.25");
+    check(&[DOUBLE, OF_LIST], "97");
+    check(&[DOUBLE, SUPPORT, AGREED], "117");
+}

@@ -58,8 +58,8 @@ pub struct Draft<'a> {
     /// What earlier bills of the cycle did.
     pub drawn: &'a BTreeMap<String, Exact>,
     pub postings: BTreeMap<String, Exact>,
-    /// What usage of a year costs more or less by now, by the items that clauses charge it with.
-    pub to_date: Vec<(usize, Exact)>,
+    /// The items by which clauses charge what a year's usage costs more or less by now, each with what came back.
+    pub to_date: Vec<(usize, Vec<usize>)>,
     /// What prepayments drew for items: the item, the balance and the amount.
     pub settled: Vec<(usize, String, Exact)>,
     /// What comes back of earlier cycles' charges.

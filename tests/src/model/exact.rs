@@ -4,7 +4,7 @@
 use std::borrow::Borrow;
 use std::cmp::Ordering;
 
-use dashu_int::IBig;
+use dashu_int::{IBig, UBig};
 use dashu_ratio::RBig;
 use num_traits::Signed;
 
@@ -24,7 +24,7 @@ impl<I: Iterator<Item: Borrow<Exact>>> Total for I {}
 pub fn exact(text: &str) -> Exact {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let digits: IBig = format!("{whole}{fraction}").parse().unwrap_or_else(|_| panic!("'{text}' is no decimal number"));
-    Exact::from(digits) / ten_to(fraction.len() as i32)
+    Exact::from_parts(digits, UBig::from(10u8).pow(fraction.len()))
 }
 
 pub fn whole(value: i128) -> Exact {

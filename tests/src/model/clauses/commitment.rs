@@ -4,6 +4,7 @@
 use serde_json::Value;
 
 use super::limits::before_credits;
+use super::year::differences;
 use super::year::starts;
 use crate::model::balance::{of_months, of_year};
 use crate::model::calendar::{Cycle, months};
@@ -53,8 +54,7 @@ fn retired(draft: &Draft<'_>, clause: &Value, begins: Cycle) -> Vec<(String, Vec
         items.iter().filter(|item| !draft.items[**item].is_returned).map(|item| (*item, amount(*item))).collect()
     };
     // Also what usage of the year costs more or less by now.
-    let all = draft.chosen_all(clause, None);
-    let to_date = draft.to_date.iter().filter(|(item, _)| all.contains(item)).cloned().collect();
+    let to_date = left(&differences(draft, clause, None));
     let balance = |kind: &str| of_year(kind, text(&clause["id"], ""), begins);
     vec![(balance("retired"), [left(&own), to_date].concat()), (balance("marketplace"), left(&market))]
 }

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::bands::shares;
 use super::limits::{limit, of_now};
+use super::year::percent_of_differences;
 use crate::model::balance::name;
 use crate::model::draft::Draft;
 use crate::model::exact::{Exact, Total as _, rounded, whole};
@@ -20,6 +21,9 @@ type PercentBase = (Exact, Vec<(usize, Exact)>);
 /// A percentage of what usage came to, by payer or by account, at least the minimum.
 pub fn percent_fee(draft: &mut Draft<'_>, clause: &Value) {
     let list = text(&clause["base"], "net") == "list";
+    if !list && clause["percent"].is_string() {
+        percent_of_differences(draft, clause, None);
+    }
     let mut bases: BTreeMap<(String, String), PercentBase> = BTreeMap::new();
     // What comes back was charged with its percentages then.
     for item in of_now(draft, &draft.chosen(clause, None)) {
@@ -97,6 +101,7 @@ pub fn custom_line(draft: &mut Draft<'_>, clause: &Value) {
         draft.charge(clause, &account, crate::model::exact::exact(amount));
         return;
     }
+    percent_of_differences(draft, clause, None);
     let share = number(&clause["percent"], "0") / whole(100);
     let items = of_now(draft, &draft.chosen(clause, None));
     let mut nets: BTreeMap<String, Vec<(usize, Exact)>> = BTreeMap::new();

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::commitment::{is_marketplace, year_of};
+use super::year::percent_of_differences;
 use crate::model::draft::{Draft, in_scope};
 use crate::model::exact::{Exact, Total as _, exact, rounded, whole};
 use crate::model::rounding::SCALE;
@@ -18,6 +19,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     let payers = draft.payers();
     let reached: Vec<bool> = payers.iter().map(|payer| is_triggered(draft, &clause["trigger"], payer)).collect();
     for (payer, _) in payers.iter().zip(reached).filter(|(_, reached)| *reached) {
+        percent_of_differences(draft, clause, Some(payer));
         let mut items = draft.chosen(clause, Some(payer));
         items.retain(|item| !is_marketplace(draft, clause, *item));
         // Percentages of a stage add up on what it began with; no more than is left is taken off.

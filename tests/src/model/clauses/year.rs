@@ -4,8 +4,9 @@ use serde_json::Value;
 
 use crate::model::balance::{of_payer, of_year};
 use crate::model::calendar::{Cycle, months};
-use crate::model::draft::{Draft, Item};
-use crate::model::exact::{Exact, exact, whole};
+use crate::model::draft::{Draft, Item, in_scope};
+use crate::model::exact::{Exact, Total as _, exact, rounded, whole};
+use crate::model::rounding::SCALE;
 use crate::model::series::{list, number, text};
 use crate::model::year_bills::LadderParts;
 
@@ -20,7 +21,31 @@ pub fn to_date(draft: &mut Draft<'_>, clause: &Value, payer: Option<&str>, amoun
     let id = text(&clause["id"], "");
     let amount = draft.charge_as(clause, &payer, id, amount);
     let is_own = |item: &Item| !item.is_usage && item.sku == id && item.series.account == payer;
-    draft.to_date.extend(draft.items.iter().position(is_own).map(|item| (item, amount)));
+    let Some(item) = draft.items.iter().position(is_own).filter(|_| amount != whole(0)) else { return };
+    let mut causes = draft.chosen(clause, Some(&payer));
+    causes.retain(|item| draft.items[*item].is_returned);
+    draft.to_date.push((item, if causes.is_empty() { vec![item] } else { causes }));
+}
+
+/// The `year to date` items that a later clause counts: it holds all that came back.
+pub fn differences(draft: &Draft<'_>, clause: &Value, payer: Option<&str>) -> Vec<usize> {
+    let market = &clause["marketplace"];
+    let holds = |item: &usize| {
+        draft.chosen_all(clause, payer).contains(item) && !(market.is_object() && in_scope(market, &draft.items[*item]))
+    };
+    draft.to_date.iter().filter(|(_, causes)| causes.iter().all(holds)).map(|(item, _)| *item).collect()
+}
+
+/// A percentage of each of them, which never turns its sign. Fees do not look at each other.
+pub fn percent_of_differences(draft: &mut Draft<'_>, clause: &Value, payer: Option<&str>) {
+    let is_fee = clause["mechanism"] == "percent_fee" || clause["mechanism"] == "custom_line";
+    for item in differences(draft, clause, payer) {
+        let net = draft.net(item);
+        let base = if is_fee || clause["base"] == "stage" { draft.began[item].clone() } else { net.clone() };
+        let share = rounded(&(&base * number(&clause["percent"], "0") / whole(100)), SCALE);
+        let off = draft.line_of(if is_fee { -share } else { share });
+        draft.add(clause, item, None, -if base < whole(0) { off.max(net) } else { off.min(net) });
+    }
 }
 
 /// Where the steps of a clause end, and what each is worth.
@@ -91,6 +116,9 @@ pub fn climb(draft: &mut Draft<'_>, clause: &Value, of: &str, payer: Option<&str
     };
     let [back, of_steps] =
         ["spend", "year_to_date"].map(|kind| draft.tallies.returned_of(text(&clause["id"], ""), kind, is_its));
+    let changes = differences(draft, clause, payer).into_iter().flat_map(|item| draft.lines_of(item));
+    let is_alike = |line| clause["mechanism"] == "usage_commitment" && draft.is_by(line, &["usage_commitment"]);
+    let back = back - changes.filter(|line| of == "spend" && !is_alike(*line)).map(|line| &line.amount).total();
     let before = draft.used_before(&balance);
     let begin = (&before - &back).max(Exact::ZERO);
     let parts = LadderParts::new(vec![(begin.clone(), begin + &whole)]);

@@ -242,7 +242,7 @@ impl Cycles {
             let detail = format!("cycle {} is not being billed as of entry {}", result.cycle, result.index);
             return Err(Refusal::new(Reason::CycleClosed, detail));
         };
-        let bills = self.numbered(result.bills, stamp);
+        let bills = self.numbered(result.cycle, result.bills, stamp);
         self.post(result.postings);
         for cycle in self.dependents(result.cycle, result.postings) {
             self.note_late(cycle);
@@ -513,6 +513,17 @@ mod tests {
         assert_eq!(cycles.balances_before(cycle("2024-09")).len(), 0);
         assert_eq!(cycles.balances_before(cycle("2024-10"))[&promo].to_string(), "13");
         assert_eq!(cycles.drawn_later(cycle("2024-09"))[&promo].to_string(), "11");
+    }
+
+    #[test]
+    fn bills_of_a_cycle_are_issued_one_after_the_other_while_the_clock_stands() {
+        let mut cycles = Cycles::new(cycle("2024-09"));
+        for index in 1..=3 {
+            cycles.start_run(start_run("2024-09", index, true)).unwrap();
+            billed(&mut cycles, "2024-09", index, index as u8, &[]).unwrap();
+        }
+        let times: Vec<i64> = cycles.bills_of(cycle("2024-09")).map(|(_, bill)| bill.issued_at.0).collect();
+        assert_eq!(times, [1_000, 1_001, 1_002]);
     }
 
     #[test]

@@ -482,7 +482,7 @@ impl Cycles {
         // Nothing is refused from here on.
         self.unbillable.remove(&cycle);
         self.post(postings);
-        let bills = self.numbered(bills, stamp);
+        let bills = self.numbered(cycle, bills, stamp);
         let cut = self.find_mut(cycle).expect("the cycle was found just before");
         cut.postings = postings.to_vec();
         cut.phase = Phase::Issued { bills, archive };
@@ -504,8 +504,11 @@ impl Cycles {
         self.balances.retain(|key, amount| !amount.is_zero() && !key.is_over(open));
     }
 
-    /// Bills with their envelopes: each the next of its payer.
-    pub(super) fn numbered(&mut self, bills: &[BillHash], stamp: Timestamp) -> Vec<IssuedBill> {
+    /// Bills with their envelopes: each the next of its payer. They are issued strictly after the cycle's earlier bills,
+    /// also where the clock stood still, since an export orders the bills of different payers by that time.
+    pub(super) fn numbered(&mut self, cycle: CycleId, bills: &[BillHash], stamp: Timestamp) -> Vec<IssuedBill> {
+        let earlier = self.bills_of(cycle).chain(self.refunds_of(cycle));
+        let stamp = earlier.map(|(_, bill)| Timestamp(bill.issued_at.0.saturating_add(1))).fold(stamp, Ord::max);
         let mut issued = Vec::with_capacity(bills.len());
         for bill in bills {
             let payer = self.shared_name(&bill.payer);

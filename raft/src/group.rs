@@ -149,6 +149,16 @@ impl Group {
         group
     }
 
+    /// The only voter of a group stands at once: no leader can be out there whose silence it has to wait for.
+    pub(crate) async fn lead_if_alone(&self, node: NodeId) {
+        let raft = &self.inner.raft;
+        let is_alone = raft.with_raft_state(move |state| state.membership_state.effective().voter_ids().eq([node]));
+        if is_alone.await.unwrap_or(false) {
+            // A group that has stopped says so in its status.
+            let _ = raft.trigger().elect(false).await;
+        }
+    }
+
     /// The answer to a candidate that has less than a replica here once had.
     pub(crate) fn withheld(&self, call: &VoteRequest<Types>) -> Option<VoteResponse<Types>> {
         let pledged = self.inner.log.pledged().filter(|pledged| call.last_log_id.as_ref() < Some(pledged))?;

@@ -365,6 +365,8 @@ impl Host {
             self.end_doubt(&group, founders);
         } else if let Some(members) = founders {
             self.found(&group, members);
+        } else if !group.is_pledged() {
+            group.lead_if_alone(config.node).await;
         }
         Ok(group)
     }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::RwLock;
 use reckoner_raft::group::Group;
 use reckoner_shard::base::id::ShardId;
+use tokio::sync::Notify;
 
 use crate::peers::resources::Resources;
 use crate::replica::registry::ReplicaRegistry;
@@ -35,40 +36,56 @@ impl Context {
 
 /// The shards that are open here, and why others are not.
 #[derive(Default)]
-pub struct Shards(RwLock<BTreeMap<ShardId, Shard>>, RwLock<BTreeMap<ShardId, String>>);
+pub struct Shards {
+    open: RwLock<BTreeMap<ShardId, Shard>>,
+    failures: RwLock<BTreeMap<ShardId, String>>,
+    opened: Notify,
+}
 
 impl Shards {
     pub fn get(&self, shard: ShardId) -> Option<Shard> {
-        self.0.read().get(&shard).cloned()
+        self.open.read().get(&shard).cloned()
+    }
+
+    /// Returns the shard once it is open.
+    pub async fn once_open(&self, shard: ShardId) -> Shard {
+        loop {
+            let opened = self.opened.notified();
+            if let Some(found) = self.get(shard) {
+                return found;
+            }
+            opened.await;
+        }
     }
 
     /// All of them, by id.
     pub fn all(&self) -> Vec<Shard> {
-        self.0.read().values().cloned().collect()
+        self.open.read().values().cloned().collect()
     }
 
     /// A shard could not be opened.
     pub fn failed(&self, shard: ShardId, why: String) {
-        self.1.write().insert(shard, why);
+        self.failures.write().insert(shard, why);
     }
 
     /// Why a shard could not be opened when that was last tried.
     pub fn why_not(&self, shard: ShardId) -> Option<String> {
-        self.1.read().get(&shard).cloned()
+        self.failures.read().get(&shard).cloned()
     }
 
     /// Every shard that could not be opened, and why.
     pub fn all_failed(&self) -> Vec<(ShardId, String)> {
-        self.1.read().iter().map(|(shard, why)| (*shard, why.clone())).collect()
+        self.failures.read().iter().map(|(shard, why)| (*shard, why.clone())).collect()
     }
 
     pub fn put(&self, shard: Shard) {
-        self.1.write().remove(&shard.id());
-        self.0.write().insert(shard.id(), shard);
+        self.failures.write().remove(&shard.id());
+        self.open.write().insert(shard.id(), shard);
+        self.opened.notify_waiters();
     }
 
     pub fn remove(&self, shard: ShardId) -> Option<Shard> {
-        self.0.write().remove(&shard)
+        self.open.write().remove(&shard)
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use reckoner_client::proto::Redirect;
 use reckoner_raft::error::Error;
+use reckoner_raft::group::Role;
 use reckoner_raft::machine::Position;
 use reckoner_shard::base::id::{ShardId, Slot};
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -26,6 +27,9 @@ use crate::replica::shard::{Shard, outcomes_of};
 
 /// How long a command may look for its leader: an election and its retry.
 pub const PATIENCE: Duration = Duration::from_secs(10);
+
+/// How long a read waits for a shard that is being opened; a million counters take less.
+const OPEN_PATIENCE: Duration = Duration::from_millis(900);
 
 /// Between two attempts.
 const RETRY: Duration = Duration::from_millis(50);
@@ -77,6 +81,19 @@ pub fn replica(context: &Context, shard: ShardId) -> Result<Shard, ApiError> {
         map_epoch: state.epoch(),
     };
     Err(ApiError::wrong_shard(format!("node {} has no replica of shard {shard}", context.node), redirect))
+}
+
+/// The same, where the only replica is still being opened: a client that is turned away backs off for longer than that
+/// takes, and has nobody else to ask.
+async fn replica_once_open(context: &Context, shard: ShardId) -> Result<Shard, ApiError> {
+    let is_alone =
+        || context.meta.state().replicas().iter().any(|row| row.shard == shard.0 && row.nodes == [context.node]);
+    match replica(context, shard) {
+        Err(error) if is_alone() && context.shards.why_not(shard).is_none() => {
+            timeout(OPEN_PATIENCE, context.shards.once_open(shard)).await.map_err(|_| error)
+        }
+        found => found,
+    }
 }
 
 /// Carries out `commands` in `shard`, wherever it is led.
@@ -175,7 +192,7 @@ pub async fn read(
     slot: Option<Slot>,
     freshness: Freshness,
 ) -> Result<Read, ApiError> {
-    let shard = replica(context, id)?;
+    let shard = replica_once_open(context, id).await?;
     let epoch = context.meta.state().epoch();
     let of_group = |error| ApiError::of_group(error, id.0, epoch);
     let seen = match freshness {
@@ -243,7 +260,14 @@ pub async fn read_index(context: &Arc<Context>, shard: &Shard) -> Result<Positio
         if Instant::now() + RETRY >= deadline {
             return Err(error);
         }
-        sleep(RETRY).await;
+
+        // A replica that wins an election answers at once.
+        let mut status = shard.group().watch();
+        if shard.leads() {
+            sleep(RETRY).await;
+        } else {
+            let _ = timeout(RETRY, status.wait_for(|status| status.role == Role::Leader)).await;
+        }
     }
 }
 

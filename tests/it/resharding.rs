@@ -7,13 +7,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use reckoner_client::backup::check::Backup;
+use reckoner_client::backup::take::take;
 use reckoner_client::client::Client;
 use reckoner_client::proto::SetLayoutRequest;
 use reckoner_client::proto::set_layout_request::Wish;
 use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::id::ShardId;
 use reckoner_tests::replicas::replicas_agree;
-use reckoner_tests::roots::{Pusher, apply, bills, close, counted, expected, hierarchy, set_up};
+use reckoner_tests::roots::{Pusher, apply, bills, close, counted, expected, hierarchy, root, set_up};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -103,7 +105,7 @@ async fn slots_move_under_load() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn slots_move_although_their_bills_are_lost_on_every_node() -> anyhow::Result<()> {
+async fn slots_move_and_backups_are_taken_although_bills_are_lost_on_every_node() -> anyhow::Result<()> {
     let mut cluster = LocalCluster::start(LocalConfig { nodes: 1, shards: 2, ..LocalConfig::default() }).await?;
     let client = cluster.client();
     set_up(&client).await?;
@@ -120,6 +122,14 @@ async fn slots_move_although_their_bills_are_lost_on_every_node() -> anyhow::Res
     std::fs::remove_dir_all(cluster.folder().join("node-1/bills"))?;
     cluster.restart(1).await?;
     assert!(bills(&client.clone().with_deadline(Duration::from_secs(2)), "2024-08").await.is_err());
+
+    // A backup has all the rest, and names what it lacks.
+    let folder = tempfile::tempdir()?;
+    let manifest = take(&client, folder.path(), PATIENCE, &mut |_| ()).await?;
+    assert_eq!(manifest.lost.keys().map(ToString::to_string).collect::<Vec<_>>(), ["2024-08"]);
+    Backup::open(folder.path())?.check(&mut |_| ())?;
+    let listed = client.list_bills(&root(0).parse()?, None, None).await?;
+    assert_eq!(listed.iter().map(|bill| (&*bill.cycle, &*bill.status)).collect::<Vec<_>>(), [("2024-08", "lost")]);
 
     client.set_layout(scale(1, false)).await?;
     settled(&client, 1).await?;

@@ -108,7 +108,9 @@ impl Backup {
             }
             Ok(())
         })?;
-        let Some(missing) = named.iter().find(|id| !found.contains(id)) else { return Ok(()) };
+        let was_lost =
+            |id: &ContentId| self.manifest.lost.get(&id.cycle).is_some_and(|lost| lost.contains(&hex(&id.hash)));
+        let Some(missing) = named.iter().find(|id| !found.contains(id) && !was_lost(id)) else { return Ok(()) };
         let what = format!("it names bill or archive {} of {}, which is not here", hex(&missing.hash), missing.cycle);
         Err(damaged(&self.folder, what))
     }

@@ -10,12 +10,14 @@
 //! unfinished.json   only while it is being taken
 //! ```
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use reckoner_shard::base::hash::hex;
+use reckoner_shard::base::time::CycleId;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
@@ -54,6 +56,9 @@ pub struct Manifest {
     pub shards: Vec<ShardRow>,
     /// Bills and archives in the packs.
     pub contents: u64,
+    /// Hashes of the bills and archives that the cluster had lost on every node, by cycle. The packs lack them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub lost: BTreeMap<CycleId, BTreeSet<String>>,
     /// Versions of catalogues.
     pub catalogues: u64,
     /// All files but this one, by name.
@@ -302,6 +307,7 @@ mod tests {
             map_epoch: 1,
             shards: vec![shard],
             contents: 0,
+            lost: BTreeMap::new(),
             catalogues: 0,
             files: vec![file],
             seal: String::new(),

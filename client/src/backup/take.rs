@@ -2,7 +2,7 @@
 //! nothing went from shard to shard between the first of them and the last: the cluster says what could have, and then
 //! everything is taken again. The manifest is written when all else is on disk.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions, TryLockError};
 use std::future::Future;
 use std::path::{Path, PathBuf};
@@ -249,18 +249,24 @@ async fn next<T>(message: impl Future<Output = Result<Option<T>, Status>>) -> Re
 struct Packs {
     folder: PathBuf,
     here: BTreeSet<ContentId>,
+    /// What the cluster has lost on every node.
+    lost: BTreeSet<ContentId>,
     open: Option<BackupWriter>,
     full: Vec<FileRow>,
 }
 
 impl Packs {
     fn begin(folder: &Path) -> Packs {
-        Packs { folder: folder.to_owned(), here: BTreeSet::new(), open: None, full: Vec::new() }
+        Packs { folder: folder.to_owned(), here: BTreeSet::new(), lost: BTreeSet::new(), open: None, full: Vec::new() }
+    }
+
+    fn lacks(&self, id: &ContentId) -> bool {
+        !self.here.contains(id) && !self.lost.contains(id)
     }
 
     /// Fetches what is not here yet.
     async fn fetch(&mut self, client: &Client, shard: u32, wanted: Vec<ContentId>) -> Result<(), Error> {
-        let mut missing: Vec<ContentId> = wanted.into_iter().filter(|id| !self.here.contains(id)).collect();
+        let mut missing: Vec<ContentId> = wanted.into_iter().filter(|id| self.lacks(id)).collect();
         let mut tries = 1;
         while !missing.is_empty() {
             let asked = &missing[..missing.len().min(CONTENTS_ASKED)];
@@ -271,7 +277,7 @@ impl Packs {
                 }
                 came => came?,
             }
-            missing.retain(|id| !self.here.contains(id));
+            missing.retain(|id| self.lacks(id));
         }
         Ok(())
     }
@@ -281,14 +287,16 @@ impl Packs {
         let mut bytes = BytesMut::new();
         while let Some(part) = next(parts.message()).await? {
             bytes.extend_from_slice(&part.bytes);
-            if part.last {
+            if part.lost {
+                self.lost.extend(ContentId::from_bytes(&part.id));
+            } else if part.last {
                 let whole = bytes.split();
                 let id = ContentId::from_bytes(&part.id).filter(|id| blake3::hash(&whole).as_bytes() == &id.hash);
                 let id = id.ok_or_else(|| Error::unavailable("a bill or archive came damaged"))?;
                 self.put(id, &whole)?;
             }
         }
-        match asked.iter().find(|id| !self.here.contains(*id)) {
+        match asked.iter().find(|id| self.lacks(id)) {
             Some(missing) => Err(Error::unavailable(format!("bill or archive {} did not come", hex(&missing.hash)))),
             None => Ok(()),
         }
@@ -345,6 +353,10 @@ async fn end(
     own.put(&cluster.encode_to_vec())?;
     files.push(own.end()?);
 
+    let mut lost: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+    for id in &packs.lost {
+        lost.entry(id.cycle).or_default().insert(hex(&id.hash));
+    }
     files.sort_by(|a, b| a.name.cmp(&b.name));
     let manifest = Manifest {
         format: FORMAT,
@@ -354,6 +366,7 @@ async fn end(
         map_epoch: cluster.map_epoch,
         shards,
         contents: packs.here.len() as u64,
+        lost,
         catalogues: cluster.catalogues.len() as u64,
         files,
         seal: String::new(),

@@ -46,6 +46,8 @@ struct BackupReport {
     files: usize,
     bytes: u64,
     contents: u64,
+    /// Bills and archives that the cluster had lost.
+    lost: usize,
     catalogues: u64,
     /// blake3 of the manifest, which names all else.
     seal: String,
@@ -91,9 +93,10 @@ async fn backup(to: &Path, globals: &Globals, out: &Out) -> Result<Exit, Error> 
     };
     let manifest = take(&client, to, Duration::from_secs(globals.timeout), &mut told).await?;
     bar.finish_and_clear();
+    let exit = report_loss(&manifest, out);
     show(to, manifest, &[], out);
     out.next(&format!("reckoner cluster backup verify {}", to.display()));
-    Ok(Exit::Ok)
+    Ok(exit)
 }
 
 fn verify(from: &Path, out: &Out) -> Result<Exit, Error> {
@@ -101,9 +104,21 @@ fn verify(from: &Path, out: &Out) -> Result<Exit, Error> {
     let bar = out.progress(backup.manifest.bytes(), "bytes");
     let checked = backup.check(&mut |bytes| bar.inc(bytes))?;
     bar.finish_and_clear();
+    let exit = report_loss(&backup.manifest, out);
     show(from, backup.manifest, &checked, out);
     out.say("every file has its hash, and every image can be restored");
-    Ok(Exit::Ok)
+    Ok(exit)
+}
+
+/// Names what the cluster had lost before the backup. Such a backup can be restored, and counts as degraded.
+fn report_loss(manifest: &Manifest, out: &Out) -> Exit {
+    for (cycle, lost) in &manifest.lost {
+        let count = lost.len();
+        out.say(&format!(
+            "{count} bills or archives of {cycle} were lost on every node; keep an older backup that has them"
+        ));
+    }
+    if manifest.lost.is_empty() { Exit::Ok } else { Exit::Degraded }
 }
 
 fn show(directory: &Path, manifest: Manifest, checked: &[ImageSummary], out: &Out) {
@@ -126,6 +141,7 @@ fn show(directory: &Path, manifest: Manifest, checked: &[ImageSummary], out: &Ou
         files: manifest.files.len(),
         bytes: manifest.bytes(),
         contents: manifest.contents,
+        lost: manifest.lost.values().map(|lost| lost.len()).sum(),
         catalogues: manifest.catalogues,
         shards: shards.collect(),
         cluster: manifest.cluster,

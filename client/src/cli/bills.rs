@@ -240,10 +240,11 @@ async fn list(arguments: &ListArguments, client: &Client, out: &Out) -> Result<E
     if let (Some(payer), true) = (&arguments.payer, bills.is_empty()) {
         check_payer(client, &arguments.root, payer).await?;
     }
+    let exit = if bills.iter().any(|bill| bill.status == "lost") { Exit::Degraded } else { Exit::Ok };
     if out.is_json() {
         let bills: Vec<SummaryRow> = bills.iter().map(summary).collect();
         out.json(&serde_json::json!({ "bills": bills }));
-        return Ok(Exit::Ok);
+        return Ok(exit);
     }
     let root = &arguments.root;
     match bills.first() {
@@ -258,7 +259,7 @@ async fn list(arguments: &ListArguments, client: &Client, out: &Out) -> Result<E
             out.next(&format!("reckoner bills show {}", whose(root, arguments.payer.as_ref(), &first.cycle)));
         }
     }
-    Ok(Exit::Ok)
+    Ok(exit)
 }
 
 #[derive(Serialize)]

@@ -24,7 +24,6 @@ use crate::peers::{calls, contents};
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
 use crate::routing::shard_client;
-use crate::tables::command::JobRow;
 use crate::tables::state::MetaState;
 
 /// Format of what is told here.
@@ -84,7 +83,7 @@ fn busy(state: &MetaState) -> Option<String> {
     if state.slots_to_move() > 0 && state.halted().is_empty() {
         return Some(format!("{} slots are to go to other shards", state.slots_to_move()));
     }
-    let open = state.jobs().iter().find(|job: &&JobRow| !job.ended())?;
+    let open = state.jobs().iter().find(|job| !job.ended())?;
     Some(format!("job {} is under way", open.id))
 }
 
@@ -175,8 +174,8 @@ async fn send_named(context: &Arc<Context>, shard: &Shard, give: &mpsc::Sender<R
         }
     };
     for cycle in view.billed_cycles() {
-        let named = match contents::named(context, &view, cycle).await.and_then(contents::NamedContents::complete) {
-            Ok(named) => named,
+        let named = match contents::named_or_lost(context, &view, cycle).await {
+            Ok(named) => named.ids,
             Err(why) => {
                 let _ = give.send(Err(lost(&why))).await;
                 return false;
@@ -215,11 +214,12 @@ async fn send_contents(
     ids: Vec<ContentId>,
     give: &mpsc::Sender<Result<ContentsPart, Status>>,
 ) -> Result<(), ApiError> {
-    contents::ensure(context, ids.clone()).await.map_err(ApiError::unavailable)?;
+    contents::bring(context, ids.clone()).await;
     for id in ids {
-        let content = contents::read(context, id).await.map_err(ApiError::unavailable)?;
-        for (bytes, last) in contents::parts(content) {
-            let part = ContentsPart { id: Bytes::copy_from_slice(&id.to_bytes()), bytes, last };
+        let content = contents::read_unless_lost(context, id).await.map_err(ApiError::unavailable)?;
+        let lost = content.is_none();
+        for (bytes, last) in contents::parts(content.unwrap_or_default()) {
+            let part = ContentsPart { id: Bytes::copy_from_slice(&id.to_bytes()), bytes, last, lost };
             if give.send(Ok(part)).await.is_err() {
                 return Ok(());
             }

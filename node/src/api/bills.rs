@@ -21,8 +21,8 @@ use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, async_trait};
 
 use super::issued::{
-    IssuedBillRow, body_of, by_number, cycles_of, estimate, estimate_out, issued_out, number_of, of_cycle, page,
-    pro_forma, summary,
+    IssuedBillRow, body_of, by_number, cycles_of, estimate, estimate_out, issued_out, lost_cycle, number_of, of_cycle,
+    page, pro_forma, summary,
 };
 use super::{close, explain, wire};
 use crate::base::error::ApiError;
@@ -157,9 +157,16 @@ impl Bills for BillsService {
         let (token, rows) = (&request.page_token, wire::page_rows(request.page_size));
 
         // Older months are read only until the page is full.
-        let mut found = Vec::new();
+        let (mut found, mut lost) = (Vec::new(), Vec::new());
         for cycle in cycle.map_or_else(|| cycles_of(&read.view, &root), |one| Ok(vec![one])).map_err(ApiError::from)? {
-            let bills = of_cycle(&self.0, &read.view, &root, cycle).await.map_err(ApiError::from)?.into_iter();
+            let bills = match of_cycle(&self.0, &read.view, &root, cycle).await {
+                Ok(bills) => bills.into_iter(),
+                Err(unreadable) => {
+                    let row = lost_cycle(&self.0, &read.view, &root, cycle).await;
+                    lost.push(row.ok_or_else(|| ApiError::from(unreadable))?);
+                    continue;
+                }
+            };
             found
                 .extend(bills.filter(|bill| request.payer.is_empty() || bill.envelope.payer.as_str() == request.payer));
             if page(&found, token, rows).is_some_and(|(_, next)| !next.is_empty()) {
@@ -171,6 +178,11 @@ impl Bills for BillsService {
         let mut bills = Vec::with_capacity(page.len());
         for bill in page {
             bills.push(summary(&self.0, &root, bill).await?);
+        }
+
+        // The last page has been through all months.
+        if next_page_token.is_empty() {
+            bills.append(&mut lost);
         }
         let position = wire::position_out(shard, read.position, self.0.meta.state().epoch());
         Ok(Response::new(ListBillsReply { bills, position: Some(position), next_page_token }))

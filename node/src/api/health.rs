@@ -154,6 +154,8 @@ pub struct Replica {
     pub difference: Option<String>,
     /// Bills and archives that its state names and this node's disk lacks.
     pub missing_bills: u64,
+    /// The cycles of those that no node has that answers.
+    pub lost_cycles: Vec<String>,
     /// Where it leads: bills that have been due for more than a minute, and why they wait.
     pub waiting_bills: Option<String>,
 }
@@ -219,7 +221,17 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
     }
 
     for replica in &facts.replicas {
-        let Replica { shard, state, lacking, halted, unbillable, difference, missing_bills, waiting_bills } = replica;
+        let Replica {
+            shard,
+            state,
+            lacking,
+            halted,
+            unbillable,
+            difference,
+            missing_bills,
+            lost_cycles,
+            waiting_bills,
+        } = replica;
 
         // Findings about replication are merged across shards that have the same problem.
         if let Some(words) = words_of(state) {
@@ -239,7 +251,8 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
 
         // Findings about a shard's contents each get a sentence of their own.
         if *missing_bills > 0 {
-            let text = format!("{missing_bills} bills or archives of shard {shard} are not on node {node}");
+            let cycles = if lost_cycles.is_empty() { String::new() } else { format!(" ({})", lost_cycles.join(", ")) };
+            let text = format!("{missing_bills} bills or archives of shard {shard}{cycles} are not on node {node}");
             let next = match (&facts.unreadable_bills, facts.is_alone) {
                 (Some(why), _) => &format!("they cannot be read now: {why}"),
                 (None, true) => "no other node has them: restore a backup",
@@ -500,6 +513,7 @@ impl Context {
             },
             difference,
             missing_bills: shard.completeness().missing().unwrap_or(0),
+            lost_cycles: shard.completeness().lost_cycles().iter().map(ToString::to_string).collect(),
             waiting_bills: shard.waiting_bills().load().for_long(),
         }
     }

@@ -151,20 +151,26 @@ async fn source_of(
 
 /// The body of an issued bill of a hierarchy.
 pub async fn body_of(context: &Arc<Context>, root: &AccountId, bill: &IssuedBillRow) -> Result<BillBody, ApiError> {
-    read_as(context, root, bill, codec::decode).await
+    let bytes = contents::read(context, content_of(root, bill)).await.map_err(|why| unavailable(bill, &why))?;
+    decode(context, bill, bytes, codec::decode).await
+}
+
+fn content_of(root: &AccountId, bill: &IssuedBillRow) -> ContentId {
+    ContentId { cycle: bill.cycle, slot: slot_of(root.as_str()), hash: bill.envelope.body_hash }
+}
+
+fn unavailable(bill: &IssuedBillRow, why: &str) -> ApiError {
+    ApiError::unavailable(format!("bill {}: {why}", number_of(&bill.envelope)))
 }
 
 /// Reads the bytes of an issued bill. A large one takes seconds, which the runtime's threads do not have.
-async fn read_as<T: Send + 'static>(
+async fn decode<T: Send + 'static>(
     context: &Arc<Context>,
-    root: &AccountId,
     bill: &IssuedBillRow,
+    bytes: bytes::Bytes,
     read: fn(&[u8]) -> Result<T, CodecError>,
 ) -> Result<T, ApiError> {
     let number = number_of(&bill.envelope);
-    let id = ContentId { cycle: bill.cycle, slot: slot_of(root.as_str()), hash: bill.envelope.body_hash };
-    let bytes = contents::read(context, id).await;
-    let bytes = bytes.map_err(|why| ApiError::unavailable(format!("bill {number}: {why}")))?;
     let found = workers::run(context.workers.as_ref(), move || read(&bytes)).await;
     let found = found.map_err(|lost| ApiError::unavailable(lost.to_string()))?;
     found.map_err(|error| ApiError::Broken { message: format!("bill {number}: {error}") })
@@ -192,7 +198,14 @@ pub fn estimate_out(kind: Kind, body: &BillBody, form: BillForm) -> Bill {
 
 /// An issued bill in one row.
 pub async fn summary(context: &Arc<Context>, root: &AccountId, bill: &IssuedBillRow) -> Result<BillSummary, ApiError> {
-    let Overview { payable, lines } = read_as(context, root, bill, Overview::read).await?;
+    let bytes = contents::read_unless_lost(context, content_of(root, bill)).await;
+    let (status, payable, lines) = match bytes.map_err(|why| unavailable(bill, &why))? {
+        Some(bytes) => {
+            let Overview { payable, lines } = decode(context, bill, bytes, Overview::read).await?;
+            ("issued", payable.to_string(), lines)
+        }
+        None => ("lost", String::new(), 0),
+    };
     Ok(BillSummary {
         number: number_of(&bill.envelope),
         root: root.to_string(),
@@ -200,11 +213,27 @@ pub async fn summary(context: &Arc<Context>, root: &AccountId, bill: &IssuedBill
         currency: bill.envelope.currency.to_string(),
         cycle: bill.cycle.to_string(),
         kind: bill.kind.name().to_owned(),
-        status: "issued".to_owned(),
-        payable: payable.to_string(),
+        status: status.to_owned(),
+        payable,
         lines,
         body_hash: bill.envelope.body_hash.to_vec().into(),
         issued_at_ns: Some(bill.envelope.issued_at.0),
+    })
+}
+
+/// The row that stands for a cycle whose list of bills is lost on every node; `None` where it may be read later.
+pub async fn lost_cycle(
+    context: &Arc<Context>,
+    view: &Arc<View>,
+    root: &AccountId,
+    cycle: CycleId,
+) -> Option<BillSummary> {
+    let named = contents::named_or_lost(context, view, cycle).await.ok()?;
+    named.lost_pages.iter().any(|page| page.slot == slot_of(root.as_str())).then(|| BillSummary {
+        root: root.to_string(),
+        cycle: cycle.to_string(),
+        status: "lost".to_owned(),
+        ..BillSummary::default()
     })
 }
 

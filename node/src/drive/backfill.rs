@@ -1,10 +1,12 @@
 //! Fetches in the background the bills and archives that a shard names and this disk lacks.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::ShardId;
+use reckoner_shard::base::time::CycleId;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::base::workers;
@@ -37,8 +39,8 @@ pub async fn complete(context: Weak<Context>, shard: ShardId, completeness: Arc<
                 Err(reason) => return tracing::debug!(%shard, reason, "bills are not looked for any more"),
             }
         };
-        completeness.finish(search, missing);
-        if missing == 0 {
+        completeness.finish(search, &missing);
+        if missing.is_empty() {
             patience = RETRY;
             completeness.again().await;
         } else {
@@ -50,11 +52,11 @@ pub async fn complete(context: Weak<Context>, shard: ShardId, completeness: Arc<
 }
 
 /// Looks for everything that the state names, month by month, and fetches what is missing; how many no node had.
-async fn look(context: &Arc<Context>, shard: &Shard, search: Search) -> Result<u64, String> {
+async fn look(context: &Arc<Context>, shard: &Shard, search: Search) -> Result<BTreeMap<CycleId, u64>, String> {
     let closed = |error: reckoner_raft::error::Error| error.to_string();
     let view = shard.view(None).await.map_err(closed)?.view;
     let cycles = workers::run(context.workers.as_ref(), move || view.billed_cycles()).await;
-    let mut lost = 0;
+    let mut lost = BTreeMap::new();
     for cycle in cycles.map_err(|lost| lost.to_string())? {
         // Turns are never closed.
         let _turn = context.backfill_turns.acquire().await;
@@ -64,19 +66,20 @@ async fn look(context: &Arc<Context>, shard: &Shard, search: Search) -> Result<u
         drop(view);
         let missing = missing_of(context, ids).await;
         // A damaged page is not missing, and hides what it names.
-        lost += lost_pages.iter().filter(|page| !missing.contains(page)).count() as u64;
+        lost.insert(cycle, lost_pages.iter().filter(|page| !missing.contains(page)).count() as u64);
         if missing.is_empty() {
             // No more than half of the time: others read bills, too.
             sleep(begun.elapsed()).await;
             continue;
         }
-        shard.completeness().note(search, lost + missing.len() as u64);
+        shard.completeness().note(search, lost.values().sum::<u64>() + missing.len() as u64);
         let left = bring(context, missing).await;
         if let Some(first) = left.first() {
             let (shard, missing, example) = (shard.id(), left.len(), hex(&first.hash));
             tracing::warn!(%shard, %cycle, missing, example, "bills or archives are on no disk of a node that answers");
         }
-        lost += left.len() as u64;
+        *lost.entry(cycle).or_default() += left.len() as u64;
     }
+    lost.retain(|_, count| *count > 0);
     Ok(lost)
 }

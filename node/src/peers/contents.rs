@@ -40,16 +40,6 @@ pub struct NamedContents {
     pub lost_pages: Vec<ContentId>,
 }
 
-impl NamedContents {
-    /// The ids, where they are all.
-    ///
-    /// # Errors
-    /// A page is lost.
-    pub fn complete(self) -> Result<Vec<ContentId>, String> {
-        self.lost_pages.first().map_or(Ok(self.ids), |page| Err(nowhere(page)))
-    }
-}
-
 /// Lists what a view names of a cycle. Pages of history name most of it, so they are fetched or mended first.
 ///
 /// # Errors
@@ -80,6 +70,41 @@ pub async fn named(resources: &Arc<Resources>, view: &Arc<View>, cycle: CycleId)
         let _ = read(resources, page).await;
     }
     list().await
+}
+
+/// The same as [`named`], where every page that cannot be read is lost for good.
+///
+/// # Errors
+/// As [`read_unless_lost`].
+pub async fn named_or_lost(
+    resources: &Arc<Resources>,
+    view: &Arc<View>,
+    cycle: CycleId,
+) -> Result<NamedContents, String> {
+    let named = named(resources, view, cycle).await?;
+    for page in &named.lost_pages {
+        if read_unless_lost(resources, *page).await?.is_some() {
+            return Err(format!("a page of {cycle} has come only now; try again"));
+        }
+    }
+    Ok(named)
+}
+
+/// A content, or `None` where it is missing or damaged here and every other node says that it lacks it.
+///
+/// # Errors
+/// A node that may have it does not answer, or this node's disk fails.
+pub async fn read_unless_lost(resources: &Arc<Resources>, id: ContentId) -> Result<Option<Bytes>, String> {
+    let why = match read(resources, id).await {
+        Ok(bytes) => return Ok(Some(bytes)),
+        Err(why) => why,
+    };
+    confirm_loss(resources, &[id]).await.map_err(|_| why)?;
+    in_store(resources, move |bills| match bills.get(&id) {
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(None),
+        found => found,
+    })
+    .await
 }
 
 /// Makes sure that everything is durably here that a view names and any node has; whether that is all. Waiting would

@@ -1,7 +1,10 @@
 //! How many of the bills and archives that a replica's state names its node's disk lacks. [`crate::drive::backfill`]
 //! fetches them through [`crate::peers::contents`].
 
+use std::collections::BTreeMap;
+
 use parking_lot::Mutex;
+use reckoner_shard::base::time::CycleId;
 use tokio::sync::Notify;
 
 /// What one replica's disk lacks of the bills and archives that its state names.
@@ -17,6 +20,8 @@ struct State {
     missing: Option<u64>,
     /// What the last search that ended found on no node.
     lost: Option<u64>,
+    /// The cycles that it belongs to.
+    lost_cycles: Vec<CycleId>,
     /// How often the state was replaced by another replica's.
     replaced: u64,
 }
@@ -34,6 +39,11 @@ impl Completeness {
     /// How many of them no node had that answers; `None` before a search has ended.
     pub fn lost(&self) -> Option<u64> {
         self.known.lock().lost
+    }
+
+    /// The cycles of those, oldest first.
+    pub fn lost_cycles(&self) -> Vec<CycleId> {
+        self.known.lock().lost_cycles.clone()
     }
 
     /// Whether all are here, so that one that is not was lost.
@@ -54,11 +64,13 @@ impl Completeness {
         }
     }
 
-    /// A search has ended, and so many were on no node.
-    pub fn finish(&self, search: Search, lost: u64) {
+    /// A search has ended, and so many of each cycle were on no node.
+    pub fn finish(&self, search: Search, by_cycle: &BTreeMap<CycleId, u64>) {
+        let lost = by_cycle.values().sum();
         let mut known = self.known.lock();
         if known.replaced == search.0 {
             (known.missing, known.lost) = (Some(lost), Some(lost));
+            known.lost_cycles = by_cycle.keys().copied().collect();
         }
     }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 
 use super::command::{
-    Decide, JobRow, MoveRow, MoveSettled, MoveState, Outcome, RangeRow, ReplicasRow, Retire, SetLayout, StartMove,
+    Decide, MoveRow, MoveSettled, MoveState, Outcome, RangeRow, ReplicasRow, Retire, SetLayout, StartMove,
 };
 use super::plan;
 use super::state::{MetaState, SLOTS, unchanged};
@@ -357,7 +357,7 @@ pub fn planned(state: &MetaState) -> Vec<StartMove> {
 
 /// The moves that may begin now: as many as fit, each between shards that no other takes, to those that are at work.
 pub fn next_moves(state: &MetaState) -> Vec<StartMove> {
-    if state.jobs().iter().any(|job: &JobRow| !job.ended()) {
+    if state.jobs().iter().any(|job| !job.ended()) {
         return Vec::new();
     }
     let mut busy: BTreeSet<u32> = state.moves().iter().flat_map(|row| [row.from, row.to]).collect();

@@ -1,6 +1,7 @@
 //! Layouts from their wish to the last slot that moved.
 
 use super::*;
+use crate::tables::command::JobRow;
 use crate::tables::command::{Command, ConfirmVoters, NodeRow, OpenJob, encode};
 use crate::tables::state::founding;
 

@@ -1,6 +1,8 @@
 //! MetaState: nodes, shard map with its epoch, replicas, catalogue versions, jobs. Pure: a command in, an outcome out;
 //! the log, the network and the work of a job's steps live elsewhere.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use prost::Message as _;
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -22,8 +24,7 @@ pub const NODES_MAX: usize = 256;
 /// Ended jobs that are kept for whoever asks late.
 pub const JOBS_KEPT_MAX: usize = 256;
 
-/// Bytes of all jobs beyond which ended ones go: most have a few hundred, one of a thousand catalogues has megabytes,
-/// and the state is copied with each change.
+/// Bytes of all jobs beyond which ended ones go: most have a few hundred, one of a thousand catalogues has megabytes.
 const JOBS_BYTES_MAX: usize = 8 << 20;
 
 /// Versions of one catalogue: a bill names one for as long as it is kept, so none is ever dropped.
@@ -32,19 +33,27 @@ pub const CATALOGUE_VERSIONS_MAX: usize = 10_000;
 /// The state of the meta group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MetaState {
+    /// Without the jobs.
     pub(super) tables: Tables,
+    /// Copies of the state share them: they are most of its bytes, and every entry makes a copy.
+    pub(super) jobs: Vec<Arc<JobRow>>,
 }
 
 impl MetaState {
     /// Reads the tables as [`MetaState::encode`] wrote them.
     pub fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let tables = Tables::decode(bytes).map_err(|error| format!("meta tables: {error}"))?;
-        Ok(Self { tables })
+        let mut tables = Tables::decode(bytes).map_err(|error| format!("meta tables: {error}"))?;
+        let jobs = tables.jobs.drain(..).map(Arc::new).collect();
+        Ok(Self { tables, jobs })
     }
 
     /// All tables; equal states give equal bytes.
     pub fn encode(&self) -> Vec<u8> {
-        self.tables.encode_to_vec()
+        self.with_jobs().encode_to_vec()
+    }
+
+    fn with_jobs(&self) -> Tables {
+        Tables { jobs: self.jobs.iter().map(|job| JobRow::clone(job)).collect(), ..self.tables.clone() }
     }
 
     /// Applies one entry.
@@ -117,7 +126,7 @@ impl MetaState {
 
     /// blake3 of all that concerns several shards at once: slots, catalogues and jobs, and not where replicas are.
     pub fn mark(&self) -> [u8; 32] {
-        let tables = Tables { nodes: Vec::new(), replicas: Vec::new(), epoch: 0, last_node: 0, ..self.tables.clone() };
+        let tables = Tables { nodes: Vec::new(), replicas: Vec::new(), epoch: 0, last_node: 0, ..self.with_jobs() };
         *blake3::hash(&tables.encode_to_vec()).as_bytes()
     }
 
@@ -139,12 +148,12 @@ impl MetaState {
         self.tables.catalogues.iter().rfind(|row| row.name == name)
     }
 
-    pub fn jobs(&self) -> &[JobRow] {
-        &self.tables.jobs
+    pub fn jobs(&self) -> &[Arc<JobRow>] {
+        &self.jobs
     }
 
     pub fn job(&self, id: &str) -> Option<&JobRow> {
-        self.tables.jobs.iter().find(|job| job.id == id)
+        self.jobs.iter().find(|job| job.id == id).map(Arc::as_ref)
     }
 
     fn found(&mut self, found: FoundCluster) -> Result<Outcome, Refusal> {
@@ -294,20 +303,20 @@ impl MetaState {
             }
             return Ok(unchanged());
         }
-        self.tables.jobs.push(job);
-        let is_full = |jobs: &[JobRow]| {
-            jobs.len() > JOBS_KEPT_MAX || jobs.iter().map(JobRow::encoded_len).sum::<usize>() > JOBS_BYTES_MAX
+        self.jobs.push(Arc::new(job));
+        let is_full = |jobs: &[Arc<JobRow>]| {
+            jobs.len() > JOBS_KEPT_MAX || jobs.iter().map(|job| job.encoded_len()).sum::<usize>() > JOBS_BYTES_MAX
         };
-        while is_full(&self.tables.jobs) {
-            let Some(oldest) = self.tables.jobs.iter().position(JobRow::ended) else { break };
-            self.tables.jobs.remove(oldest);
+        while is_full(&self.jobs) {
+            let Some(oldest) = self.jobs.iter().position(|job| job.ended()) else { break };
+            self.jobs.remove(oldest);
         }
         Ok(Outcome::default())
     }
 
     fn end_steps(&mut self, ended: EndSteps) -> Result<Outcome, Refusal> {
         let not_found = |what: String| Refusal::new(Reason::NotFound, what);
-        let job = self.tables.jobs.iter_mut().find(|job| job.id == ended.job);
+        let job = self.jobs.iter_mut().find(|job| job.id == ended.job).map(Arc::make_mut);
         let job = job.ok_or_else(|| not_found(format!("there is no job {}", ended.job)))?;
         if let Some(end) = ended.ends.iter().find(|end| end.step as usize >= job.steps.len()) {
             return Err(not_found(format!("job {} has no step {}", ended.job, end.step)));

@@ -46,7 +46,7 @@ impl MetaState {
             former: vec![FormerRow { cluster: id(from), is_restored: true }],
             ..Tables::default()
         };
-        (MetaState { tables }, node)
+        (MetaState { tables, jobs: Vec::new() }, node)
     }
 
     /// What became of `cluster`, where it is an older identity of this one.

@@ -121,7 +121,7 @@ pub struct ReshardRun {
     pub records: u64,
     /// Before slots moved.
     pub before_p99_ms: f64,
-    /// From the wish to every slot and replica in its place.
+    /// From the request to every slot and replica in its place.
     pub grow_ms: f64,
     pub grow_p99_ms: f64,
     pub grow_max_ms: f64,

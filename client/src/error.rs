@@ -45,7 +45,7 @@ pub enum Error {
         message: String,
         /// Whether the call may have taken effect although no answer came.
         unknown: bool,
-        /// The server's wish, when it stated one.
+        /// The server's hint, when it stated one.
         retry_after: Option<Duration>,
         /// Who should have been asked, when the server knew.
         redirect: Option<proto::Redirect>,

@@ -1,4 +1,4 @@
-//! How long to wait and how often to try: exponential with full jitter, inside the caller's deadline; the server's wish
+//! How long to wait and how often to try: exponential with full jitter, inside the caller's deadline; the server's hint
 //! wins. What may be sent again is `error`'s matter; that a resend carries the same numbers is `batch`'s.
 
 use std::time::Duration;

@@ -11,7 +11,7 @@ use reckoner_client::backup::check::Backup;
 use reckoner_client::backup::take::take;
 use reckoner_client::client::Client;
 use reckoner_client::proto::SetLayoutRequest;
-use reckoner_client::proto::set_layout_request::Wish;
+use reckoner_client::proto::set_layout_request::Change;
 use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::id::ShardId;
 use reckoner_tests::replicas::replicas_agree;
@@ -20,7 +20,7 @@ use reckoner_tests::roots::{Pusher, apply, bills, close, counted, expected, hier
 const PATIENCE: Duration = Duration::from_secs(120);
 
 fn scale(count: u32, plan: bool) -> SetLayoutRequest {
-    SetLayoutRequest { wish: Some(Wish::Scale(count)), plan, id: String::new() }
+    SetLayoutRequest { change: Some(Change::Scale(count)), plan, id: String::new() }
 }
 
 /// Waits until slots are evenly in so many shards.

@@ -48,21 +48,21 @@ async fn nodes_come_and_go_under_load() -> anyhow::Result<()> {
     // The founder is lost with its disk, and another node comes in its place.
     cluster.kill(1).await;
     producer.progress(200).await?;
-    let too_early = client.set_node(wish("2", "removed", "")).await;
+    let too_early = client.set_node(request("2", "removed", "")).await;
     assert!(too_early.is_err(), "a node that holds replicas is not struck off: {too_early:?}");
     assert_eq!(cluster.join().await?, 4);
-    let planned = client.set_node(SetNodeRequest { plan: true, ..wish("1", "removed", "4") }).await?;
+    let planned = client.set_node(SetNodeRequest { plan: true, ..request("1", "removed", "4") }).await?;
     assert!(planned.changes && planned.moves.len() == SHARDS as usize, "{planned:?}");
     assert!(planned.moves.iter().all(|planned| !planned.to.contains(&1) && planned.to.contains(&4)), "{planned:?}");
-    client.set_node(wish("1", "removed", "4")).await?;
+    client.set_node(request("1", "removed", "4")).await?;
     settled(&client, &[2, 3, 4]).await?;
     producer.progress(200).await?;
 
     // A node is given back.
-    client.set_node(wish("2", "draining", "")).await?;
+    client.set_node(request("2", "draining", "")).await?;
     settled(&client, &[3, 4]).await?;
     producer.progress(200).await?;
-    client.set_node(wish("2", "removed", "")).await?;
+    client.set_node(request("2", "removed", "")).await?;
     cluster.stop_node(2).await;
     producer.progress(200).await?;
 
@@ -173,7 +173,7 @@ async fn a_new_replica_folds_a_months_end_together() -> anyhow::Result<()> {
     Ok(())
 }
 
-fn wish(name: &str, state: &str, replacement: &str) -> SetNodeRequest {
+fn request(name: &str, state: &str, replacement: &str) -> SetNodeRequest {
     SetNodeRequest { name: name.to_owned(), state: state.to_owned(), replacement: replacement.to_owned(), plan: false }
 }
 

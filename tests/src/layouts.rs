@@ -7,47 +7,47 @@ use std::time::Duration;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 use reckoner_client::client::Client;
-use reckoner_client::proto::set_layout_request::Wish;
+use reckoner_client::proto::set_layout_request::Change;
 use reckoner_client::proto::{MergeShards, MoveSlots, SetLayoutRequest, StatusReply, StopMoves};
 use reckoner_shard::placement::slot_of;
 
 use crate::world::{ROOTS, World, root};
 
-/// Draws a sequence of wishes for a cluster of two shards; a later one may come before an earlier one is fulfilled.
-pub fn draw(random: &mut SmallRng) -> Vec<Wish> {
+/// Draws a sequence of changes for a cluster of two shards; a later one may come before an earlier one is fulfilled.
+pub fn draw(random: &mut SmallRng) -> Vec<Change> {
     let slot = u32::from(slot_of(&root(random.random_range(1..=ROOTS))).0);
     let to_one = MoveSlots { first: slot, last: slot, to: 1 };
     match random.random_range(0..6) {
-        0 => vec![Wish::Scale(3)],
-        1 => vec![Wish::Scale(4), Wish::Scale(2)],
-        2 => vec![Wish::Split(1), Wish::Merge(MergeShards { from: 3, into: 2 })],
-        3 => vec![Wish::Move(to_one), Wish::Move(MoveSlots { to: 2, ..to_one }), Wish::Move(to_one)],
-        4 => vec![Wish::Scale(5), Wish::Stop(StopMoves {}), Wish::Scale(1)],
-        _ => vec![Wish::Merge(MergeShards { from: 2, into: 1 }), Wish::Scale(2)],
+        0 => vec![Change::Scale(3)],
+        1 => vec![Change::Scale(4), Change::Scale(2)],
+        2 => vec![Change::Split(1), Change::Merge(MergeShards { from: 3, into: 2 })],
+        3 => vec![Change::Move(to_one), Change::Move(MoveSlots { to: 2, ..to_one }), Change::Move(to_one)],
+        4 => vec![Change::Scale(5), Change::Stop(StopMoves {}), Change::Scale(1)],
+        _ => vec![Change::Merge(MergeShards { from: 2, into: 1 }), Change::Scale(2)],
     }
 }
 
 /// One hierarchy to another shard and back, whichever it is in.
-pub fn one_move() -> Vec<Wish> {
+pub fn one_move() -> Vec<Change> {
     let slot = u32::from(slot_of(&root(1)).0);
-    let to = |to| Wish::Move(MoveSlots { first: slot, last: slot, to });
+    let to = |to| Change::Move(MoveSlots { first: slot, last: slot, to });
     vec![to(1), to(2)]
 }
 
-/// Wishes, one after the other, until all is as it was wanted last.
-pub async fn work(world: World, wishes: Vec<Wish>) -> turmoil::Result {
+/// Changes, one after the other, until all is as it was wanted last.
+pub async fn work(world: World, changes: Vec<Change>) -> turmoil::Result {
     let (client, mut random) = (world.client(5), world.random(5));
-    let last = wishes.last().copied();
+    let last = changes.last().copied();
     world.opened().await;
-    for (id, wish) in wishes.into_iter().enumerate() {
+    for (id, change) in changes.into_iter().enumerate() {
         pause(&mut random, 2_000).await;
-        world.heard(&format!("operator wishes {wish:?}"));
+        world.heard(&format!("operator asks for {change:?}"));
         loop {
-            match client.set_layout(SetLayoutRequest { wish: Some(wish), plan: false, id: id.to_string() }).await {
+            match client.set_layout(SetLayoutRequest { change: Some(change), plan: false, id: id.to_string() }).await {
                 Ok(_) => break,
-                Err(error) if error.retryable() => world.heard(&format!("not wished yet: {error}")),
+                Err(error) if error.retryable() => world.heard(&format!("not desired yet: {error}")),
                 Err(error) => {
-                    world.violated(format!("{wish:?} is refused: {error}"));
+                    world.violated(format!("{change:?} is refused: {error}"));
                     return Ok(());
                 }
             }
@@ -65,7 +65,7 @@ pub async fn work(world: World, wishes: Vec<Wish>) -> turmoil::Result {
             let is_founded = status.shards.iter().all(|shard| !shard.moving && shard.wanted.len() as u64 == replicas);
             let rests = status.slots_to_move + status.slots_moving == 0;
             let is_there = rests && is_founded && status.shards.iter().all(|shard| shard.slots > 0);
-            // Whoever answered may not have heard of the last wish.
+            // Whoever answered may not have heard of the last request.
             if is_there && is_fulfilled(&world, &client, last).await {
                 world.heard("every slot is where it should be");
                 return Ok(());
@@ -75,9 +75,9 @@ pub async fn work(world: World, wishes: Vec<Wish>) -> turmoil::Result {
     }
 }
 
-/// Whether a wish would change nothing any more.
-async fn is_fulfilled(world: &World, client: &Client, wish: Option<Wish>) -> bool {
-    match client.set_layout(SetLayoutRequest { wish, plan: true, id: String::new() }).await {
+/// Whether a request would change nothing any more.
+async fn is_fulfilled(world: &World, client: &Client, change: Option<Change>) -> bool {
+    match client.set_layout(SetLayoutRequest { change, plan: true, id: String::new() }).await {
         Ok(reply) => !reply.changes,
         Err(error) => {
             world.heard(&format!("no plan: {error}"));

@@ -151,7 +151,7 @@ impl Operator {
             match self.client.set_node(request).await {
                 Ok(_) => return,
                 Err(error) if error.retryable() => self.world.heard(&format!("{number} is not {state} yet: {error}")),
-                // It still answers: the wish was heard and the node has not heard of it, or a crash lies behind.
+                // It still answers: the request was heard and the node has not heard of it, or a crash lies behind.
                 Err(Error::Refused { code, .. }) if code == "IN_USE" => (),
                 // Struck off by an attempt whose answer was lost.
                 Err(Error::Refused { code, .. }) if code == "NOT_FOUND" && state == "removed" => return,

@@ -212,7 +212,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     // Nodes that come and go, or slots; now and then both at once.
     let is_still = changes.is_empty() || random.random_bool(0.4);
     let is_still = is_still && bug.is_none() && !plan.quiet;
-    let wishes = match is_still && random.random_bool(0.6) {
+    let layout_changes = match is_still && random.random_bool(0.6) {
         true => layouts::draw(&mut random),
         // Crash points lie inside a slot move too.
         false if plan.quiet => layouts::one_move(),
@@ -237,7 +237,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         bad: BTreeSet::new(),
         open: false,
         replicas: FOUNDERS,
-        layouts: !wishes.is_empty(),
+        layouts: !layout_changes.is_empty(),
     };
     let world = World { seed, settings, machines, length, shared: Arc::new(Mutex::new(shared)) };
 
@@ -253,8 +253,8 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     if changes_nodes {
         sim.client("operator", Operator::new(world.clone(), changes).work());
     }
-    if !wishes.is_empty() {
-        sim.client("planner", layouts::work(world.clone(), wishes));
+    if !layout_changes.is_empty() {
+        sim.client("planner", layouts::work(world.clone(), layout_changes));
     }
 
     // Crash points lie inside account moves too.

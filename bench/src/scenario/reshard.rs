@@ -1,13 +1,13 @@
 //! Claim: shards are split and merged while usage comes, and a record waits little longer for its verdict meanwhile.
 //! Three processes with default settings on loopback hold a counter a series; slots go from the shards that are there
-//! to more, and back. The times run from the wish to the moment at which every slot and every replica is in its place.
+//! to more, and back. The times run from the request to the moment at which every slot and every replica is in its place.
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use reckoner_client::client::Client;
 use reckoner_client::proto::SetLayoutRequest;
-use reckoner_client::proto::set_layout_request::Wish;
+use reckoner_client::proto::set_layout_request::Change;
 
 use super::rejoin::{config, fill, records, start};
 use super::steady::{SteadyProducer, WaitTimes};
@@ -93,12 +93,12 @@ pub async fn run(options: &Options) -> Result<ReshardRun> {
     })
 }
 
-/// From the wish for so many shards until they are there; how long records waited meanwhile.
+/// From the request for so many shards until they are there; how long records waited meanwhile.
 async fn scale(client: &Client, steady: &SteadyProducer, shards: u32) -> Result<(Duration, WaitTimes)> {
     eprintln!("slots go to {shards} shards");
     steady.waited();
     let begin = Instant::now();
-    client.set_layout(SetLayoutRequest { wish: Some(Wish::Scale(shards)), ..SetLayoutRequest::default() }).await?;
+    client.set_layout(SetLayoutRequest { change: Some(Change::Scale(shards)), ..SetLayoutRequest::default() }).await?;
     loop {
         let status = client.status().await?;
         if status.slots_to_move == 0 && status.shards.len() == shards as usize {

@@ -17,7 +17,7 @@ use crate::proto;
 
 /// Arguments of `accounts move`.
 #[derive(Args, Clone, Debug)]
-#[command(group = ArgGroup::new("wish").required(true))]
+#[command(group = ArgGroup::new("mode").required(true))]
 pub struct MoveArguments {
     /// The account; neither a root nor a payer
     pub account: AccountId,
@@ -34,10 +34,10 @@ pub struct MoveArguments {
     #[arg(long, value_name = "GROUP")]
     pub group: Option<GroupName>,
     /// Show what would move and change nothing; exit code 2 where something would
-    #[arg(long, group = "wish")]
+    #[arg(long, group = "mode")]
     pub plan: bool,
     /// Move it and wait until it is done
-    #[arg(long, group = "wish")]
+    #[arg(long, group = "mode")]
     pub apply: bool,
 }
 

@@ -75,15 +75,15 @@ struct ChecksBegun {
 }
 
 /// Runs `cluster shards check`.
-pub async fn run(wish: CheckShards, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+pub async fn run(arguments: CheckShards, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let client = globals.connect().await?;
-    let begun = client.check_shards(&wish.shards).await?.shards;
+    let begun = client.check_shards(&arguments.shards).await?.shards;
     let mut exit = Exit::Ok;
     for shard in begun.iter().filter(|shard| !shard.error.is_empty()) {
         out.warn(&format!("shard {} is not checked: {}", shard.shard, shard.error));
         exit = Exit::Failed;
     }
-    if wish.watch {
+    if arguments.watch {
         let watched = watch(&client, &begun, globals, out).await?;
         return Ok(if watched == Exit::Ok { exit } else { watched });
     }

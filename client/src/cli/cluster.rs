@@ -55,7 +55,7 @@ pub async fn run(command: ClusterCommand, globals: &Globals, out: &Out) -> Resul
         ClusterCommand::Init { shards } => nodes::init(shards, globals, out).await,
         ClusterCommand::Nodes(command) => nodes::run(command, globals, out).await,
         ClusterCommand::Shards(command) => shards::run(command, globals, out).await,
-        ClusterCommand::Leaders(LeadersCommand::Balance(wish)) => nodes::balance(&wish, globals, out).await,
+        ClusterCommand::Leaders(LeadersCommand::Balance(mode)) => nodes::balance(&mode, globals, out).await,
         ClusterCommand::Backup(arguments) => backup::run(arguments, globals, out).await,
     }
 }

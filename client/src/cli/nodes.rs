@@ -37,7 +37,7 @@ pub struct NodeArguments {
     #[arg(value_name = "NODE")]
     pub name: String,
     #[command(flatten)]
-    pub wish: Wish,
+    pub mode: ApplyMode,
 }
 
 /// A lost node and its successor.
@@ -50,18 +50,18 @@ pub struct ReplaceArguments {
     #[arg(long, value_name = "NODE")]
     pub with: String,
     #[command(flatten)]
-    pub wish: Wish,
+    pub mode: ApplyMode,
 }
 
 /// Whether to tell or to do.
 #[derive(Args, Clone, Debug)]
-#[command(group = ArgGroup::new("wish").required(true))]
-pub struct Wish {
+#[command(group = ArgGroup::new("mode").required(true))]
+pub struct ApplyMode {
     /// Tell what would move and what that risks; exit 2 where something would change
-    #[arg(long, group = "wish")]
+    #[arg(long, group = "mode")]
     pub plan: bool,
     /// Do it; safe to interrupt and to run again
-    #[arg(long, group = "wish")]
+    #[arg(long, group = "mode")]
     pub apply: bool,
     /// With --apply: stay until everything is where it should be
     #[arg(long, requires = "apply")]
@@ -72,7 +72,7 @@ pub struct Wish {
 #[derive(Subcommand, Clone, Debug)]
 pub enum LeadersCommand {
     /// Give every shard to the node that should lead it, so that each leads as many
-    Balance(Wish),
+    Balance(ApplyMode),
 }
 
 #[derive(Serialize)]
@@ -98,24 +98,24 @@ pub async fn init(shards: u32, globals: &Globals, out: &Out) -> Result<Exit, Err
 
 /// Runs `cluster nodes ...`.
 pub async fn run(command: NodesCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
-    let (name, state, replacement, wish) = match command {
+    let (name, state, replacement, mode) = match command {
         NodesCommand::List => return list(globals, out).await,
-        NodesCommand::Drain(named) => (named.name, "draining", String::new(), named.wish),
-        NodesCommand::Restore(named) => (named.name, "active", String::new(), named.wish),
-        NodesCommand::Remove(named) => (named.name, "removed", String::new(), named.wish),
-        NodesCommand::Replace(replaced) => (replaced.name, "removed", replaced.with, replaced.wish),
+        NodesCommand::Drain(named) => (named.name, "draining", String::new(), named.mode),
+        NodesCommand::Restore(named) => (named.name, "active", String::new(), named.mode),
+        NodesCommand::Remove(named) => (named.name, "removed", String::new(), named.mode),
+        NodesCommand::Replace(replaced) => (replaced.name, "removed", replaced.with, replaced.mode),
     };
     let client = globals.connect().await?;
-    let request = proto::SetNodeRequest { name, state: state.to_owned(), replacement, plan: wish.plan };
+    let request = proto::SetNodeRequest { name, state: state.to_owned(), replacement, plan: mode.plan };
     let reply = client.set_node(request).await?;
-    show(&wish, reply, &client, out).await
+    show(&mode, reply, &client, out).await
 }
 
 /// Runs `cluster leaders balance`.
-pub async fn balance(wish: &Wish, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+pub async fn balance(mode: &ApplyMode, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let client = globals.connect().await?;
-    let reply = client.balance_leaders(wish.plan).await?;
-    show(wish, reply, &client, out).await
+    let reply = client.balance_leaders(mode.plan).await?;
+    show(mode, reply, &client, out).await
 }
 
 async fn list(globals: &Globals, out: &Out) -> Result<Exit, Error> {
@@ -147,12 +147,12 @@ struct Move {
     bytes: Option<u64>,
 }
 
-async fn show(wish: &Wish, reply: proto::PlanReply, client: &Client, out: &Out) -> Result<Exit, Error> {
+async fn show(mode: &ApplyMode, reply: proto::PlanReply, client: &Client, out: &Out) -> Result<Exit, Error> {
     let moves =
         reply.moves.into_iter().map(|own| Move { shard: own.shard, from: own.from, to: own.to, bytes: own.bytes });
     let plan = Plan {
         changes: reply.changes,
-        applied: wish.apply,
+        applied: mode.apply,
         node: (reply.node != 0).then_some(reply.node),
         moves: moves.collect(),
         risks: reply.risks,
@@ -169,14 +169,14 @@ async fn show(wish: &Wish, reply: proto::PlanReply, client: &Client, out: &Out) 
         }
         plan.risks.iter().for_each(|risk| out.warn(risk));
     }
-    if wish.plan {
+    if mode.plan {
         out.say(if plan.changes { "nothing was changed; --apply does it" } else { "nothing to change" });
         return Ok(if plan.changes { Exit::Differences } else { Exit::Ok });
     }
     if !plan.changes {
         out.say("nothing to change");
     }
-    if wish.watch {
+    if mode.watch {
         watch(client, out).await?;
     } else if plan.changes {
         out.next("reckoner cluster shards list");

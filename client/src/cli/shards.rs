@@ -7,13 +7,13 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::checks::{self, CheckRow, CheckShards, check_row};
-use super::nodes::{Wish, plain};
+use super::nodes::{ApplyMode, plain};
 use super::output::Out;
 use super::{Exit, Globals};
 use crate::client::Client;
 use crate::error::Error;
 use crate::proto;
-use crate::proto::set_layout_request::Wish as Asked;
+use crate::proto::set_layout_request::Change;
 
 /// Between two looks at what is under way.
 const WATCH_INTERVAL: Duration = Duration::from_millis(500);
@@ -32,7 +32,7 @@ pub enum ShardsCommand {
     /// Give slots to a shard
     Move(MoveSlots),
     /// Leave slots where they are; those that are being carried arrive
-    Stop(Wish),
+    Stop(ApplyMode),
     /// Compare the replicas of shards: all are to be the same, byte for byte
     Check(CheckShards),
 }
@@ -44,7 +44,7 @@ pub struct Scale {
     #[arg(value_name = "N")]
     pub count: u32,
     #[command(flatten)]
-    pub wish: Wish,
+    pub mode: ApplyMode,
 }
 
 /// Which one.
@@ -54,7 +54,7 @@ pub struct Split {
     #[arg(value_name = "SHARD")]
     pub shard: u32,
     #[command(flatten)]
-    pub wish: Wish,
+    pub mode: ApplyMode,
 }
 
 /// Which one into which other.
@@ -67,7 +67,7 @@ pub struct Merge {
     #[arg(long, value_name = "SHARD")]
     pub into: u32,
     #[command(flatten)]
-    pub wish: Wish,
+    pub mode: ApplyMode,
 }
 
 /// Which slots, and where they go.
@@ -84,7 +84,7 @@ pub struct MoveSlots {
     #[arg(long, value_name = "SHARD")]
     pub to: u32,
     #[command(flatten)]
-    pub wish: Wish,
+    pub mode: ApplyMode,
 }
 
 fn slots(text: &str) -> Result<(u32, u32), String> {
@@ -97,25 +97,25 @@ fn slots(text: &str) -> Result<(u32, u32), String> {
 
 /// Runs `cluster shards ...`.
 pub async fn run(command: ShardsCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
-    let (asked, wish) = match command {
+    let (asked, mode) = match command {
         ShardsCommand::List => return list(globals, out).await,
         ShardsCommand::Check(check) => return checks::run(check, globals, out).await,
-        ShardsCommand::Scale(scale) => (Asked::Scale(scale.count), scale.wish),
-        ShardsCommand::Split(split) => (Asked::Split(split.shard), split.wish),
+        ShardsCommand::Scale(scale) => (Change::Scale(scale.count), scale.mode),
+        ShardsCommand::Split(split) => (Change::Split(split.shard), split.mode),
         ShardsCommand::Merge(merge) => {
-            (Asked::Merge(proto::MergeShards { from: merge.shard, into: merge.into }), merge.wish)
+            (Change::Merge(proto::MergeShards { from: merge.shard, into: merge.into }), merge.mode)
         }
         ShardsCommand::Move(own) => {
             let of_root = own.root.as_deref().map(|root| u32::from(reckoner_shard::placement::slot_of(root).0));
             let (first, last) = own.slots.or(of_root.map(|slot| (slot, slot))).unwrap_or_default();
-            (Asked::Move(proto::MoveSlots { first, last, to: own.to }), own.wish)
+            (Change::Move(proto::MoveSlots { first, last, to: own.to }), own.mode)
         }
-        ShardsCommand::Stop(wish) => (Asked::Stop(proto::StopMoves {}), wish),
+        ShardsCommand::Stop(mode) => (Change::Stop(proto::StopMoves {}), mode),
     };
     let client = globals.connect().await?;
     let reply =
-        client.set_layout(proto::SetLayoutRequest { wish: Some(asked), plan: wish.plan, id: String::new() }).await?;
-    show(&wish, reply, &client, out).await
+        client.set_layout(proto::SetLayoutRequest { change: Some(asked), plan: mode.plan, id: String::new() }).await?;
+    show(&mode, reply, &client, out).await
 }
 
 async fn list(globals: &Globals, out: &Out) -> Result<Exit, Error> {
@@ -156,7 +156,7 @@ struct SlotsRow {
     bytes: Option<u64>,
 }
 
-async fn show(wish: &Wish, reply: proto::LayoutReply, client: &Client, out: &Out) -> Result<Exit, Error> {
+async fn show(mode: &ApplyMode, reply: proto::LayoutReply, client: &Client, out: &Out) -> Result<Exit, Error> {
     let moved = |own: proto::PlannedSlots| SlotsRow {
         first: own.first,
         last: own.last,
@@ -166,7 +166,7 @@ async fn show(wish: &Wish, reply: proto::LayoutReply, client: &Client, out: &Out
     };
     let layout = Layout {
         changes: reply.changes,
-        applied: wish.apply,
+        applied: mode.apply,
         created: reply.created,
         retired: reply.retired,
         moves: reply.moves.into_iter().map(moved).collect(),
@@ -198,7 +198,7 @@ async fn show(wish: &Wish, reply: proto::LayoutReply, client: &Client, out: &Out
     }
 
     // A plan tells by its exit code whether anything would change.
-    if wish.plan {
+    if mode.plan {
         out.say(if layout.changes { "nothing was changed; --apply does it" } else { "nothing to change" });
         return Ok(if layout.changes { Exit::Differences } else { Exit::Ok });
     }
@@ -206,7 +206,7 @@ async fn show(wish: &Wish, reply: proto::LayoutReply, client: &Client, out: &Out
     if !layout.changes {
         out.say("nothing to change");
     }
-    if wish.watch {
+    if mode.watch {
         return watch(client, out).await;
     }
     if layout.changes {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::join_all;
-use reckoner_client::proto::set_layout_request::Wish as Asked;
+use reckoner_client::proto::set_layout_request::Change;
 use reckoner_client::proto::{
     CheckDifference, CheckShardsReply, LayoutReply, PlannedSlots, SetLayoutRequest, ShardCheck, ShardChecking,
 };
@@ -21,10 +21,10 @@ use crate::peers::check_results::{Check, End};
 use crate::routing::context::Context;
 use crate::routing::shard_client;
 use crate::tables::command::{Command, SetLayout, encode};
-use crate::tables::layout::{self, MOVE_SLOTS_MAX, Wish};
+use crate::tables::layout::{self, LayoutChange, MOVE_SLOTS_MAX};
 use crate::tables::state::MetaState;
 
-/// How often a wish is planned anew when the map changed meanwhile.
+/// How often a request is planned anew when the map changed meanwhile.
 const PLANS_MAX: usize = 4;
 
 /// Replicas of one node beyond which its groups take a share of its time even when they are idle.
@@ -34,7 +34,7 @@ const REPLICAS_COMFORTABLE: usize = 64;
 pub async fn set_layout(context: &Arc<Context>, request: SetLayoutRequest) -> Result<LayoutReply, ApiError> {
     for _ in 1..PLANS_MAX {
         match plan_layout(context, &request).await {
-            // An earlier sending of the same wish, or another operator's, came between the plan and its word.
+            // An earlier sending of the same request, or another operator's, came between the plan and its word.
             Err(OutdatedPlan { error: ApiError::Refused(refusal), planned_on })
                 if refusal.reason == Reason::InvalidValue =>
             {
@@ -51,25 +51,25 @@ pub async fn set_layout(context: &Arc<Context>, request: SetLayoutRequest) -> Re
 
 async fn plan_layout(context: &Arc<Context>, request: &SetLayoutRequest) -> Result<LayoutReply, OutdatedPlan> {
     let unplanned = |error: ApiError| OutdatedPlan { error, planned_on: context.meta.state() };
-    let wish = match request.wish {
-        Some(Asked::Scale(count)) => Wish::Scale(count),
-        Some(Asked::Split(shard)) => Wish::Split(shard),
-        Some(Asked::Merge(merge)) => Wish::Merge { from: merge.from, into: merge.into },
-        Some(Asked::Move(slots)) => Wish::Move { first: slots.first, last: slots.last, to: slots.to },
-        Some(Asked::Stop(_)) => Wish::Stop,
-        None => return Err(unplanned(ApiError::invalid("nothing is wished; scale, split, merge, move or stop"))),
+    let change = match request.change {
+        Some(Change::Scale(count)) => LayoutChange::Scale(count),
+        Some(Change::Split(shard)) => LayoutChange::Split(shard),
+        Some(Change::Merge(merge)) => LayoutChange::Merge { from: merge.from, into: merge.into },
+        Some(Change::Move(slots)) => LayoutChange::Move { first: slots.first, last: slots.last, to: slots.to },
+        Some(Change::Stop(_)) => LayoutChange::Stop,
+        None => return Err(unplanned(ApiError::invalid("nothing is desired; scale, split, merge, move or stop"))),
     };
 
     // Ids follow the last one that anybody has heard of.
     calls::latest_map(context).await.map_err(unplanned)?;
     let state = context.meta.state();
     // An answer that was lost: the rest of what came of it is what there is to tell.
-    let wish = if state.has_heard(&request.id) { None } else { Some(wish) };
-    let planned = match wish {
-        Some(wish) => layout::layout(&state, wish).map_err(|refusal| unplanned(refusal.into()))?,
+    let change = if state.has_heard(&request.id) { None } else { Some(change) };
+    let planned = match change {
+        Some(change) => layout::layout(&state, change).map_err(|refusal| unplanned(refusal.into()))?,
         None => SetLayout { ranges: state.wanted().to_vec(), ..SetLayout::default() },
     };
-    let command = Command::SetLayout(SetLayout { wish: request.id.clone(), ..planned });
+    let command = Command::SetLayout(SetLayout { change: request.id.clone(), ..planned });
 
     // The same command on a copy of the map: what it says, and where slots go then.
     let mut after = MetaState::clone(&state);
@@ -108,7 +108,7 @@ async fn plan_layout(context: &Arc<Context>, request: &SetLayoutRequest) -> Resu
     Ok(reply)
 }
 
-/// A wish that was not taken, with the map that it was planned on.
+/// A request that was not taken, with the map that it was planned on.
 struct OutdatedPlan {
     error: ApiError,
     planned_on: Arc<MetaState>,

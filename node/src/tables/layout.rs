@@ -21,12 +21,12 @@ pub const MOVE_SLOTS_MAX: u32 = 32;
 /// Moves at once, each between other shards.
 pub const MOVES_MAX: usize = 4;
 
-/// Ids of wishes that are kept for whoever sends one again because its answer was lost.
-const WISHES_KEPT_MAX: usize = 64;
+/// Ids of changes that are kept for whoever sends one again because its answer was lost.
+const CHANGES_KEPT_MAX: usize = 64;
 
 /// What an operator asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wish {
+pub enum LayoutChange {
     /// So many shards, with as many slots each, up to one.
     Scale(u32),
     /// Half of a shard's slots to a new one.
@@ -70,14 +70,14 @@ impl MetaState {
         self.tables.last_shard.max(known)
     }
 
-    /// Whether a wish under this id was heard.
-    pub fn has_heard(&self, wish: &str) -> bool {
-        !wish.is_empty() && self.tables.wishes.iter().any(|heard| heard == wish)
+    /// Whether a request under this id was heard.
+    pub fn has_heard(&self, change: &str) -> bool {
+        !change.is_empty() && self.tables.changes.iter().any(|heard| heard == change)
     }
 
     pub(super) fn set_layout(&mut self, layout: SetLayout) -> Result<Outcome, Refusal> {
         let invalid = |detail: String| Refusal::new(Reason::InvalidValue, detail);
-        if self.has_heard(&layout.wish) {
+        if self.has_heard(&layout.change) {
             return Ok(unchanged());
         }
 
@@ -107,10 +107,10 @@ impl MetaState {
         }
 
         // The request's id is remembered, so that a retry changes nothing.
-        if !layout.wish.is_empty() {
-            self.tables.wishes.push(layout.wish);
-            let surplus = self.tables.wishes.len().saturating_sub(WISHES_KEPT_MAX);
-            self.tables.wishes.drain(..surplus);
+        if !layout.change.is_empty() {
+            self.tables.changes.push(layout.change);
+            let surplus = self.tables.changes.len().saturating_sub(CHANGES_KEPT_MAX);
+            self.tables.changes.drain(..surplus);
         }
 
         // A changed layout lifts a halt. Only new shards raise the epoch, since no slot has moved yet.
@@ -142,7 +142,7 @@ impl MetaState {
         if !is_from || from == to || !self.has_shard(to) {
             return Err(conflict(format!("slots {first} to {last} do not go from shard {from} to shard {to}")));
         }
-        // Planned for a wish that another one has taken the place of since.
+        // Planned for a request that another one has taken the place of since.
         let then = owners(self.wanted());
         if !(first..=last).all(|slot| then[slot as usize] == to) {
             return Err(conflict(format!("slots {first} to {last} are not wanted in shard {to} any more")));
@@ -236,11 +236,11 @@ fn ranges(owners: &[u32]) -> Vec<RangeRow> {
     ranges
 }
 
-/// The command that brings a wish about.
+/// The command that brings a request about.
 ///
 /// # Errors
 /// INVALID_VALUE or NOT_FOUND where it names what is not there, LIMIT_REACHED beyond [`SHARDS_MAX`].
-pub fn layout(state: &MetaState, wish: Wish) -> Result<SetLayout, Refusal> {
+pub fn layout(state: &MetaState, change: LayoutChange) -> Result<SetLayout, Refusal> {
     let invalid = |detail: String| Refusal::new(Reason::InvalidValue, detail);
     let known = |shard: u32| match state.has_shard(shard) {
         true => Ok(()),
@@ -251,8 +251,8 @@ pub fn layout(state: &MetaState, wish: Wish) -> Result<SetLayout, Refusal> {
     let mut then = owners(state.wanted());
     let mut new = 0..0;
     let next = state.last_shard() + 1;
-    match wish {
-        Wish::Scale(count) => {
+    match change {
+        LayoutChange::Scale(count) => {
             if count == 0 || count as usize > SHARDS_MAX {
                 return Err(invalid(format!("{count} shards; a cluster has 1 to {SHARDS_MAX}")));
             }
@@ -263,7 +263,7 @@ pub fn layout(state: &MetaState, wish: Wish) -> Result<SetLayout, Refusal> {
             stay.extend(new.clone());
             then = spread(&then, &stay);
         }
-        Wish::Split(shard) => {
+        LayoutChange::Split(shard) => {
             known(shard)?;
             let own: Vec<usize> = (0..then.len()).filter(|slot| then[*slot] == shard).collect();
             if own.len() < 2 {
@@ -272,7 +272,7 @@ pub fn layout(state: &MetaState, wish: Wish) -> Result<SetLayout, Refusal> {
             new = next..next + 1;
             own[own.len().div_ceil(2)..].iter().for_each(|slot| then[*slot] = next);
         }
-        Wish::Merge { from, into } => {
+        LayoutChange::Merge { from, into } => {
             known(into)?;
             // One that was given up has no slots left to merge.
             if from == 0 || from > state.last_shard() {
@@ -283,14 +283,14 @@ pub fn layout(state: &MetaState, wish: Wish) -> Result<SetLayout, Refusal> {
             }
             then.iter_mut().filter(|shard| **shard == from).for_each(|shard| *shard = into);
         }
-        Wish::Move { first, last, to } => {
+        LayoutChange::Move { first, last, to } => {
             known(to)?;
             if first > last || last >= SLOTS {
                 return Err(invalid(format!("there are no slots {first} to {last}; they go from 0 to {}", SLOTS - 1)));
             }
             then[first as usize..=last as usize].fill(to);
         }
-        Wish::Stop => then = state.after_moves(),
+        LayoutChange::Stop => then = state.after_moves(),
     }
 
     // Shards that will be retired still count against the limit.
@@ -298,7 +298,7 @@ pub fn layout(state: &MetaState, wish: Wish) -> Result<SetLayout, Refusal> {
     if shards > SHARDS_MAX {
         return Err(Refusal::new(Reason::LimitReached, format!("{shards} shards; at most {SHARDS_MAX} are kept")));
     }
-    Ok(SetLayout { ranges: ranges(&then), shards: founded(state, new), wish: String::new() })
+    Ok(SetLayout { ranges: ranges(&then), shards: founded(state, new), change: String::new() })
 }
 
 /// New shards on the nodes that have the least to do.

@@ -1,4 +1,4 @@
-//! Layouts from their wish to the last slot that moved.
+//! Layouts from their request to the last slot that moved.
 
 use super::*;
 use crate::tables::command::JobRow;
@@ -25,8 +25,8 @@ fn apply(state: &mut MetaState, command: Command) -> Outcome {
     state.apply(&encode(command)).unwrap()
 }
 
-fn wish(state: &mut MetaState, wish: Wish) {
-    let layout = layout(state, wish).unwrap();
+fn change(state: &mut MetaState, change: LayoutChange) {
+    let layout = layout(state, change).unwrap();
     let outcome = apply(state, Command::SetLayout(layout));
     assert_eq!(outcome.refusal, 0, "{outcome:?}");
     settle_replicas(state);
@@ -38,7 +38,7 @@ fn sizes(state: &MetaState) -> BTreeMap<u32, usize> {
     sizes
 }
 
-/// Follows the wishes to their end; answers how many slots moved.
+/// Follows the changes to their end; answers how many slots moved.
 fn follow(state: &mut MetaState) -> usize {
     let mut moved = 0;
     loop {
@@ -69,10 +69,10 @@ fn follow(state: &mut MetaState) -> usize {
 #[test]
 fn a_move_that_is_not_wanted_any_more_does_not_begin() {
     let mut state = founded_with(2);
-    wish(&mut state, Wish::Scale(4));
+    change(&mut state, LayoutChange::Scale(4));
     let late = next_moves(&state);
     assert!(!late.is_empty());
-    wish(&mut state, Wish::Scale(2));
+    change(&mut state, LayoutChange::Scale(2));
     for start in late {
         assert_ne!(apply(&mut state, Command::StartMove(start)).refusal, 0);
     }
@@ -84,18 +84,18 @@ fn a_move_that_is_not_wanted_any_more_does_not_begin() {
 fn from_8_shards_to_32_and_back() {
     let mut state = founded_with(8);
     assert_eq!((next_moves(&state), next_retired(&state)), (Vec::new(), Vec::new()));
-    wish(&mut state, Wish::Scale(32));
+    change(&mut state, LayoutChange::Scale(32));
     assert_eq!(state.slots_to_move(), 3072);
     assert_eq!(follow(&mut state), 3072, "each shard keeps 128 of its 512, and nothing moves twice");
     assert_eq!((sizes(&state).len(), state.ranges().len()), (32, 32), "each shard has one range");
     assert!(sizes(&state).values().all(|slots| *slots == 128));
-    wish(&mut state, Wish::Scale(32));
+    change(&mut state, LayoutChange::Scale(32));
     assert_eq!(follow(&mut state), 0);
-    wish(&mut state, Wish::Scale(8));
+    change(&mut state, LayoutChange::Scale(8));
     assert_eq!(follow(&mut state), 3072);
     assert_eq!(sizes(&state), (1..=8).map(|shard| (shard, 512)).collect());
     assert_eq!(state.replicas().len(), 8, "shards without slots are given up");
-    wish(&mut state, Wish::Scale(9));
+    change(&mut state, LayoutChange::Scale(9));
     assert_eq!(state.replicas().last().unwrap().shard, 33, "an id is never used again");
     assert_eq!(follow(&mut state), 455);
     let mut counts: Vec<usize> = sizes(&state).into_values().collect();
@@ -106,29 +106,31 @@ fn from_8_shards_to_32_and_back() {
 #[test]
 fn shards_are_split_merged_and_slots_moved() {
     let mut state = founded_with(3);
-    wish(&mut state, Wish::Split(2));
+    change(&mut state, LayoutChange::Split(2));
     assert_eq!(follow(&mut state), 682);
     assert_eq!(sizes(&state), BTreeMap::from([(1, 1365), (2, 683), (3, 1366), (4, 682)]));
-    wish(&mut state, Wish::Merge { from: 4, into: 2 });
+    change(&mut state, LayoutChange::Merge { from: 4, into: 2 });
     follow(&mut state);
     assert_eq!(sizes(&state), BTreeMap::from([(1, 1365), (2, 1365), (3, 1366)]));
-    wish(&mut state, Wish::Move { first: 0, last: 9, to: 3 });
+    change(&mut state, LayoutChange::Move { first: 0, last: 9, to: 3 });
     assert_eq!(follow(&mut state), 10);
     assert_eq!(sizes(&state), BTreeMap::from([(1, 1355), (2, 1365), (3, 1376)]));
-    let refused = |wish| layout(&state, wish).unwrap_err().reason;
-    assert_eq!(refused(Wish::Scale(0)), Reason::InvalidValue);
-    assert_eq!(refused(Wish::Scale(257)), Reason::InvalidValue);
-    assert_eq!(refused(Wish::Split(4)), Reason::NotFound);
-    assert_eq!(refused(Wish::Merge { from: 1, into: 1 }), Reason::InvalidValue);
-    assert_eq!(refused(Wish::Move { first: 9, last: 4096, to: 1 }), Reason::InvalidValue);
-    assert_eq!(refused(Wish::Move { first: 9, last: 8, to: 1 }), Reason::InvalidValue);
+    let refused = |change| layout(&state, change).unwrap_err().reason;
+    assert_eq!(refused(LayoutChange::Scale(0)), Reason::InvalidValue);
+    assert_eq!(refused(LayoutChange::Scale(257)), Reason::InvalidValue);
+    assert_eq!(refused(LayoutChange::Split(4)), Reason::NotFound);
+    assert_eq!(refused(LayoutChange::Merge { from: 1, into: 1 }), Reason::InvalidValue);
+    assert_eq!(refused(LayoutChange::Move { first: 9, last: 4096, to: 1 }), Reason::InvalidValue);
+    assert_eq!(refused(LayoutChange::Move { first: 9, last: 8, to: 1 }), Reason::InvalidValue);
 }
 
 #[test]
-fn a_wish_that_is_sent_again_is_the_same_one() {
+fn a_change_that_is_sent_again_is_the_same_one() {
     let mut state = founded_with(2);
-    let split =
-        |state: &MetaState, id: &str| SetLayout { wish: id.to_owned(), ..layout(state, Wish::Split(1)).unwrap() };
+    let split = |state: &MetaState, id: &str| SetLayout {
+        change: id.to_owned(),
+        ..layout(state, LayoutChange::Split(1)).unwrap()
+    };
     let first = split(&state, "a");
     assert!(!apply(&mut state, Command::SetLayout(first.clone())).unchanged);
     let again = split(&state, "a");
@@ -138,8 +140,8 @@ fn a_wish_that_is_sent_again_is_the_same_one() {
     let other = split(&state, "b");
     assert!(!apply(&mut state, Command::SetLayout(other)).unchanged);
     assert_eq!(state.replicas().len(), 4);
-    for number in 0..WISHES_KEPT_MAX {
-        let stop = SetLayout { wish: number.to_string(), ..layout(&state, Wish::Stop).unwrap() };
+    for number in 0..CHANGES_KEPT_MAX {
+        let stop = SetLayout { change: number.to_string(), ..layout(&state, LayoutChange::Stop).unwrap() };
         apply(&mut state, Command::SetLayout(stop));
     }
     assert!(!state.has_heard("a") && !state.has_heard("b") && state.has_heard("63"));
@@ -148,19 +150,19 @@ fn a_wish_that_is_sent_again_is_the_same_one() {
 #[test]
 fn a_shard_that_was_merged_is_merged() {
     let mut state = founded_with(3);
-    wish(&mut state, Wish::Merge { from: 3, into: 2 });
+    change(&mut state, LayoutChange::Merge { from: 3, into: 2 });
     follow(&mut state);
     assert_eq!(state.replicas().len(), 2);
-    let again = layout(&state, Wish::Merge { from: 3, into: 2 }).unwrap();
+    let again = layout(&state, LayoutChange::Merge { from: 3, into: 2 }).unwrap();
     assert!(apply(&mut state, Command::SetLayout(again)).unchanged);
-    assert_eq!(layout(&state, Wish::Merge { from: 4, into: 2 }).unwrap_err().reason, Reason::NotFound);
-    assert_eq!(layout(&state, Wish::Merge { from: 0, into: 2 }).unwrap_err().reason, Reason::NotFound);
+    assert_eq!(layout(&state, LayoutChange::Merge { from: 4, into: 2 }).unwrap_err().reason, Reason::NotFound);
+    assert_eq!(layout(&state, LayoutChange::Merge { from: 0, into: 2 }).unwrap_err().reason, Reason::NotFound);
 }
 
 #[test]
 fn one_entry_decides() {
     let mut state = founded_with(2);
-    wish(&mut state, Wish::Move { first: 0, last: 0, to: 2 });
+    change(&mut state, LayoutChange::Move { first: 0, last: 0, to: 2 });
     let start = next_moves(&state).remove(0);
     assert_eq!(start, StartMove { first: 0, last: 0, from: 1, to: 2 });
 
@@ -189,7 +191,7 @@ fn one_entry_decides() {
     assert_eq!(apply(&mut state, open("j")).refusal, 0);
 
     // A cancelled move is tried again, one that cannot be waits for an operator.
-    wish(&mut state, Wish::Move { first: 0, last: 0, to: 1 });
+    change(&mut state, LayoutChange::Move { first: 0, last: 0, to: 1 });
     for (id, halt) in [(2, ""), (3, "shard 1 has another catalogue")] {
         let start = next_moves(&state).remove(0);
         apply(&mut state, Command::StartMove(start));
@@ -207,15 +209,15 @@ fn one_entry_decides() {
 }
 
 #[test]
-fn a_later_wish_holds_whatever_is_under_way() {
+fn a_later_change_holds_whatever_is_under_way() {
     let mut state = founded_with(2);
-    let there = |to| Wish::Move { first: 0, last: 0, to };
+    let there = |to| LayoutChange::Move { first: 0, last: 0, to };
     let decide = |id, commit| Command::Decide(Decide { id, commit, halt: String::new() });
-    wish(&mut state, there(2));
+    change(&mut state, there(2));
     let next = next_moves(&state).remove(0);
     apply(&mut state, Command::StartMove(next));
     // It is on its way, and is to come back.
-    wish(&mut state, there(1));
+    change(&mut state, there(1));
     apply(&mut state, decide(1, true));
     for shard in [1, 2] {
         apply(&mut state, Command::Settled(MoveSettled { id: 1, shard }));
@@ -223,11 +225,11 @@ fn a_later_wish_holds_whatever_is_under_way() {
     assert_eq!(follow(&mut state), 1);
     assert_eq!(owners(state.ranges())[0], 1);
     // What is being carried when an operator stops arrives, and stays.
-    wish(&mut state, Wish::Scale(1));
+    change(&mut state, LayoutChange::Scale(1));
     let next = next_moves(&state).remove(0);
     let count = (next.last - next.first + 1) as usize;
     apply(&mut state, Command::StartMove(next));
-    wish(&mut state, Wish::Stop);
+    change(&mut state, LayoutChange::Stop);
     apply(&mut state, decide(3, true));
     for shard in [1, 2] {
         apply(&mut state, Command::Settled(MoveSettled { id: 3, shard }));
@@ -238,7 +240,7 @@ fn a_later_wish_holds_whatever_is_under_way() {
 #[test]
 fn layouts_that_leave_slots_out_are_refused() {
     let mut state = founded_with(2);
-    let good = layout(&state, Wish::Scale(3)).unwrap();
+    let good = layout(&state, LayoutChange::Scale(3)).unwrap();
     let spoil = |change: fn(&mut SetLayout)| {
         let mut layout = good.clone();
         change(&mut layout);

@@ -55,6 +55,8 @@ enum Verb {
     /// Work on the data directory of a node that does not run: restore a backup, recover from a lost majority
     #[command(subcommand)]
     Node(NodeCommand),
+    /// Print the version of this program
+    Version,
     #[command(flatten)]
     Client(cli::Command),
 }
@@ -121,10 +123,22 @@ fn main() -> ExitCode {
         Verb::Serve(flags) => runtime.block_on(serve(flags)),
         Verb::Config(ConfigVerb::Show { serve, origin }) => show_config(serve, origin, &arguments.globals),
         Verb::Node(command) => command::run(command, &arguments.globals).into(),
+        Verb::Version => show_version(&arguments.globals),
         Verb::Client(command) => runtime.block_on(cli::run(command, &arguments.globals)).into(),
     };
     runtime.shutdown_timeout(Duration::from_millis(500));
     code
+}
+
+fn show_version(globals: &Globals) -> ExitCode {
+    let (out, version) = (Out::new(globals.output), env!("CARGO_PKG_VERSION"));
+    if out.is_json() {
+        out.json(&serde_json::json!({ "version": version }));
+    } else {
+        // A closed pipe is no failure.
+        let _ = writeln!(std::io::stdout(), "reckoner {version}");
+    }
+    ExitCode::SUCCESS
 }
 
 /// Logs to standard error, in colours where the command line would use them: on a terminal, and not if NO_COLOR is set.

@@ -34,7 +34,7 @@ pub struct MoveArguments {
     #[arg(long, value_name = "GROUP")]
     pub group: Option<GroupName>,
     /// Show what would move and change nothing; exit code 2 where something would
-    #[arg(long, group = "mode")]
+    #[arg(long, group = "mode", visible_alias = "dry-run")]
     pub plan: bool,
     /// Move it and wait until it is done
     #[arg(long, group = "mode")]

@@ -36,13 +36,13 @@ pub enum ClusterCommand {
         shards: u32,
     },
     /// The nodes: list, drain, remove, replace
-    #[command(subcommand)]
+    #[command(subcommand, alias = "node")]
     Nodes(NodesCommand),
     /// The shards: list, scale, split, merge, move slots
-    #[command(subcommand)]
+    #[command(subcommand, alias = "shard")]
     Shards(ShardsCommand),
     /// Who leads
-    #[command(subcommand)]
+    #[command(subcommand, alias = "leader")]
     Leaders(LeadersCommand),
     /// Copy the whole cluster, bills included, into a directory; 'node restore' makes a new cluster of it
     Backup(BackupArguments),

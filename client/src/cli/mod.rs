@@ -147,13 +147,13 @@ pub enum Command {
     #[command(subcommand)]
     Usage(usage::UsageCommand),
     /// Estimate, close, show and explain bills
-    #[command(subcommand)]
+    #[command(subcommand, alias = "bill")]
     Bills(bills::BillsCommand),
     /// Hierarchies and their accounts
-    #[command(subcommand)]
+    #[command(subcommand, alias = "account")]
     Accounts(accounts::AccountsCommand),
     /// Catalogues and their versions
-    #[command(subcommand)]
+    #[command(subcommand, alias = "catalogues")]
     Catalogue(catalogue::CatalogueCommand),
     /// The state of nodes and shards
     #[command(subcommand)]
@@ -258,6 +258,9 @@ mod tests {
             "reckoner accounts list",
             "reckoner accounts list --root acme",
             "reckoner accounts show acme",
+            "reckoner account show acme",
+            "reckoner cluster node undrain 2 --dry-run",
+            "reckoner cluster shard cancel --apply",
             "reckoner accounts move team-7 --to globex --at 2026-12-01 --plan",
             "reckoner catalogue list",
             "reckoner catalogue show aws-public",

@@ -23,7 +23,7 @@ pub enum NodesCommand {
     /// Move a node's replicas to the others; it serves until they are there, and may be removed then
     Drain(NodeArguments),
     /// Undo a drain: the node may hold replicas again
-    Restore(NodeArguments),
+    Undrain(NodeArguments),
     /// Strike a node off that is drained or lost; its id is never used again
     Remove(NodeArguments),
     /// Strike a lost node off, for which another one was started
@@ -58,7 +58,7 @@ pub struct ReplaceArguments {
 #[command(group = ArgGroup::new("mode").required(true))]
 pub struct ApplyMode {
     /// Tell what would move and what that risks; exit 2 where something would change
-    #[arg(long, group = "mode")]
+    #[arg(long, group = "mode", visible_alias = "dry-run")]
     pub plan: bool,
     /// Do it; safe to interrupt and to run again
     #[arg(long, group = "mode")]
@@ -101,7 +101,7 @@ pub async fn run(command: NodesCommand, globals: &Globals, out: &Out) -> Result<
     let (name, state, replacement, mode) = match command {
         NodesCommand::List => return list(globals, out).await,
         NodesCommand::Drain(named) => (named.name, "draining", String::new(), named.mode),
-        NodesCommand::Restore(named) => (named.name, "active", String::new(), named.mode),
+        NodesCommand::Undrain(named) => (named.name, "active", String::new(), named.mode),
         NodesCommand::Remove(named) => (named.name, "removed", String::new(), named.mode),
         NodesCommand::Replace(replaced) => (replaced.name, "removed", replaced.with, replaced.mode),
     };

@@ -32,7 +32,7 @@ pub enum ShardsCommand {
     /// Give slots to a shard
     Move(MoveSlots),
     /// Leave slots where they are; those that are being carried arrive
-    Stop(ApplyMode),
+    Cancel(ApplyMode),
     /// Compare the replicas of shards: all are to be the same, byte for byte
     Check(CheckShards),
 }
@@ -110,7 +110,7 @@ pub async fn run(command: ShardsCommand, globals: &Globals, out: &Out) -> Result
             let (first, last) = own.slots.or(of_root.map(|slot| (slot, slot))).unwrap_or_default();
             (Change::Move(proto::MoveSlots { first, last, to: own.to }), own.mode)
         }
-        ShardsCommand::Stop(mode) => (Change::Stop(proto::StopMoves {}), mode),
+        ShardsCommand::Cancel(mode) => (Change::Stop(proto::StopMoves {}), mode),
     };
     let client = globals.connect().await?;
     let reply =

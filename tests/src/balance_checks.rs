@@ -37,7 +37,7 @@ fn posted<'a>(bodies: impl IntoIterator<Item = &'a BillBody>) -> BTreeMap<Balanc
 /// A fold finds the same whether the cycles before its own are stored or not.
 fn check_storing(whole: &Cycles) {
     let terms = |cycles: &Cycles, cycle| -> Vec<_> {
-        let terms = cycles.billed_terms(cycle, [0; 32]).into_iter();
+        let terms = cycles.billed_terms(cycle).into_iter();
         terms.map(|own| (own.first, own.inputs.clone(), own.brought)).collect()
     };
     let mut stored = whole.clone();
@@ -109,7 +109,15 @@ impl Pair {
             let put_in = own.next().map_or_else(|| whole(0), |clause| number(&clause["amount"], "0"));
             let money = |amount: i128| exact(&Money(amount).to_string());
             let (now, earlier) = (money(all[key].0), money(all[key].0 - change.0));
-            let most = put_in.max(earlier);
+
+            // Later cycles may have drawn of a top-up.
+            let later = self.ledger.roots[root]
+                .contracts
+                .iter()
+                .filter(|(from, _)| *from > cycle && cycle_id(cycle) < cycles.open);
+            let later = later.flat_map(|(_, contract)| list(contract, "clauses"));
+            let later = later.filter(|own| own["id"] == *key.of && own["mechanism"] == *mechanism);
+            let most = later.map(|own| number(&own["amount"], "0")).fold(put_in.max(earlier), Ord::max);
             let is_there = now >= whole(0) && now <= most;
             assert!(is_there, "{} of {} is drawn of {key} by {root} for {name}", text(&now), text(&most));
         }

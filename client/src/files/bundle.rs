@@ -59,7 +59,7 @@ pub struct Bundle {
     /// What bills of later cycles drew of them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub drawn_later: BTreeMap<BalanceKey, Money>,
-    /// What those were billed by, where it is not the same.
+    /// The price lists of the other cycles that climbed ladders of a year.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub year_terms: Vec<BundledTerms>,
     /// What all payers used, for their usage may climb the same ladders; to be read by people.

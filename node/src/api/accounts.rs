@@ -20,6 +20,7 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::cycle::{CarryForward, post};
 use reckoner_shard::billing::year_terms::BilledTerms;
 use reckoner_shard::contract::balance::BalanceKey;
+use reckoner_shard::machine::fold_source::ExpectedPostings;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::{CatalogueVersion, ContractVersion};
 use reckoner_shard::placement::slot_of;
@@ -135,11 +136,8 @@ impl AccountsService {
         let cycles = read.view.cycles(&root)?;
         let then = cycle.map(|cycle| (cycle, cycles.as_billed(cycle)));
         let mut balances = then.as_ref().map(|(cycle, then)| then.balances_before(*cycle)).unwrap_or_default();
-        if let Some(cycle) = cycle {
-            let expected = billing::expected(&self.0, &read.view, &root, cycle).await?;
-            expected.iter().for_each(|(_, own)| post(&mut balances, &own.balance, own.amount));
-        }
-        let drawn_later = then.as_ref().map(|(cycle, then)| then.drawn_later(*cycle)).unwrap_or_default();
+        let drawn_later = then.as_ref().map(|(cycle, then)| read.view.drawn_later(&root, then, *cycle));
+        let drawn_later = drawn_later.transpose()?.unwrap_or_default();
         let balances_out = |balances: &BTreeMap<BalanceKey, Money>| {
             balances
                 .iter()
@@ -152,12 +150,24 @@ impl AccountsService {
             hash: hash.to_vec().into(),
         };
         let mut year_terms = Vec::new();
-        if let (Some((cycle, then)), Some(own)) = (&then, &catalogue) {
-            for BilledTerms { first, inputs, brought } in then.billed_terms(*cycle, own.hash) {
+        if let Some((cycle, then)) = &then {
+            for BilledTerms { first, inputs, brought } in then.billed_terms(*cycle) {
                 year_terms.push(YearTerms {
                     catalogue: Some(catalogue_out(inputs.catalogue_version, inputs.catalogue_hash)),
                     brought: balances_out(&brought),
                     first: first.to_string(),
+                });
+            }
+        }
+
+        // An estimate counts on the bills that come before it.
+        if let Some(cycle) = cycle.filter(|cycle| *cycle >= cycles.open) {
+            for ExpectedPostings { version, terms } in billing::expected(&self.0, &read.view, &root, cycle).await? {
+                terms.brought.iter().for_each(|(balance, amount)| post(&mut balances, balance, *amount));
+                year_terms.push(YearTerms {
+                    catalogue: Some(catalogue_out(version, terms.catalogue.hash)),
+                    brought: balances_out(&terms.brought),
+                    first: terms.first.to_string(),
                 });
             }
         }

@@ -12,12 +12,13 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::{BillBody, postings};
 use reckoner_shard::billing::codec;
-use reckoner_shard::billing::cycle::{Cycles, Late, Posting};
+use reckoner_shard::billing::cycle::{Cycles, Late, post};
 use reckoner_shard::billing::kind::{Cause, Kind};
 use reckoner_shard::billing::refund::refund;
+use reckoner_shard::billing::year_terms::YearTerms;
 use reckoner_shard::machine::billing_runs::KnownUsage;
 use reckoner_shard::machine::contents::ContentId;
-use reckoner_shard::machine::fold_source::{FoldSource, NoSource};
+use reckoner_shard::machine::fold_source::{ExpectedPostings, FoldSource, NoSource};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 
@@ -128,8 +129,8 @@ pub async fn expected(
     view: &Arc<View>,
     root: &AccountId,
     cycle: CycleId,
-) -> Result<Vec<(CycleId, Posting)>, Refusal> {
-    let mut expected = Vec::new();
+) -> Result<Vec<ExpectedPostings>, Refusal> {
+    let mut expected: Vec<ExpectedPostings> = Vec::new();
     let mut queue = VecDeque::from(to_come(&*view.cycles(root)?, cycle));
     let oldest = queue.iter().min().copied().unwrap_or(CycleId::LAST);
     let view = &history::recalled(resources, view, root, |carried| carried.until > oldest).await?;
@@ -139,8 +140,9 @@ pub async fn expected(
             continue;
         }
         // A cycle that comes twice is folded anew as a whole.
-        expected.retain(|(own, _)| *own != earlier);
+        expected.retain(|own| own.terms.first != earlier);
         source.fold.expect(&expected);
+        let (version, catalogue) = (source.fold.version.version, source.fold.catalogue.clone());
         let bills = workers::run(resources.workers.as_ref(), move || source.estimates()).await;
         let bills = bills.map_err(|lost| lost.to_string()).and_then(|bills| bills);
         let bills = bills.map_err(|why| Refusal::new(Reason::InvalidDocument, why))?;
@@ -151,9 +153,11 @@ pub async fn expected(
             queue.retain(|own| *own != dependent);
             queue.push_front(dependent);
         }
-        expected.extend(postings.into_iter().map(|own| (earlier, own)));
+        let mut terms = YearTerms { first: earlier, catalogue, brought: Default::default() };
+        postings.iter().for_each(|own| post(&mut terms.brought, &own.balance, own.amount));
+        expected.push(ExpectedPostings { version, terms });
     }
-    expected.retain(|(own, _)| *own != cycle);
+    expected.retain(|own| own.terms.first != cycle);
     Ok(expected)
 }
 

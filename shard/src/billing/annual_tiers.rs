@@ -10,6 +10,7 @@ use super::input::{FoldError, FoldInput};
 use super::rating_input::IdleSeries;
 use super::returned::TakenBack;
 use super::usage_stage::{ChargeReason, Draw, Members, UsageStage, sum};
+use super::year_cost::YearCost;
 use super::year_ladders::{YearLadders, year_of_fold};
 use super::year_returns::BilledToOthers;
 use crate::base::id::{AccountId, PriceId};
@@ -18,9 +19,8 @@ use crate::base::time::{CycleId, Period, Timestamp};
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::year::{PoolYear, pool_balance};
 use crate::pricing::catalogue::{Price, PriceIndex};
-use crate::pricing::document::{Model, PoolPeriod};
+use crate::pricing::document::PoolPeriod;
 use crate::pricing::pool::SplitKey;
-use crate::pricing::rate::Ladder;
 
 /// Whose pool of a price's is meant: a payer's, or that of all together.
 fn owner<'p>(price: &Price, payer: &'p AccountId) -> Option<&'p AccountId> {
@@ -82,95 +82,10 @@ impl YearPool<'_> {
         BalanceKey { period, ..self.balance(BalanceKind::PoolShortfall) }
     }
 
-    fn has_bounds(&self) -> bool {
-        !self.price.minimum.is_zero() || self.price.maximum.is_some()
-    }
-
-    /// Where the year stands, and where it will once the cycle brings `used` units in all. `None` on overflow.
-    fn totals(&self, ladders: &YearLadders<'_>, used: i128) -> Option<(YearTotal, YearTotal)> {
-        let (units, free) = (self.balance(BalanceKind::PoolUnits), self.balance(BalanceKind::PoolFree));
-        let cost = self.balance(BalanceKind::PoolCost);
-        let own = ladders.of_cycle(&units).checked_add(ladders.of_cycle(&free))?;
-        let later = ladders.later_prices(&self.price.id, [&units, &free]);
-        let earlier = ladders.earlier_prices(&self.price.id, &units);
-        let is_same = |(price, _): &(&Price, i128)| {
-            price.ladder == self.price.ladder && price.free_units == self.price.free_units
-        };
-        let prices = || std::iter::once(self.price).chain(earlier.iter().chain(&later).map(|(price, _)| *price));
-        let is_volume = prices().all(|price| price.ladder.model == Model::Volume);
-        let is_mixed = is_volume && prices().any(|price| price.ladder != self.price.ladder);
-        if later.iter().all(is_same) && !is_mixed {
-            let now =
-                YearTotal { free: ladders.height(&free), paid: ladders.height(&units), cost: ladders.height(&cost) };
-            return Some((now, now.with(self.price, used.checked_sub(own)?)?));
-        }
-
-        // Where prices changed since it matters which months come after this one, and what of the ladder they had.
-        let before = |balance: &BalanceKey| ladders.before_cycle(balance).0;
-        let before = YearTotal { free: before(&free), paid: before(&units), cost: before(&cost) };
-        let all = |used: i128| {
-            let (mut total, mut paid) = (before, earlier.clone());
-            for (price, used) in std::iter::once((self.price, used)).chain(later.iter().copied()) {
-                let next = total.with(price, used)?;
-                paid.push((price, next.paid - total.paid));
-                total = next;
-            }
-            // All months are at the tier that the year has reached, each at the rates of its own list.
-            if is_mixed {
-                total.cost = volume_cost(&paid, total.paid)?;
-            }
-            Some(total)
-        };
-        Some((all(own)?, all(used)?))
-    }
-
-    /// What is charged for a cycle that comes to `charge` in all, and for the year, under the maximum of the price.
-    /// What is new is charged until the year has come to it; what is taken back was beyond it as long as anything was.
-    fn held(&self, ladders: &YearLadders<'_>, charge: i128) -> (i128, i128) {
-        let (whole, held) = (self.balance(BalanceKind::PoolCharge), self.balance(BalanceKind::PoolHeld));
-        let (new, so_far) = (charge - ladders.of_cycle(&whole), ladders.height(&held));
-        let year = match new {
-            0.. => self.price.maximum.map_or(so_far + new, |most| (so_far + new).min(most.0.max(so_far))),
-            _ => so_far.min(ladders.height(&whole) + new),
-        };
-        (ladders.of_cycle(&held) + year - so_far, year)
-    }
-}
-
-/// What units cost that were paid under several volume prices, at the tier that all of them reach. `None` on overflow.
-fn volume_cost(paid: &[(&Price, i128)], whole: i128) -> Option<i128> {
-    let mut by_ladder: Vec<(&Ladder, i128)> = Vec::new();
-    for (price, units) in paid {
-        match by_ladder.iter_mut().find(|(ladder, _)| **ladder == price.ladder) {
-            Some((_, sum)) => *sum = sum.checked_add(*units)?,
-            None => by_ladder.push((&price.ladder, *units)),
-        }
-    }
-    by_ladder.retain(|(_, units)| *units != 0 && whole > 0);
-    by_ladder.iter().try_fold(0i128, |sum, (ladder, units)| sum.checked_add(ladder.cost_at(*units, whole)?))
-}
-
-/// What the bills of a year have come to.
-#[derive(Clone, Copy)]
-struct YearTotal {
-    /// Units that were free, and units that climbed the ladder.
-    free: i128,
-    paid: i128,
-    /// What the ladder charged for them, by whatever price lists.
-    cost: i128,
-}
-
-impl YearTotal {
-    /// The same once a month more used some units under a price, or gave some back. `None` on overflow.
-    fn with(self, price: &Price, used: i128) -> Option<YearTotal> {
-        // What is new is free as long as the year has free units; what is taken back was paid as long as anything was.
-        let free = match used {
-            0.. => used.min((price.free_units.0 - self.free).max(0)),
-            _ => (used + self.paid.max(0)).min(0),
-        };
-        let (from, to) = (self.paid, self.paid.checked_add(used - free)?);
-        let Money(cost) = price.ladder.cost_after(Money(self.cost), (from, to))?;
-        Some(YearTotal { free: self.free.checked_add(free)?, paid: to, cost })
+    /// What the year costs where the cycle has `used` units in all. `None` on overflow.
+    fn cost(&self, ladders: &YearLadders<'_>, used: i128) -> Option<YearCost> {
+        let counted = [BalanceKind::PoolUnits, BalanceKind::PoolFree].map(|kind| self.balance(kind));
+        YearCost::of(&ladders.months(self.price, &counted, used)?)
     }
 }
 
@@ -199,8 +114,8 @@ impl<'a> UsageStage<'a> {
         let used = sum(&came).ok_or_else(overflow)?;
 
         let (paid, free) = (year.balance(BalanceKind::PoolUnits), year.balance(BalanceKind::PoolFree));
-        let (from, to) = year.totals(&ladders, used).ok_or_else(overflow)?;
-        let free_units = ladders.of_cycle(&free) + to.free - from.free;
+        let of_year = year.cost(&ladders, used).ok_or_else(overflow)?;
+        let free_units = of_year.free - ladders.of_others(&free);
 
         // The cycle may have more free units than it used, or fewer than none, where others used what it gave back.
         let shown = free_units.min(used).max(0);
@@ -209,7 +124,7 @@ impl<'a> UsageStage<'a> {
         let shares = self.bearers(members);
         let span = ladders.span(&paid, used - free_units);
         let slices = price.ladder.cut_span(&span, Quantity(used - shown)).ok_or_else(overflow)?;
-        let cost = ladders.of_cycle(&year.balance(BalanceKind::PoolCost)).checked_add(to.cost - from.cost);
+        let cost = of_year.cost.checked_sub(ladders.of_others(&year.balance(BalanceKind::PoolCost)));
         let cost = Money(cost.ok_or_else(overflow)?);
         // What the year comes to otherwise than the slices say.
         let rest = slices.iter().try_fold(cost, |rest, slice| rest.checked_sub(slice.amount)).ok_or_else(overflow)?;
@@ -219,14 +134,12 @@ impl<'a> UsageStage<'a> {
         self.share(price, PricePart::YearToDate, rest.0.max(0), pool, &shares);
         self.per_record(price, pool, members, None).ok_or_else(overflow)?;
 
-        if year.has_bounds() || rest < Money::ZERO {
-            let less = Money((-rest.0).max(0));
-            let (held, others) = self.hold_year(year, pool, first, &shares, less)?;
-            // While a cycle goes on no minimum is due, nor does what it was charged come back.
-            if year.has_bounds() && !self.context.interim {
-                let is_used = ladders.of_others(&paid) + ladders.of_others(&free) + used > 0;
-                self.settle_minimum(year, pool, &shares, is_used.then_some(held), others);
-            }
+        let less = Money((-rest.0).max(0));
+        let (held, others) = self.hold_year(year, &of_year, pool, first, &shares, less)?;
+        // While a cycle goes on no minimum is due, nor does what it was charged come back.
+        if !self.context.interim {
+            let is_used = ladders.of_others(&paid) + ladders.of_others(&free) + used > 0;
+            self.settle_minimum(year, pool, &shares, is_used.then_some(held), others);
         }
         self.carry(&year.balance(BalanceKind::PoolUnits), used - free_units, &shares);
         self.carry(&year.balance(BalanceKind::PoolFree), free_units, &shares);
@@ -247,6 +160,7 @@ impl<'a> UsageStage<'a> {
     fn hold_year(
         &mut self,
         year: &YearPool<'a>,
+        of_year: &YearCost,
         pool: Option<u32>,
         first: usize,
         shares: &Shares,
@@ -257,11 +171,14 @@ impl<'a> UsageStage<'a> {
         let here = self.charge_of(first).ok_or_else(overflow)?;
         let exact = here.checked_sub(less).ok_or_else(overflow)?;
         let charge = self.catalogue.rounding.of_line(exact).ok_or_else(overflow)?.0;
-        let (held, held_of_year) = year.held(&ladders, charge);
+        let whole = ladders.of_others(&year.balance(BalanceKind::PoolCharge)).checked_add(charge);
+        let held_of_year = whole.and_then(|whole| of_year.held(whole, price.maximum, &self.catalogue.rounding));
+        let held_of_year = held_of_year.ok_or_else(overflow)?;
+        let held = held_of_year - ladders.of_others(&year.balance(BalanceKind::PoolHeld));
         let passed = price.maximum.filter(|_| held != charge);
 
         // What others were charged comes back as they paid it; the rest is this cycle's own.
-        let due = if passed.is_some() { held } else { exact.0 };
+        let due = if held != charge { held } else { exact.0 };
         let mut others = BilledToOthers(ladders.billed_to_others(&price.id, &year.year, year.owner));
         let back = (here.0 - due).clamp(0, less.0);
         let back = self.take_back(others.take(back, self.context.cycle, (price, PricePart::YearToDate)));
@@ -273,10 +190,10 @@ impl<'a> UsageStage<'a> {
             Some(most) => self.share(price, PricePart::Maximum { most }, rest, pool, shares),
             None => self.share(price, PricePart::YearToDate, rest, pool, shares),
         }
-        if year.has_bounds() {
-            self.carry(&year.balance(BalanceKind::PoolCharge), charge, shares);
-            self.carry(&year.balance(BalanceKind::PoolHeld), held, shares);
-        }
+
+        // A later price list of the year may bring a minimum or a maximum.
+        self.carry(&year.balance(BalanceKind::PoolCharge), charge, shares);
+        self.carry(&year.balance(BalanceKind::PoolHeld), held, shares);
         Ok((held_of_year, others))
     }
 

@@ -43,6 +43,7 @@ pub mod unbillable;
 pub mod usage_stage;
 pub mod view;
 mod wire;
+mod year_cost;
 pub mod year_ladders;
 mod year_returns;
 pub mod year_terms;

@@ -114,7 +114,8 @@ impl<'a> Terms<'a> {
             let places = self.owing(drafts, &group, |draft| self.usage_items(clause, draft));
             let nets = places.iter().map(|(draft, item)| drafts[*draft].net[*item]);
             let total = checked_sum(nets).ok_or_else(overflow)?;
-            let left = if fixed.lasting { self.left_of(&balance, fixed.amount, drafts) } else { Some(fixed.amount) };
+            let whole = self.topped_up(&balance, fixed.amount);
+            let left = if fixed.lasting { self.left_of(&balance, whole, drafts) } else { Some(fixed.amount) };
             let left = left.ok_or_else(overflow)?;
             let off = if fixed.lasting { self.round_down(left) } else { self.round_off(left).ok_or_else(overflow)? };
             let off = off.min(total);
@@ -129,6 +130,12 @@ impl<'a> Terms<'a> {
         Ok(())
     }
 
+    /// A balance's amount, with what later cycles drew of a top-up: that takes nothing from what this cycle had left.
+    fn topped_up(&self, balance: &BalanceKey, amount: Money) -> Money {
+        let top_up = self.used_later(&balance.later_amount()).0.saturating_sub(amount.0);
+        Money(amount.0 + top_up.min(self.used_later(balance).0).max(0))
+    }
+
     /// Uses a credit up charge by charge.
     pub(super) fn credit(
         &self,
@@ -139,10 +146,11 @@ impl<'a> Terms<'a> {
         let overflow = || overflow(clause);
         let balance = BalanceKey::new(BalanceKind::Credit, clause.id.as_str());
         let before = self.used_of(&balance);
-        let left = self.left_of(&balance, credit.amount, drafts).ok_or_else(overflow)?;
+        let whole = self.topped_up(&balance, credit.amount);
+        let left = self.left_of(&balance, whole, drafts).ok_or_else(overflow)?;
         let mut left = self.round_down(left);
         if left <= Money::ZERO {
-            return self.charge_missing(clause, (&balance, credit.amount), credit.owner.as_ref(), drafts);
+            return self.charge_missing(clause, (&balance, whole), credit.owner.as_ref(), drafts);
         }
 
         // The credit pays only its owner's bill and, unless it is shared, only its owner's charges.
@@ -183,7 +191,7 @@ impl<'a> Terms<'a> {
         }
         lines.sort_by_key(|(place, _)| *place);
         add_in_order(clause, lines, drafts)?;
-        self.charge_missing(clause, (&balance, credit.amount), credit.owner.as_ref(), drafts)
+        self.charge_missing(clause, (&balance, whole), credit.owner.as_ref(), drafts)
     }
 
     /// Charges its owner what is missing in a balance of a whole amount: a fee that ended gave back to it what it had
@@ -234,7 +242,8 @@ impl<'a> Terms<'a> {
         let posted = self.posted_to(&purchase.refunded()).zip(self.posted_to(&purchase.refunded_use())).zip(used);
         let ((refunded, used_then), used) = posted.ok_or_else(overflow)?;
         let came_back = used_then.checked_sub(used.max(Money::ZERO)).ok_or_else(overflow)?.max(Money::ZERO);
-        let bought = prepayment.amount.checked_sub(refunded).and_then(|bought| bought.checked_sub(came_back));
+        let whole = self.topped_up(&balance, prepayment.amount);
+        let bought = whole.checked_sub(refunded).and_then(|bought| bought.checked_sub(came_back));
         let bought = bought.ok_or_else(overflow)?;
         let buyer = prepayment.purchase.as_ref().and_then(|purchase| purchase.payer.as_ref());
         let left = self.round_down(self.left_of(&balance, bought, drafts).ok_or_else(overflow)?);

@@ -8,7 +8,7 @@ use super::input::FoldInput;
 use super::year_terms::YearTerms;
 use crate::base::id::{AccountId, PriceId};
 use crate::base::ladder_span::LadderSpan;
-use crate::base::money::Money;
+use crate::base::money::{Money, checked_sum};
 use crate::base::time::CycleId;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::year::{PoolYear, billed_balance, ends_year, year_of};
@@ -107,30 +107,23 @@ impl<'a> YearLadders<'a> {
         self.of_others(balance).saturating_add(self.of_cycle(balance))
     }
 
-    fn later_terms(&self) -> impl Iterator<Item = &'a YearTerms> {
-        let cycle = self.cycle;
-        self.year_terms.iter().filter(move |terms| terms.first > cycle)
-    }
+    /// The prices of the year's months, oldest first, each with the units that it brought to the `counted` balances.
+    /// The cycle itself has `used` units at its `own` price. `None` on overflow.
+    pub fn months(&self, own: &'a Price, counted: &[BalanceKey], used: i128) -> Option<Vec<(&'a Price, i128)>> {
+        let mut months = Vec::new();
+        for terms in self.year_terms {
+            let brought = counted.iter().filter_map(|key| terms.brought.get(key).copied());
+            let brought = checked_sum(brought)?.0;
+            let price = terms.catalogue.prices().iter().find(|price| price.id == own.id);
+            months.extend(price.map(|price| (terms.first, price, brought)));
+        }
 
-    /// The prices of earlier cycles' bills, where documents changed within the year, with the units that these brought
-    /// to a balance.
-    pub fn earlier_prices(&self, price: &PriceId, units: &BalanceKey) -> Vec<(&'a Price, i128)> {
-        let earlier = self.year_terms.iter().filter(|terms| terms.first < self.cycle);
-        let prices = earlier.filter_map(|terms| {
-            let price = terms.catalogue.prices().iter().find(|own| own.id == *price)?;
-            Some((price, terms.brought.get(units)?.0))
-        });
-        prices.collect()
-    }
-
-    /// The prices of later cycles' bills, where a price list changed since, with what those brought to some balances.
-    pub fn later_prices(&self, price: &PriceId, of: [&BalanceKey; 2]) -> Vec<(&'a Price, i128)> {
-        let prices = self.later_terms().filter_map(|terms| {
-            let brought = of.iter().filter_map(|key| terms.brought.get(key)).map(|own| own.0);
-            let price = terms.catalogue.prices().iter().find(|own| own.id == *price)?;
-            Some((price, brought.fold(0, i128::saturating_add)))
-        });
-        prices.filter(|(_, brought)| *brought != 0).collect()
+        // A fold without history may only be told how far the year has come; that counts at its own price.
+        let whole = counted.iter().try_fold(used, |sum, key| sum.checked_add(self.of_others(key)))?;
+        let rest = months.iter().try_fold(whole, |rest, (.., brought)| rest.checked_sub(*brought))?;
+        months.push((self.cycle, own, rest));
+        months.sort_by_key(|(first, ..)| *first);
+        Some(months.into_iter().map(|(_, price, units)| (price, units)).collect())
     }
 
     /// What a cycle that brings `whole` in all covers: what its earlier bills did, and what is new from where the year

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::cycle::{Cycles, Inputs, Posting, post};
-use crate::base::hash::Hash;
 use crate::base::money::Money;
 use crate::base::time::CycleId;
 use crate::contract::balance::{BalanceKey, BalanceKind};
@@ -32,8 +31,8 @@ pub struct BilledTerms<'a> {
 
 impl Cycles {
     /// What the cycles within a year of one were billed by, oldest first, and what they brought to ladders that may go
-    /// on over it. Nothing where all of them had the same price list as this one, given by its hash.
-    pub fn billed_terms(&self, cycle: CycleId, own: Hash) -> Vec<BilledTerms<'_>> {
+    /// on over it.
+    pub fn billed_terms(&self, cycle: CycleId) -> Vec<BilledTerms<'_>> {
         let mut all: Vec<BilledTerms<'_>> = Vec::new();
         let (at, within) = (cycle.ordinal(), YEAR - 1);
         let others = (at.saturating_sub(within)..=at + within).filter_map(CycleId::from_ordinal);
@@ -49,9 +48,6 @@ impl Cycles {
             if let Some(terms) = all.last_mut() {
                 brought.into_iter().for_each(|own| post(&mut terms.brought, &own.balance, own.amount));
             }
-        }
-        if all.iter().all(|terms| terms.inputs.catalogue_hash == own) {
-            all.clear();
         }
         all
     }

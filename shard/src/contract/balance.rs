@@ -79,6 +79,9 @@ pub enum BalanceKind {
     ExchangeRate,
     /// What a clause counted of a fee in advance or a pool of a contract year. It names the charge and a [`Tally`].
     Tally,
+    /// The whole amount of a credit, a prepayment or a discount when later cycles last drew of it. It names that
+    /// balance. No bill posts it: a correction is told it beside what they drew.
+    LaterAmount,
 }
 
 /// What a clause of a contract year counts of a charge. Where a share of the charge comes back, that share of the tally
@@ -91,7 +94,7 @@ pub struct Tally {
 }
 
 /// The names in files and on the wire.
-const KINDS: [(BalanceKind, &str); 32] = [
+const KINDS: [(BalanceKind, &str); 33] = [
     (BalanceKind::Credit, "credit"),
     (BalanceKind::Discount, "discount"),
     (BalanceKind::Prepayment, "prepayment"),
@@ -124,6 +127,7 @@ const KINDS: [(BalanceKind, &str); 32] = [
     (BalanceKind::TaxShare, "tax_share"),
     (BalanceKind::ExchangeRate, "exchange_rate"),
     (BalanceKind::Tally, "tally"),
+    (BalanceKind::LaterAmount, "later_amount"),
 ];
 
 /// What was paid for something of which a part may come back, in money, by a credit and by a prepayment: for a fee in
@@ -160,6 +164,16 @@ impl BalanceKey {
     /// The same of one payer alone, or of all together.
     pub fn of_payer(self, payer: Option<&AccountId>) -> BalanceKey {
         BalanceKey { payer: payer.cloned(), ..self }
+    }
+
+    /// The name of this balance's [`BalanceKind::LaterAmount`].
+    pub fn later_amount(&self) -> BalanceKey {
+        let (_, kind) = KINDS[self.kind as usize];
+        BalanceKey {
+            kind: BalanceKind::LaterAmount,
+            of: format!("{kind}/{}", escaped(&self.of)).into(),
+            ..self.clone()
+        }
     }
 
     /// Whether no cycle from `open` on looks at it.

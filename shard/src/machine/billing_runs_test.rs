@@ -124,7 +124,9 @@ fn a_pool_of_a_year_goes_on_through_interim_bills_corrections_and_restores() {
     let units = |store: &mut TestBillStore| store.shard.state.view().cycles(&account("acme")).unwrap().balances.clone();
     let name: BalanceKey = "pool_units/year/2024-09-01..2025-09-01/acme".parse().unwrap();
     let cost: BalanceKey = "pool_cost/year/2024-09-01..2025-09-01/acme".parse().unwrap();
-    let expected = [(name.clone(), "1200"), (cost, "110")].map(|(key, amount)| (key, amount.parse().unwrap()));
+    let charge: BalanceKey = "pool_charge/year/2024-09-01..2025-09-01/acme".parse().unwrap();
+    let expected =
+        [(name.clone(), "1200"), (charge, "110"), (cost, "110")].map(|(key, amount)| (key, amount.parse().unwrap()));
     let climbed = units(&mut store).into_iter().filter(|(key, _)| key.is_ladder());
     assert_eq!(climbed.collect::<Vec<_>>(), expected);
     assert_eq!(store.push("2024-09", 40), "1 late");
@@ -391,7 +393,8 @@ fn a_correction_takes_nothing_back_that_was_drawn() {
         store.shard.ok(agreed("2024-10", &with("2")));
         store.push("2024-10", 100);
         assert_eq!(store.close("2024-10"), money(&["0"]));
-        store.push("2024-09", 1);
+        // September still finds the 0.20 that it had left.
+        store.push("2024-09", 21);
         assert_eq!(store.start_run("2024-09"), money(&["0.01"]), "{of}");
     }
 }

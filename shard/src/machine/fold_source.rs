@@ -11,7 +11,7 @@ use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::bill::BillBody;
 use crate::billing::choose::purchases;
-use crate::billing::cycle::{BillHash, Posting, post};
+use crate::billing::cycle::{BillHash, post};
 use crate::billing::difference::{after, further};
 use crate::billing::fold::fold;
 use crate::billing::input::{Counter, FoldError, FoldInput};
@@ -53,7 +53,7 @@ pub struct FoldSource {
     pub balances: BTreeMap<BalanceKey, Money>,
     /// What bills of later cycles drew of them.
     pub drawn_later: BTreeMap<BalanceKey, Money>,
-    /// The price lists of those bills, where they are not all the cycle's own.
+    /// The price lists of the other cycles that climbed ladders of a year.
     pub year_terms: Vec<YearTerms>,
     /// The bills that the cycle has so far, oldest first, then its refunds: what is billed is the difference to them.
     pub earlier: Vec<BillHash>,
@@ -110,11 +110,12 @@ impl FoldSource {
             || prices.any(|price| price.period == PoolPeriod::ContractYear)
     }
 
-    /// Adds what bills that are made before these will post, each with the cycle that it is of.
-    pub fn expect(&mut self, postings: &[(CycleId, Posting)]) {
-        for (cycle, own) in postings {
-            let balances = if *cycle < self.cycle { &mut self.balances } else { &mut self.drawn_later };
-            post(balances, &own.balance, own.amount);
+    /// Adds what bills that are made before these will post.
+    pub fn expect(&mut self, expected: &[ExpectedPostings]) {
+        for ExpectedPostings { terms, .. } in expected {
+            let balances = if terms.first < self.cycle { &mut self.balances } else { &mut self.drawn_later };
+            terms.brought.iter().for_each(|(balance, amount)| post(balances, balance, *amount));
+            self.year_terms.push(terms.clone());
         }
     }
 
@@ -134,6 +135,15 @@ impl FoldSource {
         bodies.iter_mut().for_each(|body| body.machine = self.machine);
         Ok(bodies)
     }
+}
+
+/// What the coming bills of another cycle will post.
+#[derive(Clone, Debug)]
+pub struct ExpectedPostings {
+    /// Of the price list.
+    pub version: u64,
+    /// The cycle, its price list, and all postings.
+    pub terms: YearTerms,
 }
 
 /// The contract version of a fold.

@@ -21,6 +21,7 @@ pub mod hierarchies;
 pub mod history;
 mod id_memory;
 pub mod ingest;
+mod later_draws;
 pub mod level_outbox;
 mod level_transfer;
 pub mod limits;

@@ -14,11 +14,13 @@ use super::state::{
 use crate::account::tree::Hierarchy;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, MeterId, ProducerId, ShardId, Slot};
+use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::cycle::{BillingRun, Cycles, Inputs, Status};
 use crate::billing::kind::Kind;
 use crate::billing::year_terms::{BilledTerms, YearTerms};
+use crate::contract::balance::BalanceKey;
 use crate::contract::document::ContractDocument;
 use crate::contract::terms::Contract;
 use crate::placement::slot_of;
@@ -350,12 +352,11 @@ impl View {
         let billed = row.cycles.bills_of(cycle).chain(row.cycles.refunds_of(cycle));
 
         // Yearly tiers also need the terms that other cycles were billed under.
-        let year_terms =
-            row.cycles.billed_terms(cycle, version.hash).into_iter().map(|BilledTerms { first, inputs, brought }| {
-                let (version, _) = self.inputs(row, cycle, Some(inputs))?;
-                let catalogue = blobs.catalogue(&version.hash).ok_or(NoSource::BlobMissing(version.hash))?;
-                Ok(YearTerms { first, catalogue, brought })
-            });
+        let year_terms = row.cycles.billed_terms(cycle).into_iter().map(|BilledTerms { first, inputs, brought }| {
+            let (version, _) = self.inputs(row, cycle, Some(inputs))?;
+            let catalogue = blobs.catalogue(&version.hash).ok_or(NoSource::BlobMissing(version.hash))?;
+            Ok(YearTerms { first, catalogue, brought })
+        });
         let year_terms = year_terms.collect::<Result<_, NoSource>>()?;
 
         Ok(FoldSource {
@@ -367,7 +368,7 @@ impl View {
             contract: contract.map(compile).transpose()?,
             counters: Vec::new(),
             balances: row.cycles.balances_before(cycle),
-            drawn_later: row.cycles.drawn_later(cycle),
+            drawn_later: row.drawn_later(&row.cycles, cycle),
             year_terms,
             earlier: billed.map(|(_, bill)| bill.content()).collect(),
             kind: Kind::Anniversary,
@@ -375,6 +376,16 @@ impl View {
             least: None,
             run: None,
         })
+    }
+
+    /// What a fold of a cycle is told of later ones, where the hierarchy's cycles are `cycles`.
+    pub fn drawn_later(
+        &self,
+        root: &AccountId,
+        cycles: &Cycles,
+        cycle: CycleId,
+    ) -> Result<BTreeMap<BalanceKey, Money>, Refusal> {
+        Ok(self.root_row(root)?.drawn_later(cycles, cycle))
     }
 
     /// The catalogue and contract versions that a cycle is priced by: of a cut cycle those that the cut fixed, else

@@ -270,3 +270,45 @@ fn stacked_clauses_come_to_what_the_year_costs_at_once() {
     check(&[DOUBLE, OF_LIST], "97");
     check(&[DOUBLE, SUPPORT, AGREED], "117");
 }
+
+#[test]
+fn a_year_under_two_price_lists_costs_the_same_in_whatever_order_its_usage_comes() {
+    /// September uses 90 units under one price and October 60 under another, on time, late, or after too many.
+    fn check(september: Value, october: Value, year: &str) {
+        for [first, second] in [[90, 60], [0, 60], [90, 0], [0, 0], [200, 60], [90, 200], [30, 150]] {
+            let mut store = store(september.clone(), r#""clauses":[],"until":"2024-11""#);
+            store.shard.activate(yearly_list("2024-10", &october), 3).unwrap();
+            let mut bills = Vec::new();
+            for (month, units) in [("2024-09", first), ("2024-10", second)] {
+                store.push(month, units);
+                bills.extend(store.close(month));
+            }
+            for (month, late) in [("2024-10", 60 - second), ("2024-09", 90 - first)] {
+                store.push(month, late);
+                bills.extend(store.correct(month));
+            }
+            let sum = Money(bills.iter().map(|bill| bill.0).sum());
+            assert_eq!(vec![sum], money(&[year]), "{first} under {september}, {second} under {october}: {bills:?}");
+        }
+    }
+    let with = |mut price: Value, field: &str, value: &str| {
+        price[field] = json!(value);
+        price
+    };
+    let (flat, graduated) = (|| json!({"model": "per_unit", "rate": "1"}), || with(volume(), "model", "graduated"));
+
+    // Only a month under a volume price is at the rate that the year reaches: 90 + 30, and 45 + 10 + 25.
+    check(flat(), volume(), "120");
+    check(graduated(), volume(), "120");
+    check(volume(), graduated(), "80");
+    // September has 50 free units, and October what its list has more.
+    check(with(flat(), "free_units", "50"), with(flat(), "free_units", "300"), "40");
+    check(with(flat(), "free_units", "50"), with(flat(), "free_units", "20"), "100");
+    // At 45 + 30 September is below its maximum after all.
+    check(with(volume(), "maximum", "70"), with(volume(), "maximum", "140"), "75");
+    check(with(volume(), "maximum", "70"), volume(), "75");
+    check(with(flat(), "maximum", "70"), flat(), "130");
+    // Bounds that come within the year count its earlier months.
+    check(flat(), with(flat(), "maximum", "100"), "100");
+    check(flat(), with(flat(), "minimum", "200"), "200");
+}

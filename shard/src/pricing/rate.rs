@@ -152,15 +152,6 @@ impl Ladder {
         })
     }
 
-    /// What the bills of a year come to once one more goes on from one height to another, where those before it were
-    /// `charged` so much, maybe by other price lists. Their difference to this ladder stays as it is; where nothing is
-    /// left nothing is owed. `None` on overflow.
-    pub fn cost_after(&self, charged: Money, (from, to): (i128, i128)) -> Option<Money> {
-        let (from, to) = (from.max(0), to.max(0));
-        let difference = if to == 0 { 0 } else { charged.0.checked_sub(self.cost(from)?)? };
-        Some(Money(self.cost(to)?.checked_add(difference)?))
-    }
-
     /// What some units cost at the tier that `whole` units reach. `None` on overflow.
     pub fn cost_at(&self, units: i128, whole: i128) -> Option<i128> {
         Some(self.slice(self.reached(Quantity(whole)), Quantity(units))?.amount.0)

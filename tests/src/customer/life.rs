@@ -36,7 +36,7 @@ struct Customer {
     documents: u32,
     /// The price list is newer than the contract.
     is_new: bool,
-    /// The same prices have other rates every third month.
+    /// The same prices have other rates and terms every third month.
     has_quarterly_rates: bool,
 }
 
@@ -90,6 +90,7 @@ impl Customer {
             self.reprice(cycle + 1);
         } else if self.has_quarterly_rates && cycle.is_multiple_of(3) {
             catalogue::change_rates(&mut self.rng, &mut self.catalogue["prices"]);
+            catalogue::change_yearly_terms(&mut self.rng, &mut self.catalogue["prices"]);
             self.activate(cycle + 1);
         }
         self.use_something(cycle);

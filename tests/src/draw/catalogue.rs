@@ -386,6 +386,22 @@ pub fn change_rates(rng: &mut SmallRng, prices: &mut Value) {
     }
 }
 
+/// Changes free units, maxima and models of prices in the middle of their year.
+pub fn change_yearly_terms(rng: &mut SmallRng, prices: &mut Value) {
+    for own in prices.as_array_mut().into_iter().flatten().filter(|own| own["pool"]["period"] == "contract_year") {
+        let is_plain = |tier: &Value| ["flat", "cap", "package", "block"].iter().all(|field| tier[field].is_null());
+        let has_rates = own["tiers"].as_array().is_some_and(|tiers| tiers.iter().all(is_plain));
+        let is_tiered = own["model"] == "volume" || own["model"] == "graduated";
+        match rng.random_range(0..6) {
+            0 if has_rates && is_tiered => own["model"] = json!(one(rng, &["volume", "graduated"])),
+            1 if own["free_units"].is_string() => own["free_units"] = json!(rng.random_range(1..200).to_string()),
+            2 if own["minimum"].is_null() => own["maximum"] = json!(rng.random_range(1..200).to_string()),
+            3 => drop(own.as_object_mut().expect("an object").remove("maximum")),
+            _ => {}
+        }
+    }
+}
+
 fn set_prices(rng: &mut SmallRng, document: &mut Value, wide: bool) {
     let meters: Vec<Value> = document["meters"].as_array().expect("a list").clone();
     let mut skus = Vec::new();

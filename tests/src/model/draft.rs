@@ -10,7 +10,7 @@ use super::currency::Exchange;
 use super::exact::{Exact, Total as _, divided, rounded, rounded_by, whole};
 use super::line::{Line, ReturnedCharge};
 use super::rounding::{SCALE, decimals, is_by_line, payable_of};
-use super::series::{Member, Series, in_force, list, matches, names, text};
+use super::series::{Member, Series, in_force, list, matches, names, number, text};
 use super::tallies::Tallies;
 
 /// What lines belong to: usage of a series, or what a clause itself charges.
@@ -258,6 +258,13 @@ impl Draft<'_> {
     /// What all bills and refunds so far used of a balance.
     pub fn posted_to(&self, balance: &str) -> Exact {
         self.used_elsewhere(balance) + self.drawn.get(balance).cloned().unwrap_or_else(|| whole(0))
+    }
+
+    /// A clause's amount, and what later cycles drew of a top-up.
+    pub fn topped_up(&self, balance: &str, clause: &Value) -> Exact {
+        let amount = number(&clause["amount"], "0");
+        let top_up = self.used_later(&format!("later_amount/{balance}")) - &amount;
+        amount + top_up.min(self.used_later(balance)).max(whole(0))
     }
 
     /// What of an amount can still be drawn: nothing that the cycle's own bills drew is taken back.

@@ -8,12 +8,12 @@ use serde_json::Value;
 use super::balance::{of_months, of_payer, of_year};
 use super::calendar::{Cycle, cycle_name, months};
 use super::charge::{climb, give_free, hold_at, per_record, push};
-use super::exact::{Exact, Total as _, exact, rounded, whole};
+use super::exact::{Exact, Total as _, exact, whole};
 use super::ladder::{Slice, cost, ladder, tier_of, tiers_of};
 use super::line::Line;
 use super::pool::{ALWAYS, Pool, PricedUse, is_yearly, parts};
 use super::pool_payments::{TakenBack, posted_for_others, take};
-use super::rounding::{SCALE, is_by_line, payable_of};
+use super::rounding::{is_by_line, payable_of};
 use super::series::{Member, list, names, number, text};
 use super::subscriptions::standing_for;
 use super::year_bills::{LadderParts, YearBills, YearTerms};
@@ -167,11 +167,11 @@ pub fn charge_year(catalogue: &Value, pool: &mut Pool<'_>, price: &Value, year: 
     let sequence = text(&price["attribution"], "prorata") == "sequence";
     let used: Exact = pool.iter().map(|used| &used.units).total();
 
-    // What the year comes to with this cycle's usage, and without what is new of it.
+    // The cycle has what the year comes to, less what all others were billed.
     let cost_name = name("cost");
-    let [with, without] = year.comes_to(price, [&units_name, &free_name, &cost_name], &used);
-    let free = year.bills.of_cycle(&free_name) + with.free - without.free;
-    let cost = year.bills.of_cycle(&cost_name) + with.cost - without.cost;
+    let stretches = year.stretches(price, [&units_name, &free_name], &used);
+    let free = stretches.iter().map(|own| &own.free).total() - year.bills.of_others(&free_name);
+    let cost = stretches.iter().map(|own| &own.cost).total() - year.bills.of_others(&cost_name);
     let given = free.clone().max(whole(0)).min(used.clone());
     give_free(pool, &given, sequence, "free", lines, &ALWAYS);
 
@@ -197,22 +197,14 @@ pub fn charge_year(catalogue: &Value, pool: &mut Pool<'_>, price: &Value, year: 
     let others = year.bills.of_others(&units_name) + year.bills.of_others(&free_name);
     // What free pools took is not the year's.
     let is_used = others + &used > whole(0);
-    let has_bounds = !least.is_zero() || price["maximum"].is_string();
     let exact_charge = &here + &less;
     let charge = if is_by_line(catalogue) { payable_of(catalogue, &exact_charge) } else { exact_charge.clone() };
-    // New charges count until the year has come to it; what is taken back was beyond it as long as anything was.
-    let (new, so_far) = (&charge - year.bills.of_cycle(&charge_name), year.bills.height(&held_name));
-    let whole_year = if new < whole(0) {
-        so_far.clone().min(year.bills.height(&charge_name) + &new)
-    } else {
-        let most = price["maximum"].as_str().map(|most| exact(most).max(so_far.clone()));
-        most.map_or(&so_far + &new, |most| most.min(&so_far + &new))
-    };
-    let costs = year.bills.of_cycle(&held_name) + &whole_year - so_far;
+    let whole_year = held(catalogue, price, &stretches, year.bills.of_others(&charge_name) + &charge);
+    let costs = &whole_year - year.bills.of_others(&held_name);
     let is_held = price["maximum"].is_string() && costs != charge;
 
     // What others were charged and is less by now comes back to who paid it; the rest is the cycle's own.
-    let due = if is_held { &costs } else { &exact_charge };
+    let due = if costs != charge { &costs } else { &exact_charge };
     let back = (&here - due).min(-&less).max(whole(0));
     let back = year.take_back(&mut others_billed, &back, (price, "year_to_date"));
     let rest = due + back - &here;
@@ -223,33 +215,31 @@ pub fn charge_year(catalogue: &Value, pool: &mut Pool<'_>, price: &Value, year: 
         share(pool, (&weights, standing), origin, rest, lines);
     }
 
-    if has_bounds {
-        // A minimum is due when the year is settled; what comes later counts against what was missing then.
-        let settles = year.settles;
-        let least = if settles { least } else { year.bills.height(&minimum_name) };
-        let short = if is_used && !year.is_interim { (&least - whole_year).max(whole(0)) } else { whole(0) };
-        let charged: Vec<(Cycle, Exact)> = (year.begins..year.begins + 12)
-            .map(|cycle| (cycle, year.bills.of_others(&year.shortfall(price, &payer, cycle))))
-            .collect();
-        let missing = short - charged.iter().map(|(_, amount)| amount).total();
-        // What is too much by now comes back to who was charged it.
-        others_billed.retain(|name, _| {
-            let month = months(&name.split('/').nth(2).expect("a time")[..7]);
-            charged.iter().any(|(cycle, amount)| *cycle == month && *amount > whole(0))
-        });
-        let back = year.take_back(&mut others_billed, &-&missing, (price, "minimum"));
-        share(pool, (&weights, standing), "minimum", &missing + back, lines);
-        year.post(price, "charge", &payer, charge);
-        year.post(price, "held", &payer, costs);
-        let name = year.shortfall(price, &payer, year.cycle);
-        *year.postings.entry(name).or_insert_with(|| whole(0)) += missing;
-        if settles {
-            // Once for a year, also where it ended with a contract before and went on.
-            let noted = year.bills.of_others(&minimum_name);
-            if least != noted {
-                year.post(price, "minimum", &payer, least - noted);
-                year.settled_on.push(pool[standing.unwrap_or(0)].member.payer.clone());
-            }
+    // A minimum is due when the year is settled; what comes later counts against what was missing then.
+    let settles = year.settles;
+    let least = if settles { least } else { year.bills.height(&minimum_name) };
+    let short = if is_used && !year.is_interim { (&least - whole_year).max(whole(0)) } else { whole(0) };
+    let charged: Vec<(Cycle, Exact)> = (year.begins..year.begins + 12)
+        .map(|cycle| (cycle, year.bills.of_others(&year.shortfall(price, &payer, cycle))))
+        .collect();
+    let missing = short - charged.iter().map(|(_, amount)| amount).total();
+    // What is too much by now comes back to who was charged it.
+    others_billed.retain(|name, _| {
+        let month = months(&name.split('/').nth(2).expect("a time")[..7]);
+        charged.iter().any(|(cycle, amount)| *cycle == month && *amount > whole(0))
+    });
+    let back = year.take_back(&mut others_billed, &-&missing, (price, "minimum"));
+    share(pool, (&weights, standing), "minimum", &missing + back, lines);
+    year.post(price, "charge", &payer, charge);
+    year.post(price, "held", &payer, costs);
+    let name = year.shortfall(price, &payer, year.cycle);
+    *year.postings.entry(name).or_insert_with(|| whole(0)) += missing;
+    if settles {
+        // Once for a year, also where it ended with a contract before and went on.
+        let noted = year.bills.of_others(&minimum_name);
+        if least != noted {
+            year.post(price, "minimum", &payer, least - noted);
+            year.settled_on.push(pool[standing.unwrap_or(0)].member.payer.clone());
         }
     }
     year.post(price, "units", &payer, used - &free);
@@ -257,86 +247,72 @@ pub fn charge_year(catalogue: &Value, pool: &mut Pool<'_>, price: &Value, year: 
     year.post(price, "cost", &payer, cost);
 }
 
-/// What the bills of a year come to: free units, units that climbed the ladder, and what was charged for these.
-#[derive(Clone)]
-struct YearSum {
+/// Months of a year under one price list.
+struct Stretch<'a> {
+    price: &'a Value,
     free: Exact,
     paid: Exact,
     cost: Exact,
 }
 
 impl Year<'_> {
-    /// What the year comes to where a cycle brings `used` units in all, and where it has only what it was billed for.
-    /// Where later cycles have another price all are counted again in their order, from this one on.
-    fn comes_to(&self, price: &Value, [units, free, cost]: [&String; 3], used: &Exact) -> [YearSum; 2] {
-        let billed = self.bills.of_cycle(units) + self.bills.of_cycle(free);
-        let of = |posted: &BTreeMap<String, Exact>, name: &str| posted.get(name).cloned().unwrap_or_else(|| whole(0));
-        let others = |is_later: bool| -> Vec<(&Value, Exact)> {
-            let terms = self.year_terms.iter().filter(|terms| terms.is_later == is_later);
-            let prices = terms.filter_map(|YearTerms { catalogue, posted, .. }| {
-                let brought = if is_later { of(posted, units) + of(posted, free) } else { of(posted, units) };
-                let own = list(catalogue, "prices").iter().find(|own| own["id"] == price["id"])?;
-                (!brought.is_zero()).then_some((own, brought))
-            });
-            prices.collect()
+    /// The year from its first month on, where the cycle brings `used` units in all.
+    fn stretches<'s>(&'s self, price: &'s Value, counted: [&String; 2], used: &Exact) -> Vec<Stretch<'s>> {
+        let others = |is_later: bool| {
+            self.year_terms.iter().filter(move |terms| terms.is_later == is_later).filter_map(move |terms| {
+                let own = list(terms.catalogue, "prices").iter().find(|own| own["id"] == price["id"])?;
+                Some((own, counted.iter().filter_map(|name| terms.posted.get(*name)).total()))
+            })
         };
-        let (earlier, later) = (others(false), others(true));
-        let ladder = ["model", "tiers", "rate", "package", "bound"];
-        let is_same = |own: &Value| ladder.iter().all(|field| own[*field] == price[*field]);
-        let all = || earlier.iter().chain(&later).map(|(own, _)| *own);
-        // Under volume prices the year's units are at the tier that all reach, each at its own list's rate.
-        let is_volume = price["model"] == "volume" && all().all(|own| own["model"] == "volume");
-        let is_mixed = is_volume && !all().all(is_same);
-        if !is_mixed && later.iter().all(|(own, _)| is_same(own) && own["free_units"] == price["free_units"]) {
-            let height = |name: &str| self.bills.height(name);
-            let now = YearSum { free: height(free), paid: height(units), cost: height(cost) };
-            return [after(price, now.clone(), &(used - billed)), now];
+
+        // A single fold is only told how far the year had come.
+        let told = counted.iter().map(|name| self.bills.of_others(name)).total();
+        let own = used + told - others(false).chain(others(true)).map(|(_, units)| units).total();
+        let mut all: Vec<Stretch<'_>> = Vec::new();
+        for (price, used) in others(false).chain([(price, own)]).chain(others(true)).filter(|own| own.1 > whole(0)) {
+            let left = number(&price["free_units"], "0") - all.iter().map(|own| &own.free).total();
+            let free = left.clamp(whole(0), used.clone());
+            all.push(Stretch { price, paid: used - &free, free, cost: whole(0) });
         }
-        let before = |name: &str| of(self.bills.earlier, name);
-        [used, &billed].map(|used| {
-            let before = YearSum { free: before(free), paid: before(units), cost: before(cost) };
-            let (mut sum, mut paid) = (before, earlier.clone());
-            for (price, used) in std::iter::once((price, used.clone())).chain(later.iter().cloned()) {
-                let next = after(price, sum.clone(), &used);
-                paid.push((price, &next.paid - &sum.paid));
-                sum = next;
-            }
-            if is_mixed {
-                sum.cost = volume_cost(&paid, &sum.paid);
-            }
-            sum
-        })
+
+        let (top, mut height) = (all.iter().map(|own| &own.paid).total(), whole(0));
+        for own in &mut all {
+            let before = cost_up_to(own.price, &height, &top);
+            height += &own.paid;
+            own.cost = cost_up_to(own.price, &height, &top) - before;
+        }
+        all
     }
 }
 
-/// What units of several volume prices cost at the tier that all of them reach.
-fn volume_cost(paid: &[(&Value, Exact)], whole_year: &Exact) -> Exact {
-    let mut by_rate: BTreeMap<Exact, Exact> = BTreeMap::new();
-    for (price, units) in paid.iter().filter(|_| *whole_year > whole(0)) {
-        let (tiers, lower) = (tiers_of(price), text(&price["bound"], "upper") == "lower");
-        let reached = tier_of(tiers.iter().map(|tier| tier["up_to"].as_str()), whole_year, lower);
-        *by_rate.entry(number(&tiers[reached]["rate"], "0")).or_insert_with(|| whole(0)) += units;
+/// What a price charges for the first units of a year that has `top` in all.
+fn cost_up_to(price: &Value, height: &Exact, top: &Exact) -> Exact {
+    if height.is_zero() {
+        return whole(0);
     }
-    by_rate.into_iter().map(|(rate, units)| rounded(&(rate * units), SCALE)).total()
+    if price["model"] != "volume" {
+        return ladder(price, height, None).iter().map(|(.., amount)| amount).total();
+    }
+    let (tiers, lower) = (tiers_of(price), text(&price["bound"], "upper") == "lower");
+    cost(&tiers[tier_of(tiers.iter().map(|tier| tier["up_to"].as_str()), top, lower)], height)
 }
 
-/// A year with another bill. New units are free while the year has free ones; units that are taken back were paid while
-/// any were. Earlier bills may have had other prices: that difference stays.
-fn after(price: &Value, YearSum { free, paid, cost }: YearSum, used: &Exact) -> YearSum {
-    let new_free = if *used >= whole(0) {
-        used.clone().min((number(&price["free_units"], "0") - &free).max(whole(0)))
-    } else {
-        (used + paid.clone().max(whole(0))).min(whole(0))
-    };
-    let of_ladder = |height: &Exact| -> Exact {
-        if height.is_zero() { whole(0) } else { ladder(price, height, None).iter().map(|(.., amount)| amount).total() }
-    };
-    let to_paid = &paid + used - &new_free;
-    let (from, to) = (paid.max(whole(0)), to_paid.clone().max(whole(0)));
-    let costs = of_ladder(&from);
-    let difference = cost - &costs;
-    let kept = if to.is_zero() { whole(0) } else { difference };
-    YearSum { free: free + new_free, paid: to_paid, cost: of_ladder(&to) + kept }
+/// What a year is charged of `rest`: each month up to the maximum of its own list. The last has what no ladder charged.
+fn held(catalogue: &Value, price: &Value, stretches: &[Stretch<'_>], mut rest: Exact) -> Exact {
+    let most = |price: &Value| price["maximum"].as_str().map(exact);
+    let alike = stretches.chunk_by(|one, next| most(one.price) == most(next.price));
+    let mut all: Vec<_> = alike.map(|own| (most(own[0].price), own.iter().map(|own| &own.cost).total())).collect();
+    let last = all.pop().map_or(most(price), |(most, _)| most);
+    for (_, cost) in &mut all {
+        if is_by_line(catalogue) {
+            *cost = payable_of(catalogue, cost);
+        }
+        rest -= &*cost;
+    }
+    all.into_iter().chain([(last, rest)]).fold(whole(0), |held, (most, cost)| match most {
+        Some(most) => (&held + cost).min(most.max(held)),
+        None => held + cost,
+    })
 }
 
 /// By what an amount is divided over a pool: what is left to be paid, else what was used; else one stands for all.

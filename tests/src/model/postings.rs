@@ -11,6 +11,7 @@ use super::paid_terms::taxes_of;
 use super::refunds::{of, refunded};
 use super::rounding::SCALE;
 use super::series::in_force;
+use super::series::{list, number};
 use super::year_bills::YearTerms;
 
 /// What bills charge, as far as refunds have to know it.
@@ -94,6 +95,18 @@ impl Root {
                 let name = of_year(kind, parts[1], begins);
                 let until_then = self.used(cycle + 1..ends.max(cycle + 1)).remove(&name);
                 used.insert(name, until_then.unwrap_or_else(|| whole(0)));
+            }
+        }
+
+        // The last cycle that drew of a balance says how large it was by then.
+        for (later, posted) in self.posted.range(cycle + 1..) {
+            let clauses = Root::governing(&self.contracts, *later).map_or(&[][..], |own| list(own, "clauses"));
+            for (name, _) in posted.iter().filter(|(_, drawn)| **drawn > whole(0)) {
+                let (kind, id) = parts(name);
+                let mechanism = if kind == "discount" { "fixed_discount" } else { kind };
+                if let Some(clause) = clauses.iter().find(|own| own["id"] == id && own["mechanism"] == mechanism) {
+                    used.insert(format!("later_amount/{name}"), number(&clause["amount"], "0"));
+                }
             }
         }
         used

@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::model::balance::name;
 use crate::model::draft::Draft;
 use crate::model::exact::{Exact, whole};
-use crate::model::series::{names, number, text};
+use crate::model::series::{names, text};
 
 /// The credits of a stage in the order in which they are used.
 pub fn in_order<'a>(contract: &Value, mut credits: Vec<&'a Value>) -> Vec<&'a Value> {
@@ -57,12 +57,12 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         let of_account = (owner != Some(account), -&accounts[account], account.to_owned());
         (of_account, -&services[&(account, service)], service.to_owned(), -draft.net(*item), *item)
     });
-    let mut left = draft.usable(draft.left(&balance, number(&clause["amount"], "0")));
+    let mut left = draft.usable(draft.left(&balance, draft.topped_up(&balance, clause)));
     for item in order {
         let off = draft.net(item).min(left.clone()).max(whole(0));
         draft.add(clause, item, None, -off.clone());
         draft.post(&balance, off.clone());
         left -= off;
     }
-    draft.charge_missing(clause, &balance, &number(&clause["amount"], "0"));
+    draft.charge_missing(clause, &balance, &draft.topped_up(&balance, clause));
 }

@@ -12,7 +12,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         let balance = of_payer(&name("discount", text(&clause["id"], "")), payer.as_deref());
         let lasting = clause["lasting"] == true;
         let amount = number(&clause["amount"], "0");
-        let left = if lasting { draft.left(&balance, amount) } else { amount }.max(whole(0));
+        let left = if lasting { draft.left(&balance, draft.topped_up(&balance, clause)) } else { amount }.max(whole(0));
         let left = if lasting { draft.usable(left) } else { left };
         let items = draft.chosen(clause, payer.as_deref());
         let off = draft.take_off(clause, &items, left);

@@ -37,7 +37,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     // What was refunded of its purchase pays for nothing, and never again what had been used of it by then.
     let [unused, used] = ["refunded", "refunded_use"].map(|of| draft.posted_to(&name(of, text(&clause["id"], ""))));
     let came_back = (used - draft.used_elsewhere(&balance_name).max(whole(0))).max(whole(0));
-    let bought = number(&clause["amount"], "0") - unused - came_back;
+    let bought = draft.topped_up(&balance_name, clause) - unused - came_back;
     let balance = draft.usable(draft.left(&balance_name, bought.clone()));
     // All is settled where the balance pays for it, else as much as the balance pays for.
     let pays = |charges: &Exact| rounded(&(charges * (whole(1) - &share)), SCALE);

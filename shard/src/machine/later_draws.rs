@@ -1,0 +1,49 @@
+//! What a correction is told of the cycles after its own: what they drew of each balance, and how large the balance was
+//! by then, for they use a top-up before what the corrected cycle had left (BILLING.md decision 11).
+
+use std::collections::BTreeMap;
+
+use super::state::RootRow;
+use crate::base::money::Money;
+use crate::base::time::CycleId;
+use crate::billing::cycle::{Cycles, post};
+use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::contract::terms::{Contract, Mechanism};
+
+impl RootRow {
+    /// `cycles`: the hierarchy's own, or as they were at an earlier bill.
+    pub(super) fn drawn_later(&self, cycles: &Cycles, cycle: CycleId) -> BTreeMap<BalanceKey, Money> {
+        use BalanceKind::{Credit, Discount, Prepayment};
+        let mut drawn = cycles.drawn_later(cycle);
+        let mut contracts = BTreeMap::new();
+        for later in (cycle.ordinal() + 1..=cycles.open.ordinal() + 1).filter_map(CycleId::from_ordinal) {
+            let Some(version) = self.contract_at(later) else { continue };
+            let of_close = cycles.find(later).into_iter().flat_map(|cut| &cut.postings);
+            let mut sums = BTreeMap::new();
+            for own in of_close.chain(cycles.off_cycle_of(later).flat_map(|run| &run.postings)) {
+                if matches!(own.balance.kind, Credit | Discount | Prepayment) {
+                    post(&mut sums, &own.balance, own.amount);
+                }
+            }
+
+            // The last cycle that drew of a balance knows its amount.
+            for (balance, _) in sums.iter().filter(|(_, sum)| **sum > Money::ZERO) {
+                let read = || Contract::read(&serde_json::from_slice(&version.document).ok()?).ok();
+                let contract = contracts.entry(version.version).or_insert_with(read);
+                let amount = contract.as_ref().and_then(|contract| amount_of(contract, balance));
+                drawn.extend(amount.map(|amount| (balance.later_amount(), amount)));
+            }
+        }
+        drawn
+    }
+}
+
+fn amount_of(contract: &Contract, balance: &BalanceKey) -> Option<Money> {
+    let clause = contract.clauses.iter().find(|clause| *clause.id.as_str() == *balance.of)?;
+    match (&clause.mechanism, balance.kind) {
+        (Mechanism::Credit(own), BalanceKind::Credit) => Some(own.amount),
+        (Mechanism::FixedDiscount(own), BalanceKind::Discount) => Some(own.amount),
+        (Mechanism::Prepayment(own), BalanceKind::Prepayment) => Some(own.amount),
+        _ => None,
+    }
+}

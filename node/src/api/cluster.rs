@@ -262,10 +262,7 @@ fn totals(view: &View) -> Totals {
         totals.hierarchies += slot.root_numbers.len() as u64;
         totals.counters += slot.series.rows.len() as u64;
         totals.ids_bytes_used += slot.known.ids.hours.values().map(|ids| ids.len() as u64 * ID_BYTES).sum::<u64>();
-        let counters = &slot.counters;
-        let months = counters.lanes.iter().flat_map(|lane| lane.counted()).map(|(_, _, records)| records);
-        let others = counters.buckets.iter().chain(counters.late.iter()).map(|(_, lot)| lot.records);
-        totals.records += months.chain(others).sum::<u64>();
+        totals.records += slot.counters.records();
     }
     totals
 }

@@ -138,8 +138,8 @@ impl CounterPlace {
     pub fn read(&self, data: &SlotData, number: Option<u32>) -> Option<i128> {
         let (number, counters) = (number?, &data.counters);
         match (self.late, self.bucket) {
-            (true, _) => counters.late.get(&self.key(number)).map(|lot| lot.value),
-            (false, Some(_)) => counters.buckets.get(&self.key(number)).map(|lot| lot.value),
+            (true, _) => counters.late.get(&self.key(number)).map(|cell| cell.value),
+            (false, Some(_)) => counters.buckets.get(&self.key(number)).map(|cell| cell.value),
             (false, None) => Some(counters.lanes[lane_of(self.cycle)].read(number).0),
         }
     }
@@ -163,17 +163,16 @@ impl CounterPlace {
     }
 }
 
-/// Sets the sum of a month's lot that took in one more record.
+/// Sets the sum of a month's cell that took in one more record.
 fn add_to_lane(data: &mut SlotData, series: u32, ordinal: u32, sum: i128) {
     let lane = &mut data.counters.lanes[lane_of(ordinal)];
     if lane.cell_mut(series).is_none() {
         let (series_table, count) = (&data.series, data.series.rows.len());
         lane.cover(series, count, &|number| series_table.meta_of(number));
     }
-    let lot = lane.cell_mut(series).expect("the lot's chunk was covered just before");
-    if lot.count(sum) {
-        lane.first_or_carry(series);
-    }
+    let cell = lane.cell_mut(series).expect("the cell's chunk was covered just before");
+    let is_first_or_carry = cell.count(sum);
+    lane.note_record(series, is_first_or_carry);
 }
 
 /// A correction takes back at most what was counted. Of a closed cycle that is seen when the correction is billed.

@@ -397,22 +397,21 @@ impl<'a> SegmentCounter<'a> {
         let ordinal = self.window.ordinal_of(start);
         let data = &mut self.live.data;
         let lane = &mut data.counters.lanes[lane_of(ordinal)];
-        let Some(lot) = lane.cell_mut(series) else {
+        let Some(cell) = lane.cell_mut(series) else {
             return false;
         };
-        let meta = lot.meta;
+        let meta = cell.meta;
         let meter = &data.meters[meta.meter()];
         let ahead = ordinal.wrapping_sub(self.live.opens[meta.root()]);
         let counts = ahead <= 1 || ahead <= CYCLES_AHEAD_MAX && ordinal <= self.window.running;
         if !counts || meta.checked() || !meter.is_plain() || ordinal < meter.since || quantity < 0 {
             return false;
         }
-        let Some(sum) = lot.value().checked_add(quantity).filter(|sum| *sum <= meter.ceiling) else {
+        let Some(sum) = cell.value().checked_add(quantity).filter(|sum| *sum <= meter.ceiling) else {
             return false;
         };
-        if lot.count(sum) {
-            lane.first_or_carry(series);
-        }
+        let is_first_or_carry = cell.count(sum);
+        lane.note_record(series, is_first_or_carry);
         self.newest = self.newest.max(ordinal);
         true
     }

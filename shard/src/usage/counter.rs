@@ -70,7 +70,7 @@ impl CounterCell {
     }
 
     /// Makes `sum` the value and counts one record, all checks being done. True where the cell was empty or its 32 bits
-    /// of records overflowed: [`Lane::first_or_carry`] must be told.
+    /// of records overflowed: [`Lane::note_record`] is to be told.
     #[inline]
     pub fn count(&mut self, sum: i128) -> bool {
         self.set_value(sum);
@@ -93,6 +93,8 @@ pub struct Lane {
     used: Vec<u32>,
     /// Number of times that a cell's 32 bits of records overflowed.
     carries: BTreeMap<u32, u32>,
+    /// Records of all cells, modulo 2^64.
+    records: u64,
 }
 
 impl Lane {
@@ -114,9 +116,17 @@ impl Lane {
         std::hint::black_box(seen);
     }
 
-    /// Must follow [`CounterCell::count`] where that says so.
+    /// Must follow every [`CounterCell::count`], with its answer.
+    #[inline]
+    pub fn note_record(&mut self, number: u32, is_first_or_carry: bool) {
+        self.records = self.records.wrapping_add(1);
+        if is_first_or_carry {
+            self.first_or_carry(number);
+        }
+    }
+
     #[cold]
-    pub fn first_or_carry(&mut self, number: u32) {
+    fn first_or_carry(&mut self, number: u32) {
         if self.cells[number as usize].records == 0 {
             *self.carries.entry(number).or_default() += 1;
         } else if !self.carries.contains_key(&number) {
@@ -156,6 +166,7 @@ impl Lane {
         let cell = self.cells.get_mut(number as usize).expect("a restored cell's chunk is covered");
         cell.set_value(value);
         cell.records = records as u32;
+        self.records = self.records.wrapping_add(records);
         if records >> 32 > 0 {
             self.carries.insert(number, (records >> 32) as u32);
         }
@@ -168,9 +179,11 @@ impl Lane {
 
     /// Forgets a cell, and its chunk with the last one.
     fn forget(&mut self, number: u32) {
-        if self.read(number).1 == 0 {
+        let (_, records) = self.read(number);
+        if records == 0 {
             return;
         }
+        self.records = self.records.wrapping_sub(records);
         self.carries.remove(&number);
         let chunk = number as usize / CHUNK;
         self.used[chunk] -= 1;
@@ -193,7 +206,7 @@ impl Lane {
     }
 
     fn freeze(&mut self) -> Lane {
-        Lane { cells: self.cells.freeze(), used: self.used.clone(), carries: self.carries.clone() }
+        Lane { cells: self.cells.freeze(), used: self.used.clone(), carries: self.carries.clone(), ..*self }
     }
 }
 
@@ -219,6 +232,8 @@ pub struct SideCell {
 pub struct SideTable {
     groups: BTreeMap<u32, Arc<BTreeMap<SideKey, SideCell>>>,
     len: usize,
+    /// Records of all cells, modulo 2^64.
+    records: u64,
 }
 
 /// Series of a group.
@@ -243,6 +258,7 @@ impl SideTable {
         let cell = group.entry(key).or_default();
         *cell = SideCell { value: sum, records: cell.records + 1 };
         self.len += group.len() - before;
+        self.records = self.records.wrapping_add(1);
     }
 
     pub fn get(&self, key: &SideKey) -> Option<SideCell> {
@@ -252,7 +268,9 @@ impl SideTable {
     /// Puts a cell back as a snapshot told it.
     pub fn restore(&mut self, key: SideKey, cell: SideCell) {
         let group = Arc::make_mut(self.groups.entry(key.number / GROUP).or_default());
-        self.len += usize::from(group.insert(key, cell).is_none());
+        let before = group.insert(key, cell);
+        self.len += usize::from(before.is_none());
+        self.records = self.records.wrapping_add(cell.records).wrapping_sub(before.unwrap_or_default().records);
     }
 
     /// The cells of one series in one cycle, in order of bucket.
@@ -284,7 +302,7 @@ impl SideTable {
         }
         let group = Arc::make_mut(self.groups.entry(number / GROUP).or_default());
         for key in &keys {
-            group.remove(key);
+            self.records = self.records.wrapping_sub(group.remove(key).unwrap_or_default().records);
         }
         self.len -= keys.len();
         if group.is_empty() {
@@ -346,6 +364,12 @@ pub fn lane_of(cycle_ordinal: u32) -> usize {
 }
 
 impl Counters {
+    /// The records in all cells. It looks at none of them, so that a status costs the same at any size.
+    pub fn records(&self) -> u64 {
+        let lanes = self.lanes.iter().map(|lane| lane.records);
+        lanes.chain([self.buckets.records, self.late.records]).fold(0, u64::wrapping_add)
+    }
+
     /// Forgets what a series counted in a cycle that is archived; late deltas stay.
     pub fn forget(&mut self, number: u32, cycle: u32) {
         self.lanes[lane_of(cycle)].forget(number);
@@ -428,15 +452,16 @@ mod tests {
         lane.cover(300, 301, &|_| Meta::default());
         lane.restore(300, -5, u64::from(u32::MAX));
         let mut count = |sum: i128| {
-            if lane.cell_mut(300).unwrap().count(sum) {
-                lane.first_or_carry(300);
-            }
+            let is_first_or_carry = lane.cell_mut(300).unwrap().count(sum);
+            lane.note_record(300, is_first_or_carry);
             lane.read(300)
         };
         assert_eq!(count(-6), (-6, 1 << 32));
         assert_eq!(count(-7), (-7, (1 << 32) + 1));
         assert_eq!(lane.counted().collect::<Vec<_>>(), [(300, -7, (1 << 32) + 1)]);
+        assert_eq!(lane.freeze().records, (1 << 32) + 1);
         lane.forget(300);
+        assert_eq!(lane.records, 0);
         assert_eq!((lane.read(300), lane.counted().count()), ((0, 0), 0));
         assert!(lane.cell_mut(300).is_none());
     }
@@ -454,7 +479,9 @@ mod tests {
         table.count(key(300, 2, 5), 10);
         let of: Vec<_> = table.of(300, 2).map(|(key, cell)| (key.bucket, cell.value, cell.records)).collect();
         assert_eq!(of, [(Some(1), 2, 1), (Some(5), 10, 2)]);
+        assert_eq!(table.records, 5);
         table.forget(300, 2);
+        assert_eq!(table.records, 2);
         assert_eq!((table.len(), table.iter().count(), table.has(300)), (2, 2, Some(3)));
     }
 }

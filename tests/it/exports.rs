@@ -10,8 +10,11 @@ use reckoner_client::cli::Exit;
 use reckoner_client::files::bundle::Bundle;
 use reckoner_node::base::clock::ManualClock;
 use reckoner_node::local::{LocalCluster, LocalConfig};
+use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::money::Money;
 use reckoner_tests::cli::reckoner;
+use reckoner_tests::push::{CYCLE, Producer, ROOT, document, set_up};
+use serde_json::json;
 
 fn example(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples").join(name)
@@ -121,6 +124,41 @@ async fn a_price_list_is_imported_into_the_cluster() -> anyhow::Result<()> {
     assert_eq!(reckoner(&endpoint, &import).await, Exit::Ok);
     let shown = cluster.client().show_catalogue("lambda", None).await?.version.expect("a version");
     assert_eq!((shown.meters, shown.skus), (3, 2));
+    cluster.stop().await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_open_cycle_is_told_with_its_shortfall_and_with_usage_since_its_interim_bill() -> anyhow::Result<()> {
+    let cluster = LocalCluster::start(LocalConfig { nodes: 1, shards: 1, ..LocalConfig::default() }).await?;
+    let (client, endpoint) = (cluster.client(), cluster.endpoints().join(","));
+    set_up(&client).await?;
+    let deal =
+        json!({ "id": "deal", "mechanism": "commitment", "years": ["500"], "until": "2024-10", "own_bill": true });
+    let contract = json!({ "kind": "Contract", "root": ROOT, "effective": CYCLE, "clauses": [deal] });
+    client.apply("deal", vec![document("Contract", contract)]).await?;
+    client.job("deal", Duration::from_secs(60)).await?;
+    let producer = Producer::begin(&client).await?;
+    producer.push(1..=10).await?;
+    producer.flush().await?;
+
+    let folder = tempfile::tempdir()?;
+    let file = folder.path().join("open.json");
+    let export = format!("bills export --root {ROOT} --cycle {CYCLE} --out {}", file.display());
+    assert_eq!(reckoner(&endpoint, &export).await, Exit::Ok);
+    let bundle = Bundle::read(&file)?;
+    assert_eq!(bundle.verify()?.iter().map(|verdict| verdict.equal).collect::<Vec<_>>(), [true, true]);
+
+    // A simulation gets all usage, an export what was billed.
+    let (root, cycle) = (ROOT.parse()?, CYCLE.parse()?);
+    client.issue(&root, cycle).await?;
+    producer.push(11..=15).await?;
+    producer.flush().await?;
+    for (told, records) in
+        [(client.documents(&root, Some(cycle)).await?, 15), (client.documents_as_billed(&root, cycle).await?, 10)]
+    {
+        assert_eq!(Bundle { archive: hex(&told.counters), ..bundle.clone() }.readable()?[0].records, records);
+    }
     cluster.stop().await;
     Ok(())
 }

@@ -187,8 +187,14 @@ impl Pair {
                 && !paid_out(cycle)
                 && !cycles.late.contains_key(&cycle_id(cycle))
             {
-                self.compare_cycle(root, cycle, &known.whole_bills(cycle));
-                again += 1;
+                // What a month had to take off its own lines it would now take back from later ones.
+                let bills = known.whole_bills(cycle);
+                let is_later = |key: BalanceKey| key.period.is_some_and(|own| own.from > cycle_id(cycle).start());
+                let mut billed = bills.postings.keys().filter(|name| name.starts_with("pool_billed/"));
+                if !billed.any(|name| name.parse().is_ok_and(is_later)) {
+                    self.compare_cycle(root, cycle, &bills);
+                    again += 1;
+                }
             }
             newest = newest.max(own);
         }

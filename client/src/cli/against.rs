@@ -63,7 +63,7 @@ pub async fn run(
     // Documents from the files replace those of the cluster, but the currency must stay the same.
     let client = globals.connect().await?;
     let bundle = fetch(&client, root, None, cycle, false).await?;
-    let billed: Vec<BillBody> = bundle.bills.iter().map(BundledBill::body).collect::<Result<_, _>>()?;
+    let mut billed: Vec<BillBody> = bundle.bills.iter().map(BundledBill::body).collect::<Result<_, _>>()?;
     let own = choose(&placed, root, cycle, out)?;
     let documents = Documents {
         hierarchy: own.hierarchy.as_ref().unwrap_or(&bundle.hierarchy),
@@ -83,16 +83,18 @@ pub async fn run(
     let folded = bundle.fold(bundle.documents())?;
     let simulated = bundle.fold(documents)?;
 
-    // What an open cycle's interim bills leave for its close is simulated too.
-    let mut rest = Vec::new();
+    // What an open cycle's interim bills leave for its close counts as billed. Late usage waits for its correction.
     if bundle.bills.iter().any(|bill| Kind::named(&bill.kind).is_some_and(Kind::is_early)) {
         match client.estimate(root, None, Some(cycle), proto::BillForm::Canonical).await {
-            Ok(reply) => rest = reply.bills.iter().map(body_of).collect::<Result<_, _>>()?,
+            Ok(reply) => {
+                for bill in reply.bills.iter().filter(|bill| bill.kind != Kind::Correction.name()) {
+                    billed.push(body_of(bill)?);
+                }
+            }
             Err(error) if error.reason() == Some(Reason::CycleClosed) => {}
             Err(error) => return Err(error),
         }
     }
-    let simulated = [simulated, rest].concat();
 
     // What is paid in another currency than the catalogue's has that beside the payer.
     let payer = |body: &BillBody| match &body.exchange {
@@ -124,7 +126,8 @@ pub async fn run(
         out.table(&[name, "billed", "simulated", "difference"], &[1, 2, 3], rows.collect());
         out.line("");
     }
-    let status = if bundle.bills.iter().all(|bill| bill.status == "issued") { "issued bills" } else { "estimate" };
+    let issued = bundle.bills.iter().filter(|bill| bill.status == "issued").count();
+    let status = if issued == billed.len() { "issued bills" } else { "estimate" };
     out.say(&format!("{} counters of {cycle} in {currency}, against the {status} of {root}", bundle.counters.len()));
     Ok(Exit::Ok)
 }

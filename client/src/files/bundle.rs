@@ -355,9 +355,10 @@ impl Bundle {
         Ok(further.into_iter().map(|body| body.payer).collect())
     }
 
-    /// When a bill was issued; an estimate comes after all others.
+    /// When a bill was issued; an estimate comes after all others, and that of a shortfall last.
     fn issued_at(&self, place: usize) -> i64 {
-        self.bills[place].issued_at_ns.unwrap_or(i64::MAX)
+        let bill = &self.bills[place];
+        bill.issued_at_ns.unwrap_or(if bill.kind == Kind::Shortfall.name() { i64::MAX } else { i64::MAX - 1 })
     }
 
     /// What kind of bill it is, and up to when fees and levels count for it.

@@ -129,12 +129,16 @@ impl AccountsService {
             until: contract.until.map_or_else(String::new, |until| until.to_string()),
             json: contract.document.to_vec().into(),
         };
-        let archived = match cycle {
+
+        // An open cycle is told as it stands now, unless it is asked for as its latest bill knew it.
+        let cycles = read.view.cycles(&root)?;
+        let is_live = cycle
+            .is_some_and(|own| own >= cycles.open && !(request.as_billed && cycles.bills_of(own).next().is_some()));
+        let archived = match cycle.filter(|_| !is_live) {
             Some(cycle) => counters::billed_counters(&self.0, &read.view, &root, cycle).await?,
             None => None,
         };
-        let cycles = read.view.cycles(&root)?;
-        let then = cycle.map(|cycle| (cycle, cycles.as_billed(cycle)));
+        let then = cycle.map(|cycle| (cycle, if is_live { (*cycles).clone() } else { cycles.as_billed(cycle) }));
         let mut balances = then.as_ref().map(|(cycle, then)| then.balances_before(*cycle)).unwrap_or_default();
         let drawn_later = then.as_ref().map(|(cycle, then)| read.view.drawn_later(&root, then, *cycle));
         let drawn_later = drawn_later.transpose()?.unwrap_or_default();
@@ -161,7 +165,7 @@ impl AccountsService {
         }
 
         // An estimate counts on the bills that come before it.
-        if let Some(cycle) = cycle.filter(|cycle| *cycle >= cycles.open) {
+        if let Some(cycle) = cycle.filter(|_| is_live) {
             for ExpectedPostings { version, terms } in billing::expected(&self.0, &read.view, &root, cycle).await? {
                 terms.brought.iter().for_each(|(balance, amount)| post(&mut balances, balance, *amount));
                 year_terms.push(YearTerms {

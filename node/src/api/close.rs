@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use reckoner_client::proto::{CloseLeft, CloseProgress, CloseReply, Freshness as LayoutChangeed, RefundRequest};
+use reckoner_client::proto::{CloseLeft, CloseProgress, CloseReply, Freshness as WireFreshness, RefundRequest};
 use reckoner_raft::machine::Position;
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
@@ -187,7 +187,7 @@ async fn read_on(
     (shard, seen): (ShardId, Position),
 ) -> Result<(ShardId, Position, Arc<View>), ApiError> {
     let at_least = Some(wire::position_out(shard, seen, context.meta.state().epoch()));
-    let (now, read) = wire::read_of(context, root, Some(LayoutChangeed { at_least })).await?;
+    let (now, read) = wire::read_of(context, root, Some(WireFreshness { at_least })).await?;
     let position = if now == shard { read.position.max(seen) } else { read.position };
     Ok((now, position, read.view))
 }

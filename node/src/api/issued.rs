@@ -192,7 +192,7 @@ pub fn issued_out(body: &BillBody, bill: &IssuedBillRow, form: BillForm) -> Bill
 
 /// A bill without an envelope. Its kind is told where it is not the bill that goes without saying.
 pub fn estimate_out(kind: Kind, body: &BillBody, form: BillForm) -> Bill {
-    let kind = if kind == Kind::Shortfall { kind.name().to_owned() } else { String::new() };
+    let kind = if matches!(kind, Kind::Shortfall | Kind::Correction) { kind.name().to_owned() } else { String::new() };
     Bill { status: "estimate".to_owned(), kind, ..out::bill(body, form) }
 }
 

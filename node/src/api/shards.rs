@@ -57,7 +57,7 @@ async fn plan_layout(context: &Arc<Context>, request: &SetLayoutRequest) -> Resu
         Some(Change::Merge(merge)) => LayoutChange::Merge { from: merge.from, into: merge.into },
         Some(Change::Move(slots)) => LayoutChange::Move { first: slots.first, last: slots.last, to: slots.to },
         Some(Change::Stop(_)) => LayoutChange::Stop,
-        None => return Err(unplanned(ApiError::invalid("nothing is desired; scale, split, merge, move or stop"))),
+        None => return Err(unplanned(ApiError::invalid("no change is named; scale, split, merge, move or stop"))),
     };
 
     // Ids follow the last one that anybody has heard of.

@@ -66,8 +66,10 @@ impl Cycles {
         // What was bought in the running cycle does not wait until the one before is closed.
         let last = if run.cause == Cause::Purchases { self.open.next() } else { self.open };
         if cycle < self.first || cycle > last {
-            let detail =
-                format!("cycle {cycle} cannot be billed: cycles {} to {} of the hierarchy can", self.first, self.open);
+            let detail = match cycle < self.first {
+                true => format!("cycle {cycle} cannot be billed: the hierarchy begins with {}", self.first),
+                false => format!("cycle {cycle} cannot be billed before {} is closed; close that first", self.open),
+            };
             return refuse(Reason::CycleNotOpen, detail);
         }
         if let Some(last) = self.closing() {

@@ -480,7 +480,7 @@ impl<'a> Terms<'a> {
     pub fn left_of(&self, balance: &BalanceKey, amount: Money, drafts: &[Draft<'_>]) -> Option<Money> {
         let later = self.used_later(balance).max(Money::ZERO);
         let left = amount.checked_sub(self.used_of(balance))?.checked_sub(later)?;
-        let Some(drawn) = self.drawn.get(balance) else { return Some(left) };
+        let drawn = self.drawn.get(balance).copied().unwrap_or_default();
         // Where less comes back to it than the earlier bills gave, others may have used that: so much less is left.
         let comes_back = drafts.iter().filter_map(|draft| Some(-draft.balances.get(balance)?.change));
         let comes_back = checked_sum(comes_back)?.max(Money::ZERO).min(self.restored(balance)?);

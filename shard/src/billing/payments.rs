@@ -168,7 +168,8 @@ impl<'a> PaymentNotes<'a> {
         let off = items.iter().map(|item| draft.sum(*item, |own| own.stage == Stage::PrivateRates));
         let off = checked_sum(off.collect::<Option<Vec<Money>>>()?)?;
         let repriced = BalanceKey { kind: BalanceKind::PoolRepriced, ..billed.clone() };
-        draft.draw(&repriced, Money::ZERO, (-off).max(Money::ZERO))?;
+        // Who agreed to pay more than the list gains nothing where the list falls.
+        draft.draw(&repriced, Money::ZERO, if off > Money::ZERO { charged } else { -off })?;
         let period = billed.period?;
         for (by, paid) in payments.iter().filter(|(_, paid)| **paid > Money::ZERO) {
             let key = BalanceKey::paid_for_pool(price.as_str(), period, draft.payer, by.as_ref());

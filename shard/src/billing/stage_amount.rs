@@ -209,7 +209,7 @@ impl<'a> Terms<'a> {
         let own = checked_sum(own).ok_or_else(overflow)?;
         let others = self.used_of(balance).checked_add(self.used_later(balance));
         let used = others.and_then(|others| others.checked_add(own)).ok_or_else(overflow)?;
-        let missing = used.checked_sub(whole).ok_or_else(overflow)?;
+        let missing = used.checked_sub(self.round_down(whole)).ok_or_else(overflow)?;
 
         // No more than the cycle's earlier bills left in the balance beyond what this one does.
         let less = own.checked_sub(*earlier).ok_or_else(overflow)?;

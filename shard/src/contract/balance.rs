@@ -79,7 +79,7 @@ pub enum BalanceKind {
     ExchangeRate,
     /// What a clause counted of a fee in advance or a pool of a contract year. It names the charge and a [`Tally`].
     Tally,
-    /// The whole amount of a credit, a prepayment or a discount when later cycles last drew of it. It names that
+    /// The amount of a credit, a prepayment or a discount with the top-ups that later cycles drew of. It names that
     /// balance. No bill posts it: a correction is told it beside what they drew.
     LaterAmount,
 }

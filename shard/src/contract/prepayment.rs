@@ -37,7 +37,8 @@ impl Prepayment {
             return Some((Money::ZERO, Money::ZERO));
         }
         let pays = Rate::ONE.checked_sub(self.share)?;
-        let drawn = round(net.share(pays)?)?;
+        // Nothing is settled for free, however lines are rounded.
+        let drawn = round(net.share(pays)?)?.max(Money(step));
         if drawn <= left {
             return Some((net, drawn));
         }

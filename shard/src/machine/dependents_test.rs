@@ -97,3 +97,18 @@ fn a_contract_that_follows_one_that_ended_begins_its_subscriptions_anew() {
         assert_eq!(december, money(&["31"]), "{due}");
     }
 }
+
+#[test]
+fn late_usage_finds_what_was_left_before_a_top_up() {
+    let prepaid = |amount: u32| format!(r#""clauses":[{{"id":"paid","mechanism":"prepayment","amount":"{amount}"}}]"#);
+    let mut store = TestBillStore::new(None);
+    store.contract(&prepaid(100));
+    store.contract_from("2024-11", &prepaid(1_000));
+    for (month, cents) in [("2024-09", 5_000), ("2024-10", 3_000), ("2024-11", 20_000)] {
+        store.push(month, cents);
+        assert_eq!(store.close(month), money(&["0"]));
+    }
+    // October left 20 of the first 100, and November had the top-up.
+    store.push("2024-09", 2_500);
+    assert_eq!(store.correct("2024-09"), money(&["5"]));
+}

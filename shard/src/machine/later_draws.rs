@@ -17,7 +17,7 @@ impl RootRow {
         let mut drawn = cycles.drawn_later(cycle);
         let mut contracts = BTreeMap::new();
         for later in (cycle.ordinal() + 1..=cycles.open.ordinal() + 1).filter_map(CycleId::from_ordinal) {
-            let Some(version) = self.contract_at(later) else { continue };
+            let version = self.contract_at(later).map(|own| own.version);
             let of_close = cycles.find(later).into_iter().flat_map(|cut| &cut.postings);
             let mut sums = BTreeMap::new();
             for own in of_close.chain(cycles.off_cycle_of(later).flat_map(|run| &run.postings)) {
@@ -26,12 +26,14 @@ impl RootRow {
                 }
             }
 
-            // The last cycle that drew of a balance knows its amount.
-            for (balance, _) in sums.iter().filter(|(_, sum)| **sum > Money::ZERO) {
-                let read = || Contract::read(&serde_json::from_slice(&version.document).ok()?).ok();
-                let contract = contracts.entry(version.version).or_insert_with(read);
-                let amount = contract.as_ref().and_then(|contract| amount_of(contract, balance));
-                drawn.extend(amount.map(|amount| (balance.later_amount(), amount)));
+            // A top-up stands in only for what was drawn after it.
+            for (balance, sum) in sums {
+                let read = || Contract::read(&serde_json::from_slice(&self.contract_at(later)?.document).ok()?).ok();
+                let contract = contracts.entry(version).or_insert_with(read).as_ref().filter(|_| sum > Money::ZERO);
+                let amount = contract.and_then(|contract| amount_of(contract, &balance));
+                let key = balance.later_amount();
+                let most = drawn.get(&key).and_then(|so_far| so_far.checked_add(sum));
+                drawn.extend(amount.into_iter().chain(most).min().map(|amount| (key, amount)));
             }
         }
         drawn

@@ -312,3 +312,15 @@ fn a_year_under_two_price_lists_costs_the_same_in_whatever_order_its_usage_comes
     check(flat(), with(flat(), "maximum", "100"), "100");
     check(flat(), with(flat(), "minimum", "200"), "200");
 }
+
+#[test]
+fn a_private_rate_above_the_list_gains_nothing_where_the_list_falls() {
+    // The last tier only lowers the meter's ceiling, so that it allows the private rate.
+    let tiers = json!([{"up_to": "100", "rate": "1"}, {"up_to": "1000", "rate": "0.5"}, {"rate": "2"}]);
+    let clause = r#""clauses":[{"id":"own","mechanism":"private_rate","scope":{},"rate":"2","may_raise":true}]"#;
+    let mut store = store(json!({"model": "volume", "tiers": tiers}), clause);
+    for (month, units, due) in [("2024-09", 90, "180"), ("2024-10", 30, "60")] {
+        store.push(month, units);
+        assert_eq!(store.close(month), money(&[due]));
+    }
+}

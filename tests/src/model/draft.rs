@@ -278,7 +278,7 @@ impl Draft<'_> {
         // Others may have used what does not come back after all.
         let comes_back = self.postings.get(balance).cloned().unwrap_or_else(|| whole(0)).min(whole(0));
         let back = back.max(comes_back);
-        self.drawn.get(balance).map_or(left.clone(), |drawn| left.max(drawn - back))
+        left.max(self.drawn.get(balance).cloned().unwrap_or_default() - back)
     }
 
     /// Charges what is missing in a balance: more than the whole was drawn, since a correction gives less back to it
@@ -286,7 +286,7 @@ impl Draft<'_> {
     pub fn charge_missing(&mut self, clause: &Value, balance: &str, amount: &Exact) {
         let Some(earlier) = self.drawn.get(balance).cloned() else { return };
         let own = self.postings.get(balance).cloned().unwrap_or_else(|| whole(0));
-        let missing = self.used_elsewhere(balance) + &own - amount;
+        let missing = self.used_elsewhere(balance) + &own - (self.usable(amount.clone()) - self.usable(-amount));
         let missing = missing.min(own - earlier);
         if missing <= whole(0) {
             return;

@@ -207,13 +207,13 @@ pub fn note_payments(draft: &mut Draft<'_>, begins: Cycle) {
         }
 
         // The postings let a later cycle of the year return the charge the way it was paid.
-        draft.post(&billed, charged);
+        draft.post(&billed, charged.clone());
         for (tally, amount) in draft.tallies.of(&items) {
             draft.post(&name("tally", &format!("{price}%2F{tally}%2Fpool")), amount);
         }
         let lines = items.iter().flat_map(|item| draft.lines_of(*item));
         let off: Exact = lines.filter(|line| draft.is_by(line, &["private_rate"])).map(|line| &line.amount).total();
-        draft.post(&name("pool_repriced", &price), (-off).max(whole(0)));
+        draft.post(&name("pool_repriced", &price), if off > whole(0) { charged } else { -off });
         for (balance, amount) in paid.into_iter().filter(|(_, amount)| *amount > whole(0)) {
             let is_money = balance == in_money;
             draft.post(&balance, amount);

@@ -98,14 +98,17 @@ impl Root {
             }
         }
 
-        // The last cycle that drew of a balance says how large it was by then.
+        // Each cycle that drew of a balance has to keep within the amount that it knew; what came after it need not.
         for (later, posted) in self.posted.range(cycle + 1..) {
             let clauses = Root::governing(&self.contracts, *later).map_or(&[][..], |own| list(own, "clauses"));
             for (name, _) in posted.iter().filter(|(_, drawn)| **drawn > whole(0)) {
                 let (kind, id) = parts(name);
                 let mechanism = if kind == "discount" { "fixed_discount" } else { kind };
                 if let Some(clause) = clauses.iter().find(|own| own["id"] == id && own["mechanism"] == mechanism) {
-                    used.insert(format!("later_amount/{name}"), number(&clause["amount"], "0"));
+                    let after = self.posted.range(later + 1..).filter_map(|(_, posted)| posted.get(name));
+                    let amount = after.fold(number(&clause["amount"], "0"), |sum, own| sum + own);
+                    let least = used.entry(format!("later_amount/{name}")).or_insert(amount.clone());
+                    *least = amount.min(least.clone());
                 }
             }
         }

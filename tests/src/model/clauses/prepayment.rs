@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use crate::model::balance::name;
 use crate::model::draft::Draft;
-use crate::model::exact::{Exact, Total as _, rounded, whole};
-use crate::model::rounding::SCALE;
+use crate::model::exact::{Exact, Total as _, rounded, ten_to, whole};
+use crate::model::rounding::{SCALE, decimals, is_by_line};
 use crate::model::series::{number, text};
 
 /// What of the amount no bill has charged yet is charged, to a payer (sections 2.9 and 2.11).
@@ -47,7 +47,8 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         let covered = rounded(&(&balance / (whole(1) - &share)), SCALE).min(total.clone());
         (draft.usable(covered), balance.clone())
     };
-    let drawn = draft.line_of(drawn).min(balance).min(settled.clone());
+    let least = ten_to(-if is_by_line(draft.catalogue) { decimals(draft.catalogue) } else { SCALE });
+    let drawn = draft.line_of(drawn).max(least).min(balance).min(settled.clone());
     // Each item's part of what is settled is its part of the discount and of what is drawn.
     let charges = draft.divided(&settled, &nets);
     let paid = draft.divided(&drawn, &charges);

@@ -424,6 +424,7 @@ fn share(
         checks: AllChecks::default(),
         rebuild_queue: RebuildQueue::default(),
         lost_documents: Mutex::default(),
+        damaged_shards: Default::default(),
         unreadable_bills: Mutex::default(),
         waits: Waits::default(),
         turns: Turns::default(),

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use reckoner_node::local::{LocalCluster, LocalConfig};
-use reckoner_tests::push::{Producer, counted, set_up, units_through};
+use reckoner_tests::push::{CYCLE, Producer, ROOT, counted, set_up, units_through};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -97,6 +97,39 @@ async fn what_is_damaged_on_one_node_comes_again_from_the_others() -> anyhow::Re
         cluster.restart(away).await?;
         cluster.ready(PATIENCE).await?;
     }
+    cluster.stop().await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_month_that_is_deleted_under_a_running_node_is_named_and_holds_up_no_other() -> anyhow::Result<()> {
+    let mut cluster = LocalCluster::start(LocalConfig { nodes: 1, shards: 1, ..LocalConfig::default() }).await?;
+    let (client, root) = (cluster.client(), ROOT.parse()?);
+    set_up(&client).await?;
+    let producer = Producer::begin(&client).await?;
+    producer.push(1..=10).await?;
+    producer.flush().await?;
+    client.close(&root, CYCLE.parse()?).await?;
+    fs::remove_file(cluster.folder().join(format!("node-1/bills/{CYCLE}.packs")))?;
+
+    // Late usage cannot be billed without the month's counters.
+    producer.push(11..=12).await?;
+    producer.flush().await?;
+    let refused = client.issue(&root, CYCLE.parse()?).await.unwrap_err().to_string();
+    assert!(refused.contains("lost on every node"), "{refused}");
+    assert_eq!(client.close(&root, "2024-10".parse()?).await?.state, "issued");
+    let named = async {
+        let findings = || cluster.node(1).expect("it runs").context().findings();
+        while !findings().iter().any(|finding| finding.to_string().contains("(2024-09) are not on node")) {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, named).await?;
+
+    // The log makes the month again, and the failure that it records stops nothing.
+    cluster.kill(1).await;
+    cluster.restart(1).await?;
+    assert_eq!(cluster.client().close(&root, "2024-11".parse()?).await?.state, "issued");
     cluster.stop().await;
     Ok(())
 }

@@ -111,7 +111,7 @@ fn verify(from: &Path, out: &Out) -> Result<Exit, Error> {
 }
 
 /// Names what the cluster had lost before the backup. Such a backup can be restored, and counts as degraded.
-fn report_loss(manifest: &Manifest, out: &Out) -> Exit {
+pub fn report_loss(manifest: &Manifest, out: &Out) -> Exit {
     for (cycle, lost) in &manifest.lost {
         let count = lost.len();
         out.say(&format!(

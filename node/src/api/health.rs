@@ -256,7 +256,8 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
             let next = match (&facts.unreadable_bills, facts.is_alone) {
                 (Some(why), _) => &format!("they cannot be read now: {why}"),
                 (None, true) => "no other node has them: restore a backup",
-                (None, false) => "they are fetched from the other nodes",
+                (None, false) if lost_cycles.is_empty() => "they are fetched from the other nodes",
+                (None, false) => "no node that answers has them: start those that are down, or restore a backup",
             };
             findings.add_text(Severity::Unprotected, format!("{text}; {next}"));
         }

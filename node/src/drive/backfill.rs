@@ -23,16 +23,18 @@ const RETRY: Duration = Duration::from_secs(1);
 
 const RETRY_MAX: Duration = Duration::from_secs(60);
 
-/// Brings everything here that a shard's state names, and again whenever its state was replaced. Ends with the shard,
-/// of which it holds nothing while it waits.
+/// Brings everything here that a shard's state names, and again whenever its state was replaced or a read found damage.
+/// Ends with the shard, of which it holds nothing while it waits.
 pub async fn complete(context: Weak<Context>, shard: ShardId, completeness: Arc<Completeness>) {
-    let mut patience = RETRY;
+    let Some(damaged) = context.upgrade().map(|context| context.damaged_shards.clone()) else { return };
+    let (mut patience, mut damage) = (RETRY, damaged.subscribe());
     loop {
         let search = completeness.search();
         let missing = {
             let Some(context) = context.upgrade() else { return };
             let own = context.shards.get(shard).filter(|own| Arc::ptr_eq(own.completeness(), &completeness));
             let Some(own) = own.filter(|_| !context.stopping.is_cancelled()) else { return };
+            damaged.send_if_modified(|shards| shards.remove(&shard));
             match look(&context, &own, search).await {
                 Ok(missing) => missing,
                 // The shard closed.
@@ -42,7 +44,10 @@ pub async fn complete(context: Weak<Context>, shard: ShardId, completeness: Arc<
         completeness.finish(search, &missing);
         if missing.is_empty() {
             patience = RETRY;
-            completeness.again().await;
+            tokio::select! {
+                () = completeness.again() => (),
+                _ = damage.wait_for(|shards| shards.contains(&shard)) => (),
+            }
         } else {
             // Woken or not, it is time for the next search.
             let _ = timeout(patience, completeness.again()).await;

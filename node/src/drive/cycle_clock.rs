@@ -353,7 +353,7 @@ mod tests {
             let bills = (0..bills).map(bill).collect();
             let billed =
                 BilledRoot { root, cycle, bills, postings: Vec::new(), run: None, archive: None, failure: None };
-            Arc::new(FoldOutcome { billed, digest: [0; 32] })
+            Arc::new(FoldOutcome { billed, digest: [0; 32], lacks_input: false })
         };
         let all = [vec![folded(60_000)], (0..10_000).map(|_| folded(1)).collect(), vec![folded(60_000)]].concat();
         let entries = entries(all.iter());

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use reckoner_client::backup::check::Backup;
+use reckoner_client::cli::backup::report_loss;
 use reckoner_client::cli::output::Out;
 use reckoner_client::cli::{Exit, Globals};
 
@@ -57,10 +58,12 @@ pub fn run(command: NodeCommand, globals: &Globals) -> Exit {
 }
 
 fn restore_into(from: &Path, data_dir: &Path, address: &str, out: &Out) -> anyhow::Result<Exit> {
-    let bytes = Backup::open(from).map(|backup| backup.manifest.bytes()).unwrap_or_default();
+    let manifest = Backup::open(from).ok().map(|backup| backup.manifest);
+    let bytes = manifest.as_ref().map_or(0, |manifest| manifest.bytes());
     let bar = out.progress(bytes, "bytes");
     let restored = restore(from, data_dir, address, &mut |bytes| bar.inc(bytes))?;
     bar.finish_and_clear();
+    let exit = manifest.map_or(Exit::Ok, |manifest| report_loss(&manifest, out));
     if out.is_json() {
         out.json(&restored);
     } else {
@@ -70,7 +73,7 @@ fn restore_into(from: &Path, data_dir: &Path, address: &str, out: &Out) -> anyho
         ));
         out.next(&format!("reckoner serve --data-dir {} --listen {address}", data_dir.display()));
     }
-    Ok(Exit::Ok)
+    Ok(exit)
 }
 
 fn tell(data_dir: &Path, out: &Out) -> anyhow::Result<Exit> {

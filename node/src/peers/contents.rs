@@ -152,6 +152,13 @@ pub async fn are_here(resources: &Arc<Resources>, ids: Vec<ContentId>) -> bool {
     missing_of(resources, ids).await.is_empty()
 }
 
+/// Lets the content's shard search all its bills: damage seldom takes only one, and health has to name what is lost.
+fn note_damage(resources: &Resources, id: &ContentId) {
+    if let Some(map) = resources.meta.map() {
+        resources.damaged_shards.send_if_modified(|shards| shards.insert(map.shard_of(id.slot)));
+    }
+}
+
 fn nowhere(id: &ContentId) -> String {
     format!("the bill or archive {} of {} is on no disk of a node that answers", hex(&id.hash), id.cycle)
 }
@@ -166,7 +173,10 @@ pub async fn read(resources: &Arc<Resources>, id: ContentId) -> Result<Bytes, St
         let found = workers::run(resources.workers.as_ref(), move || bills.get(&id)).await;
         match found.map_err(|lost| lost.to_string())? {
             Ok(Some(bytes)) => return Ok(bytes),
-            Ok(None) => ensure(resources, vec![id]).await?,
+            Ok(None) => {
+                note_damage(resources, &id);
+                ensure(resources, vec![id]).await?;
+            }
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 mend(resources, id).await.map_err(|nowhere| format!("{error}; {nowhere}"))?;
             }
@@ -257,6 +267,7 @@ async fn fetch(resources: &Arc<Resources>, address: &str, asked: &[ContentId]) -
 /// # Errors
 /// No node that answers has it, or this node's disk fails.
 pub async fn mend(resources: &Arc<Resources>, id: ContentId) -> Result<(), String> {
+    note_damage(resources, &id);
     let state = resources.meta.state();
     for node in state.nodes().filter(|node| node.id != resources.node) {
         let Ok(mut parts) = ask(resources, &node.address, &[id]).await else { continue };

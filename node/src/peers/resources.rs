@@ -1,12 +1,14 @@
 //! What the parts of one node share: its settings, its stores, its groups, and the way to other nodes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use reckoner_client::client::Client;
 use reckoner_raft::host::Host;
 use reckoner_raft::machine::Workers;
-use tokio::sync::Semaphore;
+use reckoner_shard::base::id::ShardId;
+use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::check_results::AllChecks;
@@ -61,6 +63,8 @@ pub struct Resources {
     pub fold_turns: FoldTurns,
     /// Who may go through a month of bills now. Shards take turns, so that they stay in the same few files.
     pub backfill_turns: Semaphore,
+    /// Shards of which a bill was found damaged or missing since their last search began.
+    pub damaged_shards: watch::Sender<BTreeSet<ShardId>>,
     /// The newest version of the shards' machine that this node supports.
     pub machine: u32,
     pub draws: Draws,

@@ -57,6 +57,8 @@ pub struct FoldOutcome {
     pub billed: BilledRoot,
     /// One hash over all of it, for comparing replicas.
     pub digest: Hash,
+    /// It failed because an earlier bill or archive is lost on every node. That says nothing of the state.
+    pub lacks_input: bool,
 }
 
 /// A fold's end: its result, or why there is none.
@@ -167,6 +169,8 @@ impl Folds {
     }
 
     async fn compare_all(&self, view: &Arc<View>, agreed: &[BilledRoot]) -> Result<(), Doubt> {
+        // A failure issues nothing, and its cause may have healed by the time that the log is applied again.
+        let agreed: Vec<&BilledRoot> = agreed.iter().filter(|own| own.failure.is_none()).collect();
         self.begin(view, agreed.iter().map(|own| (&own.root, own.cycle)));
         for agreed in agreed {
             let task = due_task(view, &agreed.root, agreed.cycle).filter(|task| task.run == agreed.run);
@@ -177,7 +181,7 @@ impl Folds {
             let own = waiting.wait_for(Option::is_some).await.ok().and_then(|result| result.clone());
             let own =
                 own.unwrap_or_else(|| Err("the fold ended without a result".to_owned())).map_err(Doubt::Failed)?;
-            if own.digest != digest(agreed) {
+            if own.digest != digest(agreed) && !own.lacks_input {
                 return Err(Doubt::Differs(format!(
                     "the bills of {} for {} differ: {} agreed, {} folded here",
                     agreed.root,
@@ -198,6 +202,18 @@ impl Folds {
             let _turn = folds.resources.fold_turns.of(size).acquire().await;
             folds.work(&view, job).await;
         });
+    }
+
+    /// Gives a task up whose input no node has any more, so that the hierarchy's other months go on.
+    async fn fail_if_lost(&self, task: &FoldTask, missing: &FoldUnavailable) -> Option<FoldOutcome> {
+        let FoldUnavailable::Content(id) = missing else { return None };
+        contents::read_unless_lost(&self.resources, *id).await.ok()?.is_none().then(|| {
+            let why = format!(
+                "its earlier bills or counters are lost on every node, until bills/{}.packs is put back",
+                id.cycle
+            );
+            FoldOutcome { lacks_input: true, ..failed(task, why) }
+        })
     }
 
     /// Folds what it can, fetches what is missing for the rest, and goes on until all have a result.
@@ -232,6 +248,10 @@ impl Folds {
                         done.send_replace(Some(Err(refusal.to_string())));
                     }
                     Err(missing) => {
+                        if let Some(outcome) = self.fail_if_lost(&task, &missing).await {
+                            done.send_replace(Some(Ok(Arc::new(outcome))));
+                            continue;
+                        }
                         match billing::supply(&self.resources, missing).await {
                             Ok(()) => is_helped = true,
                             Err(refusal) => {
@@ -305,7 +325,7 @@ fn fold(
             Ok(bodies) => (bodies, source.fold.run.take()),
             Err(why) => {
                 tracing::error!(%root, %cycle, why, "bills cannot be made");
-                return Ok(failed(task, why));
+                return Ok(Arc::new(failed(task, why)));
             }
         }
     };
@@ -328,7 +348,7 @@ fn fold(
         keep(archive, hash)
     });
     let billed = BilledRoot { root: root.clone(), cycle, bills, postings, run, archive, failure: None };
-    Ok(Arc::new(FoldOutcome { digest: digest(&billed), billed }))
+    Ok(Arc::new(FoldOutcome { digest: digest(&billed), billed, lacks_input: false }))
 }
 
 /// A panic in one fold is a failure of that one alone.
@@ -338,11 +358,11 @@ fn computed<T>(compute: impl FnOnce() -> Result<T, String>) -> Result<T, String>
 }
 
 /// That a task has no bills, which a majority agrees on like on bills.
-fn failed(task: &FoldTask, why: String) -> Arc<FoldOutcome> {
+fn failed(task: &FoldTask, why: String) -> FoldOutcome {
     let (bills, postings) = Default::default();
     let (root, cycle, run) = (task.root.clone(), task.cycle, task.run);
     let billed = BilledRoot { root, cycle, bills, postings, run, archive: None, failure: Some(why) };
-    Arc::new(FoldOutcome { digest: digest(&billed), billed })
+    FoldOutcome { digest: digest(&billed), billed, lacks_input: false }
 }
 
 /// One hash over all that a fold came to.

@@ -95,6 +95,8 @@ impl DiskBills {
         let cycle = self.cycles.lock().entry(id).or_default().clone();
         cycle.used.store(self.uses.fetch_add(1, Ordering::Relaxed), Ordering::Relaxed);
         let mut store = cycle.store.lock();
+        // A file that was deleted can still be read and written here, but the next start will not find it.
+        store.take_if(|_| matches!(path.try_exists(), Ok(false)));
         if let Some(open) = &*store {
             return Ok(Some(open.clone()));
         }

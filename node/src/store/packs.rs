@@ -40,7 +40,7 @@ pub struct PackStore {
     /// Held while anything is written or flushed.
     end: Mutex<End>,
     packs: RwLock<BTreeMap<Slot, Vec<Pack>>>,
-    /// Contents that are named and were found damaged when the file was opened.
+    /// Contents that are named and were found damaged, when the file was opened or by a read.
     lost: RwLock<BTreeSet<(Slot, Hash)>>,
 }
 
@@ -217,7 +217,11 @@ impl PackStore {
     /// # Errors
     /// The disk's; [`io::ErrorKind::InvalidData`] where it is here and damaged.
     pub fn get(&self, slot: Slot, hash: &Hash) -> io::Result<Option<Bytes>> {
-        self.read(&self.index(slot)?, hash)
+        self.read(&self.index(slot)?, hash).inspect_err(|error| {
+            if error.kind() == io::ErrorKind::InvalidData {
+                self.lost.write().insert((slot, *hash));
+            }
+        })
     }
 
     /// Where the contents of a slot lie.

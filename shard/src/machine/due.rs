@@ -59,12 +59,15 @@ impl RootRow {
         if let Some(run) = &cycles.run {
             return Some((run.cycle, DueStep::Bill { run: Some(run.index) }));
         }
-        // A cut waits until what is billed before it has its bills.
-        if let Some((cycle, cause)) = cycles.run_due(self.plan(now), now) {
+        let is_over = cycles.due_at(self.hierarchy.close, self.hierarchy.grace).is_some_and(|at| at <= now);
+        let may_cut = is_over && !cycles.is_unbillable(cycles.open, now);
+
+        // A cut waits for what is billed before it, but not for a stored cycle: that one's page may be lost.
+        let run = cycles.run_due(self.plan(now), now).filter(|(cycle, _)| !(may_cut && cycles.is_stored(*cycle)));
+        if let Some((cycle, cause)) = run {
             return Some((cycle, if cycles.is_stored(cycle) { DueStep::Recall } else { DueStep::BillingRun(cause) }));
         }
-        let is_over = cycles.due_at(self.hierarchy.close, self.hierarchy.grace).is_some_and(|at| at <= now);
-        if is_over && !cycles.is_unbillable(cycles.open, now) {
+        if may_cut {
             return Some((cycles.open, DueStep::Cut));
         }
         cycles.due_for_storing().map(|cycle| (cycle, DueStep::Store))

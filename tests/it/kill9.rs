@@ -168,10 +168,9 @@ async fn a_torn_tail_is_survived_and_damage_in_the_middle_stops_a_lone_node() ->
     process.child.wait().expect("it ends");
 
     // A sector that comes back different: bytes that were acknowledged cannot be read any more. A lone node has nobody
-    // to be rebuilt from, so it stops and says why, wherever the damage is.
-    let log = newest(&folder.path().join("log"), ".raftlog");
+    // to be rebuilt from, so it stops and says why, wherever the damage is. It hits what the first run wrote: the last
+    // batch, which may have the elections of all groups, would be a torn tail.
     let sound = fs::read(&log).expect("a log");
-    let end = sound.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1);
     for part in [1, 3, 5, 7, 9] {
         let mut spoilt = sound.clone();
         spoilt[end * part / 10] ^= 0xFF;

@@ -411,12 +411,13 @@ mod tests {
             damaged[at] ^= 16;
             std::fs::write(month.path(), &damaged).unwrap();
             let store = month.open();
+            let known = store.hashes(Slot(7)).unwrap();
             let is_bad =
                 |(hash, bytes): &&(Hash, Bytes)| store.get(Slot(7), hash).ok().flatten().as_ref() != Some(bytes);
             let bad: Vec<_> = contents.iter().filter(is_bad).cloned().collect();
             assert!(bad.len() <= 1, "byte {at} takes {} contents", bad.len());
-            let known = store.hashes(Slot(7)).unwrap();
             for (hash, bytes) in bad {
+                assert!(!store.hashes(Slot(7)).unwrap().contains(&hash), "what a read found damaged is missing");
                 // What was flushed long ago is found damaged by its reader, the rest at once.
                 let error = store.get(Slot(7), &hash).unwrap_err();
                 assert_eq!((error.kind(), known.contains(&hash)), (io::ErrorKind::InvalidData, (at as u64) < half));

@@ -12,7 +12,8 @@ use super::scope::meter_of;
 use super::words::{chance, decimal, one};
 use crate::model::balance::{self, of_months, of_payer, of_year};
 use crate::model::calendar::{Cycle, DAY, cycle_name, day, months, start_of};
-use crate::model::exact::{Exact, exact};
+use crate::model::exact::{Exact, Total as _, exact};
+use crate::model::pool_year::balances_after;
 use crate::model::series::{is_summed, list, matches, names, text};
 
 /// Ladders of tiered rates and of volume discounts go on over years that begin in any month, and what earlier cycles
@@ -270,10 +271,10 @@ pub fn climbed(
                 let name = |of: &str| {
                     of_payer(&of_year(&format!("pool_{of}"), text(&price["id"], ""), begins), payer.as_str())
                 };
-                for of in ["units", "free", "held", "cost", "shortfall"] {
+                for of in ["units", "free", "shortfall"] {
                     // Without units nothing was charged.
                     let has_units = balances.get(&name("units")).is_some_and(|units| *units > exact("0"));
-                    if begins == cycle || chance(rng, 30) || ["cost", "shortfall"].contains(&of) && !has_units {
+                    if begins == cycle || chance(rng, 30) || of == "shortfall" && !has_units {
                         continue;
                     }
                     let bounds: Vec<&str> = match of {
@@ -288,6 +289,12 @@ pub fn climbed(
                         _ => decimal(rng, 50, 12),
                     };
                     balances.insert(name(of), exact(&before));
+                }
+
+                // The other balances follow from the units, as they do in every year that bills can leave.
+                let used = ["units", "free"].iter().filter_map(|of| balances.get(&name(of))).total();
+                if begins != cycle {
+                    balances.extend(balances_after(catalogue, price, used).map(|(of, amount)| (name(of), amount)));
                 }
 
                 // What was charged of a minimum took the year to it.

@@ -285,6 +285,16 @@ impl Year<'_> {
     }
 }
 
+/// The balances of a pool whose year has used so many units under one price.
+pub fn balances_after(catalogue: &Value, price: &Value, used: Exact) -> [(&'static str, Exact); 5] {
+    let free = number(&price["free_units"], "0").min(used.clone());
+    let units = used - &free;
+    let cost = cost_up_to(price, &units, &units);
+    let charge = if is_by_line(catalogue) { payable_of(catalogue, &cost) } else { cost.clone() };
+    let held = held(catalogue, price, &[], charge.clone());
+    [("free", free), ("units", units), ("cost", cost), ("charge", charge), ("held", held)]
+}
+
 /// What a price charges for the first units of a year that has `top` in all.
 fn cost_up_to(price: &Value, height: &Exact, top: &Exact) -> Exact {
     if height.is_zero() {

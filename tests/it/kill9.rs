@@ -168,19 +168,21 @@ async fn a_torn_tail_is_survived_and_damage_in_the_middle_stops_a_lone_node() ->
     process.child.wait().expect("it ends");
 
     // A sector that comes back different: bytes that were acknowledged cannot be read any more. A lone node has nobody
-    // to be rebuilt from, so it stops and says why, wherever the damage is. It hits what the first run wrote: the last
-    // batch, which may have the elections of all groups, would be a torn tail.
-    let sound = fs::read(&log).expect("a log");
+    // to be rebuilt from, so it stops and says why, wherever the damage is. A start may append to the log before it meets
+    // the damage, so the byte is changed in place: a copy put back would be an older log.
+    let flip = |at: usize| {
+        let mut bytes = fs::read(&log).expect("a log");
+        bytes[at] ^= 0xFF;
+        fs::write(&log, bytes).expect("written");
+    };
     for part in [1, 3, 5, 7, 9] {
-        let mut spoilt = sound.clone();
-        spoilt[end * part / 10] ^= 0xFF;
-        fs::write(&log, spoilt).expect("written");
+        flip(end * part / 10);
         let words = refused(folder.path(), &address);
         let told = words.contains("damaged") || words.contains("Checksum") || words.contains("Corruption");
         assert!(told, "damage at {part} tenths of the log: {words}");
+        flip(end * part / 10);
     }
     // Nothing was made worse on the way.
-    fs::write(&log, sound).expect("written");
     let _process = start(folder.path(), &address, &[]);
     assert_eq!(counted(&client).await?, (2_000, units_through(2_000)));
     Ok(())

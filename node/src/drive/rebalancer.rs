@@ -27,11 +27,8 @@ use crate::tables::command::{self, Command, ConfirmVoters, NodeSeen, NodeState, 
 use crate::tables::state::MetaState;
 use crate::tables::{group as meta, plan};
 
-/// How often a node looks at its groups when the map did not change.
+/// How often a node looks at its groups when the map did not change: a learner catches up meanwhile.
 const INTERVAL: Duration = Duration::from_millis(500);
-
-/// The same while replicas move: each takes several looks, and its shard may be a replica short until then.
-const MOVING_INTERVAL: Duration = Duration::from_millis(200);
 
 /// One change of members; it is tried again at the next look.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -66,8 +63,7 @@ impl Reconcile for Rebalancer {
 
     async fn look(&mut self) -> Duration {
         self.follow_tables().await;
-        let is_settled = self.context.meta.state().replicas().iter().all(ReplicasRow::is_settled);
-        if is_settled { INTERVAL } else { MOVING_INTERVAL }
+        INTERVAL
     }
 }
 

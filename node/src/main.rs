@@ -135,8 +135,7 @@ fn show_version(globals: &Globals) -> ExitCode {
     if out.is_json() {
         out.json(&serde_json::json!({ "version": version }));
     } else {
-        // A closed pipe is no failure.
-        let _ = writeln!(std::io::stdout(), "reckoner {version}");
+        out.line(&format!("reckoner {version}"));
     }
     ExitCode::SUCCESS
 }

@@ -168,8 +168,8 @@ async fn a_torn_tail_is_survived_and_damage_in_the_middle_stops_a_lone_node() ->
     process.child.wait().expect("it ends");
 
     // A sector that comes back different: bytes that were acknowledged cannot be read any more. A lone node has nobody
-    // to be rebuilt from, so it stops and says why, wherever the damage is. A start may append to the log before it meets
-    // the damage, so the byte is changed in place: a copy put back would be an older log.
+    // to be rebuilt from, so it stops and says why, wherever the damage is. A start may append to the log before it
+    // meets the damage, so the byte is changed in place: a copy put back would be an older log.
     let flip = |at: usize| {
         let mut bytes = fs::read(&log).expect("a log");
         bytes[at] ^= 0xFF;

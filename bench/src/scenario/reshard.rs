@@ -1,6 +1,7 @@
 //! Claim: shards are split and merged while usage comes, and a record waits little longer for its verdict meanwhile.
 //! Three processes with default settings on loopback hold a counter a series; slots go from the shards that are there
-//! to more, and back. The times run from the request to the moment at which every slot and every replica is in its place.
+//! to more, and back. The times run from the request to the moment at which every slot and every replica is in its
+//! place.
 
 use std::time::{Duration, Instant};
 

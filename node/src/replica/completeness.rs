@@ -18,10 +18,8 @@ pub struct Completeness {
 struct State {
     /// `None` before all were looked for.
     missing: Option<u64>,
-    /// What the last search that ended found on no node.
-    lost: Option<u64>,
-    /// The cycles that it belongs to.
-    lost_cycles: Vec<CycleId>,
+    /// What the last search that ended found on no node, counted by cycle.
+    lost: Option<BTreeMap<CycleId, u64>>,
     /// How often the state was replaced by another replica's.
     replaced: u64,
 }
@@ -38,12 +36,12 @@ impl Completeness {
 
     /// How many of them no node had that answers; `None` before a search has ended.
     pub fn lost(&self) -> Option<u64> {
-        self.known.lock().lost
+        self.known.lock().lost.as_ref().map(|lost| lost.values().sum())
     }
 
     /// The cycles of those, oldest first.
     pub fn lost_cycles(&self) -> Vec<CycleId> {
-        self.known.lock().lost_cycles.clone()
+        self.known.lock().lost.iter().flat_map(BTreeMap::keys).copied().collect()
     }
 
     /// Whether all are here, so that one that is not was lost.
@@ -66,11 +64,9 @@ impl Completeness {
 
     /// A search has ended, and so many of each cycle were on no node.
     pub fn finish(&self, search: Search, by_cycle: &BTreeMap<CycleId, u64>) {
-        let lost = by_cycle.values().sum();
         let mut known = self.known.lock();
         if known.replaced == search.0 {
-            (known.missing, known.lost) = (Some(lost), Some(lost));
-            known.lost_cycles = by_cycle.keys().copied().collect();
+            (known.missing, known.lost) = (Some(by_cycle.values().sum()), Some(by_cycle.clone()));
         }
     }
 

@@ -504,8 +504,8 @@ impl Cycles {
         self.balances.retain(|key, amount| !amount.is_zero() && !key.is_over(open));
     }
 
-    /// Bills with their envelopes: each the next of its payer. They are issued strictly after the cycle's earlier bills,
-    /// also where the clock stood still, since an export orders the bills of different payers by that time.
+    /// Bills with their envelopes: each the next of its payer. They are issued strictly after the cycle's earlier
+    /// bills, also where the clock stood still, since an export orders the bills of different payers by that time.
     pub(super) fn numbered(&mut self, cycle: CycleId, bills: &[BillHash], stamp: Timestamp) -> Vec<IssuedBill> {
         let earlier = self.bills_of(cycle).chain(self.refunds_of(cycle));
         let stamp = earlier.map(|(_, bill)| Timestamp(bill.issued_at.0.saturating_add(1))).fold(stamp, Ord::max);

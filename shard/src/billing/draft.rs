@@ -481,9 +481,14 @@ impl<'a> Terms<'a> {
         let later = self.used_later(balance).max(Money::ZERO);
         let left = amount.checked_sub(self.used_of(balance))?.checked_sub(later)?;
         let drawn = self.drawn.get(balance).copied().unwrap_or_default();
+        let restored = self.restored(balance)?;
+        if restored.is_zero() {
+            return Some(left.max(drawn));
+        }
+
         // Where less comes back to it than the earlier bills gave, others may have used that: so much less is left.
         let comes_back = drafts.iter().filter_map(|draft| Some(-draft.balances.get(balance)?.change));
-        let comes_back = checked_sum(comes_back)?.max(Money::ZERO).min(self.restored(balance)?);
+        let comes_back = checked_sum(comes_back)?.max(Money::ZERO).min(restored);
         Some(left.max(drawn.checked_add(comes_back)?))
     }
 

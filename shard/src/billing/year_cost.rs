@@ -1,5 +1,5 @@
-//! What a pool's contract year costs (BILLING.md decision 4). It follows from the units that each price list of the year
-//! has priced and from nothing else, so the order in which usage came and was billed cannot matter.
+//! What a pool's contract year costs (BILLING.md decision 4). It follows from the units that each price list of the
+//! year has priced and from nothing else, so the order in which usage came and was billed cannot matter.
 
 use crate::base::money::Money;
 use crate::pricing::catalogue::{Price, RoundingRule};

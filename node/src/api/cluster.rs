@@ -17,8 +17,6 @@ use reckoner_client::proto::{
 };
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::machine::query::View;
-use reckoner_shard::usage::ids::ID_BYTES;
 use tokio::time::{Instant, timeout};
 use tonic::{Request, Response, Status, async_trait};
 
@@ -28,7 +26,6 @@ use crate::apply::job;
 use crate::base::error::{ApiError, refusal_out};
 use crate::base::internal::internal_client::InternalClient;
 use crate::base::internal::{DescribeRequest, HealthRequest};
-use crate::base::workers;
 use crate::peers::blobs;
 use crate::peers::calls::{self, channel};
 use crate::peers::channel::PeerChannel;
@@ -223,12 +220,7 @@ pub(super) async fn shard_here(context: &Arc<Context>, id: u32) -> Option<ShardS
     let members = status.voters.union(&status.learners).map(|node| node.0).chain(holders(row));
     let replicas = members.collect::<BTreeSet<u64>>().into_iter().map(replica).collect();
 
-    // A worker sums the totals, so that a large shard does not block the runtime.
-    let totals = match timeout(VIEW_TIMEOUT, shard.view(None)).await.ok()? {
-        Ok(read) => workers::run(context.workers.as_ref(), move || totals(&read.view)).await.unwrap_or_default(),
-        Err(_) => Totals::default(),
-    };
-
+    let totals = timeout(VIEW_TIMEOUT, shard.totals()).await.ok()?.unwrap_or_default();
     Some(ShardStatus {
         leader_node: leader,
         term: status.term,
@@ -243,28 +235,6 @@ pub(super) async fn shard_here(context: &Arc<Context>, id: u32) -> Option<ShardS
         check: context.checks.last(ShardId(id)).map(|check| shards::check_out(ShardId(id), &check)),
         ..shard_in_map(context, row)
     })
-}
-
-/// What a shard holds in memory.
-#[derive(Default)]
-struct Totals {
-    hierarchies: u64,
-    counters: u64,
-    records: u64,
-    ids_bytes_max: u64,
-    ids_bytes_used: u64,
-}
-
-fn totals(view: &View) -> Totals {
-    let ids_bytes_max = view.identity.as_ref().map_or(0, |identity| identity.ids_bytes_max);
-    let mut totals = Totals { ids_bytes_max, ..Totals::default() };
-    for slot in view.slots.values() {
-        totals.hierarchies += slot.root_numbers.len() as u64;
-        totals.counters += slot.series.rows.len() as u64;
-        totals.ids_bytes_used += slot.known.ids.hours.values().map(|ids| ids.len() as u64 * ID_BYTES).sum::<u64>();
-        totals.records += slot.counters.records();
-    }
-    totals
 }
 
 /// Who votes in a shard, as far as that is known.

@@ -27,6 +27,7 @@ use reckoner_shard::machine::level_outbox::LevelRecord;
 use reckoner_shard::machine::limits::Limit;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::State;
+use reckoner_shard::machine::totals::Totals;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
@@ -63,6 +64,8 @@ pub enum Message {
     Restore { source: Box<dyn ChunkSource>, reply: oneshot::Sender<Result<(), Halt>> },
     /// The hash of the state.
     Hash { reply: oneshot::Sender<(Position, Hash)> },
+    /// What the state holds.
+    Totals { reply: oneshot::Sender<Totals> },
     /// What is due at a time, `max` steps at most, and where asked for the thresholds to look at.
     Due { now: Timestamp, max: usize, with_thresholds: bool, reply: oneshot::Sender<DueNow> },
 }
@@ -148,6 +151,7 @@ impl Actor for ShardActor {
             Message::View { slot, reply } => drop(reply.send(owned.read(slot))),
             Message::Restore { source, reply } => drop(reply.send(owned.restore(source).await)),
             Message::Hash { reply } => drop(reply.send((owned.position, owned.state.hash()))),
+            Message::Totals { reply } => drop(reply.send(owned.state.totals())),
             Message::Due { now, max, with_thresholds, reply } => {
                 let due = owned.state.due(now, max);
                 let thresholds = if with_thresholds { owned.state.thresholds(now) } else { Vec::new() };

@@ -18,6 +18,7 @@ use reckoner_shard::machine::codec;
 use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome, Outcome};
 use reckoner_shard::machine::epochs::TOLD_FOR;
 use reckoner_shard::machine::limits::Limit;
+use reckoner_shard::machine::totals::Totals;
 use reckoner_shard::placement::slot_of;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::timeout;
@@ -242,6 +243,11 @@ impl Shard {
     /// A view at the last entry applied here, however old that is: of one slot, which is cheap, or of all.
     pub async fn view(&self, slot: Option<Slot>) -> Result<Read, Error> {
         self.ask(|reply| Message::View { slot, reply }).await
+    }
+
+    /// What this replica holds in memory.
+    pub async fn totals(&self) -> Result<Totals, Error> {
+        self.ask(|reply| Message::Totals { reply }).await
     }
 
     /// The hash of this replica's state, with the entry that it contains.

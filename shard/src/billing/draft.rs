@@ -34,6 +34,8 @@ pub struct Draft<'a> {
     /// Their places, by who bears them, service and clause.
     charge_places: BTreeMap<(AccountId, Box<str>, ClauseId), usize>,
     pub lines: Vec<Line>,
+    /// The payer has usage without a price, which its bill names.
+    pub has_unpriced: bool,
     /// Of each item: what earlier stages left to be paid.
     pub net: Vec<Money>,
     /// Of each item: what the stages so far came to. A clause looks at these and never at all lines before it, so that
@@ -94,6 +96,7 @@ impl<'a> Draft<'a> {
             charges: Vec::new(),
             charge_places: BTreeMap::new(),
             lines: Vec::new(),
+            has_unpriced: false,
             net: Vec::new(),
             sums: Vec::new(),
             charged: Vec::new(),
@@ -122,7 +125,11 @@ impl<'a> Draft<'a> {
 
     /// Whether a bill of it would say nothing.
     pub fn is_empty(&self) -> bool {
-        self.items.is_empty() && self.charges.is_empty() && self.balances.is_empty() && self.returned.is_empty()
+        self.items.is_empty()
+            && self.charges.is_empty()
+            && self.balances.is_empty()
+            && self.returned.is_empty()
+            && !self.has_unpriced
     }
 
     /// Begins the item of a series, an index into all of the hierarchy's; answers its place.

@@ -110,7 +110,7 @@ pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
     }
     drafts.iter_mut().try_for_each(|draft| return_taxes(draft, &catalogue.rounding))?;
     pay_out_surplus(input, &mut drafts)?;
-    drafts.retain(|draft| !draft.is_empty() || unpriced.contains_key(draft.payer));
+    drafts.retain(|draft| !draft.is_empty());
     let builder = BillBuilder { input, contract, stages, used: &used, charged: &charged };
     drafts.into_iter().map(|draft| builder.body(unpriced.remove(draft.payer).unwrap_or_default(), draft)).collect()
 }
@@ -130,7 +130,7 @@ fn take_back<'a>(input: &FoldInput<'_>, tallies: Vec<ReturnedTally<'a>>, drafts:
 fn drafts<'a>(
     used: &[PricedSeries<'a>],
     charged: &mut UsageCharges<'a>,
-    others: impl Iterator<Item = &'a AccountId>,
+    with_unpriced: impl Iterator<Item = &'a AccountId>,
 ) -> Result<Vec<Draft<'a>>, FoldError> {
     // Count each payer's usage lines first, so that one allocation holds them.
     let mut lines: BTreeMap<&'a AccountId, usize> = BTreeMap::new();
@@ -172,8 +172,8 @@ fn drafts<'a>(
     for own in std::mem::take(&mut charged.returned) {
         drafts.entry(own.payer).or_insert_with(|| Draft::new(own.payer)).returned.push(own);
     }
-    for payer in others {
-        drafts.entry(payer).or_insert_with(|| Draft::new(payer));
+    for payer in with_unpriced {
+        drafts.entry(payer).or_insert_with(|| Draft::new(payer)).has_unpriced = true;
     }
 
     // That a year is settled is noted also where its last cycle charges nothing: on any bill that there is.

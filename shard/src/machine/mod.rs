@@ -38,6 +38,7 @@ mod snapshot_slot;
 pub mod state;
 mod target;
 mod timetable;
+pub mod totals;
 mod transfer_table;
 mod transfers;
 mod versions;

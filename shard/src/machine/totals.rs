@@ -1,0 +1,34 @@
+//! What a shard holds in memory, for a status. It takes no view: that would make the next writes copy chunks.
+
+use super::state::State;
+use crate::usage::ids::ID_BYTES;
+
+/// Sums over all slots of a shard.
+#[derive(Clone, Debug, Default)]
+pub struct Totals {
+    pub hierarchies: u64,
+    /// Series.
+    pub counters: u64,
+    /// Records in the counters that are in memory.
+    pub records: u64,
+    /// Bytes that ids of records may take, and do.
+    pub ids_bytes_max: u64,
+    pub ids_bytes_used: u64,
+}
+
+impl State {
+    /// Its time grows with the slots, and not with what they hold.
+    pub fn totals(&self) -> Totals {
+        let ids_bytes_max = self.identity.as_ref().map_or(0, |identity| identity.ids_bytes_max);
+        let mut totals = Totals { ids_bytes_max, ..Totals::default() };
+        for slot in self.slots.iter().flatten().map(|live| &live.data) {
+            totals.hierarchies += slot.root_numbers.len() as u64;
+            totals.ids_bytes_used += slot.known.ids.hours.values().map(|ids| ids.len() as u64 * ID_BYTES).sum::<u64>();
+            if !slot.series.rows.is_empty() {
+                totals.counters += slot.series.rows.len() as u64;
+                totals.records += slot.counters.records();
+            }
+        }
+        totals
+    }
+}

@@ -85,7 +85,7 @@ fn a_bug_between_bills_is_found() {
 
 #[test]
 fn customers_who_once_differed_agree() {
-    for seed in [1_000_762, 1_001_470, 1_051_080] {
-        live(seed, None);
+    for seed in [762, 1_470, 26_442, 35_006, 51_080, 60_749, 75_853, 77_316, 81_103, 95_611, 96_311] {
+        live(1_000_000 + seed, None);
     }
 }

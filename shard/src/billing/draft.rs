@@ -123,6 +123,12 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// The place of a draft for a note that any bill can carry: nobody needs a bill that charges nothing. Where there
+    /// is none, the payer gets one.
+    pub fn any(payer: &'a AccountId, drafts: &mut Vec<Draft<'a>>) -> usize {
+        drafts.iter().position(|draft| !draft.is_empty()).unwrap_or_else(|| Draft::place_of(payer, drafts))
+    }
+
     /// Whether a bill of it would say nothing.
     pub fn is_empty(&self) -> bool {
         self.items.is_empty()

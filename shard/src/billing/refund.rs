@@ -118,8 +118,9 @@ fn given_back(billed: &BillBody, others: &[BillBody], posted: &Balances) -> Opti
     }
     let exact = match &billed.exchange {
         None => returned.checked_add(taxes)?,
-        // In another currency it is worth as much of the payable as it was of the charges.
-        Some(_) => Money(multiply_divide(returned.0, payable.0, untaxed.0, Rounding::HalfUp)?),
+        // In another currency it is worth as much of the payable as it was of the charges. Cutting digits off here
+        // leaves one rounding, the one below.
+        Some(_) => Money(multiply_divide(returned.0, payable.0, untaxed.0, Rounding::Down)?),
     };
     exact.round(decimals, Rounding::HalfUp)
 }
@@ -163,7 +164,8 @@ fn purchases(billed: &BillBody, posted: &Balances) -> Option<Vec<(BalanceKey, Mo
     let mut open = Vec::new();
     for own in billed.balances.iter().filter(|own| own.key.kind == BalanceKind::Purchase) {
         let (unused, used) = (own.key.refunded(), own.key.refunded_use());
-        let drawn = of(&BalanceKey { kind: BalanceKind::Prepayment, ..own.key.clone() }).max(of(&used));
+        let drawn = of(&BalanceKey { kind: BalanceKind::Prepayment, ..own.key.clone() });
+        let drawn = drawn.checked_add(of(&own.key.forfeited()))?.max(of(&used));
         let whole = of(&own.key).checked_sub(of(&unused))?.checked_sub(of(&used))?;
         let whole = whole.clamp(Money::ZERO, own.change.max(Money::ZERO));
         let left = of(&own.key).checked_sub(of(&unused))?.checked_sub(drawn)?.clamp(Money::ZERO, whole);

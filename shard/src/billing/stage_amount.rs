@@ -234,17 +234,9 @@ impl<'a> Terms<'a> {
         let overflow = || overflow(clause);
         let balance = BalanceKey::new(BalanceKind::Prepayment, clause.id.as_str());
         let before = self.used_of(&balance);
-
-        // What of its purchase was paid back pays for nothing any more, nor does what comes back of what it had paid
-        // for.
         let purchase = BalanceKey::new(BalanceKind::Purchase, clause.id.as_str());
-        let used = before.checked_add(self.used_later(&balance));
-        let posted = self.posted_to(&purchase.refunded()).zip(self.posted_to(&purchase.refunded_use())).zip(used);
-        let ((refunded, used_then), used) = posted.ok_or_else(overflow)?;
-        let came_back = used_then.checked_sub(used.max(Money::ZERO)).ok_or_else(overflow)?.max(Money::ZERO);
-        let whole = self.topped_up(&balance, prepayment.amount);
-        let bought = whole.checked_sub(refunded).and_then(|bought| bought.checked_sub(came_back));
-        let bought = bought.ok_or_else(overflow)?;
+        let refunded = self.refunded_of_purchase(&purchase, &balance).ok_or_else(overflow)?;
+        let bought = self.topped_up(&balance, prepayment.amount).checked_sub(refunded).ok_or_else(overflow)?;
         let buyer = prepayment.purchase.as_ref().and_then(|purchase| purchase.payer.as_ref());
         let left = self.round_down(self.left_of(&balance, bought, drafts).ok_or_else(overflow)?);
 
@@ -256,6 +248,12 @@ impl<'a> Terms<'a> {
         let (settled, drawn) =
             prepayment.settle(total, left, self.step(), |drawn| self.round_off(drawn)).ok_or_else(overflow)?;
         let drawn = drawn.min(settled);
+        let forfeited = self.forfeited(&purchase, &balance, drawn).ok_or_else(overflow)?;
+        if !forfeited.is_zero() {
+            let key = purchase.forfeited();
+            let place = places.first().map_or_else(|| Draft::any(self.payer_of(buyer), drafts), |place| place.0);
+            drafts[place].draw(&key, self.used_of(&key), forfeited).ok_or_else(overflow)?;
+        }
         if settled.is_zero() {
             return self.charge_missing(clause, (&balance, bought), buyer, drafts);
         }
@@ -276,6 +274,24 @@ impl<'a> Terms<'a> {
             draft.draw(&balance, before, Money(paid)).ok_or_else(overflow)?;
         }
         self.charge_missing(clause, (&balance, bought), buyer, drafts)
+    }
+
+    /// What of a purchase pays for nothing any more: what refunds paid back of it unused, and what they paid back of
+    /// usage that no other cycle has now. `None` on overflow.
+    fn refunded_of_purchase(&self, purchase: &BalanceKey, balance: &BalanceKey) -> Option<Money> {
+        let used = self.used_of(balance).checked_add(self.used_later(balance))?.max(Money::ZERO);
+        let came_back = self.posted_to(&purchase.refunded_use())?.checked_sub(used)?;
+        self.posted_to(&purchase.refunded())?.checked_add(came_back.max(self.posted_to(&purchase.forfeited())?))
+    }
+
+    /// What the cycle's bills forfeit of a purchase, where they have `drawn` of it. New draws would otherwise pass for
+    /// the refunded usage that was taken back. `None` on overflow.
+    fn forfeited(&self, purchase: &BalanceKey, balance: &BalanceKey, drawn: Money) -> Option<Money> {
+        let key = purchase.forfeited();
+        let came_back =
+            self.posted_to(&purchase.refunded_use())?.checked_sub(self.posted_to(balance)?.max(Money::ZERO))?;
+        let new = if drawn.is_zero() { Money::ZERO } else { came_back.checked_sub(self.posted_to(&key)?)? };
+        self.drawn.get(&key).copied().unwrap_or_default().checked_add(new.max(Money::ZERO))
     }
 
     /// The discount that comes with a commitment, as long as something is committed.

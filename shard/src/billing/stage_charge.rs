@@ -374,9 +374,7 @@ impl<'a> Terms<'a> {
         let amount = self.round(missing).and_then(|due| due.checked_sub(charged)).ok_or_else(overflow)?;
         let payer = self.payer_of(commitment.payer.as_ref());
         if settles_here.is_some() {
-            // On any bill that there is: nobody needs one that charges nothing.
-            let known = drafts.iter().position(|draft| !draft.is_empty());
-            let place = known.unwrap_or_else(|| Draft::place_of(payer, drafts));
+            let place = Draft::any(payer, drafts);
             drafts[place].draw(&of_part(BalanceKind::Committed), Money::ZERO, committed).ok_or_else(overflow)?;
         }
         if !amount.is_zero() {
@@ -401,7 +399,8 @@ impl<'a> Terms<'a> {
 
             // Refunds may have paid back before what comes back of it.
             let posted = PostedBalances { before: self.balances, later: self.drawn_later, own: self.drawn };
-            let refunded = posted.already_refunded(&shortfall, -amount).ok_or_else(overflow)?;
+            let refunded = posted.already_refunded(&shortfall, -amount).and_then(|refunded| self.round(refunded));
+            let refunded = refunded.ok_or_else(overflow)?;
             if !refunded.is_zero() {
                 let text = Some(ALREADY_REFUNDED.into());
                 let line = derived(

@@ -73,6 +73,8 @@ pub enum BalanceKind {
     Refunded,
     /// What a prepayment had paid for when a refund paid that back too: it never pays with it again.
     RefundedUse,
+    /// What of that had been taken back when the prepayment paid for something else. It is lost for good.
+    Forfeited,
     /// What a tax that one of these was charged with makes of a million. It names the charge, the clause and the rate.
     TaxShare,
     /// What a million was in the currency of the bill that charged one of these. It names the charge and the currency.
@@ -94,7 +96,7 @@ pub struct Tally {
 }
 
 /// The names in files and on the wire.
-const KINDS: [(BalanceKind, &str); 33] = [
+const KINDS: [(BalanceKind, &str); 34] = [
     (BalanceKind::Credit, "credit"),
     (BalanceKind::Discount, "discount"),
     (BalanceKind::Prepayment, "prepayment"),
@@ -124,6 +126,7 @@ const KINDS: [(BalanceKind, &str); 33] = [
     (BalanceKind::PoolPrepaid, "pool_prepaid"),
     (BalanceKind::Refunded, "refunded"),
     (BalanceKind::RefundedUse, "refunded_use"),
+    (BalanceKind::Forfeited, "forfeited"),
     (BalanceKind::TaxShare, "tax_share"),
     (BalanceKind::ExchangeRate, "exchange_rate"),
     (BalanceKind::Tally, "tally"),
@@ -317,6 +320,11 @@ impl BalanceKey {
     /// The balance of what had been used up of this prepayment's purchase when refunds paid it back.
     pub fn refunded_use(&self) -> BalanceKey {
         BalanceKey { kind: BalanceKind::RefundedUse, ..self.clone() }
+    }
+
+    /// What a purchase has lost of its refunded use.
+    pub fn forfeited(&self) -> BalanceKey {
+        BalanceKey { kind: BalanceKind::Forfeited, ..self.clone() }
     }
 
     /// Whether it says how far a price's ladder was climbed, which every bill goes on with where the latest has left

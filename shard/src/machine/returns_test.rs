@@ -342,6 +342,21 @@ fn what_comes_back_to_a_refunded_prepayment_pays_for_nothing() {
 }
 
 #[test]
+fn later_usage_does_not_free_what_a_refunded_prepayment_has_forfeited() {
+    // All 90 are used up, 20 are refunded, and the usage is taken back: the 70 that stay paid pay for 30 and 40.
+    let mut store = TestBillStore::new(Some(r#"{"id":"pp","mechanism":"prepayment","amount":"90","purchase":true}"#));
+    store.push("2024-09", 9_000);
+    assert_eq!(store.close("2024-09"), money(&["90"]));
+    assert_eq!(refund(&mut store, "2024-09", "20"), money(&["-20"]));
+    store.push("2024-09", -9_000);
+    assert_eq!(store.start_run("2024-09"), money(&["0"]));
+    store.push("2024-10", 3_000);
+    assert_eq!(store.close("2024-10"), money(&["0"]));
+    store.push("2024-11", 10_000);
+    assert_eq!(store.close("2024-11"), money(&["60"]));
+}
+
+#[test]
 fn what_came_back_of_a_fee_follows_what_was_paid_for_it() {
     // Above 50 a month a tenth of everything is off, the fee too.
     let volume = r#"{"id":"more","mechanism":"volume","bands":[{"up_to":"100","percent":"0"},{"percent":"10"}]}"#;

@@ -245,10 +245,11 @@ fn steps(
     }
 
     if by_day {
-        // A day counts with the level at its end.
+        // A day counts with the level at its end. Where an account comes back within it, each stay has its own.
         let mut days: BTreeMap<i64, Exact> = BTreeMap::new();
         for (at, level) in left {
-            days.insert(at.div_euclid(DAY) * DAY, level);
+            let came = times.iter().map(|(begins, _)| *begins).filter(|begins| *begins <= at);
+            days.insert(came.fold(at.div_euclid(DAY) * DAY, i64::max), level);
         }
         left = days;
     }

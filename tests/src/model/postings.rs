@@ -153,7 +153,7 @@ impl Root {
     /// Notes a refund: it counts first as what may come back by itself.
     pub fn refund(&mut self, bill: &RefundedBill, amount: &Exact) -> BTreeMap<String, Exact> {
         let all = self.used(..);
-        let mut left = rounded(&(amount * &bill.own.untaxed / &bill.own.payable), SCALE);
+        let mut left = rounded(&(amount * &bill.own.untaxed / &bill.own.payable), SCALE).max(whole(0));
         let mut noted = BTreeMap::new();
 
         // Shortfalls before fees.
@@ -184,6 +184,7 @@ impl Root {
             let [bought, drawn, unused_then, used_then] = [name, &drawn, &unused, &used].map(|name| of(&all, name));
             let whole_of = (&bought - &unused_then - &used_then).min(charged.clone()).max(whole(0));
             let part = whole_of.min(left.clone());
+            let drawn = drawn + of(&all, &format!("forfeited/{clause}"));
             let could_pay = (bought - unused_then - drawn.max(used_then)).max(whole(0));
             let of_unused = could_pay.min(part.clone());
             left -= &part;

@@ -122,7 +122,7 @@ pub fn shortfall(draft: &mut Draft<'_>, clause: &Value) {
     // What refunds have paid back of it does not come back again.
     let others = Others { earlier: draft.balances, later: draft.later, own: draft.drawn };
     let kept = refunds::kept(others, &charged, &-due.clone());
-    draft.charge(clause, &payer, kept.clone());
+    let kept = draft.charge(clause, &payer, kept);
     draft.post(&refunds::refunded(&charged), -kept.clone());
     let rest = -due.clone() - kept;
     if rest > whole(0) || rest < whole(0) && elsewhere.is_some() {

@@ -36,7 +36,8 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     let share = number(&clause["percent"], "0") / whole(100);
     // What was refunded of its purchase pays for nothing, and never again what had been used of it by then.
     let [unused, used] = ["refunded", "refunded_use"].map(|of| draft.posted_to(&name(of, text(&clause["id"], ""))));
-    let came_back = (used - draft.used_elsewhere(&balance_name).max(whole(0))).max(whole(0));
+    let forfeited = name("forfeited", text(&clause["id"], ""));
+    let came_back = (&used - draft.used_elsewhere(&balance_name).max(whole(0))).max(draft.posted_to(&forfeited));
     let bought = draft.topped_up(&balance_name, clause) - unused - came_back;
     let balance = draft.usable(draft.left(&balance_name, bought.clone()));
     // All is settled where the balance pays for it, else as much as the balance pays for.
@@ -56,6 +57,12 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         draft.add(clause, item, None, -(charge - &paid));
         draft.add(clause, item, None, -paid.clone());
         draft.settled.push((item, balance_name.clone(), paid));
+    }
+
+    // A bill that draws again notes how much of the refunded usage is gone by then.
+    draft.post(&forfeited, draft.drawn.get(&forfeited).cloned().unwrap_or_default());
+    if drawn > whole(0) {
+        draft.post(&forfeited, (used - draft.posted_to(&balance_name) - draft.posted_to(&forfeited)).max(whole(0)));
     }
     draft.post(&balance_name, drawn);
     draft.charge_missing(clause, &balance_name, &bought);

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use reckoner_shard::base::id::{ShardId, Slot};
@@ -52,7 +53,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send + 'static> Io for T {}
 #[derive(Clone)]
 pub struct Connector(Arc<ConnectFn>);
 
-type ConnectFn = dyn Fn(String) -> Pin<Box<dyn Future<Output = io::Result<Box<dyn Io>>> + Send>> + Send + Sync;
+type ConnectFn = dyn Fn(String) -> BoxFuture<'static, io::Result<Box<dyn Io>>> + Send + Sync;
 
 impl Connector {
     /// Wraps a function from `host:port` to a connection.
@@ -62,6 +63,22 @@ impl Connector {
         Fut: Future<Output = io::Result<Box<dyn Io>>> + Send + 'static,
     {
         Connector(Arc::new(move |address| Box::pin(connect(address))))
+    }
+}
+
+/// With this an [`Endpoint`] takes it, that of a client as well as that of replication.
+impl tower::Service<Uri> for Connector {
+    type Response = TokioIo<Box<dyn Io>>;
+    type Error = io::Error;
+    type Future = BoxFuture<'static, io::Result<Self::Response>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, uri: Uri) -> Self::Future {
+        let io = self.0(uri.authority().map(ToString::to_string).unwrap_or_default());
+        Box::pin(async move { io.await.map(TokioIo::new) })
     }
 }
 
@@ -314,14 +331,7 @@ impl Routes {
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
         let channel = match &self.connector {
             None => endpoint.connect_lazy(),
-            Some(Connector(connect)) => {
-                let connect = connect.clone();
-                endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: Uri| {
-                    let address = uri.authority().map(ToString::to_string).unwrap_or_default();
-                    let io = connect(address);
-                    async move { io.await.map(TokioIo::new) }
-                }))
-            }
+            Some(connector) => endpoint.connect_with_connector_lazy(connector.clone()),
         };
         channels.insert(address.to_owned(), channel.clone());
         Ok(channel)

@@ -17,7 +17,7 @@ use reckoner_client::proto::{
     BillForm, Document, ExplainRequest, PushRequest, PushRowsRequest, ShowBillsRequest, UsageRow, VerdictKind,
 };
 use reckoner_raft::machine::InPlaceWorkers;
-use reckoner_raft::net::peer::{GrpcTransport, TcpConnector};
+use reckoner_raft::net::peer::GrpcTransport;
 use reckoner_raft::store::disk::Room;
 use reckoner_raft::store::memory::MemoryDisk;
 use reckoner_raft::timings::Limits;
@@ -409,7 +409,7 @@ async fn a_refused_flush_stops_the_node() {
         journal: Arc::new(disk.journal(Arc::new(move |reason: &str| raised.raise(reason)))),
         snapshots: Arc::new(disk.snapshots()),
         room: Room::new(Arc::new(disk.clone()), 0),
-        transport: Arc::new(GrpcTransport::new(Arc::new(TcpConnector))),
+        transport: Arc::new(GrpcTransport::tcp()),
         connector: None,
         bills: Arc::new(MemoryBills::default()),
         blobs: Arc::new(MemoryBlobs::default()),

@@ -23,7 +23,7 @@ use reckoner_node::start::environment::Environment;
 use reckoner_node::start::joining;
 use reckoner_node::store::blobs::MemoryBlobs;
 use reckoner_raft::machine::InPlaceWorkers;
-use reckoner_raft::net::peer::{Connector, GrpcTransport, Io};
+use reckoner_raft::net::peer::GrpcTransport;
 use reckoner_raft::store::disk::Room;
 use reckoner_raft::timings::Limits;
 use reckoner_shard::base::time::Timestamp;
@@ -70,19 +70,6 @@ pub fn connector() -> routes::Connector {
 fn host_and_port(address: &str) -> io::Result<(String, u16)> {
     let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host.to_owned(), port.parse().ok()?)));
     parts.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, format!("'{address}' is not host:port")))
-}
-
-/// The way of replication through the simulated network.
-struct PeerConnector;
-
-impl Connector for PeerConnector {
-    fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<Box<dyn Io>>> {
-        let address = address.to_owned();
-        Box::pin(async move {
-            let stream = TcpStream::connect(host_and_port(&address)?).await?;
-            Ok(Box::new(stream) as Box<dyn Io>)
-        })
-    }
 }
 
 /// Virtual time, some way off on each node.
@@ -299,7 +286,7 @@ impl Machine {
         // One node's replicas become others than the rest.
         let only_one = bug == Some(ClusterBug::FlippedCounter) && self.number != MISREADS;
         let of_snapshots = bug.filter(|_| !only_one);
-        let peers = GrpcTransport::new(Arc::new(PeerConnector));
+        let peers = GrpcTransport::new(|endpoint| async move { endpoint.connect_with_connector(connector()).await });
         let room = match bug {
             Some(ClusterBug::RoomNotSeen) => {
                 Room::new(Arc::new(FullForGood { disk: disk.clone(), was_full: AtomicBool::new(false) }), 0)

@@ -10,13 +10,12 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::stream::{BoxStream, StreamExt as _};
+use reckoner_client::routes::Io;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpListener;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tonic::transport::server::Connected;
-
-use reckoner_raft::net::peer::Io;
 
 /// Connections at once; each costs buffers of some hundred KiB when busy. More wait in the system's queue.
 pub const CONNECTIONS_MAX: usize = 4_096;

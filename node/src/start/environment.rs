@@ -8,7 +8,7 @@ use std::sync::Arc;
 use reckoner_client::routes::Connector;
 use reckoner_raft::formats::Formats;
 use reckoner_raft::machine::{BlockingWorkers, Workers};
-use reckoner_raft::net::peer::{GrpcTransport, TcpConnector};
+use reckoner_raft::net::peer::GrpcTransport;
 use reckoner_raft::net::transport::Transport;
 use reckoner_raft::store::disk::Room;
 use reckoner_raft::store::engine::EngineJournal;
@@ -115,7 +115,7 @@ impl Environment {
             journal: Arc::new(journal),
             snapshots: Arc::new(snapshots),
             room,
-            transport: Arc::new(GrpcTransport::new(Arc::new(TcpConnector))),
+            transport: Arc::new(GrpcTransport::tcp()),
             connector: None,
             bills: Arc::new(DiskBills::open(&open("bills"), disk.clone()).map_err(failed("bills"))?),
             blobs: Arc::new(SledBlobs::open(&open("blobs"), disk).map_err(failed("blobs"))?),

@@ -1,7 +1,7 @@
 //! The gRPC [`Transport`]: two long-lived streams to each peer, shared by all groups; one for bulk, one for liveness.
 //!
 //! A stream is opened by the first call, and again by the first one after it broke. How bytes reach an address is
-//! behind [`Connector`]: plain TCP here, TLS in the node, a simulated network in tests.
+//! up to who makes the transport: plain TCP in a node, a simulated network in tests.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,14 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::{Endpoint, Uri};
+use tonic::transport::{Channel, Endpoint};
 
 use crate::net::transport::{Lane, PeerReply, PeerRequest, Transport, TransportError};
 use crate::service::MESSAGE_BYTES_MAX;
@@ -41,35 +38,12 @@ const SILENCE_MAX: Duration = Duration::from_secs(1);
 const STREAM_WINDOW: u32 = 8 << 20;
 const CONNECTION_WINDOW: u32 = 16 << 20;
 
-/// A two-way byte stream.
-pub trait Io: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Io for T {}
-
-/// Opens byte streams to addresses.
-pub trait Connector: Send + Sync + 'static {
-    /// A stream to `address`, in whatever form the members' addresses have.
-    fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<Box<dyn Io>>>;
-}
-
-/// Plain TCP, for `host:port`.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct TcpConnector;
-
-impl Connector for TcpConnector {
-    fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<Box<dyn Io>>> {
-        let address = address.to_owned();
-        Box::pin(async move {
-            let stream = TcpStream::connect(address).await?;
-            stream.set_nodelay(true)?;
-            Ok(Box::new(stream) as Box<dyn Io>)
-        })
-    }
-}
+/// Opens a channel to an endpoint.
+type Dial = dyn Fn(Endpoint) -> BoxFuture<'static, Result<Channel, tonic::transport::Error>> + Send + Sync;
 
 /// Calls to peers over gRPC.
 pub struct GrpcTransport {
-    connector: Arc<dyn Connector>,
+    dial: Arc<Dial>,
     streams: Mutex<BTreeMap<(NodeId, Lane), Arc<Stream>>>,
 }
 
@@ -110,9 +84,17 @@ struct PendingCalls {
 }
 
 impl GrpcTransport {
-    /// Reaches peers through `connector`.
-    pub fn new(connector: Arc<dyn Connector>) -> Self {
-        Self { connector, streams: Mutex::default() }
+    /// Reaches peers over plain TCP.
+    pub fn tcp() -> Self {
+        Self::new(|endpoint| async move { endpoint.connect().await })
+    }
+
+    /// Reaches peers by the channels that `dial` opens.
+    pub fn new<F>(dial: impl Fn(Endpoint) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<Channel, tonic::transport::Error>> + Send + 'static,
+    {
+        Self { dial: Arc::new(move |endpoint| Box::pin(dial(endpoint))), streams: Mutex::default() }
     }
 
     fn stream(&self, to: NodeId, address: &str, lane: Lane) -> Arc<Stream> {
@@ -125,7 +107,7 @@ impl GrpcTransport {
         }
         let (calls, waiting) = mpsc::channel(WAITING_MAX);
         let health = Arc::new(Health::new());
-        tokio::spawn(run(address.to_owned(), self.connector.clone(), waiting, health.clone()));
+        tokio::spawn(run(address.to_owned(), self.dial.clone(), waiting, health.clone()));
         let stream = Arc::new(Stream { address: address.to_owned(), calls, health });
         streams.insert((to, lane), stream.clone());
         stream
@@ -163,22 +145,19 @@ impl Transport for GrpcTransport {
     }
 
     fn is_refused(&self, address: &str) -> BoxFuture<'static, bool> {
-        let connecting = tokio::time::timeout(CONNECT_TIMEOUT, self.connector.connect(address));
+        let connecting = endpoint(address).map(&*self.dial);
         Box::pin(async move {
-            matches!(connecting.await, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
+            let Ok(connecting) = connecting else { return false };
+            let Ok(Err(error)) = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await else { return false };
+            io_cause(&error).is_some_and(|cause| cause.kind() == io::ErrorKind::ConnectionRefused)
         })
     }
 }
 
 /// Serves one lane until nobody can call any more.
-async fn run(
-    address: String,
-    connector: Arc<dyn Connector>,
-    mut waiting: mpsc::Receiver<PendingCalls>,
-    health: Arc<Health>,
-) {
+async fn run(address: String, dial: Arc<Dial>, mut waiting: mpsc::Receiver<PendingCalls>, health: Arc<Health>) {
     while let Some(first) = waiting.recv().await {
-        let reason = match exchange(&address, &connector, first, &mut waiting, &health).await {
+        let reason = match exchange(&address, &dial, first, &mut waiting, &health).await {
             Ok(()) => return,
             Err(reason) => reason,
         };
@@ -194,7 +173,7 @@ async fn run(
 /// left.
 async fn exchange(
     address: &str,
-    connector: &Arc<dyn Connector>,
+    dial: &Arc<Dial>,
     first: PendingCalls,
     waiting: &mut mpsc::Receiver<PendingCalls>,
     health: &Health,
@@ -202,7 +181,7 @@ async fn exchange(
     // If the stream does not open in time, the first caller learns why.
     let (frames, outgoing) = mpsc::channel(FRAMES_MAX);
     let opened = async {
-        let channel = connect(address, connector.clone()).await?;
+        let channel = connect(address, dial).await?;
         let mut client = PeersClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
@@ -266,20 +245,21 @@ async fn exchange(
     }
 }
 
-async fn connect(address: &str, connector: Arc<dyn Connector>) -> Result<tonic::transport::Channel, String> {
-    let address = address.to_owned();
-    // The uri only fills HTTP/2's authority; the connector gets the address as it is.
-    let uri = format!("http://{address}");
-    let endpoint = Endpoint::from_shared(uri.clone())
-        .map_err(|error| format!("{uri} is no address: {error}"))?
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW);
-    let connect = tower::service_fn(move |_: Uri| {
-        let opening = connector.connect(&address);
-        async move { opening.await.map(TokioIo::new) }
-    });
-    endpoint.connect_with_connector(connect).await.map_err(|error| match std::error::Error::source(&error) {
-        Some(source) => format!("{error}: {source}"),
+/// Where a peer is reached, for `host:port`.
+fn endpoint(address: &str) -> Result<Endpoint, String> {
+    let endpoint = Endpoint::from_shared(format!("http://{address}"));
+    let endpoint = endpoint.map_err(|error| format!("{address} is no address: {error}"))?;
+    Ok(endpoint.initial_stream_window_size(STREAM_WINDOW).initial_connection_window_size(CONNECTION_WINDOW))
+}
+
+async fn connect(address: &str, dial: &Arc<Dial>) -> Result<Channel, String> {
+    dial(endpoint(address)?).await.map_err(|error| match io_cause(&error) {
+        Some(cause) => format!("{error}: {cause}"),
         None => error.to_string(),
     })
+}
+
+/// What the operating system said of a connection that failed.
+fn io_cause(error: &tonic::transport::Error) -> Option<&io::Error> {
+    std::iter::successors(std::error::Error::source(error), |cause| cause.source()).find_map(|own| own.downcast_ref())
 }

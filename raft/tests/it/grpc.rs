@@ -11,7 +11,7 @@ use reckoner_raft::formats::Formats;
 use reckoner_raft::group::{Group, Role};
 use reckoner_raft::host::Host;
 use reckoner_raft::machine::BlockingWorkers;
-use reckoner_raft::net::peer::{GrpcTransport, TcpConnector};
+use reckoner_raft::net::peer::GrpcTransport;
 use reckoner_raft::service::PeerService;
 use reckoner_raft::store::engine::EngineJournal;
 use reckoner_raft::store::generation::SledSnapshots;
@@ -45,7 +45,7 @@ impl Server {
             cluster: 7,
             journal: Arc::new(journal),
             snapshots: Arc::new(snapshots),
-            transport: Arc::new(GrpcTransport::new(Arc::new(TcpConnector))),
+            transport: Arc::new(GrpcTransport::tcp()),
             workers: Arc::new(BlockingWorkers),
             limits: Limits::default(),
         });

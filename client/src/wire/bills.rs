@@ -1,9 +1,9 @@
 //! Bills on the wire: as fields for any language, as canonical bytes for this one.
 
-use reckoner_shard::billing::bill::{BillBody, Line, Source, Tier};
+use reckoner_shard::billing::bill::{BillBody, Tier};
 use reckoner_shard::billing::codec;
+use reckoner_shard::billing::view::{LineView, UsedView};
 
-use super::usage::attributes;
 use crate::error::Error;
 use crate::proto;
 
@@ -45,7 +45,7 @@ pub fn detail(body: &BillBody) -> proto::BillDetail {
             hash: contract.hash.to_vec().into(),
         }),
         stages: body.stages.iter().map(|stage| stage.name().to_owned()).collect(),
-        lines: body.lines.iter().map(|line| wire_line(body, line)).collect(),
+        lines: body.lines.iter().map(|line| wire_line(LineView::new(body, line))).collect(),
         unpriced: body
             .unpriced
             .iter()
@@ -86,41 +86,27 @@ pub fn detail(body: &BillBody) -> proto::BillDetail {
     }
 }
 
-fn wire_line(body: &BillBody, line: &Line) -> proto::BillLine {
-    let item = body.item(line);
-    let series = item.map(|item| &item.series);
-    let text = |value: Option<&str>| value.unwrap_or_default().to_owned();
-    let (tier, made_by) = match &line.source {
-        Source::FreeUnits { price } => (None, price.to_string()),
-        Source::FreePool { pool } => (None, pool.to_string()),
-        Source::Price { price, tier, .. } => (Some(wire_tier(tier)), price.to_string()),
-        Source::PricePart { price, part } => (None, format!("{price} {}", part.name())),
-        Source::Fee { subscription, .. } => (None, subscription.to_string()),
-        Source::Clause { clause, tier, .. } => (tier.as_ref().map(wire_tier), clause.to_string()),
-        Source::Rounding => (None, "rounding".to_owned()),
-        Source::Refund { number } => (None, format!("refund of {number}")),
-    };
+fn wire_line(line: LineView) -> proto::BillLine {
+    let UsedView { service, usage_type, operation, region, attributes } = line.used.unwrap_or_default();
     proto::BillLine {
         id: line.id,
-        kind: line.kind().name().to_owned(),
+        kind: line.kind.to_owned(),
         stage: line.stage.name().to_owned(),
-        account: series.map(|series| series.account.to_string()).unwrap_or_default(),
-        sku: text(item.map(|item| item.sku.as_str())),
-        meter: text(item.and_then(|item| item.meter.as_ref()).map(|meter| meter.as_str())),
-        service: text(series.map(|series| series.service.as_str())),
-        usage_type: text(series.map(|series| series.usage_type.as_str())),
-        operation: text(series.map(|series| series.operation.as_str())),
-        region: text(series.map(|series| series.region.as_str())),
-        attributes: series
-            .map(|series| attributes(series.attributes.iter().map(|(name, value)| (name, value))))
-            .unwrap_or_default(),
+        account: line.account.map(|account| account.to_string()).unwrap_or_default(),
+        sku: line.sku.map(|sku| sku.to_string()).unwrap_or_default(),
+        meter: line.meter.map(|meter| meter.to_string()).unwrap_or_default(),
+        service,
+        usage_type,
+        operation,
+        region,
+        attributes: super::usage::attributes(attributes.iter()),
         quantity: line.quantity.map(|quantity| quantity.to_string()),
-        unit: text(item.filter(|_| line.quantity.is_some()).map(|item| &*item.unit)),
+        unit: line.unit.unwrap_or_default(),
         rate: line.rate.map(|rate| rate.to_string()),
         amount: line.amount.to_string(),
-        tier,
-        made_by,
-        pool: body.pool(line).map(|pool| pool.id.to_string()).unwrap_or_default(),
+        tier: line.tier.as_ref().map(wire_tier),
+        made_by: line.made_by.name(),
+        pool: line.pool.map(|pool| pool.id.to_string()).unwrap_or_default(),
         slice: line.slice,
     }
 }

@@ -167,13 +167,14 @@ pub struct PoolSlice {
     pub amount: Money,
 }
 
-/// A step of a ladder.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// A step of a ladder. It holds the units above `begin` up to `end`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize)]
 pub struct Tier {
     /// From 1.
     pub index: u32,
     pub begin: Quantity,
     /// `None`: without end.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub end: Option<Quantity>,
 }
 

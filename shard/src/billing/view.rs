@@ -110,7 +110,7 @@ pub struct RefundView {
     pub reference: String,
 }
 
-/// A line, with all that it points to.
+/// A line, with all that it points to. JSON, tables, explanations and the fields on the wire are all made from this.
 #[derive(Clone, Debug, Serialize)]
 pub struct LineView {
     /// From 1.
@@ -137,7 +137,7 @@ pub struct LineView {
     pub rate: Option<Rate>,
     pub amount: Money,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub tier: Option<TierView>,
+    pub tier: Option<Tier>,
     pub made_by: MadeBy,
     /// The shared ladder or free pool that it is a part of.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -149,7 +149,7 @@ pub struct LineView {
 }
 
 /// What a series is of.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct UsedView {
     pub service: String,
     pub usage_type: String,
@@ -159,17 +159,6 @@ pub struct UsedView {
     pub region: String,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub attributes: BTreeMap<String, String>,
-}
-
-/// A tier holds the units above `begin` up to `end`.
-#[derive(Clone, Debug, Serialize)]
-pub struct TierView {
-    /// From 1.
-    pub index: u32,
-    pub begin: Quantity,
-    /// Absent: without end.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub end: Option<Quantity>,
 }
 
 /// What made a line.
@@ -371,7 +360,7 @@ impl LineView {
             Source::FreeUnits { price } => (None, MadeBy::FreeUnits { price: price.clone() }),
             Source::FreePool { pool } => (None, MadeBy::FreePool { pool: pool.clone() }),
             Source::Price { price, tier, package } => {
-                (Some(TierView::new(tier)), MadeBy::Price { price: price.clone(), package: *package })
+                (Some(*tier), MadeBy::Price { price: price.clone(), package: *package })
             }
             Source::PricePart { price, part } => {
                 let price = price.clone();
@@ -398,7 +387,7 @@ impl LineView {
             Source::Clause { clause, text, base, tier, drawn } => {
                 let made_by =
                     MadeBy::Clause { clause: clause.clone(), text: text.to_string(), base: *base, drawn: *drawn };
-                (tier.as_ref().map(TierView::new), made_by)
+                (*tier, made_by)
             }
             Source::Rounding => (None, MadeBy::Rounding),
             Source::Refund { number } => (None, MadeBy::Refund { number: *number }),
@@ -424,6 +413,25 @@ impl LineView {
     }
 }
 
+impl MadeBy {
+    /// Its name in the documents: the price, pool, subscription or clause, and which part of a price it is.
+    pub fn name(&self) -> String {
+        match self {
+            MadeBy::FreeUnits { price } | MadeBy::FreePool { pool: price } | MadeBy::Price { price, .. } => {
+                price.to_string()
+            }
+            MadeBy::PerRecord { price } => format!("{price} per_record"),
+            MadeBy::YearToDate { price } => format!("{price} year_to_date"),
+            MadeBy::AsPaid { price } => format!("{price} as_paid"),
+            MadeBy::Minimum { price, .. } => format!("{price} minimum"),
+            MadeBy::Maximum { price, .. } => format!("{price} maximum"),
+            MadeBy::Fee { subscription: clause, .. } | MadeBy::Clause { clause, .. } => clause.to_string(),
+            MadeBy::Rounding => "rounding".to_owned(),
+            MadeBy::Refund { number } => format!("refund of {number}"),
+        }
+    }
+}
+
 impl UsedView {
     fn new(dimensions: &Dimensions) -> UsedView {
         UsedView {
@@ -433,12 +441,6 @@ impl UsedView {
             region: dimensions.region.clone(),
             attributes: dimensions.attributes.iter().cloned().collect(),
         }
-    }
-}
-
-impl TierView {
-    fn new(tier: &Tier) -> TierView {
-        TierView { index: tier.index, begin: tier.begin, end: tier.end }
     }
 }
 

@@ -9,7 +9,6 @@ use anyhow::{Context as _, Result, bail, ensure};
 use reckoner_client::client::Client;
 use reckoner_node::base::config::Config;
 use reckoner_node::node::Node;
-use tracing_subscriber::EnvFilter;
 
 /// The word that starts a node instead of a scenario.
 pub const NODE: &str = "node";
@@ -18,10 +17,9 @@ pub const NODE: &str = "node";
 pub const RETURN_MAX: Duration = Duration::from_secs(900);
 
 /// Runs a node until it is killed or told to stop by a signal. The first line on standard output names its address;
-/// what `RUST_LOG` asks for goes to standard error.
+/// what `RECKONER_LOG` asks for goes to standard error.
 pub async fn serve(folder: &Path, listen: &str, join: Vec<String>) -> Result<()> {
-    let log = tracing_subscriber::fmt().with_env_filter(EnvFilter::from_default_env()).with_writer(std::io::stderr);
-    log.with_ansi(false).init();
+    reckoner_node::base::logging::start("error");
     let config = Config { data_dir: folder.to_owned(), listen: listen.to_owned(), join, ..Config::default() };
     let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
     let node = Node::open(config).await?;

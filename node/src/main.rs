@@ -5,20 +5,18 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anstream::{AutoStream, ColorChoice};
 use clap::{Args, Parser, Subcommand};
 use reckoner_client::cli::output::Out;
 use reckoner_client::cli::{self, Exit, Globals};
 use reckoner_node::base::config::{Config, Flags};
 use reckoner_node::base::datadir::DataDirError;
-use reckoner_node::base::memory;
+use reckoner_node::base::{logging, memory};
 use reckoner_node::node::{Node, StartError};
 use reckoner_node::offline::command::{self, NodeCommand};
 use reckoner_node::routing::identity_check::Fenced;
 use reckoner_node::start::joining::JoinError;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tracing_subscriber::EnvFilter;
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
@@ -140,18 +138,9 @@ fn show_version(globals: &Globals) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Logs to standard error, in colours where the command line would use them: on a terminal, and not if NO_COLOR is set.
-fn log(filter: EnvFilter) {
-    let colours = AutoStream::choice(&std::io::stderr()) != ColorChoice::Never;
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
-    // Standard error may be gone: that must not end the process either.
-    log.with_ansi(colours).log_internal_errors(false).init();
-}
-
 async fn demo() -> ExitCode {
     // The demo kills a node: what the others say about it is not for the screen, unless asked for.
-    let filter = EnvFilter::try_from_env("RECKONER_LOG").unwrap_or_else(|_| EnvFilter::new("off"));
-    log(filter);
+    logging::start("off");
     match reckoner_node::demo::run().await {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(EXIT_FAILED),
@@ -163,8 +152,7 @@ async fn demo() -> ExitCode {
 }
 
 async fn serve(flags: Serve) -> ExitCode {
-    let filter = EnvFilter::try_from_env("RECKONER_LOG").unwrap_or_else(|_| EnvFilter::new(LOG_DEFAULT));
-    log(filter);
+    logging::start(LOG_DEFAULT);
     let (file, stated) = flags.parts();
     match run(file, stated).await {
         Ok(()) => ExitCode::SUCCESS,

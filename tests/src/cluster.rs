@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt as _;
-use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use reckoner_client::routes;
 use reckoner_node::base::clock::Clock;

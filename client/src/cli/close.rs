@@ -22,7 +22,7 @@ pub struct CloseArguments {
     /// Root of the hierarchy
     #[arg(long, value_name = "ACCOUNT", group = "whose")]
     pub root: Option<AccountId>,
-    /// All hierarchies; safe to repeat, goes on where it stopped
+    /// All hierarchies; waits for the last bill, is safe to repeat and goes on where it stopped
     #[arg(long, group = "whose")]
     pub all: bool,
     /// Cycle, like 2024-09

@@ -79,10 +79,8 @@ impl Out {
 
     /// Shows what is wrong in files.
     pub fn findings(&self, findings: &[Finding]) {
-        let fancy = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
         for finding in findings {
-            let text = if fancy { finding.fancy() } else { finding.plain() };
-            let _ = writeln!(anstream::stderr(), "{}", text.trim_end());
+            let _ = writeln!(anstream::stderr(), "{}", finding.coloured().trim_end());
         }
     }
 

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use std::ops::Range;
 use std::sync::Arc;
 
-use miette::{Diagnostic, GraphicalReportHandler, GraphicalTheme, LabeledSpan, NamedSource, SourceCode};
+use anstyle::{AnsiColor, Style};
 use reckoner_shard::base::problem::{Problem, Severity};
 use serde::Serialize;
 
@@ -103,8 +103,24 @@ impl Finding {
 
     /// In plain text, with the line and a caret under the place.
     pub fn plain(&self) -> String {
-        let word = self.word();
-        let mut out = format!("{word}: {}\n", self.message);
+        self.render(Style::new())
+    }
+
+    /// The same for a terminal, with colours.
+    pub fn coloured(&self) -> String {
+        let colour = if self.severity == Severity::Error { AnsiColor::Red } else { AnsiColor::Yellow };
+        self.render(colour.on_default().bold())
+    }
+
+    fn word(&self) -> &'static str {
+        match self.severity {
+            Severity::Error => "error",
+            Severity::Warning => "warning",
+        }
+    }
+
+    fn render(&self, style: Style) -> String {
+        let mut out = format!("{style}{}:{style:#} {}\n", self.word(), self.message);
         match self.place() {
             None => {
                 let _ = writeln!(out, " --> {}", self.source.name);
@@ -121,31 +137,13 @@ impl Finding {
                 let _ = writeln!(out, "{:width$}--> {}:{line}:{column}", "", self.source.name);
                 let _ = writeln!(out, "{:width$} |", "");
                 let _ = writeln!(out, "{line} | {text}");
-                let _ = writeln!(out, "{:width$} | {pad}{carets}", "");
+                let _ = writeln!(out, "{:width$} | {pad}{style}{carets}{style:#}", "");
             }
         }
         if let Some(help) = &self.help {
             let _ = writeln!(out, " = help: {help}");
         }
         out
-    }
-
-    /// For a terminal, with colours.
-    pub fn fancy(&self) -> String {
-        let mut out = String::new();
-        let handler = GraphicalReportHandler::new_themed(GraphicalTheme::unicode());
-        let view = View { finding: self, code: NamedSource::new(&self.source.name, self.source.text.clone()) };
-        match handler.render_report(&mut out, &view) {
-            Ok(()) => out,
-            Err(fmt::Error) => self.plain(),
-        }
-    }
-
-    fn word(&self) -> &'static str {
-        match self.severity {
-            Severity::Error => "error",
-            Severity::Warning => "warning",
-        }
     }
 }
 
@@ -164,43 +162,6 @@ impl fmt::Display for Finding {
 }
 
 impl std::error::Error for Finding {}
-
-/// A finding as miette wants to see it.
-#[derive(Debug)]
-struct View<'f> {
-    finding: &'f Finding,
-    code: NamedSource<String>,
-}
-
-impl fmt::Display for View<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.finding.message)
-    }
-}
-
-impl std::error::Error for View<'_> {}
-
-impl Diagnostic for View<'_> {
-    fn severity(&self) -> Option<miette::Severity> {
-        Some(match self.finding.severity {
-            Severity::Error => miette::Severity::Error,
-            Severity::Warning => miette::Severity::Warning,
-        })
-    }
-
-    fn help<'a>(&'a self) -> Option<Box<dyn fmt::Display + 'a>> {
-        self.finding.help.as_ref().map(|help| Box::new(help) as Box<dyn fmt::Display>)
-    }
-
-    fn source_code(&self) -> Option<&dyn SourceCode> {
-        Some(&self.code)
-    }
-
-    fn labels(&self) -> Option<Box<dyn Iterator<Item = LabeledSpan> + '_>> {
-        let span = self.finding.span.clone()?;
-        Some(Box::new(std::iter::once(LabeledSpan::underline(span))))
-    }
-}
 
 /// The character boundary at or before `at`.
 fn floor(text: &str, mut at: usize) -> usize {
@@ -233,7 +194,7 @@ error: not a number
 ";
         assert_eq!(finding.plain(), expected);
         assert_eq!(finding.to_string(), "c.yaml:2:8: not a number; write 2");
-        assert!(finding.fancy().contains("not a number"));
+        assert_eq!(anstream::adapter::strip_str(&finding.coloured()).to_string(), expected);
         let row = serde_json::to_string(&finding.row()).unwrap();
         let expected =
             r#"{"file":"c.yaml","line":2,"column":8,"severity":"error","message":"not a number","help":"write 2"}"#;

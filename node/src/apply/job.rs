@@ -118,9 +118,9 @@ pub fn parse(documents: Vec<proto::Document>) -> Result<Vec<ParsedDocument>, Ref
         let invalid = |why: String| Refusal::new(Reason::InvalidDocument, format!("{source}: {why}"));
         let content = content_of(&document.kind, &document.json).map_err(invalid)?;
         let canonical = match &content {
-            Content::Catalogue(document) => serde_json::to_vec(document),
-            Content::Hierarchy(document) => serde_json::to_vec(document),
-            Content::Contract(document) => serde_json::to_vec(document),
+            Content::Catalogue(document) => Ok(document.canonical()),
+            Content::Hierarchy(document) => Ok(document.canonical()),
+            Content::Contract(document) => Ok(document.canonical()),
             Content::Transfer(transfer) => serde_json::to_vec(transfer),
         };
         let bytes = Bytes::from(canonical.map_err(|error| invalid(error.to_string()))?);

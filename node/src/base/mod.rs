@@ -12,6 +12,7 @@ pub mod error;
 pub mod fatal_error;
 pub(crate) mod histogram;
 pub(crate) mod internal;
+pub mod logging;
 pub mod memory;
 pub mod net;
 pub mod workers;

@@ -214,11 +214,18 @@ impl Scope {
 }
 
 /// Whether a list of a scope matches a value: names are looked up, patterns with a star are tried.
+#[inline]
 fn one_of(patterns: &[Pattern], value: &str) -> bool {
+    match patterns {
+        [] => true,
+        [only] => only.matches(value),
+        _ => one_of_many(patterns, value),
+    }
+}
+
+fn one_of_many(patterns: &[Pattern], value: &str) -> bool {
     let (names, globs) = patterns.split_at(patterns.partition_point(|pattern| pattern.exact().is_some()));
-    patterns.is_empty()
-        || names.binary_search_by(|name| name.as_str().cmp(value)).is_ok()
-        || globs.iter().any(|glob| glob.matches(value))
+    names.binary_search_by(|name| name.as_str().cmp(value)).is_ok() || globs.iter().any(|glob| glob.matches(value))
 }
 
 /// Whether one of the patterns is what is looked for, as far as `work` goes.

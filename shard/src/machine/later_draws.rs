@@ -28,7 +28,7 @@ impl RootRow {
 
             // A top-up stands in only for what was drawn after it.
             for (balance, sum) in sums {
-                let read = || Contract::read(&serde_json::from_slice(&self.contract_at(later)?.document).ok()?).ok();
+                let read = || self.contract_at(later)?.compile().ok();
                 let contract = contracts.entry(version).or_insert_with(read).as_ref().filter(|_| sum > Money::ZERO);
                 let amount = contract.and_then(|contract| amount_of(contract, &balance));
                 let key = balance.later_amount();

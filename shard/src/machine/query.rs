@@ -21,8 +21,6 @@ use crate::billing::cycle::{BillingRun, Cycles, Inputs, Status};
 use crate::billing::kind::Kind;
 use crate::billing::year_terms::{BilledTerms, YearTerms};
 use crate::contract::balance::BalanceKey;
-use crate::contract::document::ContractDocument;
-use crate::contract::terms::Contract;
 use crate::placement::slot_of;
 use crate::pricing::document::Aggregation;
 use crate::usage::counter::{SideCell, SideKey, lane_of};
@@ -359,13 +357,16 @@ impl View {
         });
         let year_terms = year_terms.collect::<Result<_, NoSource>>()?;
 
+        let compiled = |own: &ContractVersion| {
+            blobs.contract(own).map(|contract| FoldContract { version: own.version, hash: own.hash, contract })
+        };
         Ok(FoldSource {
             hierarchy: row.hierarchy.clone(),
             cycle,
             machine: fixed.map_or(self.machine, |fixed| fixed.machine),
             version,
             catalogue,
-            contract: contract.map(compile).transpose()?,
+            contract: contract.map(compiled).transpose()?,
             counters: Vec::new(),
             balances: row.cycles.balances_before(cycle),
             drawn_later: row.drawn_later(&row.cycles, cycle),
@@ -440,19 +441,4 @@ fn shown(meter: &MeterRow, observations: &[Entry]) -> Option<i128> {
         (Aggregation::Latest | Aggregation::Level, _) => Some(last.value),
         _ => None,
     }
-}
-
-/// A stored contract was checked against its catalogue when it came in, so it is only read here. A later catalogue
-/// version may have dropped what a clause names, and then the clause simply finds nothing.
-fn compile(version: &ContractVersion) -> Result<FoldContract, Refusal> {
-    let unreadable = |why: String| {
-        let detail = format!("contract version {} cannot be read: {why}", version.version);
-        Refusal::new(Reason::InvalidDocument, detail)
-    };
-    let document: ContractDocument =
-        serde_json::from_slice(&version.document).map_err(|error| unreadable(error.to_string()))?;
-    let contract = Contract::read(&document).map_err(|problems| {
-        unreadable(problems.first().map_or_else(|| "no problem is told".to_owned(), ToString::to_string))
-    })?;
-    Ok(FoldContract { version: version.version, hash: version.hash, contract: Arc::new(contract) })
 }

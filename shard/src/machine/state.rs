@@ -22,6 +22,7 @@ use crate::base::time::{CycleId, Timestamp};
 use crate::billing::bill::FIRST_MACHINE;
 use crate::billing::billing_run::Plan;
 use crate::billing::cycle::{Cycles, Inputs};
+use crate::contract::terms::Contract;
 use crate::placement::{SLOTS, SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::document::{Aggregation, Bucket, LevelDocument, LevelRecords};
@@ -52,6 +53,11 @@ pub const JOBS_MAX: usize = 64;
 pub trait Blobs {
     /// The compiled catalogue of that hash, where its blob is here.
     fn catalogue(&self, hash: &Hash) -> Option<Arc<Catalogue>>;
+
+    /// What [`ContractVersion::compile`] answers; a node may remember it.
+    fn contract(&self, version: &ContractVersion) -> Result<Arc<Contract>, Refusal> {
+        version.compile().map(Arc::new)
+    }
 }
 
 /// Who a shard is, told once.
@@ -77,6 +83,20 @@ pub struct ContractVersion {
     /// Stages that its clauses need of a catalogue, as [`crate::pricing::order::bits_of`] has them.
     pub stages: u32,
     pub automatic: AutomaticBills,
+}
+
+impl ContractVersion {
+    /// A stored contract was checked against its catalogue when it came in, so it is only read here. A later catalogue
+    /// version may have dropped what a clause names, and then the clause simply finds nothing.
+    pub fn compile(&self) -> Result<Contract, Refusal> {
+        let unreadable = |why: String| {
+            Refusal::new(Reason::InvalidDocument, format!("contract version {} cannot be read: {why}", self.version))
+        };
+        let document = serde_json::from_slice(&self.document).map_err(|error| unreadable(error.to_string()))?;
+        Contract::read(&document).map_err(|problems| {
+            unreadable(problems.first().map_or_else(|| "no problem is told".to_owned(), ToString::to_string))
+        })
+    }
 }
 
 /// What of a contract is billed outside closes, so that it need not be read to know.

@@ -86,7 +86,11 @@ impl Writer {
 
     /// Begins a segment; what follows belongs to it.
     pub fn segment(&mut self, head: &Head<'_>) {
-        self.close();
+        // Most segments have few records, so allocating their columns would cost more than filling them.
+        let (series, steps, quantities, starts) = self
+            .close()
+            .map(|last| (emptied(last.series), emptied(last.steps), emptied(last.quantities), emptied(last.starts)))
+            .unwrap_or_default();
         let producer = self.string(head.producer);
         self.open = Some(Open {
             slot: head.slot,
@@ -97,10 +101,10 @@ impl Writer {
             definition_count: 0,
             first: 0,
             last: 0,
-            series: Vec::new(),
-            steps: Vec::new(),
-            quantities: Vec::new(),
-            starts: Vec::new(),
+            series,
+            steps,
+            quantities,
+            starts,
             ends: Vec::new(),
             amounts: Vec::new(),
             ids: Vec::new(),
@@ -207,10 +211,9 @@ impl Writer {
         number
     }
 
-    fn close(&mut self) {
-        let Some(open) = self.open.take() else {
-            return;
-        };
+    /// Writes the open segment, if there is one, and hands it back for its buffers.
+    fn close(&mut self) -> Option<Open> {
+        let open = self.open.take()?;
         let base = open.starts.iter().copied().min().unwrap_or(0);
         let times = || open.starts.iter().copied().chain(open.ends.iter().flatten().copied());
         // Sub-second units are rare: the common cases are tried, coarsest first.
@@ -281,7 +284,13 @@ impl Writer {
             self.before.last = open.last;
         }
         (self.before.unit, self.before.base) = (unit, base);
+        Some(open)
     }
+}
+
+fn emptied<T>(mut buffer: Vec<T>) -> Vec<T> {
+    buffer.clear();
+    buffer
 }
 
 /// One column's values, and the bits that any of them has.

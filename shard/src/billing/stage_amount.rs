@@ -235,8 +235,9 @@ impl<'a> Terms<'a> {
         let balance = BalanceKey::new(BalanceKind::Prepayment, clause.id.as_str());
         let before = self.used_of(&balance);
         let purchase = BalanceKey::new(BalanceKind::Purchase, clause.id.as_str());
-        let refunded = self.refunded_of_purchase(&purchase, &balance).ok_or_else(overflow)?;
-        let bought = self.topped_up(&balance, prepayment.amount).checked_sub(refunded).ok_or_else(overflow)?;
+        let whole = self.topped_up(&balance, prepayment.amount);
+        let refunded = self.refunded_of_purchase(&purchase, &balance, whole);
+        let bought = refunded.and_then(|refunded| whole.checked_sub(refunded)).ok_or_else(overflow)?;
         let buyer = prepayment.purchase.as_ref().and_then(|purchase| purchase.payer.as_ref());
         let left = self.round_down(self.left_of(&balance, bought, drafts).ok_or_else(overflow)?);
 
@@ -277,11 +278,17 @@ impl<'a> Terms<'a> {
     }
 
     /// What of a purchase pays for nothing any more: what refunds paid back of it unused, and what they paid back of
-    /// usage that no other cycle has now. `None` on overflow.
-    fn refunded_of_purchase(&self, purchase: &BalanceKey, balance: &BalanceKey) -> Option<Money> {
+    /// usage that no other cycle has now. `whole` is what the cycle may draw of. `None` on overflow.
+    fn refunded_of_purchase(&self, purchase: &BalanceKey, balance: &BalanceKey, whole: Money) -> Option<Money> {
         let used = self.used_of(balance).checked_add(self.used_later(balance))?.max(Money::ZERO);
         let came_back = self.posted_to(&purchase.refunded_use())?.checked_sub(used)?;
-        self.posted_to(&purchase.refunded())?.checked_add(came_back.max(self.posted_to(&purchase.forfeited())?))
+        let lost = came_back.max(self.posted_to(&purchase.forfeited())?);
+        let refunded = self.posted_to(&purchase.refunded())?.checked_add(lost)?;
+
+        // The refund of a later top-up comes off that top-up first, which this cycle could not draw of anyway.
+        let later = self.used_later(&purchase.refunded()).checked_add(self.used_later(&purchase.refunded_use()))?;
+        let beyond = self.posted_to(purchase)?.checked_sub(whole)?.max(Money::ZERO);
+        refunded.checked_sub(later.min(beyond).min(refunded))
     }
 
     /// What the cycle's bills forfeit of a purchase, where they have `drawn` of it. New draws would otherwise pass for

@@ -342,6 +342,29 @@ fn what_comes_back_to_a_refunded_prepayment_pays_for_nothing() {
 }
 
 #[test]
+fn the_refund_of_a_top_up_leaves_what_an_earlier_month_bought() {
+    fn check(october: i128, (month, refunded): (&str, &str), late: &str) {
+        let bought = |amount| {
+            format!(r#""clauses":[{{"id":"pp","mechanism":"prepayment","amount":"{amount}","purchase":true}}]"#)
+        };
+        let mut store = TestBillStore::new(None);
+        store.contract(&bought(100));
+        store.contract_from("2024-10", &bought(200));
+        assert_eq!(store.close("2024-09"), money(&["100"]));
+        store.push("2024-10", october);
+        assert_eq!(store.close("2024-10"), money(&["100"]));
+        assert_eq!(refund(&mut store, month, refunded), money(&[&format!("-{refunded}")]));
+        store.push("2024-09", 12_000);
+        assert_eq!(store.start_run("2024-09"), money(&[late]));
+    }
+    // Of 120 that come late, September's 100 pay what October and the refund have left.
+    check(0, ("2024-10", "100"), "20");
+    check(6_000, ("2024-10", "30"), "20");
+    check(6_000, ("2024-10", "100"), "80");
+    check(0, ("2024-09", "30"), "50");
+}
+
+#[test]
 fn later_usage_does_not_free_what_a_refunded_prepayment_has_forfeited() {
     // All 90 are used up, 20 are refunded, and the usage is taken back: the 70 that stay paid pay for 30 and 40.
     let mut store = TestBillStore::new(Some(r#"{"id":"pp","mechanism":"prepayment","amount":"90","purchase":true}"#));

@@ -38,7 +38,12 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     let [unused, used] = ["refunded", "refunded_use"].map(|of| draft.posted_to(&name(of, text(&clause["id"], ""))));
     let forfeited = name("forfeited", text(&clause["id"], ""));
     let came_back = (&used - draft.used_elsewhere(&balance_name).max(whole(0))).max(draft.posted_to(&forfeited));
-    let bought = draft.topped_up(&balance_name, clause) - unused - came_back;
+    // Refunds of later top-ups count only where all that was bought would not suffice otherwise.
+    let (amount, lost) = (draft.topped_up(&balance_name, clause), unused + came_back);
+    let [purchase, of_unused, of_used] =
+        ["purchase", "refunded", "refunded_use"].map(|of| name(of, text(&clause["id"], "")));
+    let lost_by_then = (&lost - draft.used_later(&of_unused) - draft.used_later(&of_used)).max(whole(0));
+    let bought = (&amount - lost_by_then).min(draft.posted_to(&purchase).max(amount) - lost);
     let balance = draft.usable(draft.left(&balance_name, bought.clone()));
     // All is settled where the balance pays for it, else as much as the balance pays for.
     let pays = |charges: &Exact| rounded(&(charges * (whole(1) - &share)), SCALE);

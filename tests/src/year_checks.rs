@@ -24,6 +24,8 @@ struct YearTotals {
     amount: i128,
     /// The minimum that the year was settled by, once it was.
     least: i128,
+    /// How often a bill took back a part of what a payer was charged in another cycle.
+    returns: i128,
 }
 
 impl Pair {
@@ -44,9 +46,13 @@ impl Pair {
             let bills = cycles.iter().filter_map(|cycle| self.issued.get(&(root.to_owned(), *cycle))).flatten();
             for ((_, payer), (price, billed)) in add_up(&catalogue, bills) {
                 let due = due(price, &billed);
-                // With `round: line` each cycle's charge is rounded by itself.
+                // With `round: line` each cycle's charge is rounded by itself, and so is each return of another cycle's.
                 let rounding = catalogue.rounding;
-                let steps = if rounding.at == RoundingAt::Line { cycles.len() as i128 * rounding.step() } else { 0 };
+                let steps = if rounding.at == RoundingAt::Line {
+                    (cycles.len() as i128 + billed.returns) * rounding.step()
+                } else {
+                    0
+                };
                 assert!(
                     (billed.amount - due).abs() <= steps,
                     "the bills of {root}'s year from {} come to {} for {} units of price {} of {payer:?}, at once it is {}",
@@ -104,6 +110,14 @@ fn add_up<'a>(
         let owner = own.key.payer.as_ref().map(|payer| payer.as_str());
         if let Some((_, billed)) = pools.get_mut(&(&*own.key.of, owner)) {
             billed.least += own.change.0;
+        }
+    }
+    for (body, own) in bills.iter().flat_map(|body| body.balances.iter().map(move |own| (body, own))) {
+        let is_of_other = own.key.period.is_some_and(|period| period.from != body.cycle.start());
+        if own.key.kind == BalanceKind::PoolBilled && is_of_other && own.change < Money::ZERO {
+            for owner in [None, Some(body.payer.as_str())] {
+                pools.entry((&own.key.of, owner)).and_modify(|(_, billed)| billed.returns += 1);
+            }
         }
     }
     pools

@@ -14,7 +14,7 @@ use super::paid_terms::{exchange_of, return_taxes};
 use super::payments::PaymentNotes;
 use super::rating_input::{RatingInput, gather};
 use super::return_stage::{Returns, give_back};
-use super::surplus::pay_out_surplus;
+use super::surplus::{charge_deficit, pay_out_surplus};
 use super::tallies::ReturnedTally;
 use super::tallies::Tallies;
 use super::usage_stage::{ChargeContext, Draw, PricedSeries, UsageCharges, charge};
@@ -110,6 +110,7 @@ pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
     }
     drafts.iter_mut().try_for_each(|draft| return_taxes(draft, &catalogue.rounding))?;
     pay_out_surplus(input, &mut drafts)?;
+    charge_deficit(input, &mut drafts)?;
     drafts.retain(|draft| !draft.is_empty());
     let builder = BillBuilder { input, contract, stages, used: &used, charged: &charged };
     drafts.into_iter().map(|draft| builder.body(unpriced.remove(draft.payer).unwrap_or_default(), draft)).collect()

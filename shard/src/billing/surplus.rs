@@ -1,14 +1,17 @@
-//! A credit or a prepayment never gets back more than it has paid (BILLING.md decision 4). It would where a part of a
-//! month's charge has come back to it, and a correction then finds that it paid less of that month.
+//! Keeps a credit or a prepayment between empty and whole, whether or not its clause is in force (BILLING.md decision
+//! 4). It would leave that range where a part of a charge has come back to it, and a correction then finds that it paid
+//! less of that charge.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::bill::{Line, Source};
 use super::draft::Draft;
 use super::input::{FoldError, FoldInput};
+use super::stage_amount::USED_SINCE;
 use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::Money;
 use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::pricing::document::RoundingAt;
 use crate::pricing::order::Stage;
 
 /// The text of a line that pays out what a balance cannot take back.
@@ -34,26 +37,71 @@ pub(super) fn pay_out_surplus<'a>(input: &FoldInput<'a>, drafts: &mut Vec<Draft<
         }
     }
 
-    for (balance, (base, payers)) in surpluses {
-        let (Some(payer), Ok(clause)) = (payers.first(), ClauseId::new(&balance.of)) else { continue };
-        let stage = if balance.kind == BalanceKind::Credit { Stage::CreditsAfter } else { Stage::Prepayment };
-        let source = Source::Clause { clause: clause.clone(), text: NEVER_PAID.into(), base, tier: None, drawn: true };
-        let line = Line {
-            id: 0,
-            stage,
-            item: None,
-            source,
-            quantity: None,
-            rate: None,
-            amount: -base,
-            pool: None,
-            slice: None,
-        };
-        let place = Draft::place_of(payer, drafts);
-        drafts[place].charge(payer, clause.as_str(), &clause, line)?;
-        let before = input.balances.get(&balance).copied().unwrap_or_default();
-        let drawn = drafts[place].draw(&balance, before, base);
-        drawn.ok_or_else(|| FoldError::Overflow { what: format!("balance {balance}") })?;
+    for (balance, (surplus, payers)) in surpluses {
+        if let Some(payer) = payers.first() {
+            adjust(input, &balance, payer, -surplus, drafts)?;
+        }
     }
     Ok(())
+}
+
+/// Charges what other bills drew of a return that this correction makes smaller, to the payer who got the return. A
+/// clause that is in force does that at its own stage; this serves those that have ended or not begun.
+pub(super) fn charge_deficit<'a>(input: &FoldInput<'a>, drafts: &mut Vec<Draft<'a>>) -> Result<(), FoldError> {
+    let mut payers: BTreeMap<BalanceKey, BTreeSet<&'a AccountId>> = BTreeMap::new();
+    for (payment, _) in input.drawn.iter().filter(|(_, amount)| **amount < Money::ZERO) {
+        let payer = payment.payer.as_ref().and_then(|payer| input.hierarchy.account(payer));
+        if let (Some((_, Some(balance))), Some(payer)) = (payment.paid(), payer) {
+            payers.entry(balance).or_default().insert(&payer.id);
+        }
+    }
+
+    let earlier = |key: &BalanceKey| input.drawn.get(key).map_or(0, |amount| amount.0);
+    let others = |key: &BalanceKey| -> i128 {
+        [&input.balances, &input.drawn_later].iter().filter_map(|own| Some(own.get(key)?.0)).sum()
+    };
+    let rounding = input.catalogue.rounding;
+    let step = if rounding.at == RoundingAt::Line { rounding.step() } else { 1 };
+    for (balance, payers) in payers.into_iter().filter(|(key, _)| earlier(key) < 0 && !is_in_force(input, key)) {
+        let (Some(Money(amount)), Some(payer)) = (input.drawn_later.get(&balance.later_amount()), payers.first())
+        else {
+            continue;
+        };
+        let refund = BalanceKey::new(BalanceKind::Purchase, &balance.of).refunded();
+        let refunded = if balance.kind == BalanceKind::Prepayment { others(&refund) + earlier(&refund) } else { 0 };
+        let whole = (amount - refunded).max(0) / step * step;
+        let own: i128 = drafts.iter().filter_map(|draft| Some(draft.balances.get(&balance)?.change.0)).sum();
+        let deficit = rounding.of_line(Money((others(&balance) + own - whole).min(own - earlier(&balance))));
+        if let Some(deficit) = deficit.filter(|deficit| *deficit > Money::ZERO) {
+            adjust(input, &balance, payer, deficit, drafts)?;
+        }
+    }
+    Ok(())
+}
+
+fn is_in_force(input: &FoldInput<'_>, balance: &BalanceKey) -> bool {
+    let contract = input.contract.filter(|contract| contract.is_in_force(input.cycle));
+    let mut clauses = contract.into_iter().flat_map(|contract| &contract.clauses);
+    clauses.any(|clause| clause.amount_of(balance).is_some() && clause.is_in_force(input.cycle))
+}
+
+/// Charges a payer an amount, which may be below zero, and puts it into a balance.
+fn adjust<'a>(
+    input: &FoldInput<'a>,
+    balance: &BalanceKey,
+    payer: &'a AccountId,
+    amount: Money,
+    drafts: &mut Vec<Draft<'a>>,
+) -> Result<(), FoldError> {
+    let Ok(clause) = ClauseId::new(&balance.of) else { return Ok(()) };
+    let stage = if balance.kind == BalanceKind::Credit { Stage::CreditsAfter } else { Stage::Prepayment };
+    let drawn = amount < Money::ZERO;
+    let (text, base) = if drawn { (NEVER_PAID, -amount) } else { (USED_SINCE, amount) };
+    let source = Source::Clause { clause: clause.clone(), text: text.into(), base, tier: None, drawn };
+    let line = Line { id: 0, stage, item: None, source, quantity: None, rate: None, amount, pool: None, slice: None };
+    let place = Draft::place_of(payer, drafts);
+    drafts[place].charge(payer, clause.as_str(), &clause, line)?;
+    let before = input.balances.get(balance).copied().unwrap_or_default();
+    let posted = drafts[place].draw(balance, before, -amount);
+    posted.ok_or_else(|| FoldError::Overflow { what: format!("balance {balance}") })
 }

@@ -23,6 +23,7 @@ use super::volume::Volume;
 use super::waiver::Waiver;
 use super::year::Yearly;
 use crate::base::id::{AccountId, ClauseId, GroupName};
+use crate::base::money::Money;
 use crate::base::time::CycleId;
 use crate::pricing::order::{Stage, bits_of};
 
@@ -111,6 +112,17 @@ impl Mechanism {
 }
 
 impl Clause {
+    /// The whole amount of a balance; `None` where this clause does not draw of it.
+    pub fn amount_of(&self, balance: &BalanceKey) -> Option<Money> {
+        let amount = match (&self.mechanism, balance.kind) {
+            (Mechanism::Credit(own), BalanceKind::Credit) => own.amount,
+            (Mechanism::FixedDiscount(own), BalanceKind::Discount) => own.amount,
+            (Mechanism::Prepayment(own), BalanceKind::Prepayment) => own.amount,
+            _ => return None,
+        };
+        (*self.id.as_str() == *balance.of).then_some(amount)
+    }
+
     /// The stages that apply it.
     pub fn stages(&self) -> &'static [Stage] {
         const fn one(stage: Stage) -> &'static [Stage] {

@@ -434,6 +434,27 @@ fn what_came_back_to_a_credit_and_was_used_since_is_charged_where_less_comes_bac
 }
 
 #[test]
+fn a_balance_is_not_overdrawn_by_a_month_that_its_clause_does_not_reach() {
+    for mechanism in ["credit", "prepayment"] {
+        let mut store = plan(&format!(
+            r#"{{"id":"more","mechanism":"volume","bands":[{{"up_to":"100","percent":"0"}},{{"percent":"10"}}]}},
+            {{"id":"promo","mechanism":"{mechanism}","amount":"146","until":"2024-12"}}"#
+        ));
+        store.close("2024-09");
+        // The fee of 92 and November's 54 use it up. December gives 31 of the fee back to it.
+        store.push("2024-11", 5_400);
+        for month in ["2024-10", "2024-11", "2024-12"] {
+            assert_eq!(store.close(month), money(&["0"]), "{mechanism} {month}");
+        }
+
+        // October comes to 172.80 now and draws those 31 too. Then only 27.90 of the fee come back.
+        store.push("2024-10", 10_000);
+        assert_eq!(store.run_for("2024-10", Cause::Asked), money(&["49.8"]), "{mechanism}");
+        assert_eq!(store.run_for("2024-12", Cause::Late), money(&["3.1"]), "{mechanism}");
+    }
+}
+
+#[test]
 fn a_shortfall_shrinks_with_its_taxes_month_after_month() {
     let mut store = TestBillStore::new(Some(
         r#"{"id":"edp","mechanism":"commitment","years":["100","0"]},

@@ -16,9 +16,10 @@ use crate::draw::words::{chance, one, quantity};
 use crate::draw::{catalogue, contract, currency, fees, hierarchy, refine, usage};
 use crate::model::balance;
 use crate::model::calendar::{Cycle, cycle_name, cycle_of, hours_of, start_of};
+use crate::model::exact::{Total as _, whole};
 use crate::model::ledger::{SendMode, SentRecord};
 use crate::model::record::Row;
-use crate::model::series::{is_summed, list};
+use crate::model::series::{is_summed, list, number};
 
 /// A contract year, and what comes after it.
 const MONTHS: u32 = 14;
@@ -98,7 +99,7 @@ impl Customer {
         // A bill before the month ends, after which the contract may be another one.
         if chance(&mut self.rng, 20) {
             let at = self.rng.random_range(0..hours_of(cycle)) * HOUR;
-            self.pair.machine.stamp = Timestamp(start_of(cycle) + at);
+            self.pair.machine.stamp = self.pair.machine.stamp.max(Timestamp(start_of(cycle) + at));
             self.pair.issue(ROOT, cycle, Cause::Asked, |_| {});
             if chance(&mut self.rng, 25) {
                 self.agree(cycle);
@@ -191,6 +192,9 @@ impl Customer {
         let drawn = fees::subscriptions(rng, &self.catalogue, &known.hierarchy, effective);
         next["subscriptions"] = fees::further(drawn, before.as_ref(), effective, self.documents);
         fees::end_some(rng, &mut next, effective);
+        if multiplies_too_much(&next) {
+            return;
+        }
         self.documents += 1;
         self.pair.put_contract(&next, effective, &format!("agree {}", self.documents));
         let latest = self.pair.ledger.roots[ROOT].contracts.last();
@@ -319,4 +323,18 @@ fn another(rng: &mut SmallRng, hierarchy: &Value, effective: Cycle, catalogue: &
         next["clauses"].as_array_mut().expect("a list").extend(clauses);
     }
     next
+}
+
+/// Whether overage, percent fees and taxes together may pass the limit of 15 times what was used.
+fn multiplies_too_much(contract: &Value) -> bool {
+    let added = |clause: &Value| {
+        let rates = list(clause, "tiers").iter().chain(list(clause, "rates")).chain([clause]);
+        let highest = rates.map(|own| number(&own["percent"], "0") / whole(100)).fold(whole(0), Ord::max);
+        highest + number(&clause["overage_factor"], "1") - whole(1)
+    };
+    let factor = |mechanisms: &[&str]| {
+        let clauses = list(contract, "clauses").iter();
+        whole(1) + clauses.filter(|own| mechanisms.iter().any(|name| own["mechanism"] == *name)).map(added).total()
+    };
+    factor(&["usage_commitment"]) * factor(&["percent_fee", "custom_line"]) * factor(&["tax"]) > whole(15)
 }

@@ -19,7 +19,7 @@ use super::pool_payments::{note_charges, note_payments, returned_parts};
 use super::pool_year::{Year, add_ends};
 use super::record::Record;
 use super::refunds::Others;
-use super::returned::{ReturnedCharges, give_back, pay_out_surplus};
+use super::returned::{ReturnedCharges, charge_deficit, give_back, pay_out_surplus};
 use super::rounding::payable_of;
 use super::series::{Counter, Member, Series, in_force, list, selects, text, without_attributes};
 use super::subscriptions::{Fees, add_subscribed, fees, paid_ahead};
@@ -265,6 +265,7 @@ pub fn fold(
     }
     bills.postings.extend(year.postings);
     bills.lines.extend(pay_out_surplus(others, &mut bills.postings, cycle));
+    bills.lines.extend(charge_deficit((catalogue, agreed), others, &mut bills.postings, cycle));
     for own in given_back.into_iter().filter(|own| !own.amount.is_zero()) {
         bills.payers.entry(own.payer).or_default();
     }

@@ -112,6 +112,17 @@ impl Root {
                 }
             }
         }
+
+        // A balance that the cycle gave back to has at least the amount that its clause last had.
+        for (name, _) in self.posted.get(&cycle).into_iter().flatten().filter(|(_, drawn)| **drawn < whole(0)) {
+            let (kind, id) = parts(name);
+            let versions = self.contracts.iter().rev().filter(|(from, _)| *from <= cycle);
+            let mut clauses = versions.flat_map(|(_, contract)| list(contract, "clauses"));
+            if let Some(clause) = clauses.find(|own| own["id"] == id && own["mechanism"] == kind) {
+                let most = used.entry(format!("later_amount/{name}")).or_default();
+                *most = number(&clause["amount"], "0").max(most.clone());
+            }
+        }
         used
     }
 

@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::balance::paid_by;
+use super::balance::{paid_by, parts};
 use super::calendar::{months, start_of, time_of};
 use super::currency::Exchange;
-use super::exact::{Exact, Total as _, whole};
+use super::exact::{Exact, Total as _, rounded_by, whole};
 use super::line::{Line, ReturnedCharge};
 use super::paid_terms::{taxes_of, worth};
 use super::refunds::{self, Others};
-use super::rounding::{is_by_line, payable_of};
-use super::series::Series;
+use super::rounding::{decimals, is_by_line, payable_of};
+use super::series::{Series, in_force, list};
 
 /// A part of a payment that comes back.
 pub struct ReturnedPart {
@@ -153,6 +153,44 @@ pub fn pay_out_surplus(others: Others<'_>, postings: &mut BTreeMap<String, Exact
         }
     }
 
+    adjust(surpluses, postings)
+}
+
+/// Charges what was drawn beyond a whole balance whose clause is not in force, as far as the cycle now gives less back
+/// to it than its earlier bills did.
+pub fn charge_deficit(
+    (catalogue, contract): (&Value, Option<&Value>),
+    others: Others<'_>,
+    postings: &mut BTreeMap<String, Exact>,
+    cycle: &str,
+) -> Vec<Line> {
+    let sum = |name: &str, of: &[&BTreeMap<String, Exact>]| of.iter().filter_map(|own| own.get(name)).total();
+    let mut deficits = BTreeMap::new();
+    for (balance, gave) in others.own.iter().filter(|(_, posted)| **posted < whole(0)) {
+        let Some(amount) = others.later.get(&format!("later_amount/{balance}")) else { continue };
+        let (kind, id) = parts(balance);
+        let mut clauses = contract.iter().flat_map(|contract| list(contract, "clauses"));
+        if clauses.any(|own| own["id"] == id && own["mechanism"] == kind && in_force(own, cycle)) {
+            continue;
+        }
+
+        let refunded = sum(&format!("refunded/{id}"), &[others.earlier, others.later, others.own]);
+        let amount = if kind == "prepayment" { (amount - refunded).max(whole(0)) } else { amount.clone() };
+        let amount = if is_by_line(catalogue) { rounded_by(&amount, decimals(catalogue), "down") } else { amount };
+        let beyond = sum(balance, &[others.earlier, others.later, postings]) - amount;
+        let deficit = shown(catalogue, beyond.min(sum(balance, &[postings]) - gave));
+        let returns =
+            others.own.iter().filter(|(name, own)| **own < whole(0) && paid_by(name).as_ref() == Some(balance));
+        let payer = returns.filter_map(|(name, _)| name.rsplit('/').next()).min();
+        if let Some(payer) = payer.filter(|_| deficit > whole(0)) {
+            deficits.insert(balance.clone(), (payer.to_owned(), deficit));
+        }
+    }
+    adjust(deficits, postings)
+}
+
+/// For each balance a payer is charged an amount, which goes into it.
+fn adjust(amounts: BTreeMap<String, (String, Exact)>, postings: &mut BTreeMap<String, Exact>) -> Vec<Line> {
     let line = |(balance, (payer, amount)): (String, (String, Exact))| {
         let id = balance.split_once('/').expect("a balance has a kind").1.to_owned();
         *postings.entry(balance).or_default() -= &amount;
@@ -180,5 +218,5 @@ pub fn pay_out_surplus(others: Others<'_>, postings: &mut BTreeMap<String, Exact
             amount,
         }
     };
-    surpluses.into_iter().map(line).collect()
+    amounts.into_iter().map(line).collect()
 }

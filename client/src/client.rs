@@ -18,7 +18,7 @@ use crate::directory::Directory;
 use crate::error::Error;
 use crate::proto;
 use crate::routes::{Connector, Routes};
-use crate::stubs::{accounts_of, bills, catalogue, cluster, lasting, usage};
+use crate::stubs::{bills, cluster, documents, founding, lasting, usage};
 
 /// Largest message in either direction, both sides: a bill of a large hierarchy is far above gRPC's usual 4 MiB.
 pub const MESSAGE_BYTES_MAX: usize = crate::stubs::MESSAGE_BYTES_MAX;
@@ -168,7 +168,7 @@ impl Client {
     /// A page of the counters of a hierarchy; without a cycle, of the oldest that still counts.
     pub async fn usage(&self, request: proto::GetUsageRequest) -> Result<proto::GetUsageReply, Error> {
         let target = Target::Slot(slot_of(&request.root));
-        self.ask(target, request, |channel, request| async move { usage(channel).get_usage(request).await }).await
+        self.ask(target, request, |channel, request| async move { bills(channel).get_usage(request).await }).await
     }
 
     // ---- accounts ----
@@ -176,20 +176,21 @@ impl Client {
     /// Memberships of accounts over time; `fresh` asks their own slots rather than a node's cache.
     pub async fn resolve(&self, accounts: Vec<String>, fresh: bool) -> Result<proto::ResolveReply, Error> {
         let request = proto::ResolveRequest { accounts, fresh };
-        self.ask(Target::Any, request, |channel, request| async move { accounts_of(channel).resolve(request).await })
-            .await
+        self.ask(Target::Any, request, |channel, request| async move { usage(channel).resolve(request).await }).await
     }
 
     /// A page of the hierarchies, or of the accounts of one.
     pub async fn list_accounts(&self, request: proto::ListAccountsRequest) -> Result<proto::ListAccountsReply, Error> {
         let target = if request.root.is_empty() { Target::Any } else { Target::Slot(slot_of(&request.root)) };
-        self.ask(target, request, |channel, request| async move { accounts_of(channel).list(request).await }).await
+        self.ask(target, request, |channel, request| async move { documents(channel).list_accounts(request).await })
+            .await
     }
 
     /// One account with its memberships.
     pub async fn show_account(&self, account: &AccountId) -> Result<proto::ShowAccountReply, Error> {
         let request = proto::ShowAccountRequest { account: account.to_string(), freshness: None };
-        self.ask(Target::Any, request, |channel, request| async move { accounts_of(channel).show(request).await }).await
+        self.ask(Target::Any, request, |channel, request| async move { documents(channel).show_account(request).await })
+            .await
     }
 
     /// A hierarchy and its contracts as documents: what a cycle's bills are made of, or everything as it stands.
@@ -210,7 +211,7 @@ impl Client {
     ) -> Result<proto::DocumentsReply, Error> {
         let request =
             proto::DocumentsRequest { root: root.to_string(), cycle: text(cycle), freshness: None, as_billed };
-        self.ask(at(root), request, |channel, request| async move { accounts_of(channel).documents(request).await })
+        self.ask(at(root), request, |channel, request| async move { documents(channel).show_documents(request).await })
             .await
     }
 
@@ -328,20 +329,30 @@ impl Client {
     /// All versions of all catalogues, or of one.
     pub async fn list_catalogues(&self, name: Option<&str>) -> Result<proto::ListCataloguesReply, Error> {
         let request = proto::ListCataloguesRequest { name: name.unwrap_or_default().to_owned() };
-        self.ask(Target::Any, request, |channel, request| async move { catalogue(channel).list(request).await }).await
+        self.ask(
+            Target::Any,
+            request,
+            |channel, request| async move { documents(channel).list_catalogues(request).await },
+        )
+        .await
     }
 
     /// One version of a catalogue as it was written; the newest unless a version is named.
     pub async fn show_catalogue(&self, name: &str, version: Option<u32>) -> Result<proto::ShowCatalogueReply, Error> {
         let request = proto::ShowCatalogueRequest { name: name.to_owned(), version: version.unwrap_or(0) };
-        self.ask(Target::Any, request, |channel, request| async move { catalogue(channel).show(request).await }).await
+        self.ask(
+            Target::Any,
+            request,
+            |channel, request| async move { documents(channel).show_catalogue(request).await },
+        )
+        .await
     }
 
     /// The canonical JSON of a catalogue version by hash; bytes that have another hash are an error.
     pub async fn blob(&self, hash: &[u8; 32]) -> Result<Bytes, Error> {
         let request = proto::BlobRequest { hash: Bytes::copy_from_slice(hash) };
         let reply = self
-            .ask(Target::Any, request, |channel, request| async move { catalogue(channel).blob(request).await })
+            .ask(Target::Any, request, |channel, request| async move { documents(channel).blob(request).await })
             .await?;
         let found = blake3::hash(&reply.json);
         if found.as_bytes() != hash {
@@ -397,7 +408,7 @@ impl Client {
         loop {
             let mut request = Request::new(proto::InitRequest { shards });
             request.set_timeout(deadline.saturating_duration_since(Instant::now()));
-            let error = match cluster(self.inner.routes.channel(address)?).init(request).await {
+            let error = match founding(self.inner.routes.channel(address)?).init(request).await {
                 Ok(reply) => return Ok(reply.into_inner()),
                 Err(status) => Error::from_status(&status),
             };
@@ -445,14 +456,17 @@ impl Client {
     /// Starts a job that applies documents; the same id again is the same job.
     pub async fn apply(&self, job: &str, documents: Vec<proto::Document>) -> Result<proto::ApplyReply, Error> {
         let request = proto::ApplyRequest { job: job.to_owned(), documents };
-        self.ask(Target::Any, request, |channel, request| async move { cluster(channel).apply(request).await }).await
+        self.ask(Target::Any, request, |channel, request| async move {
+            crate::stubs::documents(channel).apply(request).await
+        })
+        .await
     }
 
     /// How far a job is; waits up to `wait` for it to end.
     pub async fn job(&self, job: &str, wait: Duration) -> Result<proto::JobReply, Error> {
         let wait_ms = u32::try_from(wait.as_millis()).unwrap_or(u32::MAX);
         let request = proto::JobRequest { job: job.to_owned(), wait_ms };
-        self.ask(Target::Any, request, |channel, request| async move { cluster(channel).job(request).await }).await
+        self.ask(Target::Any, request, |channel, request| async move { documents(channel).job(request).await }).await
     }
 }
 

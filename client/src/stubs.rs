@@ -4,10 +4,10 @@
 use tonic::Request;
 use tonic::transport::Channel;
 
-use crate::proto::accounts_client::AccountsClient;
 use crate::proto::bills_client::BillsClient;
-use crate::proto::catalogue_client::CatalogueClient;
 use crate::proto::cluster_client::ClusterClient;
+use crate::proto::documents_client::DocumentsClient;
+use crate::proto::founding_client::FoundingClient;
 use crate::proto::usage_client::UsageClient;
 
 /// Largest message in either direction.
@@ -32,7 +32,7 @@ macro_rules! stub {
     };
 }
 stub!(usage, UsageClient);
-stub!(accounts_of, AccountsClient);
+stub!(documents, DocumentsClient);
 stub!(bills, BillsClient);
-stub!(catalogue, CatalogueClient);
+stub!(founding, FoundingClient);
 stub!(cluster, ClusterClient);

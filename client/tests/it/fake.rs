@@ -3,17 +3,15 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::Arc;
 
-use futures::{Stream, StreamExt};
+use futures::StreamExt;
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use reckoner_client::error::{META_LEADER_ADDRESS, META_LEADER_NODE, META_MAP_EPOCH, META_SHARD, NO_CLUSTER};
-use reckoner_client::proto::accounts_server::{Accounts, AccountsServer};
-use reckoner_client::proto::catalogue_server::{Catalogue as CatalogueService, CatalogueServer};
 use reckoner_client::proto::cluster_server::{Cluster, ClusterServer};
+use reckoner_client::proto::documents_server::{Documents, DocumentsServer};
 use reckoner_client::proto::push_reply::Result as Pushed;
 use reckoner_client::proto::usage_server::{Usage, UsageServer};
 use reckoner_client::proto::*;
@@ -31,6 +29,7 @@ use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::usage::segment::Batch;
 use tokio_stream::wrappers::TcpListenerStream;
+use tonic::codegen::BoxStream;
 use tonic::{Code, Request, Response, Status, Streaming};
 use tonic_types::{ErrorDetails, StatusExt};
 
@@ -126,8 +125,7 @@ impl Fake {
             let node = FakeNode { node: at as u64 + 1, world: world.clone() };
             let server = tonic::transport::Server::builder()
                 .add_service(UsageServer::new(node.clone()))
-                .add_service(AccountsServer::new(node.clone()))
-                .add_service(CatalogueServer::new(node.clone()))
+                .add_service(DocumentsServer::new(node.clone()))
                 .add_service(ClusterServer::new(node));
             tasks.push(tokio::spawn(async move {
                 server.serve_with_incoming(TcpListenerStream::new(listener)).await.unwrap();
@@ -365,15 +363,9 @@ fn not_leader(redirect: Redirect) -> Status {
     Status::with_error_details(Code::Unavailable, "another node leads", details)
 }
 
-fn absent() -> Status {
-    Status::unimplemented("the pretended cluster has no such call")
-}
-
 #[tonic::async_trait]
 impl Usage for FakeNode {
-    type PushStream = Pin<Box<dyn Stream<Item = Result<PushReply, Status>> + Send>>;
-
-    async fn push(&self, request: Request<Streaming<PushRequest>>) -> Result<Response<Self::PushStream>, Status> {
+    async fn push(&self, request: Request<Streaming<PushRequest>>) -> Result<Response<BoxStream<PushReply>>, Status> {
         let node = self.clone();
         let replies = request.into_inner().map(move |request| {
             let request = request?;
@@ -386,10 +378,6 @@ impl Usage for FakeNode {
     async fn push_batch(&self, request: Request<PushRequest>) -> Result<Response<PushReply>, Status> {
         let reply = self.world.lock().push(self.node, &request.into_inner());
         reply.map(Response::new).ok_or_else(|| Status::unavailable("the connection broke"))
-    }
-
-    async fn push_rows(&self, _: Request<PushRowsRequest>) -> Result<Response<PushRowsReply>, Status> {
-        Err(absent())
     }
 
     async fn open_producer(
@@ -426,13 +414,6 @@ impl Usage for FakeNode {
         }
     }
 
-    async fn get_usage(&self, _: Request<GetUsageRequest>) -> Result<Response<GetUsageReply>, Status> {
-        Err(absent())
-    }
-}
-
-#[tonic::async_trait]
-impl Accounts for FakeNode {
     async fn resolve(&self, request: Request<ResolveRequest>) -> Result<Response<ResolveReply>, Status> {
         let world = self.world.lock();
         let accounts = request.into_inner().accounts.into_iter().map(|account| {
@@ -447,30 +428,30 @@ impl Accounts for FakeNode {
         });
         Ok(Response::new(ResolveReply { accounts: accounts.collect() }))
     }
+}
 
-    async fn list(&self, _: Request<ListAccountsRequest>) -> Result<Response<ListAccountsReply>, Status> {
+#[tonic::async_trait]
+impl Documents for FakeNode {
+    async fn apply(&self, _: Request<ApplyRequest>) -> Result<Response<ApplyReply>, Status> {
+        // The code alone would ask for another try.
+        Err(with_reason(Code::ResourceExhausted, "LIMIT_REACHED", "no document fits any more"))
+    }
+
+    async fn list_accounts(&self, _: Request<ListAccountsRequest>) -> Result<Response<ListAccountsReply>, Status> {
         Ok(Response::new(ListAccountsReply::default()))
     }
 
-    async fn show(&self, request: Request<ShowAccountRequest>) -> Result<Response<ShowAccountReply>, Status> {
+    async fn show_account(&self, request: Request<ShowAccountRequest>) -> Result<Response<ShowAccountReply>, Status> {
         let account = request.into_inner().account;
         let detail = format!("account '{account}' is in no hierarchy; apply one that lists it");
         Err(refused(DomainRefusal::new(Reason::UnknownAccount, detail)))
     }
 
-    async fn documents(&self, _: Request<DocumentsRequest>) -> Result<Response<DocumentsReply>, Status> {
-        Err(absent())
-    }
-}
-
-#[tonic::async_trait]
-impl CatalogueService for FakeNode {
-    async fn list(&self, _: Request<ListCataloguesRequest>) -> Result<Response<ListCataloguesReply>, Status> {
+    async fn list_catalogues(
+        &self,
+        _: Request<ListCataloguesRequest>,
+    ) -> Result<Response<ListCataloguesReply>, Status> {
         Ok(Response::new(ListCataloguesReply::default()))
-    }
-
-    async fn show(&self, _: Request<ShowCatalogueRequest>) -> Result<Response<ShowCatalogueReply>, Status> {
-        Err(absent())
     }
 
     async fn blob(&self, request: Request<BlobRequest>) -> Result<Response<BlobReply>, Status> {
@@ -521,50 +502,5 @@ impl Cluster for FakeNode {
             shards: shards.collect(),
             nodes: nodes.map(|(at, address)| NodeRoute { node: at as u64 + 1, address: address.clone() }).collect(),
         }))
-    }
-
-    async fn init(&self, _: Request<InitRequest>) -> Result<Response<InitReply>, Status> {
-        Err(absent())
-    }
-
-    async fn set_node(&self, _: Request<SetNodeRequest>) -> Result<Response<PlanReply>, Status> {
-        Err(absent())
-    }
-
-    async fn set_layout(&self, _: Request<SetLayoutRequest>) -> Result<Response<LayoutReply>, Status> {
-        Err(Status::unimplemented("the fake cluster has one layout"))
-    }
-
-    async fn balance_leaders(&self, _: Request<BalanceLeadersRequest>) -> Result<Response<PlanReply>, Status> {
-        Err(absent())
-    }
-
-    async fn check_shards(&self, _: Request<CheckShardsRequest>) -> Result<Response<CheckShardsReply>, Status> {
-        Err(absent())
-    }
-
-    async fn apply(&self, _: Request<ApplyRequest>) -> Result<Response<ApplyReply>, Status> {
-        // The code alone would ask for another try.
-        Err(with_reason(Code::ResourceExhausted, "LIMIT_REACHED", "no document fits any more"))
-    }
-
-    async fn job(&self, _: Request<JobRequest>) -> Result<Response<JobReply>, Status> {
-        Err(absent())
-    }
-
-    async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<BackupReply>, Status> {
-        Err(absent())
-    }
-
-    type ImageStream = Pin<Box<dyn Stream<Item = Result<ImagePart, Status>> + Send>>;
-
-    async fn image(&self, _: Request<ImageRequest>) -> Result<Response<Self::ImageStream>, Status> {
-        Err(absent())
-    }
-
-    type ContentsStream = Pin<Box<dyn Stream<Item = Result<ContentsPart, Status>> + Send>>;
-
-    async fn contents(&self, _: Request<ContentsRequest>) -> Result<Response<Self::ContentsStream>, Status> {
-        Err(absent())
     }
 }

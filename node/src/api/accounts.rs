@@ -1,9 +1,8 @@
-//! The accounts service: who belongs to whom, hierarchies and their cycles.
+//! Reads who belongs to whom, hierarchies and their cycles.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use reckoner_client::proto::accounts_server::Accounts;
 use reckoner_client::proto::{
     Account, AccountMembership, BalanceBefore, ContractText, DocumentsReply, DocumentsRequest, ListAccountsReply,
     ListAccountsRequest, Membership, PostedBefore, ResolveReply, ResolveRequest, Resolved, ShowAccountReply,
@@ -24,7 +23,6 @@ use reckoner_shard::machine::fold_source::ExpectedPostings;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::{CatalogueVersion, ContractVersion};
 use reckoner_shard::placement::slot_of;
-use tonic::{Request, Response, Status, async_trait};
 
 use super::{counters, wire};
 use crate::base::error::ApiError;
@@ -39,10 +37,68 @@ use crate::routing::shard_client::{self, Freshness};
 /// Accounts of one question.
 const RESOLVE_ACCOUNTS_MAX: usize = 1_000;
 
-/// The service of hierarchies and contracts.
-pub struct AccountsService(pub Arc<Context>);
+/// Answers the calls about accounts.
+pub struct AccountReader<'a>(pub &'a Arc<Context>);
 
-impl AccountsService {
+impl AccountReader<'_> {
+    pub async fn resolve(&self, request: ResolveRequest) -> Result<ResolveReply, ApiError> {
+        if request.accounts.len() > RESOLVE_ACCOUNTS_MAX {
+            let asked = request.accounts.len();
+            return Err(ApiError::invalid(format!("{asked} accounts asked for, at most {RESOLVE_ACCOUNTS_MAX}")));
+        }
+        let ids: Vec<AccountId> =
+            request.accounts.iter().map(|account| wire::account_in(account)).collect::<Result<_, _>>()?;
+        let known = directory::memberships(self.0, &ids, request.fresh).await?;
+        let roots: BTreeSet<AccountId> = known.iter().flatten().map(|own| own.root.clone()).collect();
+        let catalogues = self.newest_catalogues(roots, request.fresh).await?;
+        let mut accounts = Vec::with_capacity(ids.len());
+        for (id, known) in ids.iter().zip(known) {
+            let mut memberships = Vec::new();
+            for DirectoryEntry { root, period } in known {
+                memberships.push(Membership {
+                    slot: u32::from(slot_of(root.as_str()).0),
+                    from_ns: period.from.0,
+                    until_ns: wire::until_out(period.until),
+                    catalogue: catalogues.get(&root).cloned(),
+                    root: root.to_string(),
+                });
+            }
+            accounts.push(Resolved { account: id.to_string(), memberships });
+        }
+        Ok(ResolveReply { accounts })
+    }
+
+    pub async fn list(&self, request: ListAccountsRequest) -> Result<ListAccountsReply, ApiError> {
+        if request.root.is_empty() { self.list_roots(request).await } else { self.list_of(request).await }
+    }
+
+    pub async fn show(&self, request: ShowAccountRequest) -> Result<ShowAccountReply, ApiError> {
+        let id = wire::account_in(&request.account)?;
+        let known = directory::memberships(self.0, std::slice::from_ref(&id), true).await?;
+        let mut roots: Vec<AccountId> = known.into_iter().flatten().map(|own| own.root).collect();
+        roots.dedup();
+        if roots.is_empty() {
+            let detail = format!("account '{id}' is in no hierarchy; apply one that lists it");
+            return Err(ApiError::Refused(Refusal::new(Reason::UnknownAccount, detail)));
+        }
+        let epoch = self.0.meta.state().epoch();
+        let (mut memberships, mut positions) = (Vec::new(), Vec::new());
+        for root in roots {
+            let (shard, read) = wire::read_of(self.0, &root, request.freshness).await?;
+            positions.push(wire::position_out(shard, read.position, epoch));
+            let Ok(tree) = read.view.hierarchy(&root) else { continue };
+            let Some(account) = tree.account(&id) else { continue };
+            let hierarchy = roster::hierarchy(self.0, &read.view, &root, shard)?;
+            let at = running(&read.view, &root, self.0.clock.now())?;
+            memberships.extend(
+                account_out(&tree, account, at)
+                    .into_iter()
+                    .map(|account| AccountMembership { hierarchy: Some(hierarchy.clone()), account: Some(account) }),
+            );
+        }
+        Ok(ShowAccountReply { memberships, positions })
+    }
+
     /// The newest catalogue version that each root's shard has activated; absent for a root that is nowhere.
     async fn newest_catalogues(
         &self,
@@ -51,13 +107,13 @@ impl AccountsService {
     ) -> Result<BTreeMap<AccountId, Version>, ApiError> {
         let mut by_shard: BTreeMap<ShardId, Vec<AccountId>> = BTreeMap::new();
         for root in roots {
-            by_shard.entry(shard_client::shard_of(&self.0, slot_of(root.as_str()))?).or_default().push(root);
+            by_shard.entry(shard_client::shard_of(self.0, slot_of(root.as_str()))?).or_default().push(root);
         }
         let freshness = if fresh { Freshness::Linearizable } else { Freshness::AtLeast(0) };
         let mut newest = BTreeMap::new();
         for (shard, roots) in by_shard {
             let asked = RosterQuery { roots, details: true, ..RosterQuery::default() };
-            let part = roster::of(&self.0, shard, &asked, freshness).await?;
+            let part = roster::of(self.0, shard, &asked, freshness).await?;
             newest.extend(part.rows.into_iter().filter_map(|row| Some((row.root, row.catalogue?))));
         }
         Ok(newest)
@@ -70,7 +126,7 @@ impl AccountsService {
         let epoch = self.0.meta.state().epoch();
         let fresh = |shard| wire::freshness_in(request.freshness, shard);
         let asked = RosterQuery { page: Some(Page { after, most: rows + 1 }), ..RosterQuery::default() };
-        let parts = roster::all(&self.0, &asked, fresh).await?;
+        let parts = roster::all(self.0, &asked, fresh).await?;
         let positions = parts.iter().map(|part| wire::position_out(part.shard, part.position, epoch)).collect();
         // Beyond the end of a shard's full page others may come between.
         let until = parts.iter().filter_map(|part| part.until.as_ref()).min();
@@ -87,21 +143,21 @@ impl AccountsService {
         let mut hierarchies = Vec::new();
         for (shard, (roots, position)) in wanted {
             let asked = RosterQuery { roots, details: true, ..RosterQuery::default() };
-            let part = roster::of(&self.0, shard, &asked, Freshness::AtLeast(position.index)).await?;
+            let part = roster::of(self.0, shard, &asked, Freshness::AtLeast(position.index)).await?;
             hierarchies.extend(part.rows.into_iter().filter_map(|row| row.hierarchy));
         }
         hierarchies.sort_by(|one, other| one.root.cmp(&other.root));
         Ok(ListAccountsReply { hierarchies, accounts: Vec::new(), next_page_token, positions })
     }
 
-    async fn documents_of(&self, request: DocumentsRequest) -> Result<DocumentsReply, ApiError> {
+    pub async fn documents(&self, request: DocumentsRequest) -> Result<DocumentsReply, ApiError> {
         let root = wire::account_in(&request.root)?;
         let cycle = wire::cycle_in(&request.cycle)?;
-        let (shard, mut read) = wire::read_of(&self.0, &root, request.freshness).await?;
+        let (shard, mut read) = wire::read_of(self.0, &root, request.freshness).await?;
         if let Some(cycle) = cycle {
             // Balances are told as they were then, so earlier cycles matter where they posted since.
             let needs_more = |carried: &CarryForward| carried.until > cycle || carried.posted_at >= Some(cycle.start());
-            read.view = history::recalled(&self.0, &read.view, &root, needs_more).await?;
+            read.view = history::recalled(self.0, &read.view, &root, needs_more).await?;
         }
 
         let tree = read.view.hierarchy(&root)?;
@@ -135,7 +191,7 @@ impl AccountsService {
         let is_live = cycle
             .is_some_and(|own| own >= cycles.open && !(request.as_billed && cycles.bills_of(own).next().is_some()));
         let archived = match cycle.filter(|_| !is_live) {
-            Some(cycle) => counters::billed_counters(&self.0, &read.view, &root, cycle).await?,
+            Some(cycle) => counters::billed_counters(self.0, &read.view, &root, cycle).await?,
             None => None,
         };
         let then = cycle.map(|cycle| (cycle, if is_live { (*cycles).clone() } else { cycles.as_billed(cycle) }));
@@ -166,7 +222,7 @@ impl AccountsService {
 
         // An estimate counts on the bills that come before it.
         if let Some(cycle) = cycle.filter(|_| is_live) {
-            for ExpectedPostings { version, terms } in billing::expected(&self.0, &read.view, &root, cycle).await? {
+            for ExpectedPostings { version, terms } in billing::expected(self.0, &read.view, &root, cycle).await? {
                 terms.brought.iter().for_each(|(balance, amount)| post(&mut balances, balance, *amount));
                 year_terms.push(YearTerms {
                     catalogue: Some(catalogue_out(version, terms.catalogue.hash)),
@@ -207,12 +263,12 @@ impl AccountsService {
     async fn list_of(&self, request: ListAccountsRequest) -> Result<ListAccountsReply, ApiError> {
         let root = wire::account_in(&request.root)?;
         let (rows, first) = wire::page(request.page_size, &request.page_token)?;
-        let (shard, read) = wire::read_of(&self.0, &root, request.freshness).await?;
+        let (shard, read) = wire::read_of(self.0, &root, request.freshness).await?;
         let tree = read.view.hierarchy(&root)?;
         let at = running(&read.view, &root, self.0.clock.now())?;
         let page = tree.accounts().iter().skip(first).take(rows);
         Ok(ListAccountsReply {
-            hierarchies: vec![roster::hierarchy(&self.0, &read.view, &root, shard)?],
+            hierarchies: vec![roster::hierarchy(self.0, &read.view, &root, shard)?],
             accounts: page.flat_map(|account| account_out(&tree, account, at)).collect(),
             next_page_token: wire::next_page(first, rows, tree.accounts().len()),
             positions: vec![wire::position_out(shard, read.position, self.0.meta.state().epoch())],
@@ -258,74 +314,5 @@ fn account_out(tree: &Tree, account: &tree::Account, at: CycleId) -> Vec<Account
         Some(periods) => {
             periods.iter().map(|period| row(wire::from_out(period.from), wire::until_out(period.until))).collect()
         }
-    }
-}
-
-#[async_trait]
-impl Accounts for AccountsService {
-    async fn resolve(&self, request: Request<ResolveRequest>) -> Result<Response<ResolveReply>, Status> {
-        let request = request.into_inner();
-        if request.accounts.len() > RESOLVE_ACCOUNTS_MAX {
-            let asked = request.accounts.len();
-            return Err(ApiError::invalid(format!("{asked} accounts asked for, at most {RESOLVE_ACCOUNTS_MAX}")).into());
-        }
-        let ids: Vec<AccountId> =
-            request.accounts.iter().map(|account| wire::account_in(account)).collect::<Result<_, _>>()?;
-        let known = directory::memberships(&self.0, &ids, request.fresh).await?;
-        let roots: BTreeSet<AccountId> = known.iter().flatten().map(|own| own.root.clone()).collect();
-        let catalogues = self.newest_catalogues(roots, request.fresh).await?;
-        let mut accounts = Vec::with_capacity(ids.len());
-        for (id, known) in ids.iter().zip(known) {
-            let mut memberships = Vec::new();
-            for DirectoryEntry { root, period } in known {
-                memberships.push(Membership {
-                    slot: u32::from(slot_of(root.as_str()).0),
-                    from_ns: period.from.0,
-                    until_ns: wire::until_out(period.until),
-                    catalogue: catalogues.get(&root).cloned(),
-                    root: root.to_string(),
-                });
-            }
-            accounts.push(Resolved { account: id.to_string(), memberships });
-        }
-        Ok(Response::new(ResolveReply { accounts }))
-    }
-
-    async fn list(&self, request: Request<ListAccountsRequest>) -> Result<Response<ListAccountsReply>, Status> {
-        let request = request.into_inner();
-        let reply = if request.root.is_empty() { self.list_roots(request).await } else { self.list_of(request).await };
-        Ok(Response::new(reply?))
-    }
-
-    async fn show(&self, request: Request<ShowAccountRequest>) -> Result<Response<ShowAccountReply>, Status> {
-        let request = request.into_inner();
-        let id = wire::account_in(&request.account)?;
-        let known = directory::memberships(&self.0, std::slice::from_ref(&id), true).await?;
-        let mut roots: Vec<AccountId> = known.into_iter().flatten().map(|own| own.root).collect();
-        roots.dedup();
-        if roots.is_empty() {
-            let detail = format!("account '{id}' is in no hierarchy; apply one that lists it");
-            return Err(ApiError::Refused(Refusal::new(Reason::UnknownAccount, detail)).into());
-        }
-        let epoch = self.0.meta.state().epoch();
-        let (mut memberships, mut positions) = (Vec::new(), Vec::new());
-        for root in roots {
-            let (shard, read) = wire::read_of(&self.0, &root, request.freshness).await?;
-            positions.push(wire::position_out(shard, read.position, epoch));
-            let Ok(tree) = read.view.hierarchy(&root) else { continue };
-            let Some(account) = tree.account(&id) else { continue };
-            let hierarchy = roster::hierarchy(&self.0, &read.view, &root, shard)?;
-            let at = running(&read.view, &root, self.0.clock.now())?;
-            memberships.extend(
-                account_out(&tree, account, at)
-                    .into_iter()
-                    .map(|account| AccountMembership { hierarchy: Some(hierarchy.clone()), account: Some(account) }),
-            );
-        }
-        Ok(Response::new(ShowAccountReply { memberships, positions }))
-    }
-
-    async fn documents(&self, request: Request<DocumentsRequest>) -> Result<Response<DocumentsReply>, Status> {
-        Ok(Response::new(self.documents_of(request.into_inner()).await?))
     }
 }

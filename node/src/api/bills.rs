@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::stream::BoxStream;
 use reckoner_client::proto::bills_server::Bills;
 use reckoner_client::proto::{
     Bill, BillsReply, CloseAllRequest, CloseProgress, CloseReply, CloseRequest, EstimateRequest, ExplainReply,
-    ExplainRequest, ListBillsReply, ListBillsRequest, RefundRequest, ShowBillsRequest,
+    ExplainRequest, GetUsageReply, GetUsageRequest, ListBillsReply, ListBillsRequest, RefundRequest, ShowBillsRequest,
 };
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -17,6 +16,7 @@ use reckoner_shard::billing::kind::Kind;
 use reckoner_shard::machine::query::View;
 use tokio::time::Instant;
 use tokio_stream::StreamExt as _;
+use tonic::codegen::BoxStream;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, async_trait};
 
@@ -106,9 +106,7 @@ impl Bills for BillsService {
         Ok(Response::new(close::refund(&self.0, request.into_inner(), deadline).await?))
     }
 
-    type CloseAllStream = BoxStream<'static, Result<CloseProgress, Status>>;
-
-    async fn close_all(&self, request: Request<CloseAllRequest>) -> Result<Response<Self::CloseAllStream>, Status> {
+    async fn close_all(&self, request: Request<CloseAllRequest>) -> Result<Response<BoxStream<CloseProgress>>, Status> {
         let cycle = wire::cycle_named(&request.into_inner().cycle)?;
         let progress = close::all(self.0.clone(), cycle);
         let stream = progress.map(|step| step.map_err(Status::from));
@@ -190,6 +188,10 @@ impl Bills for BillsService {
 
     async fn explain(&self, request: Request<ExplainRequest>) -> Result<Response<ExplainReply>, Status> {
         Ok(Response::new(explain::explain(&self.0, request.into_inner()).await?))
+    }
+
+    async fn get_usage(&self, request: Request<GetUsageRequest>) -> Result<Response<GetUsageReply>, Status> {
+        Ok(Response::new(super::counters::get(&self.0, request.into_inner()).await?))
     }
 }
 

@@ -1,9 +1,8 @@
-//! The catalogue service: versions, documents, blobs.
+//! Reads the versions of catalogues, their documents and their bytes.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use reckoner_client::proto::catalogue_server::Catalogue;
 use reckoner_client::proto::{
     BlobReply, BlobRequest, CatalogueVersion, ListCataloguesReply, ListCataloguesRequest, ShowCatalogueReply,
     ShowCatalogueRequest, Version,
@@ -11,7 +10,6 @@ use reckoner_client::proto::{
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::pricing::document::CatalogueDocument;
-use tonic::{Request, Response, Status, async_trait};
 
 use crate::base::error::ApiError;
 use crate::base::workers;
@@ -20,14 +18,54 @@ use crate::routing::context::Context;
 use crate::store::content::Hash;
 use crate::tables::command::CatalogueRow;
 
-/// The service of price lists.
-pub struct CatalogueService(pub Arc<Context>);
+/// Answers the calls about price lists.
+pub struct CatalogueReader<'a>(pub &'a Arc<Context>);
 
-impl CatalogueService {
+impl CatalogueReader<'_> {
+    pub async fn list(&self, request: ListCataloguesRequest) -> Result<ListCataloguesReply, ApiError> {
+        let name = request.name;
+        calls::latest_map(self.0).await?;
+        let state = self.0.meta.state();
+        let mut versions = Vec::new();
+        for row in state.catalogues().iter().filter(|row| name.is_empty() || row.name == name) {
+            versions.push(self.version_out(row).await?);
+        }
+        Ok(ListCataloguesReply { versions })
+    }
+
+    pub async fn show(&self, request: ShowCatalogueRequest) -> Result<ShowCatalogueReply, ApiError> {
+        calls::latest_map(self.0).await?;
+        let state = self.0.meta.state();
+        let wanted =
+            |row: &&CatalogueRow| row.name == request.name && (request.version == 0 || row.version == request.version);
+        let row = state.catalogues().iter().rfind(wanted).ok_or_else(|| {
+            let version = if request.version == 0 { String::new() } else { format!(" version {}", request.version) };
+            let detail = format!("there is no catalogue '{}'{version}; list the catalogues", request.name);
+            ApiError::Refused(Refusal::new(Reason::UnknownCatalogue, detail))
+        })?;
+        let json = blobs::blob(self.0, &hash_in(&row.hash)?).await.map_err(ApiError::unavailable)?;
+        Ok(ShowCatalogueReply { version: Some(self.version_out(row).await?), json })
+    }
+
+    /// Only what is on this node's disk: peers that lack a blob ask each other, and must not go in circles.
+    pub async fn blob(&self, request: BlobRequest) -> Result<BlobReply, ApiError> {
+        let hash = hash_in(&request.hash)?;
+        let blobs = self.0.blobs.clone();
+        let read = workers::run(self.0.workers.as_ref(), move || blobs.get(&hash)).await;
+        let read = read.map_err(|lost| ApiError::unavailable(lost.to_string()))?;
+        let json = read.map_err(|error| ApiError::Broken { message: error.to_string() })?;
+        // A node that was away while it was staged gets it with its shards; until then another one has it.
+        let json = json.ok_or_else(|| {
+            let name = blake3::Hash::from_bytes(hash).to_hex();
+            ApiError::unavailable(format!("blob {name} is not on this node; try another"))
+        })?;
+        Ok(BlobReply { json })
+    }
+
     async fn version_out(&self, row: &CatalogueRow) -> Result<CatalogueVersion, ApiError> {
         let hash = hash_in(&row.hash)?;
         let unavailable = |why: String| ApiError::unavailable(format!("catalogue {}: {why}", row.name));
-        let bytes = blobs::blob(&self.0, &hash).await.map_err(unavailable)?;
+        let bytes = blobs::blob(self.0, &hash).await.map_err(unavailable)?;
         let document: CatalogueDocument = serde_json::from_slice(&bytes).map_err(|why| unavailable(why.to_string()))?;
         let mut shards = Vec::new();
         for shard in self.0.shards.all() {
@@ -51,48 +89,4 @@ impl CatalogueService {
 fn hash_in(bytes: &Bytes) -> Result<Hash, ApiError> {
     let invalid = |_| ApiError::invalid(format!("a hash has 32 bytes, this one has {}", bytes.len()));
     bytes.as_ref().try_into().map_err(invalid)
-}
-
-#[async_trait]
-impl Catalogue for CatalogueService {
-    async fn list(&self, request: Request<ListCataloguesRequest>) -> Result<Response<ListCataloguesReply>, Status> {
-        let name = request.into_inner().name;
-        calls::latest_map(&self.0).await?;
-        let state = self.0.meta.state();
-        let mut versions = Vec::new();
-        for row in state.catalogues().iter().filter(|row| name.is_empty() || row.name == name) {
-            versions.push(self.version_out(row).await?);
-        }
-        Ok(Response::new(ListCataloguesReply { versions }))
-    }
-
-    async fn show(&self, request: Request<ShowCatalogueRequest>) -> Result<Response<ShowCatalogueReply>, Status> {
-        let request = request.into_inner();
-        calls::latest_map(&self.0).await?;
-        let state = self.0.meta.state();
-        let wanted =
-            |row: &&CatalogueRow| row.name == request.name && (request.version == 0 || row.version == request.version);
-        let row = state.catalogues().iter().rfind(wanted).ok_or_else(|| {
-            let version = if request.version == 0 { String::new() } else { format!(" version {}", request.version) };
-            let detail = format!("there is no catalogue '{}'{version}; list the catalogues", request.name);
-            ApiError::Refused(Refusal::new(Reason::UnknownCatalogue, detail))
-        })?;
-        let json = blobs::blob(&self.0, &hash_in(&row.hash)?).await.map_err(ApiError::unavailable)?;
-        Ok(Response::new(ShowCatalogueReply { version: Some(self.version_out(row).await?), json }))
-    }
-
-    /// Only what is on this node's disk: peers that lack a blob ask each other, and must not go in circles.
-    async fn blob(&self, request: Request<BlobRequest>) -> Result<Response<BlobReply>, Status> {
-        let hash = hash_in(&request.into_inner().hash)?;
-        let blobs = self.0.blobs.clone();
-        let read = workers::run(self.0.workers.as_ref(), move || blobs.get(&hash)).await;
-        let read = read.map_err(|lost| ApiError::unavailable(lost.to_string()))?;
-        let json = read.map_err(|error| ApiError::Broken { message: error.to_string() })?;
-        // A node that was away while it was staged gets it with its shards; until then another one has it.
-        let json = json.ok_or_else(|| {
-            let name = blake3::Hash::from_bytes(hash).to_hex();
-            ApiError::unavailable(format!("blob {name} is not on this node; try another"))
-        })?;
-        Ok(Response::new(BlobReply { json }))
-    }
 }

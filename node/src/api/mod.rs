@@ -7,6 +7,7 @@ pub mod catalogue;
 mod close;
 pub mod cluster;
 mod counters;
+pub mod documents;
 mod explain;
 pub mod guard;
 pub mod health;

@@ -9,10 +9,10 @@ use futures::StreamExt as _;
 use parking_lot::Mutex;
 use reckoner_client::client::MESSAGE_BYTES_MAX as REPLY_BYTES_MAX;
 use reckoner_client::proto;
-use reckoner_client::proto::accounts_server::AccountsServer;
 use reckoner_client::proto::bills_server::BillsServer;
-use reckoner_client::proto::catalogue_server::CatalogueServer;
 use reckoner_client::proto::cluster_server::ClusterServer;
+use reckoner_client::proto::documents_server::DocumentsServer;
+use reckoner_client::proto::founding_server::FoundingServer;
 use reckoner_client::proto::usage_server::UsageServer;
 use reckoner_raft::service::PeerService;
 use tokio::task::JoinHandle;
@@ -22,7 +22,7 @@ use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
 use super::guard::{self, Guard, Hosts};
-use super::{accounts, bills, catalogue, cluster, health, http, internal, usage};
+use super::{bills, cluster, documents, health, http, internal, usage};
 use crate::base::internal::internal_server::InternalServer;
 use crate::base::net::{CONNECTION_WINDOW_BYTES, KEEPALIVE, Listener, STREAM_WINDOW_BYTES};
 use crate::peers::calls::MESSAGE_BYTES_MAX;
@@ -132,9 +132,9 @@ fn routes(context: &Arc<Context>) -> (Routes, HealthReporter) {
         .add_service(PeerService::new(context.host.clone()).into_server())
         .add_service(limited!(InternalServer, internal::InternalService(context.clone())))
         .add_service(limited!(UsageServer, usage::UsageService(context.clone())))
-        .add_service(limited!(AccountsServer, accounts::AccountsService(context.clone())))
+        .add_service(limited!(DocumentsServer, documents::DocumentsService(context.clone())))
         .add_service(limited!(BillsServer, bills::BillsService(context.clone())))
-        .add_service(limited!(CatalogueServer, catalogue::CatalogueService(context.clone())))
+        .add_service(limited!(FoundingServer, cluster::ClusterService(context.clone())))
         .add_service(limited!(ClusterServer, cluster::ClusterService(context.clone())));
     let services = routes.into_axum_router().route_layer(from_fn_with_state(context.clone(), guard::of_this_cluster));
     let all = http::with_pages(guard::services(services), context);

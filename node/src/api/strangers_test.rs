@@ -36,7 +36,7 @@ async fn requests_that_are_no_calls_are_turned_away() {
     let port = address.rsplit_once(':').unwrap().1;
 
     // Method, path, headers; the status, and a word of the answer. Each sends an empty gRPC message.
-    const LIST: &str = "/reckoner.v1.Accounts/List";
+    const LIST: &str = "/reckoner.v1.Documents/ListAccounts";
     const GRPC: &str = "content-type: application/grpc";
     const TEXT: &str = "content-type: text/plain";
     const JSON: &str = "content-type: application/json";
@@ -69,7 +69,7 @@ async fn requests_that_are_no_calls_are_turned_away() {
         ("PUT", "/", &[JSON, &at("127.0.0.1")], 404, "nothing was stored"),
         ("GET", "/v1/nothing-is-here", &[&at("127.0.0.1")], 404, "/v1/nothing-is-here"),
         ("POST", "/reckoner.v1.Nobody/List", &[GRPC, &at("127.0.0.1")], 404, "grpc-status: 12"),
-        ("POST", "/reckoner.v1.Accounts/Nothing", &[GRPC, &at("127.0.0.1")], 404, "grpc-status: 12"),
+        ("POST", "/reckoner.v1.Documents/Nothing", &[GRPC, &at("127.0.0.1")], 404, "grpc-status: 12"),
         ("GET", LIST, &[&at("127.0.0.1")], 405, "allow: POST"),
         ("PUT", LIST, &[GRPC, &at("127.0.0.1")], 405, ""),
         ("POST", "/metrics", &[JSON, &at("127.0.0.1")], 405, ""),

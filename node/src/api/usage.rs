@@ -5,13 +5,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use reckoner_client::proto::push_reply::Result as Pushed;
 use reckoner_client::proto::usage_server::Usage;
 use reckoner_client::proto::{
-    FileMark, GetUsageReply, GetUsageRequest, OpenProducerReply, OpenProducerRequest, PushReply, PushRequest,
-    PushRowsReply, PushRowsRequest,
+    FileMark, OpenProducerReply, OpenProducerRequest, PushReply, PushRequest, PushRowsReply, PushRowsRequest,
+    ResolveReply, ResolveRequest,
 };
 use reckoner_raft::error::Error;
 use reckoner_raft::machine::Position;
@@ -20,8 +19,10 @@ use reckoner_shard::machine::command::{Command, CommandOutcome, Done, FileProgre
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::segment::Batch;
 use tokio::time::Instant;
+use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
+use super::accounts::AccountReader;
 use super::wire;
 use crate::base::error::{ApiError, STOPPING, UNAVAILABLE_RETRY};
 use crate::routing::context::Context;
@@ -125,9 +126,7 @@ async fn answer(context: Arc<Context>, request: PushRequest) -> PushReply {
 
 #[async_trait]
 impl Usage for UsageService {
-    type PushStream = BoxStream<'static, Result<PushReply, Status>>;
-
-    async fn push(&self, request: Request<Streaming<PushRequest>>) -> Result<Response<Self::PushStream>, Status> {
+    async fn push(&self, request: Request<Streaming<PushRequest>>) -> Result<Response<BoxStream<PushReply>>, Status> {
         let context = self.0.clone();
         let replies = request
             .into_inner()
@@ -185,8 +184,8 @@ impl Usage for UsageService {
         }
     }
 
-    async fn get_usage(&self, request: Request<GetUsageRequest>) -> Result<Response<GetUsageReply>, Status> {
-        Ok(Response::new(super::counters::get(&self.0, request.into_inner()).await?))
+    async fn resolve(&self, request: Request<ResolveRequest>) -> Result<Response<ResolveReply>, Status> {
+        Ok(Response::new(AccountReader(&self.0).resolve(request.into_inner()).await?))
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use reckoner_client::proto::BlobRequest;
-use reckoner_client::proto::catalogue_client::CatalogueClient;
+use reckoner_client::proto::documents_client::DocumentsClient;
 use tokio::time::timeout;
 
 use super::calls::{CALL_TIMEOUT, MESSAGE_BYTES_MAX};
@@ -40,7 +40,7 @@ pub async fn blob(resources: &Arc<Resources>, hash: &Hash) -> Result<Bytes, Stri
     let state = resources.meta.state();
     for node in state.nodes().filter(|node| node.id != resources.node) {
         let Ok(channel) = resources.client.routes().channel(&node.address) else { continue };
-        let mut client = CatalogueClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        let mut client = DocumentsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let call = client.blob(BlobRequest { hash: Bytes::copy_from_slice(hash) });
         let Ok(Ok(reply)) = timeout(CALL_TIMEOUT, call).await else { continue };
         let (blobs, wanted, bytes) = (resources.blobs.clone(), *hash, reply.into_inner().json);

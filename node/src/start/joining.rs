@@ -7,16 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::channel::mpsc as connections;
 use futures::future::join_all;
-use futures::stream::BoxStream;
 use futures::{SinkExt as _, StreamExt as _};
 use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::error::NO_CLUSTER;
-use reckoner_client::proto::cluster_server::{Cluster, ClusterServer};
-use reckoner_client::proto::{
-    ApplyReply, ApplyRequest, BackupReply, BackupRequest, BalanceLeadersRequest, CheckShardsReply, CheckShardsRequest,
-    ContentsPart, ContentsRequest, ImagePart, ImageRequest, InitReply, InitRequest, JobReply, JobRequest, LayoutReply,
-    PlanReply, RoutesReply, RoutesRequest, SetLayoutRequest, SetNodeRequest, StatusReply, StatusRequest,
-};
+use reckoner_client::proto::founding_server::{Founding, FoundingServer};
+use reckoner_client::proto::{InitReply, InitRequest};
 use reckoner_client::routes::Connector;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use tokio::sync::{mpsc, oneshot};
@@ -84,7 +79,7 @@ pub async fn identity(
     let (mut arrive, incoming) = connections::channel(16);
     let (found, mut founding) = mpsc::channel::<InitCall>(1);
     let close = CancellationToken::new();
-    let service = ClusterServer::new(JoiningService { found, address: address.to_owned() });
+    let service = FoundingServer::new(JoiningService { found, address: address.to_owned() });
     // Clients that were told of this node ask it for everything; they are to try another one.
     let not_yet = waiting(address);
     let everything_else = move || std::future::ready(not_yet.clone().into_http::<axum::body::Body>());
@@ -206,12 +201,6 @@ struct JoiningService {
     address: String,
 }
 
-impl JoiningService {
-    fn not_yet<T>(&self) -> Result<Response<T>, Status> {
-        Err(waiting(&self.address))
-    }
-}
-
 fn waiting(address: &str) -> Status {
     let message = format!(
         "{address} waits for its cluster: run `reckoner cluster init --endpoint {address}` on one of the nodes, once"
@@ -220,64 +209,16 @@ fn waiting(address: &str) -> Status {
 }
 
 #[async_trait]
-impl Cluster for JoiningService {
+impl Founding for JoiningService {
     async fn init(&self, request: Request<InitRequest>) -> Result<Response<InitReply>, Status> {
         let (answer, answered) = oneshot::channel();
         if self.found.send((request.into_inner(), answer)).await.is_err() {
-            return self.not_yet();
+            return Err(waiting(&self.address));
         }
         match answered.await {
             Ok(reply) => Ok(Response::new(reply?)),
             // It got its identity in this moment.
-            Err(_) => self.not_yet(),
+            Err(_) => Err(waiting(&self.address)),
         }
-    }
-
-    async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusReply>, Status> {
-        self.not_yet()
-    }
-
-    async fn routes(&self, _: Request<RoutesRequest>) -> Result<Response<RoutesReply>, Status> {
-        self.not_yet()
-    }
-
-    async fn set_node(&self, _: Request<SetNodeRequest>) -> Result<Response<PlanReply>, Status> {
-        self.not_yet()
-    }
-
-    async fn balance_leaders(&self, _: Request<BalanceLeadersRequest>) -> Result<Response<PlanReply>, Status> {
-        self.not_yet()
-    }
-
-    async fn set_layout(&self, _: Request<SetLayoutRequest>) -> Result<Response<LayoutReply>, Status> {
-        self.not_yet()
-    }
-
-    async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<BackupReply>, Status> {
-        self.not_yet()
-    }
-
-    type ImageStream = BoxStream<'static, Result<ImagePart, Status>>;
-
-    async fn image(&self, _: Request<ImageRequest>) -> Result<Response<Self::ImageStream>, Status> {
-        self.not_yet()
-    }
-
-    type ContentsStream = BoxStream<'static, Result<ContentsPart, Status>>;
-
-    async fn contents(&self, _: Request<ContentsRequest>) -> Result<Response<Self::ContentsStream>, Status> {
-        self.not_yet()
-    }
-
-    async fn check_shards(&self, _: Request<CheckShardsRequest>) -> Result<Response<CheckShardsReply>, Status> {
-        self.not_yet()
-    }
-
-    async fn apply(&self, _: Request<ApplyRequest>) -> Result<Response<ApplyReply>, Status> {
-        self.not_yet()
-    }
-
-    async fn job(&self, _: Request<JobRequest>) -> Result<Response<JobReply>, Status> {
-        self.not_yet()
     }
 }

@@ -155,7 +155,7 @@ def write_focus_catalogue(path, prices, services):
 
 def write_focus_hierarchy(path, payer, accounts):
     lines = [
-        "# One payer and its linked accounts. Cycles are calendar months, closed by hand: `reckoner bills close`.",
+        "# One payer and its linked accounts. Cycles are calendar months, closed by hand: `reckoner cycles close`.",
         "kind: Hierarchy",
         f"root: {quoted(payer)}",
         "catalogue: focus-aws",

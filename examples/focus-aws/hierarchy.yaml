@@ -1,4 +1,4 @@
-# One payer and its linked accounts. Cycles are calendar months, closed by hand: `reckoner bills close`.
+# One payer and its linked accounts. Cycles are calendar months, closed by hand: `reckoner cycles close`.
 kind: Hierarchy
 root: "1234567890123"
 catalogue: focus-aws

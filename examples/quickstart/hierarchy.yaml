@@ -7,5 +7,5 @@ accounts:
   - { id: acme-data }
 cycles:
   first: 2026-09
-  close: manual # until `reckoner bills close`; `automatic` closes when the grace has passed
+  close: manual # until `reckoner cycles close`; `automatic` closes when the grace has passed
   grace: 5d # usage of a month that has ended still counts so long

@@ -161,7 +161,7 @@ fn the_quickstart_by_hand_and_an_orderly_stop() {
     // 26.64 is computed by hand in the example's README.
     let estimate = server.good(&[&["bills", "estimate"], CYCLE, JSON].concat());
     assert!(estimate.contains("\"26.64\""), "{estimate}");
-    server.good(&[&["bills", "close"], CYCLE].concat());
+    server.good(&[&["cycles", "close"], CYCLE].concat());
     let show = [&["bills", "show"], CYCLE, JSON].concat();
     let shown = server.good(&show);
     assert!(shown.contains("acme-0001") && shown.contains("\"26.64\""), "{shown}");

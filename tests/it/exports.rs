@@ -84,7 +84,7 @@ async fn a_cycle_is_exported_verified_and_priced_otherwise() -> anyhow::Result<(
     assert_eq!(reckoner(&endpoint, &nobody).await, Exit::Failed);
 
     clock.set("2026-10-08T00:00:00Z".parse()?);
-    assert_eq!(reckoner(&endpoint, "bills close --root acme --cycle 2026-09").await, Exit::Ok);
+    assert_eq!(reckoner(&endpoint, "cycles close --root acme --cycle 2026-09").await, Exit::Ok);
     // Soon after it is issued its counters leave memory for the archive; both ways give the same file.
     for _ in 0..5 {
         assert_eq!(reckoner(&endpoint, &export).await, Exit::Ok);

@@ -90,7 +90,7 @@ async fn bills_outside_the_close_come_to_the_one_bill() -> anyhow::Result<()> {
     }
     cluster.ready(PATIENCE).await?;
     set_clocks(&clock, "2024-10-02T00:00:00Z").await?;
-    let line = format!("bills close --root {ROOT} --cycle {CYCLE}");
+    let line = format!("cycles close --root {ROOT} --cycle {CYCLE}");
     assert_eq!(reckoner(&cluster, &line).await, Exit::Ok);
 
     let issue = format!("bills issue --root {ROOT} --cycle {CYCLE}");
@@ -100,7 +100,7 @@ async fn bills_outside_the_close_come_to_the_one_bill() -> anyhow::Result<()> {
     // What comes late is billed with the next close, unasked.
     push(&client, 500).await?;
     set_clocks(&clock, "2024-11-02T00:00:00Z").await?;
-    assert_eq!(reckoner(&cluster, &format!("bills close --root {ROOT} --cycle 2024-10")).await, Exit::Ok);
+    assert_eq!(reckoner(&cluster, &format!("cycles close --root {ROOT} --cycle 2024-10")).await, Exit::Ok);
     let all = bills_once(&client, 5).await?;
     let of = |place: u64, kind: &str, from, until| (format!("{ROOT}-000{place}"), kind.to_owned(), price(from, until));
     let expected = [
@@ -187,7 +187,7 @@ async fn bills_come_by_themselves_and_are_paid_back() -> anyhow::Result<()> {
     assert_eq!(reckoner(&cluster, &refund("100", "outage")).await, Exit::Ok, "the same again pays nothing");
     assert_eq!(reckoner(&cluster, &refund("50", "outage")).await, Exit::Failed, "its name is taken");
     set_clocks(&clock, "2024-10-02T00:00:00Z").await?;
-    assert_eq!(reckoner(&cluster, &format!("bills close --root {ROOT} --cycle {CYCLE}")).await, Exit::Ok);
+    assert_eq!(reckoner(&cluster, &format!("cycles close --root {ROOT} --cycle {CYCLE}")).await, Exit::Ok);
     // What the contract year fell short is billed by the cluster itself, after the close; refunds take the numbers
     // after it.
     bills_once(&client, 6).await?;

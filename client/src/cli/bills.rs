@@ -25,8 +25,6 @@ use crate::wire::bills::body_of;
 pub enum BillsCommand {
     /// What is owed if no more usage arrives: the bill that will be issued
     Estimate(EstimateArguments),
-    /// Close a cycle: cut it, compute and issue its bills
-    Close(close::CloseArguments),
     /// Bill now what has no bill yet: an interim bill of an open cycle, a correction of late usage
     Issue(close::IssueArguments),
     /// Pay back of a bill: a document of its own, cut to what the bill leaves
@@ -123,10 +121,6 @@ pub async fn run(command: BillsCommand, globals: &Globals, out: &Out) -> Result<
     let client = async || globals.connect().await;
     match command {
         BillsCommand::Estimate(arguments) => estimate(&arguments, &client().await?, out).await,
-        BillsCommand::Close(arguments) => match &arguments.root {
-            Some(root) => close::close(root, arguments.cycle, &client().await?, out).await,
-            None => close::close_all(arguments.cycle, &client().await?, out).await,
-        },
         BillsCommand::Issue(arguments) => close::issue(&arguments, &client().await?, out).await,
         BillsCommand::Refund(arguments) => close::refund(&arguments, &client().await?, out).await,
         BillsCommand::Show(arguments) => show(&arguments, &client().await?, out).await,
@@ -187,7 +181,7 @@ async fn estimate(arguments: &EstimateArguments, client: &Client, out: &Out) -> 
         out.next("reckoner usage push -f usage.jsonl");
     } else {
         out.next(&format!(
-            "reckoner bills explain {} --line 1   (or 'reckoner bills close --root {root} --cycle {cycle}')",
+            "reckoner bills explain {} --line 1   (or 'reckoner cycles close --root {root} --cycle {cycle}')",
             which.arguments()
         ));
     }
@@ -251,7 +245,7 @@ async fn list(arguments: &ListArguments, client: &Client, out: &Out) -> Result<E
         None => {
             out.say(&format!("{root} has no bills yet"));
             out.next(&format!(
-                "reckoner accounts list   (shows the cycles), then 'reckoner bills close --root {root}'"
+                "reckoner accounts list   (shows the cycles), then 'reckoner cycles close --root {root}'"
             ));
         }
         Some(first) => {

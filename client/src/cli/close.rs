@@ -1,21 +1,28 @@
-//! `bills close`, `bills issue` and `bills refund`: what makes bills, and what came of it.
+//! `cycles close`, `bills issue` and `bills refund`: what makes bills, and what came of it.
 
 use std::time::Duration;
 
-use clap::{ArgGroup, Args};
+use clap::{ArgGroup, Args, Subcommand};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use serde::Serialize;
 
-use super::Exit;
 use super::output::Out;
 use super::summary::{SummaryRow, show_summaries, summary};
+use super::{Exit, Globals};
 use crate::client::Client;
 use crate::error::Error;
 use crate::proto;
 
-/// Arguments of `bills close`.
+/// `cycles ...`
+#[derive(Subcommand, Clone, Debug)]
+pub enum CyclesCommand {
+    /// Close a cycle: cut it, compute and issue its bills
+    Close(CloseArguments),
+}
+
+/// Arguments of `cycles close`.
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("whose").required(true))]
 pub struct CloseArguments {
@@ -81,7 +88,16 @@ struct CloseReport {
     ended_grace: Option<String>,
 }
 
-pub async fn close(root: &AccountId, cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, Error> {
+pub async fn run(command: CyclesCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let CyclesCommand::Close(CloseArguments { root, cycle, .. }) = command;
+    let client = globals.connect().await?;
+    match &root {
+        Some(root) => close(root, cycle, &client, out).await,
+        None => close_all(cycle, &client, out).await,
+    }
+}
+
+async fn close(root: &AccountId, cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, Error> {
     let reply = client.close(root, cycle).await?;
     let ended_grace = reply.grace_until_ns.map(|ns| Timestamp(ns).to_string());
     if out.is_json() {
@@ -192,7 +208,7 @@ fn is_final(status: &tonic::Status) -> bool {
     [Code::InvalidArgument, Code::FailedPrecondition, Code::NotFound, Code::Unimplemented].contains(&status.code())
 }
 
-pub async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, Error> {
+async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, Error> {
     let mut progress = client.close_all(cycle).await?;
     let bar = out.progress(0, "hierarchies");
 

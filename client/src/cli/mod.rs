@@ -146,7 +146,10 @@ pub enum Command {
     /// Push usage and read counters
     #[command(subcommand)]
     Usage(usage::UsageCommand),
-    /// Estimate, close, show and explain bills
+    /// Close a month
+    #[command(subcommand, alias = "cycle")]
+    Cycles(close::CyclesCommand),
+    /// Estimate, issue, show and explain bills
     #[command(subcommand, alias = "bill")]
     Bills(bills::BillsCommand),
     /// Hierarchies and their accounts
@@ -191,6 +194,7 @@ pub async fn run(command: Command, globals: &Globals) -> Exit {
         Command::Diff(files) => diff::run(&files, globals, &out).await,
         Command::Schema(arguments) => schema::run(&arguments, &out),
         Command::Usage(command) => usage::run(command, globals, &out).await,
+        Command::Cycles(command) => close::run(command, globals, &out).await,
         Command::Bills(command) => bills::run(command, globals, &out).await,
         Command::Accounts(command) => accounts::run(command, globals, &out).await,
         Command::Catalogue(command) => catalogue::run(command, globals, &out).await,
@@ -248,8 +252,8 @@ mod tests {
             "reckoner bills verify acme.json -o json",
             "reckoner bills estimate --root acme --cycle 2024-09",
             "reckoner bills estimate --root acme --payer p --cycle 2024-09",
-            "reckoner bills close --root acme --cycle 2024-09",
-            "reckoner bills close --all --cycle 2024-09",
+            "reckoner cycles close --root acme --cycle 2024-09",
+            "reckoner cycles close --all --cycle 2024-09",
             "reckoner bills show --root acme --cycle 2024-09",
             "reckoner bills show --root acme --cycle 2024-09 --by sku",
             "reckoner bills list --root acme",
@@ -281,9 +285,9 @@ mod tests {
         check("reckoner", Exit::Usage);
         check("reckoner frobnicate", Exit::Usage);
         check("reckoner validate", Exit::Usage);
-        check("reckoner bills close --root acme", Exit::Usage);
-        check("reckoner bills close --cycle 2024-09", Exit::Usage);
-        check("reckoner bills close --all --root acme --cycle 2024-09", Exit::Usage);
+        check("reckoner cycles close --root acme", Exit::Usage);
+        check("reckoner cycles close --cycle 2024-09", Exit::Usage);
+        check("reckoner cycles close --all --root acme --cycle 2024-09", Exit::Usage);
         check("reckoner bills estimate --root acme --cycle 2024-13", Exit::Usage);
         check("reckoner usage get --root acme -o xml", Exit::Usage);
         check("reckoner bills explain --root acme --cycle 2024-09 --line 0", Exit::Usage);

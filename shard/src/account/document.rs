@@ -128,7 +128,7 @@ impl Interim {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Close {
-    /// `bills close` and nothing else.
+    /// `cycles close` and nothing else.
     Manual,
     /// The end of the grace.
     #[default]

@@ -138,7 +138,7 @@ impl<'a> Terms<'a> {
         let mut bases: Vec<(usize, Money)> = Vec::with_capacity(items.len());
         for item in items {
             let base = match of {
-                PercentBase::Left => Some(draft.net[item]),
+                PercentBase::Remaining => Some(draft.net[item]),
                 // Also of what those before took whole.
                 PercentBase::Stage => draft.net[item].checked_add(self.taken(clause, draft, item)),
             };

@@ -54,7 +54,7 @@ impl<'a> Terms<'a> {
         draft: &mut Draft<'_>,
     ) -> Result<(), FoldError> {
         for item in self.year_to_date_items(clause, draft) {
-            let counts = |stage| of == PercentBase::Left || stage != clause.stages()[0];
+            let counts = |stage| of == PercentBase::Remaining || stage != clause.stages()[0];
             let base = self.sum(draft, item, counts).ok_or_else(|| overflow(clause))?;
             let amount = base.share(share).and_then(|amount| self.round(amount)).ok_or_else(|| overflow(clause))?;
 

@@ -75,7 +75,7 @@ mod tests {
     fn commitment() -> Commitment {
         Commitment {
             share: Rate::ZERO,
-            base: PercentBase::Left,
+            base: PercentBase::Remaining,
             prorate: false,
             starts: "2024-09".parse().unwrap(),
             years: vec!["1000".parse().unwrap(), "2000".parse().unwrap()],

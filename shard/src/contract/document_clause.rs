@@ -86,7 +86,7 @@ clause!(
         scope: ScopeDocument,
         /// 0 to 100: `"12"` takes 12 percent off.
         percent: String,
-        /// `left` (default): one after the other; `stage`: this percentage adds to those before it in its stage.
+        /// `remaining` (default): one after the other; `stage`: this percentage adds to those before it in its stage.
         #[serde(default, skip_serializing_if = "is_default")]
         base: PercentBase,
         /// What is left out of the scope.

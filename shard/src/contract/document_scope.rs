@@ -52,7 +52,7 @@ pub enum Per {
 pub enum PercentBase {
     /// What is left when the clause's turn comes: 10 and 20 percent take off 28.
     #[default]
-    Left,
+    Remaining,
     /// What was left when the stage began: 10 and 20 percent take off 30, all together at most everything.
     Stage,
 }

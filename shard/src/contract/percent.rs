@@ -73,7 +73,8 @@ mod tests {
     fn a_share_of_what_is_there() {
         fn check(percent: &str, base: &str, expected: &str) {
             let share = Rate(crate::base::money::parse_scaled(percent, 16).unwrap());
-            let percent = Percent { stage: Stage::AttributePercent, share, base: PercentBase::Left, trigger: None };
+            let percent =
+                Percent { stage: Stage::AttributePercent, share, base: PercentBase::Remaining, trigger: None };
             assert_eq!(percent.off(base.parse().unwrap()).unwrap().to_string(), expected);
         }
         // BILLING.md 2.4: 5% of 960.

@@ -119,7 +119,7 @@ impl Compiler<'_> {
             mechanism: Mechanism::Percent(Box::new(Percent {
                 stage: Stage::AttributePercent,
                 share,
-                base: PercentBase::Left,
+                base: PercentBase::Remaining,
                 trigger: None,
             })),
         })

@@ -10,7 +10,7 @@ meters:
   - { id: messages, service: messages, usage_type: messages, scale: 0 }
   - { id: mail, service: mail, usage_type: mails, scale: 0 }
   # Each record names the share of the month that its seats pay.
-  - { id: seats, service: seats, usage_type: seats, aggregation: level, level: { records: share } }
+  - { id: seats, service: seats, usage_type: seats, aggregation: time_weighted, level: { records: share } }
 
 skus:
   # Dear while Berlin works, cheap else. Summer time is kept: it ends on October 25, 2026.

@@ -274,7 +274,7 @@ async fn a_level_goes_along_with_its_account() -> anyhow::Result<()> {
     let catalogue = json!({
         "kind": "Catalogue", "name": "units", "currency": "USD", "effective": "2024-08",
         "meters": [{
-            "id": "disk", "service": "disks", "usage_type": "disk", "aggregation": "level", "level": { "carry": true },
+            "id": "disk", "service": "disks", "usage_type": "disk", "aggregation": "time_weighted", "level": { "carry": true },
         }],
         "skus": [{ "id": "disk", "match": { "usage_type": "disk" }, "unit": "GB", "rate": "0.50" }],
     });

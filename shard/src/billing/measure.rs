@@ -71,7 +71,7 @@ impl MeasuredSeries {
             || counters.iter().flat_map(|counter| counter.observations.iter().cloned()).collect::<Vec<Entry>>();
         let plain = |value| Ok(whole(value, value, value));
         match meter.aggregation {
-            _ if sum < 0 && meter.aggregation != Aggregation::Level => {
+            _ if sum < 0 && meter.aggregation != Aggregation::TimeWeighted => {
                 Err((whole(0, sum, 0), UnpricedReason::BelowZero))
             }
 
@@ -88,7 +88,7 @@ impl MeasuredSeries {
             // The others need the observations of single records.
             Aggregation::Latest => plain(observations().last().map_or(0, |entry| entry.value)),
             Aggregation::Unique => plain(observation::values(&observations()).count() as i128),
-            Aggregation::Level => {
+            Aggregation::TimeWeighted => {
                 let mut entries = observations();
                 entries.sort_by_key(|entry| entry.at);
                 let integral = if meter.level.takes_shares() {
@@ -251,7 +251,7 @@ impl<'a> Measure<'a> {
     /// What the measure of a meter is to be divided by to be at its scale: of a level, the cycle's length.
     pub fn length(&self, aggregation: Aggregation) -> i128 {
         match aggregation {
-            Aggregation::Level => i128::from(self.cycle.end().0 - self.cycle.start().0),
+            Aggregation::TimeWeighted => i128::from(self.cycle.end().0 - self.cycle.start().0),
             _ => 1,
         }
     }

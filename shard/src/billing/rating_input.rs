@@ -59,7 +59,7 @@ pub(super) fn gather<'a>(input: &FoldInput<'a>, counters: &mut [Counter<'a>]) ->
         }
         let (sum, records) = sum;
         let meter = catalogue.meter(first.meter);
-        let active = if meter.aggregation == Aggregation::Level { active(input, periods) } else { Vec::new() };
+        let active = if meter.aggregation == Aggregation::TimeWeighted { active(input, periods) } else { Vec::new() };
         let measured = MeasuredSeries::of(meter, (first.meter, &active), cycle, &counters[at..end], (sum, at));
         let (measured, wrong) = match measured {
             Ok(measured) => (measured, None),

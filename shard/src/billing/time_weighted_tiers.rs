@@ -39,7 +39,7 @@ impl UsageStage<'_> {
         };
 
         // What lies below each tier's end is rounded once, so that the slices sum to the whole measure.
-        let length = unit * I256::from(self.measure.length(Aggregation::Level));
+        let length = unit * I256::from(self.measure.length(Aggregation::TimeWeighted));
         let (mut sum, mut before) = (I256::ZERO, 0i128);
         let mut quantities = Vec::with_capacity(within.len());
         for own in within.iter().take(tier_of(peak) + 1) {

@@ -332,7 +332,7 @@ fn percentiles_are_of_the_sum() {
 #[test]
 fn levels_are_weighed_carried_and_never_below_zero() {
     let level = |level: Value| {
-        Shop::new(json!({"aggregation": "level", "level": level}), json!({"model": "per_unit", "rate": "30"}))
+        Shop::new(json!({"aggregation": "time_weighted", "level": level}), json!({"model": "per_unit", "rate": "30"}))
     };
     // 12 from the 11th on, 6 from the 21st: (12 * 10 + 6 * 10) / 30 = 6.
     let rows = ["a 6 2026-09-21", "a 12 2026-09-11"];
@@ -413,7 +413,7 @@ fn percentages_look_at_records_in_order_of_time() {
 
 #[test]
 fn what_cannot_be_taken_back_is_not_corrected() {
-    for aggregation in ["maximum", "latest", "level"] {
+    for aggregation in ["maximum", "latest", "time_weighted"] {
         let shop = Shop::new(json!({"aggregation": aggregation}), json!({"model": "per_unit", "rate": "1"}));
         let mut rows = records(&["a 5 2026-09-20", "a -5 2026-09-20"]);
         rows[1].corrects = Some("r-0".to_owned());
@@ -446,8 +446,8 @@ fn meters() -> impl Strategy<Value = Value> {
         json!({"aggregation": "maximum", "bucket": "hour"}),
         json!({"aggregation": "latest"}),
         json!({"aggregation": "unique", "of": "quantity"}),
-        json!({"aggregation": "level", "level": {"carry": true}}),
-        json!({"aggregation": "level", "level": {"records": "change", "weigh": "day"}}),
+        json!({"aggregation": "time_weighted", "level": {"carry": true}}),
+        json!({"aggregation": "time_weighted", "level": {"records": "change", "weigh": "day"}}),
         json!({"aggregation": "percentile_95", "bucket": "five_minutes"}),
     ];
     prop::sample::select(kinds)
@@ -538,7 +538,7 @@ proptest! {
         }
         let tiers = json!([{"up_to": "75", "rate": "5"}, {"up_to": "90", "rate": "3"}, {"rate": "1"}]);
         let price = json!({"model": "graduated", "prorate": "ladder", "tiers": tiers});
-        let shop = Shop::new(json!({"aggregation": "level", "level": {"records": "change"}}), price);
+        let shop = Shop::new(json!({"aggregation": "time_weighted", "level": {"records": "change"}}), price);
         let (bodies, refused) = shop.run(&records(&rows.iter().map(String::as_str).collect::<Vec<_>>()));
         prop_assert_eq!(refused, vec![]);
         let at = |hour: usize| levels[0][hour] + levels[1][hour];

@@ -55,8 +55,8 @@ pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, running: u32) -> R
         Aggregation::Sum | Aggregation::Percentile95 | Aggregation::Maximum => counted,
         Aggregation::Count if record.quantity < 0 => -power_of_ten(meter.scale),
         Aggregation::Count => power_of_ten(meter.scale),
-        Aggregation::Level if meter.level.records != LevelRecords::Level => record.quantity,
-        Aggregation::Latest | Aggregation::Unique | Aggregation::Level => 0,
+        Aggregation::TimeWeighted if meter.level.records != LevelRecords::Level => record.quantity,
+        Aggregation::Latest | Aggregation::Unique | Aggregation::TimeWeighted => 0,
     };
     let place = CounterPlace { cycle: ordinal, bucket: bucket_of(meter.bucket, record.start), late };
     let old = place.read(data, target.number);

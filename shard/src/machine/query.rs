@@ -435,10 +435,10 @@ fn shown(meter: &MeterRow, observations: &[Entry]) -> Option<i128> {
     let last = observations.last()?;
     match (meter.aggregation, meter.join()?) {
         (Aggregation::Unique, _) => Some(observation::values(observations).count() as i128),
-        (Aggregation::Level, Join::Add) => {
+        (Aggregation::TimeWeighted, Join::Add) => {
             Some(observations.iter().fold(0, |sum, entry| entry.value.saturating_add(sum)))
         }
-        (Aggregation::Latest | Aggregation::Level, _) => Some(last.value),
+        (Aggregation::Latest | Aggregation::TimeWeighted, _) => Some(last.value),
         _ => None,
     }
 }

@@ -114,7 +114,7 @@ impl<'a> Record<'a> {
 /// What sign a record may have and whether it may correct another.
 pub(super) fn check_kind(meter: &MeterRow, quantity: i128, corrects: bool) -> Result<(), Refusal> {
     check_correction(meter.aggregation, meter.keeps_records, meter.id.as_str(), corrects)?;
-    let changes = meter.aggregation == Aggregation::Level && meter.level.records == LevelRecords::Change;
+    let changes = meter.aggregation == Aggregation::TimeWeighted && meter.level.records == LevelRecords::Change;
     if changes { Ok(()) } else { check_sign(quantity, corrects) }
 }
 
@@ -138,14 +138,14 @@ pub(super) fn note(
         }
 
         // Levels are keyed by time: changes add up, and an absolute level replaces another.
-        Aggregation::Level if meter.level.records == LevelRecords::Change => {
+        Aggregation::TimeWeighted if meter.level.records == LevelRecords::Change => {
             Some((start, Observation { value: bounded()?, ..Observation::default() }, Join::Add))
         }
-        Aggregation::Level if meter.level.takes_shares() => {
+        Aggregation::TimeWeighted if meter.level.takes_shares() => {
             let key = addition_key(record.start, record.amount)?;
             Some((key, Observation { value: bounded()?, ..Observation::default() }, Join::Add))
         }
-        Aggregation::Level => Some((
+        Aggregation::TimeWeighted => Some((
             start,
             Observation { value: bounded()?, id: record.name.to_bytes(), ..Observation::default() },
             Join::Latest,

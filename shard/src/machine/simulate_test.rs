@@ -147,7 +147,7 @@ fn rows_of_other_months_and_corrections_count_as_in_a_cluster() {
     let catalogue = json!({"kind": "Catalogue", "name": "c", "currency": "USD", "effective": "2026-09",
     "meters": [
         {"id": "lease", "service": "s", "usage_type": "lease", "scale": 0, "bucket": "day", "spread": "time"},
-        {"id": "disk", "service": "s", "usage_type": "disk", "aggregation": "level", "scale": 0,
+        {"id": "disk", "service": "s", "usage_type": "disk", "aggregation": "time_weighted", "scale": 0,
          "level": {"records": "level", "carry": true}},
         {"id": "bytes", "service": "s", "usage_type": "bytes", "scale": 0},
     ],

@@ -138,7 +138,7 @@ impl MeterRow {
 
     /// Whether it counts a level that a cycle goes on with where the one before ended.
     pub fn is_carried(&self) -> bool {
-        self.aggregation == Aggregation::Level && self.level.carry
+        self.aggregation == Aggregation::TimeWeighted && self.level.carry
     }
 
     /// How what it keeps beside a sum joins; `None` where it keeps nothing.
@@ -152,9 +152,9 @@ pub(super) fn join_of(aggregation: Aggregation, level: LevelRecords, keeps_recor
     match aggregation {
         Aggregation::Sum if keeps_records => Some(Join::Collect),
         Aggregation::Sum | Aggregation::Count | Aggregation::Maximum | Aggregation::Percentile95 => None,
-        Aggregation::Level if level == LevelRecords::Level => Some(Join::Latest),
+        Aggregation::TimeWeighted if level == LevelRecords::Level => Some(Join::Latest),
         Aggregation::Latest => Some(Join::Latest),
-        Aggregation::Level | Aggregation::Unique => Some(Join::Add),
+        Aggregation::TimeWeighted | Aggregation::Unique => Some(Join::Add),
     }
 }
 

@@ -66,8 +66,8 @@ pub const AGGREGATIONS: [AggregationRules; 7] = [
         irreversible: None,
     },
     AggregationRules {
-        aggregation: Aggregation::Level,
-        name: "level",
+        aggregation: Aggregation::TimeWeighted,
+        name: "time_weighted",
         buckets: WHOLE,
         is_additive: false,
         is_count: false,

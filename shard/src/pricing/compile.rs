@@ -303,7 +303,7 @@ impl Compiler<'_> {
                     keeps_records: meter.keep_records,
                     spreads: meter.spread == Spread::Time,
                     attributes,
-                    ceiling: if meter.aggregation == Aggregation::Level { LEVEL_MAX } else { COUNTER_MAX },
+                    ceiling: if meter.aggregation == Aggregation::TimeWeighted { LEVEL_MAX } else { COUNTER_MAX },
                     chooses_tiers: false,
                     names_hours: false,
                     skus: Vec::new(),
@@ -359,9 +359,9 @@ impl Compiler<'_> {
             let help = "use aggregation: sum without keep_records, or drop spread";
             self.problems.error(&place.key("spread"), message, help);
         }
-        if meter.aggregation != Aggregation::Level && meter.level != LevelDocument::default() {
+        if meter.aggregation != Aggregation::TimeWeighted && meter.level != LevelDocument::default() {
             let message = format!("meter {id} is of aggregation {word} and says how a level is read");
-            self.problems.error(&place.key("level"), message, "drop it, or use aggregation: level");
+            self.problems.error(&place.key("level"), message, "drop it, or use aggregation: time_weighted");
         }
         if meter.level.takes_shares() && meter.level.carry {
             let message = format!("meter {id} adds units for a share of the cycle and carries them into the next");

@@ -296,7 +296,7 @@ fn prorated_ladders_need_levels_of_one_kind() {
     let walk = |change: fn(&mut Value)| {
         move |value: &mut Value| {
             value["meters"][0] = json!({"id": "s3-storage", "service": "AmazonS3", "usage_type": "TimedStorage-ByteHrs",
-                "scale": 0, "attributes": ["class"], "aggregation": "level"});
+                "scale": 0, "attributes": ["class"], "aggregation": "time_weighted"});
             value["prices"][0]["prorate"] = json!("ladder");
             change(value);
         }

@@ -261,11 +261,11 @@ impl Compiler<'_> {
 
                 // Proration needs a level, and no free pool may take from it.
                 let place = self.top.key("prices").index(number).key("prorate");
-                if meter.aggregation != Aggregation::Level && told.insert((number, meter.id.clone())) {
+                if meter.aggregation != Aggregation::TimeWeighted && told.insert((number, meter.id.clone())) {
                     self.problems.error(
                         &place,
                         format!("price {} prorates its ladder, but meter {} measures no level", price.id, meter.id),
-                        "use a meter of aggregation level, or drop prorate",
+                        "use a meter of aggregation time_weighted, or drop prorate",
                     );
                 }
                 if !sku.pools.is_empty() && told.insert((usize::MAX, meter.id.clone())) {

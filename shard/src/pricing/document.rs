@@ -116,7 +116,7 @@ pub struct MeterDocument {
     /// no charge.
     #[serde(default, skip_serializing_if = "is_default")]
     pub keep_records: bool,
-    /// Of `level` alone: how its records are read.
+    /// Of `time_weighted` alone: how its records are read.
     #[serde(default, skip_serializing_if = "is_default")]
     pub level: LevelDocument,
     /// Of `sum` alone: where a record that has an `end` counts.
@@ -160,7 +160,7 @@ pub enum Aggregation {
     /// The level over time: its integral over the whole cycle divided by the cycle's length. A pool's is the sum of its
     /// series'. A series whose level is below zero at any time has no charge. No record of such a meter may correct
     /// another.
-    Level,
+    TimeWeighted,
     /// The 95th percentile of the buckets, which are hours or five minutes: over all of the cycle, those without a
     /// record being zero, the highest floor(5%) are dropped, and the highest left counts. A pool's buckets are the sums
     /// of its series'.
@@ -179,7 +179,7 @@ pub enum CountedOf {
     Amount,
 }
 
-/// How the records of a `level` meter are read.
+/// How the records of a `time_weighted` meter are read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LevelDocument {

@@ -302,8 +302,10 @@ pub fn wide(rng: &mut SmallRng, effective: &str) -> Value {
 
 /// Makes a meter of sums one of another aggregation, or one that keeps its records.
 fn aggregate(rng: &mut SmallRng, meter: &mut Value, wide: bool) {
-    let aggregation =
-        *one(rng, &["maximum", "maximum", "percentile_95", "latest", "unique", "level", "level", "records"]);
+    let aggregation = *one(
+        rng,
+        &["maximum", "maximum", "percentile_95", "latest", "unique", "time_weighted", "time_weighted", "records"],
+    );
     let bucket = match aggregation {
         "maximum" => meter["bucket"].clone(),
         "percentile_95" => json!(if chance(rng, 90) { "hour" } else { "five_minutes" }),
@@ -323,7 +325,7 @@ fn aggregate(rng: &mut SmallRng, meter: &mut Value, wide: bool) {
             meter["of"] = json!("amount");
             meter.as_object_mut().expect("an object").remove("scale");
         }
-        "level" => {
+        "time_weighted" => {
             let records = *one(rng, &["level", "change", "share"]);
             let weigh = *one(rng, &["time", "day"]);
             let carry = records != "share" && chance(rng, 50);
@@ -513,7 +515,7 @@ fn behind<'a>(meters: &[Value], skus: impl Iterator<Item = &'a Value>) -> Behind
         records: meters.iter().all(|meter| meter["keep_records"] == true),
         levels: meters.iter().all(|meter| {
             let alike = meter["scale"] == meters[0]["scale"] && takes_shares(meter) == takes_shares(meters[0]);
-            is_of(meter, &["level"]) && alike
+            is_of(meter, &["time_weighted"]) && alike
         }),
         hours: meters.iter().all(|meter| meter["bucket"] == "hour"),
         class: meters.iter().all(|meter| !meter["attributes"].is_null()),

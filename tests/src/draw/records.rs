@@ -115,7 +115,7 @@ fn of_series(rng: &mut SmallRng, meter: &Value, series: &Series, cycle: Cycle, i
                     (own.quantity, own.corrects) = (-own.quantity, true);
                 }
             }
-            "level" if changes && chance(rng, 25) => own.quantity = -own.quantity,
+            "time_weighted" if changes && chance(rng, 25) => own.quantity = -own.quantity,
             _ => {}
         }
         if meter["of"] == "amount" {

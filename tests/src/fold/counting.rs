@@ -90,7 +90,7 @@ impl Counters {
         quantity: i128,
         cycle: CycleId,
     ) {
-        let is_level = meter.aggregation == Aggregation::Level;
+        let is_level = meter.aggregation == Aggregation::TimeWeighted;
         let is_before = row.start < cycle.start() && is_level && meter.level.carry;
         if row.start.cycle() != cycle && !is_before {
             return;
@@ -103,14 +103,14 @@ impl Counters {
                 let end = row.end.unwrap_or(row.start).0;
                 (Some((0, Observation { end, id, ..plain }, Join::Latest)), 0)
             }
-            Aggregation::Level if meter.level.records == LevelRecords::Change => {
+            Aggregation::TimeWeighted if meter.level.records == LevelRecords::Change => {
                 (Some((start, plain, Join::Add)), quantity)
             }
-            Aggregation::Level if meter.level.takes_shares() => {
+            Aggregation::TimeWeighted if meter.level.takes_shares() => {
                 let key = addition_key(row.start, row.amount.map(|share| share.0)).expect("a share that was drawn");
                 (Some((key, plain, Join::Add)), quantity)
             }
-            Aggregation::Level => (Some((start, Observation { id, ..plain }, Join::Latest)), 0),
+            Aggregation::TimeWeighted => (Some((start, Observation { id, ..plain }, Join::Latest)), 0),
             Aggregation::Sum if meter.keeps_records => {
                 (Some((start, Observation { id, ..plain }, Join::Collect)), quantity)
             }

@@ -67,7 +67,7 @@ pub const FAULTS: &[Fault] = &[
         let start = start_of(case.cycle);
         drop_where(case, move |meter, record| carries(meter) && record.start < start)
     }),
-    mutated!("a level carried unasked", |case| meters(case, "level", |meter| {
+    mutated!("a level carried unasked", |case| meters(case, "time_weighted", |meter| {
         let asked = meter["level"]["carry"] == true || takes_shares(meter);
         if !asked {
             meter["level"]["carry"] = json!(true);
@@ -81,12 +81,12 @@ pub const FAULTS: &[Fault] = &[
         let by_percent = |share: &Exact| rounded_by(share, 2, "down");
         of(case, takes_shares, |record, _| record.amount = record.amount.as_ref().map(by_percent))
     }),
-    mutated!("levels weighed by time, not by day", |case| meters(case, "level", |meter| {
+    mutated!("levels weighed by time, not by day", |case| meters(case, "time_weighted", |meter| {
         let by_day = meter["level"]["weigh"] == "day";
         meter["level"]["weigh"] = json!("time");
         by_day
     })),
-    mutated!("changes of a level read as levels", |case| meters(case, "level", |meter| {
+    mutated!("changes of a level read as levels", |case| meters(case, "time_weighted", |meter| {
         let changes = meter["level"]["records"] == "change";
         meter["level"]["records"] = json!("level");
         changes

@@ -54,7 +54,7 @@ pub fn scale_of(meter: &Value) -> i32 {
 
 /// Whether the level that a cycle ends with begins the next one.
 pub fn carries(meter: &Value) -> bool {
-    aggregation(meter) == "level" && meter["level"]["carry"] == true
+    aggregation(meter) == "time_weighted" && meter["level"]["carry"] == true
 }
 
 /// What of a record its meter counts.
@@ -111,14 +111,14 @@ pub fn measure(
 
     match aggregation(meter) {
         // Levels are weighted by time.
-        "level" if meter["level"]["records"] == "share" => {
+        "time_weighted" if meter["level"]["records"] == "share" => {
             own.added = added(meter, &within, span, times);
             if own.added.iter().map(|(.., units, _)| units).total() > ten_to(LEVEL_DIGITS - scale_of(meter)) {
                 return Err(("too_much", total));
             }
             own.alone = own.added.iter().map(|(.., units, time)| units * time).total();
         }
-        "level" => {
+        "time_weighted" => {
             let steps = steps(meter, &records, span, times).map_err(|why| {
                 let changes = text(&meter["level"]["records"], "level") == "change";
                 (why, if changes { total } else { whole(0) })
@@ -276,5 +276,5 @@ fn integral(steps: &[(i64, Exact)], span: Span) -> Exact {
 
 /// What a measure is divided by to be what people read.
 pub fn divisor(meter: &Value, span: Span) -> Exact {
-    if aggregation(meter) == "level" { span.length() } else { whole(1) }
+    if aggregation(meter) == "time_weighted" { span.length() } else { whole(1) }
 }

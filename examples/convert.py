@@ -157,7 +157,7 @@ def write_focus_hierarchy(path, payer, accounts):
     lines = [
         "# One payer and its linked accounts. Cycles are calendar months, closed by hand: `reckoner cycles close`.",
         "kind: Hierarchy",
-        f"root: {quoted(payer)}",
+        f"customer: {quoted(payer)}",
         "catalogue: focus-aws",
         "accounts:",
     ]

@@ -55,12 +55,12 @@ enum Scenario {
         #[arg(short = 'o', long, value_enum, default_value = "table")]
         output: Form,
     },
-    /// Time of an estimate, for hierarchies of different size under 20 clauses
+    /// Time of an estimate, for customers of different size under 20 clauses
     Read {
         /// Cluster sizes to run, one after the other
         #[arg(long, value_delimiter = ',', default_value = "1,3")]
         nodes: Vec<u64>,
-        /// Linked accounts of the hierarchies
+        /// Linked accounts of the customers
         #[arg(long, value_delimiter = ',', default_value = "1,100,10000")]
         #[arg(value_parser = clap::value_parser!(u32).range(1..=100_000))]
         accounts: Vec<u32>,
@@ -108,11 +108,11 @@ enum Scenario {
         #[arg(short = 'o', long, value_enum, default_value = "table")]
         output: Form,
     },
-    /// How long the end of a month takes: many small hierarchies, a large one, and a small one beside it
+    /// How long the end of a month takes: many small customers, a large one, and a small one beside it
     Close {
-        /// Small hierarchies that are closed at once
+        /// Small customers that are closed at once
         #[arg(long, default_value_t = 20_000)]
-        hierarchies: u32,
+        customers: u32,
         /// Counters of the large one
         #[arg(long, default_value_t = 1_000_000)]
         counters: u32,
@@ -219,8 +219,8 @@ async fn main() -> Result<()> {
             }
             Ok(())
         }
-        Scenario::Close { hierarchies, counters, output } => {
-            let run = closes::close(hierarchies, counters).await?;
+        Scenario::Close { customers, counters, output } => {
+            let run = closes::close(customers, counters).await?;
             match output {
                 Form::Table => report::close_table(&run),
                 Form::Json => println!("{}", serde_json::to_string(&run)?),

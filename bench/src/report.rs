@@ -233,9 +233,9 @@ pub fn fold_table(runs: &[FoldRun]) {
 #[derive(Clone, Debug, Serialize)]
 pub struct CloseRun {
     pub scenario: String,
-    /// Small hierarchies that were closed at once, and how long that took.
-    pub hierarchies: u32,
-    pub hierarchies_ms: f64,
+    /// Small customers that were closed at once, and how long that took.
+    pub customers: u32,
+    pub customers_ms: f64,
     /// Counters of a large one, and how long its close took.
     pub counters: u32,
     pub large_ms: f64,
@@ -271,7 +271,7 @@ pub fn close_table(run: &CloseRun) {
     let mut table = Table::new();
     table.load_style(presets::UTF8_HORIZONTAL_ONLY).set_header(["closed", "size", "s"]);
     let seconds = |ms: f64| format!("{:.2}", ms / 1e3);
-    table.add_row(["many at once", &format!("{} hierarchies", run.hierarchies), &seconds(run.hierarchies_ms)]);
+    table.add_row(["many at once", &format!("{} customers", run.customers), &seconds(run.customers_ms)]);
     table.add_row(["one large", &format!("{} counters", run.counters), &seconds(run.large_ms)]);
     table.add_row(["its neighbour, beside it", "1 counter", &seconds(run.neighbour_ms)]);
     println!("{table}");

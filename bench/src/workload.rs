@@ -82,7 +82,7 @@ impl Shape {
     pub fn hierarchy(&self, root: u32) -> String {
         use std::fmt::Write as _;
         let name = self.root_name(root);
-        let mut text = format!("kind: Hierarchy\nroot: {name}\ncatalogue: bench\naccounts:\n");
+        let mut text = format!("kind: Hierarchy\ncustomer: {name}\ncatalogue: bench\naccounts:\n");
         let first = root * self.accounts_per_root;
         for account in first..first + self.accounts_per_root {
             let _ = writeln!(text, "  - {{id: {}}}", self.account_name(account));

@@ -167,7 +167,7 @@ impl Client {
 
     /// A page of the counters of a hierarchy; without a cycle, of the oldest that still counts.
     pub async fn usage(&self, request: proto::GetUsageRequest) -> Result<proto::GetUsageReply, Error> {
-        let target = Target::Slot(slot_of(&request.root));
+        let target = Target::Slot(slot_of(&request.customer));
         self.ask(target, request, |channel, request| async move { bills(channel).get_usage(request).await }).await
     }
 
@@ -181,7 +181,7 @@ impl Client {
 
     /// A page of the hierarchies, or of the accounts of one.
     pub async fn list_accounts(&self, request: proto::ListAccountsRequest) -> Result<proto::ListAccountsReply, Error> {
-        let target = if request.root.is_empty() { Target::Any } else { Target::Slot(slot_of(&request.root)) };
+        let target = if request.customer.is_empty() { Target::Any } else { Target::Slot(slot_of(&request.customer)) };
         self.ask(target, request, |channel, request| async move { documents(channel).list_accounts(request).await })
             .await
     }
@@ -210,7 +210,7 @@ impl Client {
         as_billed: bool,
     ) -> Result<proto::DocumentsReply, Error> {
         let request =
-            proto::DocumentsRequest { root: root.to_string(), cycle: text(cycle), freshness: None, as_billed };
+            proto::DocumentsRequest { customer: root.to_string(), cycle: text(cycle), freshness: None, as_billed };
         self.ask(at(root), request, |channel, request| async move { documents(channel).show_documents(request).await })
             .await
     }
@@ -226,7 +226,7 @@ impl Client {
         form: proto::BillForm,
     ) -> Result<proto::BillsReply, Error> {
         let request = proto::EstimateRequest {
-            root: root.to_string(),
+            customer: root.to_string(),
             payer: text(payer),
             cycle: text(cycle),
             form: form.into(),
@@ -245,7 +245,7 @@ impl Client {
         form: proto::BillForm,
     ) -> Result<proto::BillsReply, Error> {
         let request = proto::EstimateRequest {
-            root: root.to_string(),
+            customer: root.to_string(),
             payer: String::new(),
             cycle: text(cycle),
             form: form.into(),
@@ -257,14 +257,14 @@ impl Client {
 
     /// Closes a cycle of a hierarchy and waits for its bills, up to the deadline. Safe to repeat.
     pub async fn close(&self, root: &AccountId, cycle: CycleId) -> Result<proto::CloseReply, Error> {
-        let request = proto::CloseRequest { root: root.to_string(), cycle: cycle.to_string() };
+        let request = proto::CloseRequest { customer: root.to_string(), cycle: cycle.to_string() };
         self.ask(at(root), request, |channel, request| async move { bills(channel).close(request).await }).await
     }
 
     /// Bills what is known of a cycle and has no bill yet: an interim bill while the cycle counts, a correction where
     /// usage came late. Waits for it up to the deadline. Safe to repeat.
     pub async fn issue(&self, root: &AccountId, cycle: CycleId) -> Result<proto::CloseReply, Error> {
-        let request = proto::CloseRequest { root: root.to_string(), cycle: cycle.to_string() };
+        let request = proto::CloseRequest { customer: root.to_string(), cycle: cycle.to_string() };
         self.ask(at(root), request, |channel, request| async move { bills(channel).issue(request).await }).await
     }
 
@@ -288,7 +288,7 @@ impl Client {
 
     /// Issued bills of a cycle, or the one with a number.
     pub async fn bills(&self, request: proto::ShowBillsRequest) -> Result<proto::BillsReply, Error> {
-        let target = Target::Slot(slot_of(&request.root));
+        let target = Target::Slot(slot_of(&request.customer));
         self.ask(target, request, |channel, request| async move { bills(channel).show(request).await }).await
     }
 
@@ -302,7 +302,7 @@ impl Client {
         let (mut listed, mut page_token) = (Vec::new(), String::new());
         loop {
             let request = proto::ListBillsRequest {
-                root: root.to_string(),
+                customer: root.to_string(),
                 payer: text(payer),
                 cycle: text(cycle),
                 page_token,
@@ -320,7 +320,7 @@ impl Client {
 
     /// A bill with the entries and counters behind it, or behind one line.
     pub async fn explain(&self, request: proto::ExplainRequest) -> Result<proto::ExplainReply, Error> {
-        let target = Target::Slot(slot_of(&request.root));
+        let target = Target::Slot(slot_of(&request.customer));
         self.ask(target, request, |channel, request| async move { bills(channel).explain(request).await }).await
     }
 

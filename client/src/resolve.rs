@@ -149,7 +149,7 @@ impl Client {
 
 fn member(wire: &proto::Membership) -> Result<Member, Error> {
     let root =
-        AccountId::new(&wire.root).map_err(|bad| Error::invalid(format!("a membership names no root: {bad}")))?;
+        AccountId::new(&wire.customer).map_err(|bad| Error::invalid(format!("a membership names no root: {bad}")))?;
     let slot = u16::try_from(wire.slot).map_err(|_| Error::invalid(format!("slot {} does not exist", wire.slot)))?;
     let catalogue = wire.catalogue.as_ref().and_then(|version| version.hash.as_ref().try_into().ok());
     Ok(Member { root, slot: Slot(slot), from: Timestamp(wire.from_ns), until: wire.until_ns.map(Timestamp), catalogue })

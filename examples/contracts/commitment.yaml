@@ -1,7 +1,7 @@
 # A spend that is promised for each contract year, and the percentage that is given for it. Marketplace gets none, and counts for a
 # quarter of the promise at most. The bill that closes a year has what is missing.
 kind: Contract
-root: acme
+customer: acme
 effective: 2026-09
 clauses:
   - id: programme

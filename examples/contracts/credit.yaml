@@ -1,7 +1,7 @@
 # A balance that bills use up. `stage: before` applies it before discounts across services, `after` once they are taken; a credit
 # with `account` is used by that account first.
 kind: Contract
-root: acme
+customer: acme
 effective: 2026-09
 clauses:
   - id: lambda-promotion

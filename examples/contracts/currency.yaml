@@ -1,7 +1,7 @@
 # Bills in euros. Everything is priced in the price list's dollars, and the total is converted once, at the latest rate that is in
 # force when the cycle ends.
 kind: Contract
-root: acme
+customer: acme
 effective: 2026-09
 clauses:
   - id: euros

@@ -1,6 +1,6 @@
 # A line by agreement, here one that gives something back.
 kind: Contract
-root: acme
+customer: acme
 effective: 2026-09
 clauses:
   - id: settlement

@@ -1,7 +1,7 @@
 # A whole deal: "12 percent off S3 storage in us-east-1 after the first 50 TB across all accounts of the family, 9 percent on
 # everything else but Marketplace, 1 million committed a year, 100 of credit for Lambda first." README.md has its bill.
 kind: Contract
-root: acme
+customer: acme
 name: acme, three years
 effective: 2026-09
 until: 2029-09 # first cycle without it
@@ -12,7 +12,7 @@ clauses:
     scope: { service: AmazonS3, region: us-east-1, usage_type: TimedStorage-ByteHrs }
     measure: quantity # bands over GB-Mo; spend would be bands over money
     model: graduated # only what lies in the band; volume would take all of it
-    per: root # all accounts of all payers climb together
+    per: customer # all accounts of all payers climb together
     bands:
       - { up_to: "51200", percent: "0" } # 50 TB
       - { percent: "12" }

@@ -1,6 +1,6 @@
 # An amount a cycle that is agreed in this contract alone: three seats of an account manager.
 kind: Contract
-root: acme
+customer: acme
 effective: 2026-09
 clauses:
   - id: account-manager

@@ -1,6 +1,6 @@
 # An amount off, divided over the lines that it is taken off. `lasting: true` would keep for later bills what one bill leaves.
 kind: Contract
-root: acme
+customer: acme
 effective: 2026-09
 clauses:
   - id: welcome

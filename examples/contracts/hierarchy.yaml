@@ -1,6 +1,6 @@
 # One payer, two linked accounts.
 kind: Hierarchy
-root: acme
+customer: acme
 catalogue: contracts
 accounts:
   - { id: acme-data }

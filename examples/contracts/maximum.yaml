@@ -1,6 +1,6 @@
 # What is paid at the most, here for S3: what is above is taken off, divided over its lines.
 kind: Contract
-root: acme
+customer: acme
 effective: 2026-09
 clauses:
   - id: s3-cap

@@ -1,6 +1,6 @@
 # What is paid at the least: what is missing is a line of its own on the bill that closes the cycle.
 kind: Contract
-root: acme
+customer: acme
 effective: 2026-09
 clauses:
   - id: at-least

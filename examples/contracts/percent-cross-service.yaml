@@ -1,6 +1,6 @@
 # A share off everything but what is excluded: the last of the percentages, on what all the others left.
 kind: Contract
-root: acme
+customer: acme
 effective: 2026-09
 clauses:
   - id: programme

@@ -1,6 +1,6 @@
 # A share off one service. It comes after private rates and percentages by attribute, on what they left.
 kind: Contract
-root: acme
+customer: acme
 effective: 2026-09
 clauses:
   - id: s3

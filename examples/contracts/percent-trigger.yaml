@@ -2,7 +2,7 @@
 # USD in the cycle. The bound is reached at 1,000 (bound: upper would ask for more than that); an estimate shows the
 # discount from the moment on that the spend is there.
 kind: Contract
-root: acme
+customer: acme
 effective: 2026-09
 clauses:
   - id: servers-by-storage
@@ -13,4 +13,4 @@ clauses:
     trigger:
       scope: { service: AmazonS3 }
       spend: "1000"
-      per: root
+      per: customer

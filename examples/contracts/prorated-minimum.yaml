@@ -1,6 +1,6 @@
 # A support plan that begins within the month: its least is owed for 15 of 30 days.
 kind: Contract
-root: acme
+customer: acme
 effective: 2026-09
 clauses:
   - id: support

@@ -1,6 +1,6 @@
 # Taxes by a table: the first row that matches a line counts, and each service has a tax line, rounded by itself.
 kind: Contract
-root: acme
+customer: acme
 effective: 2026-09
 clauses:
   - id: vat

@@ -1,7 +1,7 @@
 # A spend that is expected of each month at the usual prices. Up to it nothing changes; beyond it every unit costs 25 percent more, on
 # lines of its own. What a month is short of is due as well.
 kind: Contract
-root: acme
+customer: acme
 effective: 2026-09
 clauses:
   - id: s3-monthly

@@ -1,7 +1,7 @@
 # Use of one thing makes another free: each server hour entitles to 2,000 requests. Those of the same account come first, the
 # dearest first; what is not used in the cycle lapses.
 kind: Contract
-root: acme
+customer: acme
 effective: 2026-09
 clauses:
   - id: requests-with-servers

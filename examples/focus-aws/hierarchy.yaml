@@ -1,6 +1,6 @@
 # One payer and its linked accounts. Cycles are calendar months, closed by hand: `reckoner cycles close`.
 kind: Hierarchy
-root: "1234567890123"
+customer: "1234567890123"
 catalogue: focus-aws
 accounts:
   - { id: "10961396247" }

@@ -1,6 +1,6 @@
 # 7.5 percent off both services, after the ladders.
 kind: Contract
-root: lumen
+customer: lumen
 effective: 2023-11
 clauses:
   - id: both-services

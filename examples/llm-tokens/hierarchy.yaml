@@ -1,6 +1,6 @@
 # One company, six teams, one bill.
 kind: Hierarchy
-root: lumen
+customer: lumen
 catalogue: llm-tokens
 accounts:
   - { id: chat }

@@ -1,6 +1,6 @@
 # A subscription that begins within a month, and a group that is shown prices of its own.
 kind: Contract
-root: acme
+customer: acme
 effective: 2026-10
 subscriptions:
   - { id: mail, account: acme-web, sku: mail, from: 2026-10-17 }

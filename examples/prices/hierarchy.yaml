@@ -1,6 +1,6 @@
 # One payer, two linked accounts, one of them in a billing group.
 kind: Hierarchy
-root: acme
+customer: acme
 catalogue: prices
 groups: [lab]
 accounts:

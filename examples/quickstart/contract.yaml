@@ -1,6 +1,6 @@
 # What acme has agreed on. Clauses apply stage by stage: private rates, then percentages from narrow to wide.
 kind: Contract
-root: acme
+customer: acme
 name: acme 2026
 effective: 2026-09
 clauses:

@@ -1,6 +1,6 @@
 # Who is billed with whom: one bill a cycle for each payer, here the root itself.
 kind: Hierarchy
-root: acme
+customer: acme
 catalogue: quickstart
 accounts:
   - { id: acme-web }

@@ -1,6 +1,6 @@
 # The customer of docs/pricing/recipes.md: one account, and one bill a month.
 kind: Hierarchy
-root: acme
+customer: acme
 catalogue: api
 accounts:
   - { id: web }

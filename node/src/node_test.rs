@@ -67,7 +67,7 @@ fn documents() -> Vec<Document> {
     vec![
         document(
             "Contract",
-            json!({"root": "acme", "effective": "2024-09",
+            json!({"customer": "acme", "effective": "2024-09",
                    "clauses": [{"mechanism": "percent", "id": "ten", "kind": "cross_service", "percent": "10"}]}),
         ),
         hierarchy(&["acme-web", "acme-data"]),
@@ -86,7 +86,7 @@ fn hierarchy(accounts: &[&str]) -> Document {
     let accounts: Vec<Value> = accounts.iter().map(|id| json!({"id": id})).collect();
     document(
         "Hierarchy",
-        json!({"root": "acme", "catalogue": "public", "accounts": accounts,
+        json!({"customer": "acme", "catalogue": "public", "accounts": accounts,
                "cycles": {"first": "2024-09", "close": "manual"}}),
     )
 }
@@ -189,7 +189,7 @@ async fn a_cycle_on_one_node_from_documents_to_a_bill() {
     let shards = client.status().await.unwrap().shards;
     let held = shards
         .iter()
-        .fold((0, 0, 0), |sum, shard| (sum.0 + shard.hierarchies, sum.1 + shard.counters, sum.2 + shard.records));
+        .fold((0, 0, 0), |sum, shard| (sum.0 + shard.customers, sum.1 + shard.counters, sum.2 + shard.records));
     assert_eq!(held, (1, 2, 2), "one hierarchy, two counters, two records");
 
     cluster.kill(1).await;
@@ -210,9 +210,9 @@ async fn a_cycle_on_one_node_from_documents_to_a_bill() {
     assert_eq!(repeated.bills, closed.bills, "closing twice changes nothing");
 
     assert_eq!(push(&client, &[row("4", "acme-web", "5")]).await, ["late"]);
-    let show = ShowBillsRequest { root: "acme".into(), number: "acme-0001".into(), ..ShowBillsRequest::default() };
+    let show = ShowBillsRequest { customer: "acme".into(), number: "acme-0001".into(), ..ShowBillsRequest::default() };
     assert_eq!(client.bills(show.clone()).await.unwrap().bills[0].body_hash, hash);
-    let explain = ExplainRequest { root: "acme".into(), cycle: "2024-09".into(), ..ExplainRequest::default() };
+    let explain = ExplainRequest { customer: "acme".into(), cycle: "2024-09".into(), ..ExplainRequest::default() };
     let explained = client.explain(explain).await.unwrap();
     let named: Vec<&str> = explained.entries.iter().map(|entry| entry.id.as_str()).collect();
     assert_eq!(named, ["ten", "out"]);
@@ -238,7 +238,7 @@ async fn a_job_with_one_wrong_document_applies_nothing() {
     let cluster = LocalCluster::start(LocalConfig { shards: 1, ..LocalConfig::default() }).await.unwrap();
     let client = cluster.client();
     let mut documents = documents();
-    documents[0] = document("Contract", json!({"root": "nobody", "effective": "2024-09", "clauses": []}));
+    documents[0] = document("Contract", json!({"customer": "nobody", "effective": "2024-09", "clauses": []}));
     let refused = client.apply("wrong", documents).await.unwrap_err();
     assert_eq!(refused.reason(), Some(Reason::InvalidDocument), "{refused}");
     assert!(refused.to_string().contains("nobody"), "{refused}");
@@ -289,7 +289,7 @@ async fn three_nodes_lose_a_leader_and_count_once() {
         last = Some(progress.unwrap());
     }
     let last = last.unwrap();
-    assert_eq!((last.done, last.roots, last.issued, last.bills), (true, 1, 1, 1), "{last:?}");
+    assert_eq!((last.done, last.customers, last.issued, last.bills), (true, 1, 1, 1), "{last:?}");
 
     let deadline = Instant::now() + PATIENCE;
     loop {

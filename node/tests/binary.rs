@@ -115,7 +115,7 @@ fn exit_codes_and_words() {
     let head = "kind: Catalogue\nname: x\ncurrency: USD\neffective: 2026-09\nmeters:\n";
     std::fs::write(&misspelt, format!("{head}{meter}")).expect("written");
     check(&["nonsense"], 64, "unrecognized subcommand");
-    check(&["bills", "estimate"], 64, "--root");
+    check(&["bills", "estimate"], 64, "--customer");
     check(&["validate", "-f", &misspelt], 1, "did you mean 'scale'?");
     check(&["validate", "-f", &at("none.yaml")], 1, "cannot be read");
     check(&["serve", "--data-dir", &at("open"), "--listen", "0.0.0.0:0"], 1, "--insecure");
@@ -127,7 +127,7 @@ fn exit_codes_and_words() {
 #[test]
 fn the_quickstart_by_hand_and_an_orderly_stop() {
     const JSON: &[&str] = &["-o", "json"];
-    const CYCLE: &[&str] = &["--root", "acme", "--cycle", "2026-09"];
+    const CYCLE: &[&str] = &["--customer", "acme", "--cycle", "2026-09"];
     let folder = tempfile::tempdir().expect("a folder");
     let server = Server::start(folder.path());
     let documents: PathBuf = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/quickstart");

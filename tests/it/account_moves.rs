@@ -37,7 +37,7 @@ fn hierarchy(root: &str, accounts: u64) -> proto::Document {
     let accounts: Vec<_> = (0..accounts).map(|number| json!({ "id": account(number) })).collect();
     let cycles = json!({ "first": "2024-09", "close": "manual" });
     let own =
-        json!({ "kind": "Hierarchy", "root": root, "catalogue": "units", "accounts": accounts, "cycles": cycles });
+        json!({ "kind": "Hierarchy", "customer": root, "catalogue": "units", "accounts": accounts, "cycles": cycles });
     document("Hierarchy", own)
 }
 
@@ -80,7 +80,7 @@ async fn push(batcher: &Batcher, number: u64, at: &str) -> anyhow::Result<()> {
 async fn belongs(client: &Client, account: &AccountId, root: &str) -> anyhow::Result<bool> {
     let october: Timestamp = OCTOBER.parse()?;
     let known = client.show_account(account).await?.memberships;
-    let mut own = known.iter().filter(|own| own.hierarchy.as_ref().is_some_and(|hierarchy| hierarchy.root == root));
+    let mut own = known.iter().filter(|own| own.hierarchy.as_ref().is_some_and(|hierarchy| hierarchy.customer == root));
     Ok(own
         .any(|own| own.account.as_ref().is_some_and(|account| account.until_ns.is_none_or(|until| until > october.0))))
 }
@@ -90,7 +90,7 @@ type Sums = BTreeMap<String, (u64, i128)>;
 
 /// What each account has in a hierarchy's cycle.
 async fn counted(client: &Client, root: &str, cycle: &str) -> anyhow::Result<Sums> {
-    let request = proto::GetUsageRequest { root: root.into(), cycle: cycle.into(), ..Default::default() };
+    let request = proto::GetUsageRequest { customer: root.into(), cycle: cycle.into(), ..Default::default() };
     let mut all = Sums::new();
     for counter in client.usage(request).await?.counters {
         let own = all.entry(counter.account).or_default();

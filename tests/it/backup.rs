@@ -104,9 +104,9 @@ async fn a_cluster_comes_back_from_its_backup() -> anyhow::Result<()> {
 
     // The quiet one: everything is as it was.
     let checked = Backup::open(&at("quiet"))?.check(&mut |_| ())?;
-    assert_eq!(checked.iter().map(|shard| shard.hierarchies).sum::<u64>(), 40);
+    assert_eq!(checked.iter().map(|shard| shard.customers).sum::<u64>(), 40);
     let restored = restore(&at("quiet"), &at("first"), "127.0.0.1:1", &mut |_| ())?;
-    assert_eq!((restored.from.as_str(), restored.node, restored.hierarchies), (quiet.cluster.as_str(), 4, 40));
+    assert_eq!((restored.from.as_str(), restored.node, restored.customers), (quiet.cluster.as_str(), 4, 40));
     assert_ne!(restored.cluster, quiet.cluster);
     // At an address of the old cluster, where its clients find it: they are told.
     let old = client;

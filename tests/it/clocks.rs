@@ -34,7 +34,7 @@ async fn set_up(client: &Client) -> anyhow::Result<()> {
         "skus": [{ "id": "unit", "match": { "usage_type": "unit" }, "unit": "unit", "rate": "0.50" }],
     });
     let hierarchy = json!({
-        "kind": "Hierarchy", "root": ROOT, "catalogue": "units",
+        "kind": "Hierarchy", "customer": ROOT, "catalogue": "units",
         "cycles": { "first": CYCLE, "close": "automatic", "grace": "0h" },
     });
     client.apply("set-up", vec![document("Catalogue", catalogue), document("Hierarchy", hierarchy)]).await?;

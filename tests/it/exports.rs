@@ -54,7 +54,7 @@ async fn a_cycle_is_exported_verified_and_priced_otherwise() -> anyhow::Result<(
     let usage = example("quickstart").join("usage.jsonl").display().to_string();
     assert_eq!(reckoner(&endpoint, &format!("usage push -f {usage}")).await, Exit::Ok);
     let file = folder.path().join("acme.json");
-    let export = format!("bills export --root acme --cycle 2026-09 --out {}", file.display());
+    let export = format!("bills export --customer acme --cycle 2026-09 --out {}", file.display());
     let verify = format!("bills verify {}", file.display());
     assert_eq!(reckoner(&endpoint, &export).await, Exit::Ok);
     assert_eq!(reckoner("127.0.0.1:1", &verify).await, Exit::Ok, "no server is asked");
@@ -77,14 +77,14 @@ async fn a_cycle_is_exported_verified_and_priced_otherwise() -> anyhow::Result<(
     std::fs::write(&file, other.text().replace("\"quantity\"", "\"quantum\""))?;
     assert_eq!(reckoner(&endpoint, &verify).await, Exit::Failed, "no such file");
     for form in ["table", "json"] {
-        let against = format!("simulate --against 2026-09 --root acme -f {contract} -o {form}");
+        let against = format!("simulate --against 2026-09 --customer acme -f {contract} -o {form}");
         assert_eq!(reckoner(&endpoint, &against).await, Exit::Ok);
     }
-    let nobody = format!("simulate --against 2026-09 --root nobody -f {contract}");
+    let nobody = format!("simulate --against 2026-09 --customer nobody -f {contract}");
     assert_eq!(reckoner(&endpoint, &nobody).await, Exit::Failed);
 
     clock.set("2026-10-08T00:00:00Z".parse()?);
-    assert_eq!(reckoner(&endpoint, "cycles close --root acme --cycle 2026-09").await, Exit::Ok);
+    assert_eq!(reckoner(&endpoint, "cycles close --customer acme --cycle 2026-09").await, Exit::Ok);
     // Soon after it is issued its counters leave memory for the archive; both ways give the same file.
     for _ in 0..5 {
         assert_eq!(reckoner(&endpoint, &export).await, Exit::Ok);
@@ -94,7 +94,7 @@ async fn a_cycle_is_exported_verified_and_priced_otherwise() -> anyhow::Result<(
         assert_eq!((&issued.counters, &issued.catalogue), (&open.counters, &open.catalogue));
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    assert_eq!(reckoner(&endpoint, "bills export --root acme --cycle 2030-01 --out /dev/null").await, Exit::Failed);
+    assert_eq!(reckoner(&endpoint, "bills export --customer acme --cycle 2030-01 --out /dev/null").await, Exit::Failed);
     cluster.stop().await;
     Ok(())
 }
@@ -135,7 +135,7 @@ async fn an_open_cycle_is_told_with_its_shortfall_and_with_usage_since_its_inter
     set_up(&client).await?;
     let deal =
         json!({ "id": "deal", "mechanism": "commitment", "years": ["500"], "until": "2024-10", "own_bill": true });
-    let contract = json!({ "kind": "Contract", "root": ROOT, "effective": CYCLE, "clauses": [deal] });
+    let contract = json!({ "kind": "Contract", "customer": ROOT, "effective": CYCLE, "clauses": [deal] });
     client.apply("deal", vec![document("Contract", contract)]).await?;
     client.job("deal", Duration::from_secs(60)).await?;
     let producer = Producer::begin(&client).await?;
@@ -144,7 +144,7 @@ async fn an_open_cycle_is_told_with_its_shortfall_and_with_usage_since_its_inter
 
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("open.json");
-    let export = format!("bills export --root {ROOT} --cycle {CYCLE} --out {}", file.display());
+    let export = format!("bills export --customer {ROOT} --cycle {CYCLE} --out {}", file.display());
     assert_eq!(reckoner(&endpoint, &export).await, Exit::Ok);
     let bundle = Bundle::read(&file)?;
     assert_eq!(bundle.verify()?.iter().map(|verdict| verdict.equal).collect::<Vec<_>>(), [true, true]);

@@ -33,7 +33,7 @@ async fn push(client: &Client, last: u64) -> anyhow::Result<()> {
 
 /// Number, kind and payable of all bills of the cycle, in order.
 async fn bills(client: &Client) -> anyhow::Result<Vec<(String, String, Money)>> {
-    let request = proto::ShowBillsRequest { root: ROOT.into(), cycle: CYCLE.into(), ..Default::default() };
+    let request = proto::ShowBillsRequest { customer: ROOT.into(), cycle: CYCLE.into(), ..Default::default() };
     let reply = match client.bills(request).await {
         // There is none yet.
         Err(Error::Refused { code, .. }) if code == "NOT_FOUND" => return Ok(Vec::new()),
@@ -90,17 +90,17 @@ async fn bills_outside_the_close_come_to_the_one_bill() -> anyhow::Result<()> {
     }
     cluster.ready(PATIENCE).await?;
     set_clocks(&clock, "2024-10-02T00:00:00Z").await?;
-    let line = format!("cycles close --root {ROOT} --cycle {CYCLE}");
+    let line = format!("cycles close --customer {ROOT} --cycle {CYCLE}");
     assert_eq!(reckoner(&cluster, &line).await, Exit::Ok);
 
-    let issue = format!("bills issue --root {ROOT} --cycle {CYCLE}");
+    let issue = format!("bills issue --customer {ROOT} --cycle {CYCLE}");
     assert_eq!(reckoner(&cluster, &issue).await, Exit::Failed, "nothing came late");
     push(&client, 450).await?;
     assert_eq!(reckoner(&cluster, &issue).await, Exit::Ok);
     // What comes late is billed with the next close, unasked.
     push(&client, 500).await?;
     set_clocks(&clock, "2024-11-02T00:00:00Z").await?;
-    assert_eq!(reckoner(&cluster, &format!("cycles close --root {ROOT} --cycle 2024-10")).await, Exit::Ok);
+    assert_eq!(reckoner(&cluster, &format!("cycles close --customer {ROOT} --cycle 2024-10")).await, Exit::Ok);
     let all = bills_once(&client, 5).await?;
     let of = |place: u64, kind: &str, from, until| (format!("{ROOT}-000{place}"), kind.to_owned(), price(from, until));
     let expected = [
@@ -114,7 +114,7 @@ async fn bills_outside_the_close_come_to_the_one_bill() -> anyhow::Result<()> {
 
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("cycle.json").display().to_string();
-    let export = format!("bills export --root {ROOT} --cycle {CYCLE} --out {file}");
+    let export = format!("bills export --customer {ROOT} --cycle {CYCLE} --out {file}");
     assert_eq!(reckoner(&cluster, &export).await, Exit::Ok);
     assert_eq!(reckoner(&cluster, &format!("bills verify {file}")).await, Exit::Ok);
     let mut bundle = Bundle::read(file.as_ref())?;
@@ -123,10 +123,10 @@ async fn bills_outside_the_close_come_to_the_one_bill() -> anyhow::Result<()> {
     bundle.bills.remove(1);
     assert!(!bundle.verify()?.iter().all(|verdict| verdict.equal));
     for number in [1, 4] {
-        let explain = format!("bills explain --root {ROOT} --cycle {CYCLE} --number {ROOT}-000{number}");
+        let explain = format!("bills explain --customer {ROOT} --cycle {CYCLE} --number {ROOT}-000{number}");
         assert_eq!(reckoner(&cluster, &explain).await, Exit::Ok);
     }
-    let none = format!("bills explain --root {ROOT} --cycle {CYCLE} --number {ROOT}-0009");
+    let none = format!("bills explain --customer {ROOT} --cycle {CYCLE} --number {ROOT}-0009");
     assert_eq!(reckoner(&cluster, &none).await, Exit::Failed);
     cluster.stop().await;
     Ok(())
@@ -145,12 +145,12 @@ async fn bills_come_by_themselves_and_are_paid_back() -> anyhow::Result<()> {
     let client = cluster.client();
     set_up(&client).await?;
     let cycles = json!({ "first": CYCLE, "close": "manual", "interim": { "days": [12, 20], "spend": "2000" } });
-    let hierarchy = json!({ "kind": "Hierarchy", "root": ROOT, "catalogue": "units", "cycles": cycles });
+    let hierarchy = json!({ "kind": "Hierarchy", "customer": ROOT, "catalogue": "units", "cycles": cycles });
     let clauses = json!([
         { "id": "advance", "mechanism": "prepayment", "amount": "90", "percent": "10", "purchase": true },
         { "id": "edp", "mechanism": "commitment", "years": ["12000"], "until": "2024-10", "own_bill": true },
     ]);
-    let contract = json!({ "kind": "Contract", "root": ROOT, "effective": CYCLE, "clauses": clauses });
+    let contract = json!({ "kind": "Contract", "customer": ROOT, "effective": CYCLE, "clauses": clauses });
     client.apply("interim", vec![document("Hierarchy", hierarchy), document("Contract", contract)]).await?;
     assert_eq!(client.job("interim", PATIENCE).await?.state, "done");
     // The prepayment of 90 is bought at once.
@@ -181,13 +181,13 @@ async fn bills_come_by_themselves_and_are_paid_back() -> anyhow::Result<()> {
     }
     cluster.ready(PATIENCE).await?;
     let refund = |amount: &str, reason: &str| {
-        format!("bills refund --root {ROOT} --bill {ROOT}-0003 --amount {amount} --reason {reason}")
+        format!("bills refund --customer {ROOT} --bill {ROOT}-0003 --amount {amount} --reason {reason}")
     };
     assert_eq!(reckoner(&cluster, &refund("100", "outage")).await, Exit::Ok);
     assert_eq!(reckoner(&cluster, &refund("100", "outage")).await, Exit::Ok, "the same again pays nothing");
     assert_eq!(reckoner(&cluster, &refund("50", "outage")).await, Exit::Failed, "its name is taken");
     set_clocks(&clock, "2024-10-02T00:00:00Z").await?;
-    assert_eq!(reckoner(&cluster, &format!("cycles close --root {ROOT} --cycle {CYCLE}")).await, Exit::Ok);
+    assert_eq!(reckoner(&cluster, &format!("cycles close --customer {ROOT} --cycle {CYCLE}")).await, Exit::Ok);
     // What the contract year fell short is billed by the cluster itself, after the close; refunds take the numbers
     // after it.
     bills_once(&client, 6).await?;
@@ -205,7 +205,7 @@ async fn bills_come_by_themselves_and_are_paid_back() -> anyhow::Result<()> {
 
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("cycle.json").display().to_string();
-    let export = format!("bills export --root {ROOT} --cycle {CYCLE} --out {file}");
+    let export = format!("bills export --customer {ROOT} --cycle {CYCLE} --out {file}");
     assert_eq!(reckoner(&cluster, &export).await, Exit::Ok);
     assert_eq!(reckoner(&cluster, &format!("bills verify {file}")).await, Exit::Ok);
     let mut bundle = Bundle::read(file.as_ref())?;
@@ -216,10 +216,10 @@ async fn bills_come_by_themselves_and_are_paid_back() -> anyhow::Result<()> {
         bundle.verify()?.into_iter().filter(|verdict| !verdict.equal).map(|verdict| verdict.number).collect();
     assert_eq!(wrong, [format!("{ROOT}-0007")]);
     for number in [1, 4, 6] {
-        let explain = format!("bills explain --root {ROOT} --cycle {CYCLE} --number {ROOT}-000{number} --line 1");
+        let explain = format!("bills explain --customer {ROOT} --cycle {CYCLE} --number {ROOT}-000{number} --line 1");
         assert_eq!(reckoner(&cluster, &explain).await, Exit::Ok);
     }
-    assert_eq!(reckoner(&cluster, &format!("bills list --root {ROOT}")).await, Exit::Ok);
+    assert_eq!(reckoner(&cluster, &format!("bills list --customer {ROOT}")).await, Exit::Ok);
     cluster.stop().await;
     Ok(())
 }

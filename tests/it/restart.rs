@@ -26,13 +26,13 @@ async fn power_loss(cluster: &mut LocalCluster) -> anyhow::Result<()> {
 }
 
 async fn position(client: &Client) -> anyhow::Result<(u32, u64)> {
-    let request = proto::GetUsageRequest { root: ROOT.into(), cycle: CYCLE.into(), ..Default::default() };
+    let request = proto::GetUsageRequest { customer: ROOT.into(), cycle: CYCLE.into(), ..Default::default() };
     let position = client.usage(request).await?.position.unwrap_or_default();
     Ok((position.shard, position.index))
 }
 
 async fn bills(client: &Client) -> anyhow::Result<Vec<(String, Vec<u8>, String)>> {
-    let request = proto::ShowBillsRequest { root: ROOT.into(), cycle: CYCLE.into(), ..Default::default() };
+    let request = proto::ShowBillsRequest { customer: ROOT.into(), cycle: CYCLE.into(), ..Default::default() };
     let reply = client.bills(request).await?;
     let row = |bill: &proto::Bill| {
         (bill.number.clone(), bill.body_hash.to_vec(), bill.detail.clone().unwrap_or_default().payable)

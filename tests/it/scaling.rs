@@ -111,8 +111,8 @@ async fn roots_by_page(client: &Client, page_size: u32) -> anyhow::Result<Vec<St
     let mut roots = Vec::new();
     loop {
         let reply = client.list_accounts(request.clone()).await?;
-        let is_full = reply.hierarchies.len() == page_size as usize;
-        roots.extend(reply.hierarchies.into_iter().map(|own| own.root));
+        let is_full = reply.customers.len() == page_size as usize;
+        roots.extend(reply.customers.into_iter().map(|own| own.customer));
         request.page_token = reply.next_page_token;
         if request.page_token.is_empty() {
             return Ok(roots);
@@ -148,7 +148,7 @@ async fn a_new_replica_folds_a_months_end_together() -> anyhow::Result<()> {
     let hierarchies = (0..HIERARCHIES).map(|number| {
         let cycles = json!({ "first": CYCLE, "close": "manual", "grace": "0h" });
         let root = format!("customer-{number}");
-        document("Hierarchy", json!({ "kind": "Hierarchy", "root": root, "catalogue": "units", "cycles": cycles }))
+        document("Hierarchy", json!({ "kind": "Hierarchy", "customer": root, "catalogue": "units", "cycles": cycles }))
     });
     client.apply("customers", hierarchies.collect()).await?;
     let job = client.job("customers", PATIENCE).await?;

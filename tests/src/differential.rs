@@ -101,7 +101,7 @@ impl Pair {
 
     /// Creates or amends a hierarchy.
     pub fn put_hierarchy(&mut self, document: &Value, first: Cycle, catalogue: &Value, job: &str) {
-        let root = document["root"].as_str().expect("a root").to_owned();
+        let root = document["customer"].as_str().expect("a root").to_owned();
         let parsed: HierarchyDocument = serde_json::from_value(document.clone()).expect("a hierarchy document");
         assert!(parsed.check().is_empty(), "{:#?}", parsed.check());
         self.machine.put_hierarchy(&parsed, job);
@@ -120,7 +120,7 @@ impl Pair {
     /// A new version of a root's contract.
     pub fn put_contract(&mut self, document: &Value, effective: Cycle, job: &str) {
         let parsed: ContractDocument = serde_json::from_value(document.clone()).expect("a contract document");
-        let root = document["root"].as_str().expect("a root");
+        let root = document["customer"].as_str().expect("a root");
         if self.ledger.roots[root].cuts_year(document, effective) {
             let put = Command::PutContract { document: parsed.canonical(), job: job.to_owned() };
             let refused = self.machine.command(put);

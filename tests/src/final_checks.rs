@@ -80,7 +80,7 @@ async fn verify_usage(world: &World, client: &Client, root: &str, cycle: &str, b
     let mut page_token = String::new();
     loop {
         let request = proto::GetUsageRequest {
-            root: root.to_owned(),
+            customer: root.to_owned(),
             cycle: cycle.to_owned(),
             page_token: page_token.clone(),
             page_size: 3,
@@ -128,7 +128,7 @@ async fn verify_usage(world: &World, client: &Client, root: &str, cycle: &str, b
 
 /// The bills of the closed cycle: their lines are what counted in time, at the stated prices.
 async fn verify_bills(world: &World, client: &Client, root: &str) -> (Vec<(String, [u8; 32])>, BilledQuantities) {
-    let request = proto::ShowBillsRequest { root: root.to_owned(), cycle: CYCLE.to_owned(), ..Default::default() };
+    let request = proto::ShowBillsRequest { customer: root.to_owned(), cycle: CYCLE.to_owned(), ..Default::default() };
     let mut bodies = Vec::new();
     let mut billed = BilledQuantities::new();
 

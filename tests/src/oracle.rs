@@ -20,7 +20,7 @@ pub struct Name {
 /// Where a record counts.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RecordPlace {
-    /// Root of the hierarchy.
+    /// The customer: the root account of its hierarchy.
     pub root: String,
     /// `2024-09`.
     pub cycle: String,

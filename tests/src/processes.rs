@@ -324,7 +324,7 @@ struct SeenSoFar {
 async fn read_on(client: Client, seen: Arc<Mutex<SeenSoFar>>, stop: Arc<Mutex<bool>>) -> anyhow::Result<()> {
     while !*stop.lock() {
         let (known_index, known_units) = seen.lock().known;
-        let request = proto::GetUsageRequest { root: ROOT.into(), cycle: CYCLE.into(), ..Default::default() };
+        let request = proto::GetUsageRequest { customer: ROOT.into(), cycle: CYCLE.into(), ..Default::default() };
         if let Ok(reply) = client.with_deadline(Duration::from_secs(5)).usage(request).await {
             let units = reply.counters.iter().map(|own| own.quantity.parse::<i128>()).sum::<Result<i128, _>>()?;
             let proto::Position { index, term, .. } = reply.position.unwrap_or_default();

@@ -321,7 +321,7 @@ impl Producer {
             let shared = self.world.shared.lock();
             (0..=self.world.settings.shards).map(|shard| shared.oracle.floor(shard)).collect()
         };
-        let request = proto::GetUsageRequest { root, cycle: NEXT.to_owned(), ..Default::default() };
+        let request = proto::GetUsageRequest { customer: root, cycle: NEXT.to_owned(), ..Default::default() };
         let Ok(reply) = self.client.usage(request).await else { return };
         let position = reply.position.unwrap_or_default();
         self.world.heard(&format!("{} reads at {} {}", self.name, position.shard, position.index));

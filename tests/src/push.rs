@@ -55,7 +55,7 @@ pub async fn set_up_closed(client: &Client, close: &str) -> anyhow::Result<()> {
         "skus": [{ "id": "unit", "match": { "usage_type": "unit" }, "unit": "unit", "rate": "0.50" }],
     });
     let hierarchy = json!({
-        "kind": "Hierarchy", "root": ROOT, "catalogue": "units",
+        "kind": "Hierarchy", "customer": ROOT, "catalogue": "units",
         "cycles": { "first": CYCLE, "close": close, "grace": "0h" },
     });
     client.apply("set-up", vec![document("Catalogue", catalogue), document("Hierarchy", hierarchy)]).await?;
@@ -76,7 +76,7 @@ pub fn units_through(number: u64) -> i128 {
 
 /// What is counted: records and their units.
 pub async fn counted(client: &Client) -> anyhow::Result<(u64, i128)> {
-    let request = proto::GetUsageRequest { root: ROOT.into(), cycle: CYCLE.into(), ..Default::default() };
+    let request = proto::GetUsageRequest { customer: ROOT.into(), cycle: CYCLE.into(), ..Default::default() };
     let reply = client.usage(request).await?;
     let mut sum = 0;
     for counter in &reply.counters {

@@ -40,7 +40,7 @@ pub fn root(number: u64) -> String {
 /// A hierarchy of one account, whose cycles begin in August 2024 and close by hand.
 pub fn hierarchy(root: &str) -> proto::Document {
     let cycles = json!({ "first": "2024-08", "close": "manual" });
-    document("Hierarchy", json!({ "kind": "Hierarchy", "root": root, "catalogue": "units", "cycles": cycles }))
+    document("Hierarchy", json!({ "kind": "Hierarchy", "customer": root, "catalogue": "units", "cycles": cycles }))
 }
 
 /// Applies documents and waits for it.
@@ -133,7 +133,7 @@ pub fn expected(numbers: RangeInclusive<u64>) -> BTreeMap<String, (u64, i128)> {
 pub async fn counted(client: &Client, cycle: &str) -> anyhow::Result<BTreeMap<String, (u64, i128)>> {
     let mut all = BTreeMap::new();
     for root in roots() {
-        let request = proto::GetUsageRequest { root: root.clone(), cycle: cycle.into(), ..Default::default() };
+        let request = proto::GetUsageRequest { customer: root.clone(), cycle: cycle.into(), ..Default::default() };
         let counters = client.usage(request).await?.counters;
         let units = counters.iter().map(|counter| counter.quantity.parse::<i128>()).sum::<Result<i128, _>>()?;
         all.insert(root, (counters.iter().map(|counter| counter.records).sum(), units));
@@ -164,7 +164,8 @@ pub async fn bills(client: &Client, cycle: &str) -> anyhow::Result<BTreeMap<Stri
     let mut all = BTreeMap::new();
     for root in roots() {
         let form = proto::BillForm::Canonical as i32;
-        let request = proto::ShowBillsRequest { root: root.clone(), cycle: cycle.into(), form, ..Default::default() };
+        let request =
+            proto::ShowBillsRequest { customer: root.clone(), cycle: cycle.into(), form, ..Default::default() };
         let shown = client.bills(request).await?.bills.remove(0);
         ensure!(blake3::hash(&shown.body).as_bytes()[..] == shown.body_hash[..], "the body is not what was billed");
         let listed = client.list_bills(&AccountId::new(&root)?, None, Some(cycle.parse()?)).await?.remove(0);

@@ -154,7 +154,7 @@ async fn close(world: World) -> turmoil::Result {
             Ok(reply) if reply.state == "issued" => {
                 let mut shared = world.shared.lock();
                 for bill in reply.bills {
-                    let seen = shared.oracle.bill(&bill.root, &bill.cycle, &bill.payer, &bill.body_hash);
+                    let seen = shared.oracle.bill(&bill.customer, &bill.cycle, &bill.payer, &bill.body_hash);
                     if let Err(words) = seen {
                         shared.run.violated(words);
                     }

@@ -47,7 +47,7 @@ pub fn hierarchy(number: u64, other: Option<serde_json::Value>) -> serde_json::V
     let accounts: Vec<_> = own.into_iter().chain(other).collect();
     let close = if is_automatic(number) { "automatic" } else { "manual" };
     json!({
-        "kind": "Hierarchy", "root": name, "catalogue": "simulated",
+        "kind": "Hierarchy", "customer": name, "catalogue": "simulated",
         "accounts": accounts,
         "cycles": { "first": CYCLE, "close": close, "grace": "0h" },
     })

@@ -129,7 +129,8 @@ async fn verify(world: World, used: RequestCounts) -> turmoil::Result {
     let client = world.client(21);
     let used = used.lock().clone();
     for ((root, cycle), requests) in &used {
-        let request = proto::ShowBillsRequest { root: root.clone(), cycle: cycle.to_string(), ..Default::default() };
+        let request =
+            proto::ShowBillsRequest { customer: root.clone(), cycle: cycle.to_string(), ..Default::default() };
         let mut total = None;
         for _ in 0..CLOSING_LOOKS {
             let asked = world.insist("bills", || async {

@@ -1,4 +1,4 @@
-//! Claims: a month's end always ends. A node closes many small hierarchies at once, then one large one, beside which a
+//! Claims: a month's end always ends. A node closes many small customers at once, then one large one, beside which a
 //! small neighbour has its bill as soon as ever. And years cost nothing: after many months a node starts as fast as
 //! after one, holds as many files open, and a new node joins.
 
@@ -31,14 +31,14 @@ const PAGES_RETURN: Duration = Duration::from_secs(15);
 /// The first month that is closed; a year ago at least, so that all may be.
 const FIRST: &str = "2024-09";
 
-/// Applies the catalogue and all hierarchies, which begin with a month.
+/// Applies the catalogue and all customers, which begin with a month.
 async fn set_up(client: &Client, shape: &Shape, first: CycleId) -> Result<()> {
     let dated = |text: String| text.replace(FIRST, &first.to_string());
     apply(client, "bench-catalogue", dated(shape.catalogue())).await?;
     let roots: Vec<u32> = (0..shape.roots).collect();
     for some in roots.chunks(HIERARCHIES_A_JOB as usize) {
         let text: Vec<String> = some.iter().map(|root| dated(shape.hierarchy(*root))).collect();
-        apply(client, &format!("bench-hierarchies-{}", some[0]), text.join("---\n")).await?;
+        apply(client, &format!("bench-customers-{}", some[0]), text.join("---\n")).await?;
     }
     Ok(())
 }
@@ -59,7 +59,7 @@ async fn fill(client: &Client, shape: &Shape, counters: u32, cycle: CycleId) -> 
     Ok(())
 }
 
-/// Closes a month of all hierarchies; how long that took.
+/// Closes a month of all customers; how long that took.
 async fn close_all(client: &Client, cycle: CycleId, bills: u32) -> Result<Duration> {
     let begin = Instant::now();
     let mut progress = client.close_all(cycle).await?;
@@ -72,19 +72,19 @@ async fn close_all(client: &Client, cycle: CycleId, bills: u32) -> Result<Durati
     Ok(begin.elapsed())
 }
 
-/// Closes `hierarchies` small ones at once, then one with `counters`, and a small neighbour beside it.
-pub async fn close(hierarchies: u32, counters: u32) -> Result<CloseRun> {
+/// Closes `customers` small ones at once, then one with `counters`, and a small neighbour beside it.
+pub async fn close(customers: u32, counters: u32) -> Result<CloseRun> {
     let cycle: CycleId = FIRST.parse()?;
     let folder = tempfile::tempdir()?;
     let many = {
         let node = Process::start(folder.path().join("many"), "127.0.0.1:0", &[])?;
         let client = Client::connect(std::slice::from_ref(&node.address), config()).await?;
-        let shape = Shape { roots: hierarchies, accounts_per_root: 1, meters: 1, exponent: 0.0 };
-        eprintln!("{hierarchies} hierarchies are applied");
+        let shape = Shape { roots: customers, accounts_per_root: 1, meters: 1, exponent: 0.0 };
+        eprintln!("{customers} customers are applied");
         set_up(&client, &shape, cycle).await?;
-        fill(&client, &shape, hierarchies, cycle).await?;
+        fill(&client, &shape, customers, cycle).await?;
         eprintln!("their month is closed");
-        close_all(&client, cycle, hierarchies).await?
+        close_all(&client, cycle, customers).await?
     };
 
     let node = Process::start(folder.path().join("large"), "127.0.0.1:0", &[])?;
@@ -111,8 +111,8 @@ pub async fn close(hierarchies: u32, counters: u32) -> Result<CloseRun> {
     let (large, beside) = tokio::try_join!(timed(&large), beside)?;
     Ok(CloseRun {
         scenario: "close".to_owned(),
-        hierarchies,
-        hierarchies_ms: many.as_secs_f64() * 1e3,
+        customers,
+        customers_ms: many.as_secs_f64() * 1e3,
         counters: of_large,
         large_ms: large.as_secs_f64() * 1e3,
         neighbour_ms: beside.as_secs_f64() * 1e3,

@@ -45,7 +45,7 @@ meters: [{ id: unit, service: units, usage_type: unit, scale: 0 }]
 skus: [{ id: unit, match: { usage_type: unit }, unit: unit, rate: \"0.50\" }]
 ---
 kind: Hierarchy
-root: failover
+customer: failover
 catalogue: failover
 cycles: { first: 2024-09, close: manual }
 ";
@@ -191,6 +191,6 @@ async fn leader(client: &Client) -> Result<String> {
 }
 
 async fn counted(client: &Client) -> Result<u64> {
-    let request = GetUsageRequest { root: ROOT.to_owned(), cycle: CYCLE.to_owned(), ..GetUsageRequest::default() };
+    let request = GetUsageRequest { customer: ROOT.to_owned(), cycle: CYCLE.to_owned(), ..GetUsageRequest::default() };
     Ok(client.usage(request).await?.counters.iter().map(|counter| counter.records).sum())
 }

@@ -136,7 +136,7 @@ fn catalogue(meters: u32, hourly: bool) -> Value {
 fn hierarchy(accounts: u32) -> Value {
     let account = |account| json!({"id": account_name(account)});
     json!({
-        "kind": "Hierarchy", "root": "payer", "catalogue": "fold", "accounts": (0..accounts).map(account).collect::<Vec<_>>(),
+        "kind": "Hierarchy", "customer": "payer", "catalogue": "fold", "accounts": (0..accounts).map(account).collect::<Vec<_>>(),
         "cycles": {"first": "2024-09", "close": "manual"},
     })
 }
@@ -156,5 +156,5 @@ fn contract(meters: u32) -> Value {
     };
     // One clause of a kind, where there is one meter only.
     let clauses = (0..CLAUSES).filter(|own| own % (CLAUSES / 4) < meters).map(clause);
-    json!({"kind": "Contract", "root": "payer", "effective": "2024-09", "clauses": clauses.collect::<Vec<_>>()})
+    json!({"kind": "Contract", "customer": "payer", "effective": "2024-09", "clauses": clauses.collect::<Vec<_>>()})
 }

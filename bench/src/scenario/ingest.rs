@@ -309,7 +309,7 @@ pub(super) async fn check(client: &Client, options: &Options, producers: &mut [P
         let mut page_token = String::new();
         loop {
             let request = proto::GetUsageRequest {
-                root: shape.root_name(root),
+                customer: shape.root_name(root),
                 cycle: "2024-09".to_owned(),
                 page_size: 10_000,
                 page_token,

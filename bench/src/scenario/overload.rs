@@ -175,7 +175,7 @@ struct Quiet {
 
 impl Quiet {
     async fn begin(client: &Client, shape: &Shape) -> Result<Quiet> {
-        let text = "kind: Hierarchy\nroot: quiet\ncatalogue: bench\ncycles: {first: 2024-09, close: manual}\n";
+        let text = "kind: Hierarchy\ncustomer: quiet\ncatalogue: bench\ncycles: {first: 2024-09, close: manual}\n";
         ingest::apply(client, "bench-quiet", text.to_owned()).await?;
         let name = ProducerId::new("bench-quiet")?;
         let epoch = client.open_producer(&name, None, None).await?.epoch;

@@ -163,13 +163,13 @@ fn catalogue() -> String {
 /// over everything.
 fn documents(accounts: u32) -> String {
     let root = root_name(accounts);
-    let mut text = format!("kind: Hierarchy\nroot: {root}\ncatalogue: read\naccounts:\n");
+    let mut text = format!("kind: Hierarchy\ncustomer: {root}\ncatalogue: read\naccounts:\n");
     for account in 0..accounts {
         let _ = writeln!(text, "  - {{id: {}}}", account_name(accounts, account));
     }
     let _ = write!(
         text,
-        "cycles: {{first: 2024-09, close: manual}}\n---\nkind: Contract\nroot: {root}\neffective: 2024-09\nclauses:\n"
+        "cycles: {{first: 2024-09, close: manual}}\n---\nkind: Contract\ncustomer: {root}\neffective: 2024-09\nclauses:\n"
     );
     let _ = writeln!(text, "  - {{id: c0, mechanism: private_rate, scope: {{sku: s1}}, rate: \"0.08\"}}");
     for clause in 1..CLAUSES - 1 {

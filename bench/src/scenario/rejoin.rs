@@ -142,7 +142,7 @@ pub(super) async fn records(client: &Client, root: &str) -> Result<u64> {
     let (mut records, mut page_token) = (0, String::new());
     loop {
         let request = GetUsageRequest {
-            root: root.to_owned(),
+            customer: root.to_owned(),
             cycle: "2024-09".to_owned(),
             page_size: 10_000,
             page_token,

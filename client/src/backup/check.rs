@@ -31,7 +31,7 @@ pub struct Backup {
 /// What an image was found to hold.
 pub struct ImageSummary {
     pub shard: ShardRow,
-    pub hierarchies: u64,
+    pub customers: u64,
 }
 
 impl Backup {
@@ -143,8 +143,8 @@ impl Backup {
         if let Some(version) = versions.into_iter().find(|version| !has_catalogue(&version.hash)) {
             return wrong(format!("it names catalogue {}, which is not here", hex(&version.hash)));
         }
-        let hierarchies = view.roots().count() as u64;
-        Ok(ImageSummary { shard: row.clone(), hierarchies })
+        let customers = view.roots().count() as u64;
+        Ok(ImageSummary { shard: row.clone(), customers })
     }
 
     /// A shard's state, decoded.

@@ -16,7 +16,7 @@ const PAGE: u32 = 5_000;
 /// `accounts ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum AccountsCommand {
-    /// List the hierarchies, or the accounts of one
+    /// List the customers, or the accounts of one
     List(ListArguments),
     /// Show one account: its hierarchies over time, its payer, the cycles
     Show(ShowArguments),
@@ -27,9 +27,9 @@ pub enum AccountsCommand {
 /// Arguments of `accounts list`.
 #[derive(Args, Clone, Debug)]
 pub struct ListArguments {
-    /// Root of a hierarchy: list its accounts
+    /// A customer: list its accounts
     #[arg(long, value_name = "ACCOUNT")]
-    pub root: Option<AccountId>,
+    pub customer: Option<AccountId>,
 }
 
 /// Arguments of `accounts show`.
@@ -50,7 +50,7 @@ pub async fn run(command: AccountsCommand, globals: &Globals, out: &Out) -> Resu
 
 #[derive(Serialize)]
 struct HierarchyRow {
-    root: String,
+    customer: String,
     catalogue: String,
     currency: String,
     payers: u32,
@@ -73,7 +73,7 @@ struct CycleRow {
 #[derive(Serialize)]
 struct AccountRow {
     account: String,
-    root: String,
+    customer: String,
     payer: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     group: String,
@@ -85,7 +85,7 @@ struct AccountRow {
 
 #[derive(Serialize)]
 struct AccountsReport {
-    hierarchies: Vec<HierarchyRow>,
+    customers: Vec<HierarchyRow>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     accounts: Vec<AccountRow>,
 }
@@ -97,7 +97,7 @@ fn hierarchy_row(hierarchy: &proto::Hierarchy) -> HierarchyRow {
         grace_until: cycle.grace_until_ns.map(instant),
     });
     HierarchyRow {
-        root: hierarchy.root.clone(),
+        customer: hierarchy.customer.clone(),
         catalogue: hierarchy.catalogue.clone(),
         currency: hierarchy.currency.clone(),
         payers: hierarchy.payers,
@@ -109,10 +109,10 @@ fn hierarchy_row(hierarchy: &proto::Hierarchy) -> HierarchyRow {
     }
 }
 
-fn account_row(root: &str, account: &proto::Account) -> AccountRow {
+fn account_row(customer: &str, account: &proto::Account) -> AccountRow {
     AccountRow {
         account: account.id.clone(),
-        root: root.to_owned(),
+        customer: customer.to_owned(),
         payer: account.payer.clone(),
         group: account.group.clone(),
         from: account.from_ns.map(instant),
@@ -126,17 +126,21 @@ fn instant(ns: i64) -> String {
 
 async fn list(arguments: &ListArguments, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let client = globals.connect().await?;
-    let root = arguments.root.as_ref().map(ToString::to_string).unwrap_or_default();
-    let mut listed = AccountsReport { hierarchies: Vec::new(), accounts: Vec::new() };
-    let mut request =
-        proto::ListAccountsRequest { root: root.clone(), page_size: PAGE, page_token: String::new(), freshness: None };
+    let customer = arguments.customer.as_ref().map(ToString::to_string).unwrap_or_default();
+    let mut listed = AccountsReport { customers: Vec::new(), accounts: Vec::new() };
+    let mut request = proto::ListAccountsRequest {
+        customer: customer.clone(),
+        page_size: PAGE,
+        page_token: String::new(),
+        freshness: None,
+    };
     loop {
         let reply = client.list_accounts(request.clone()).await?;
         // With a root named, each page repeats the one hierarchy.
-        if root.is_empty() || listed.hierarchies.is_empty() {
-            listed.hierarchies.extend(reply.hierarchies.iter().map(hierarchy_row));
+        if customer.is_empty() || listed.customers.is_empty() {
+            listed.customers.extend(reply.customers.iter().map(hierarchy_row));
         }
-        listed.accounts.extend(reply.accounts.iter().map(|account| account_row(&root, account)));
+        listed.accounts.extend(reply.accounts.iter().map(|account| account_row(&customer, account)));
         if reply.next_page_token.is_empty() {
             break;
         }
@@ -146,27 +150,27 @@ async fn list(arguments: &ListArguments, globals: &Globals, out: &Out) -> Result
         out.json(&listed);
         return Ok(Exit::Ok);
     }
-    if root.is_empty() {
-        if listed.hierarchies.is_empty() {
+    if customer.is_empty() {
+        if listed.customers.is_empty() {
             out.say("there is no hierarchy yet");
             out.next("reckoner apply -f catalogue.yaml hierarchy.yaml");
             return Ok(Exit::Ok);
         }
-        let first = listed.hierarchies[0].root.clone();
-        show_hierarchies(listed.hierarchies, out);
-        out.next(&format!("reckoner accounts list --root {first}"));
+        let first = listed.customers[0].customer.clone();
+        show_hierarchies(listed.customers, out);
+        out.next(&format!("reckoner accounts list --customer {first}"));
     } else {
         show_accounts(listed.accounts, out);
-        out.next(&format!("reckoner usage get --root {root}"));
+        out.next(&format!("reckoner usage get --customer {customer}"));
     }
     Ok(Exit::Ok)
 }
 
-fn show_hierarchies(hierarchies: Vec<HierarchyRow>, out: &Out) {
-    let rows = hierarchies.into_iter().map(|row| {
+fn show_hierarchies(customers: Vec<HierarchyRow>, out: &Out) {
+    let rows = customers.into_iter().map(|row| {
         let cycles: Vec<String> = row.cycles.iter().map(|cycle| format!("{} {}", cycle.cycle, cycle.state)).collect();
         vec![
-            row.root,
+            row.customer,
             row.catalogue,
             row.currency,
             row.payers.to_string(),
@@ -176,7 +180,7 @@ fn show_hierarchies(hierarchies: Vec<HierarchyRow>, out: &Out) {
             cycles.join(", "),
         ]
     });
-    let header = ["root", "catalogue", "currency", "payers", "accounts", "shard", "contract", "cycles"];
+    let header = ["customer", "catalogue", "currency", "payers", "accounts", "shard", "contract", "cycles"];
     out.table(&header, &[3, 4, 5], rows.collect());
 }
 
@@ -185,39 +189,39 @@ fn show_accounts(accounts: Vec<AccountRow>, out: &Out) {
         let open = "-".to_owned();
         vec![
             row.account,
-            row.root,
+            row.customer,
             row.payer,
             row.group,
             row.from.unwrap_or_else(|| open.clone()),
             row.until.unwrap_or(open),
         ]
     });
-    out.table(&["account", "root", "payer", "group", "from", "until"], &[], rows.collect());
+    out.table(&["account", "customer", "payer", "group", "from", "until"], &[], rows.collect());
 }
 
 async fn show(arguments: &ShowArguments, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let client = globals.connect().await?;
     let reply = client.show_account(&arguments.account).await?;
-    let mut listed = AccountsReport { hierarchies: Vec::new(), accounts: Vec::new() };
+    let mut listed = AccountsReport { customers: Vec::new(), accounts: Vec::new() };
     for membership in &reply.memberships {
         let Some(hierarchy) = &membership.hierarchy else { continue };
-        if !listed.hierarchies.iter().any(|row| row.root == hierarchy.root) {
-            listed.hierarchies.push(hierarchy_row(hierarchy));
+        if !listed.customers.iter().any(|row| row.customer == hierarchy.customer) {
+            listed.customers.push(hierarchy_row(hierarchy));
         }
         if let Some(account) = &membership.account {
-            listed.accounts.push(account_row(&hierarchy.root, account));
+            listed.accounts.push(account_row(&hierarchy.customer, account));
         }
     }
     if out.is_json() {
         out.json(&listed);
         return Ok(Exit::Ok);
     }
-    let root = listed.hierarchies.first().map(|row| row.root.clone());
+    let customer = listed.customers.first().map(|row| row.customer.clone());
     show_accounts(listed.accounts, out);
     out.line("");
-    show_hierarchies(listed.hierarchies, out);
-    if let Some(root) = root {
-        out.next(&format!("reckoner usage get --root {root} --account {}", arguments.account));
+    show_hierarchies(listed.customers, out);
+    if let Some(customer) = customer {
+        out.next(&format!("reckoner usage get --customer {customer} --account {}", arguments.account));
     }
     Ok(Exit::Ok)
 }

@@ -21,8 +21,8 @@ use crate::proto;
 pub struct MoveArguments {
     /// The account; neither a root nor a payer
     pub account: AccountId,
-    /// Root of the hierarchy that it goes to
-    #[arg(long, value_name = "ROOT")]
+    /// The customer that it goes to
+    #[arg(long, value_name = "CUSTOMER")]
     pub to: AccountId,
     /// Usage from this instant on is the new hierarchy's: 2026-12-01, or 2026-12-01T00:00:00Z
     #[arg(long, value_name = "TIME")]
@@ -62,7 +62,7 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
     let known = client.resolve(vec![account.to_string()], true).await?;
     let memberships = known.accounts.first().map_or(&[][..], |known| known.memberships.as_slice());
     let holds = |own: &&proto::Membership| own.from_ns <= at.0 && own.until_ns.is_none_or(|until| at.0 < until);
-    let Some(from) = memberships.iter().find(holds).map(|own| own.root.clone()) else {
+    let Some(from) = memberships.iter().find(holds).map(|own| own.customer.clone()) else {
         let message =
             format!("account '{account}' belongs to no hierarchy at {at}; see 'reckoner accounts show {account}'");
         return Err(Error::invalid(message));

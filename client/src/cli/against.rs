@@ -26,7 +26,7 @@ use crate::wire::bills::body_of;
 /// What `simulate --against -o json` prints.
 #[derive(Serialize)]
 struct Against {
-    root: AccountId,
+    customer: AccountId,
     cycle: CycleId,
     currency: String,
     payers: Vec<Difference>,
@@ -49,7 +49,7 @@ struct Difference {
 /// Runs `simulate --against`.
 pub async fn run(
     files: &[PathBuf],
-    root: &AccountId,
+    customer: &AccountId,
     cycle: CycleId,
     globals: &Globals,
     out: &Out,
@@ -62,9 +62,9 @@ pub async fn run(
 
     // Documents from the files replace those of the cluster, but the currency must stay the same.
     let client = globals.connect().await?;
-    let bundle = fetch(&client, root, None, cycle, false).await?;
+    let bundle = fetch(&client, customer, None, cycle, false).await?;
     let mut billed: Vec<BillBody> = bundle.bills.iter().map(BundledBill::body).collect::<Result<_, _>>()?;
-    let own = choose(&placed, root, cycle, out)?;
+    let own = choose(&placed, customer, cycle, out)?;
     let documents = Documents {
         hierarchy: own.hierarchy.as_ref().unwrap_or(&bundle.hierarchy),
         catalogue: own.catalogue.as_ref().unwrap_or(&bundle.catalogue),
@@ -85,7 +85,7 @@ pub async fn run(
 
     // What an open cycle's interim bills leave for its close counts as billed. Late usage waits for its correction.
     if bundle.bills.iter().any(|bill| Kind::named(&bill.kind).is_some_and(Kind::is_early)) {
-        match client.estimate(root, None, Some(cycle), proto::BillForm::Canonical).await {
+        match client.estimate(customer, None, Some(cycle), proto::BillForm::Canonical).await {
             Ok(reply) => {
                 for bill in reply.bills.iter().filter(|bill| bill.kind != Kind::Correction.name()) {
                     billed.push(body_of(bill)?);
@@ -112,8 +112,8 @@ pub async fn run(
 
     if out.is_json() {
         let bills = simulated.iter().map(BillRow::simulated).collect();
-        let (root, currency) = (root.clone(), currency.to_string());
-        out.json(&Against { root, cycle, currency, payers, accounts, made_by, bills });
+        let (customer, currency) = (customer.clone(), currency.to_string());
+        out.json(&Against { customer, cycle, currency, payers, accounts, made_by, bills });
         return Ok(Exit::Ok);
     }
 
@@ -128,7 +128,10 @@ pub async fn run(
     }
     let issued = bundle.bills.iter().filter(|bill| bill.status == "issued").count();
     let status = if issued == billed.len() { "issued bills" } else { "estimate" };
-    out.say(&format!("{} counters of {cycle} in {currency}, against the {status} of {root}", bundle.counters.len()));
+    out.say(&format!(
+        "{} counters of {cycle} in {currency}, against the {status} of {customer}",
+        bundle.counters.len()
+    ));
     Ok(Exit::Ok)
 }
 
@@ -140,16 +143,18 @@ struct Own {
     contract: Option<reckoner_shard::contract::document::ContractDocument>,
 }
 
-fn choose(placed: &[PlacedDocument], root: &AccountId, cycle: CycleId, out: &Out) -> Result<Own, Error> {
+fn choose(placed: &[PlacedDocument], customer: &AccountId, cycle: CycleId, out: &Out) -> Result<Own, Error> {
     let mut own = Own::default();
     let second = |kind: &str| Error::invalid(format!("the files hold two documents of kind {kind}; name one of them"));
     let other = |kind: &str, name: &AccountId| {
-        Error::invalid(format!("the {kind} in the files is of '{name}', not of '{root}'; name that of '{root}'"))
+        Error::invalid(format!(
+            "the {kind} in the files is of '{name}', not of '{customer}'; name that of '{customer}'"
+        ))
     };
     for placed in placed {
         match &placed.document {
             Document::Hierarchy(document) => {
-                if document.root != *root {
+                if document.root != *customer {
                     return Err(other("hierarchy", &document.root));
                 }
                 own.hierarchy.replace((**document).clone()).map_or(Ok(()), |_| Err(second("Hierarchy")))?;
@@ -160,7 +165,7 @@ fn choose(placed: &[PlacedDocument], root: &AccountId, cycle: CycleId, out: &Out
                 own.catalogue.replace(document).map_or(Ok(()), |_| Err(second("Catalogue")))?;
             }
             Document::Contract(document) => {
-                if document.root != *root {
+                if document.root != *customer {
                     return Err(other("contract", &document.root));
                 }
                 let mut document = (**document).clone();

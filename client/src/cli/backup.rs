@@ -64,7 +64,7 @@ struct ShownShard {
     bytes: u64,
     blake3: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    hierarchies: Option<u64>,
+    customers: Option<u64>,
 }
 
 /// Runs `cluster backup`.
@@ -122,7 +122,7 @@ pub fn report_loss(manifest: &Manifest, out: &Out) -> Exit {
 }
 
 fn show(directory: &Path, manifest: Manifest, checked: &[ImageSummary], out: &Out) {
-    // The report joins each shard with its file and, if the image was checked, its count of hierarchies.
+    // The report joins each shard with its file and, if the image was checked, its count of customers.
     let shards = manifest.shards.iter().map(|row| {
         let file = manifest.files.iter().find(|file| file.name == row.file);
         ShownShard {
@@ -133,7 +133,7 @@ fn show(directory: &Path, manifest: Manifest, checked: &[ImageSummary], out: &Ou
             contents: row.contents,
             bytes: file.map_or(0, |file| file.bytes),
             blake3: file.map(|file| file.blake3.clone()).unwrap_or_default(),
-            hierarchies: checked.iter().find(|own| own.shard.shard == row.shard).map(|own| own.hierarchies),
+            customers: checked.iter().find(|own| own.shard.shard == row.shard).map(|own| own.customers),
         }
     });
     let shown = BackupReport {

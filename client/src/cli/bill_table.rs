@@ -85,7 +85,7 @@ pub fn headline(body: &BillBody, envelope: &Envelope) -> String {
     let issued = envelope.issued_at.as_ref().map(|at| format!(", issued {at}")).unwrap_or_default();
     let (status, payer, currency) = (&envelope.status, &body.payer, body.currency);
     let payable = money(body.payable, currency);
-    format!("{status}{number}: {payer} owes {payable} {currency} for {} (root {}){issued}", body.cycle, body.root)
+    format!("{status}{number}: {payer} owes {payable} {currency} for {} (customer {}){issued}", body.cycle, body.root)
 }
 
 /// An amount with at least the decimals of its currency; digits beyond them are never hidden.
@@ -109,8 +109,8 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
 
     match &body.pro_forma {
         Some(group) => out.line(&format!(
-            "{}, pro forma: group {group} comes to {payable} {} for {} (root {}), owed by nobody",
-            envelope.status, view.currency, view.cycle, view.root
+            "{}, pro forma: group {group} comes to {payable} {} for {} (customer {}), owed by nobody",
+            envelope.status, view.currency, view.cycle, view.customer
         )),
         None => out.line(&headline(body, envelope)),
     }

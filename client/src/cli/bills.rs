@@ -44,9 +44,9 @@ pub enum BillsCommand {
 /// Whose bill of which cycle.
 #[derive(Args, Clone, Debug)]
 pub struct Which {
-    /// Root of the hierarchy
+    /// The customer: the root account of its hierarchy
     #[arg(long, value_name = "ACCOUNT")]
-    pub root: AccountId,
+    pub customer: AccountId,
     /// Only the bill of this payer
     #[arg(long, value_name = "ACCOUNT")]
     pub payer: Option<AccountId>,
@@ -58,14 +58,14 @@ pub struct Which {
 impl Which {
     /// The same arguments for the next command.
     fn arguments(&self) -> String {
-        whose(&self.root, self.payer.as_ref(), &self.cycle)
+        whose(&self.customer, self.payer.as_ref(), &self.cycle)
     }
 }
 
 /// Arguments that name bills as the user did: a payer that was chosen stays chosen.
-fn whose(root: &AccountId, payer: Option<&AccountId>, cycle: &dyn std::fmt::Display) -> String {
+fn whose(customer: &AccountId, payer: Option<&AccountId>, cycle: &dyn std::fmt::Display) -> String {
     let payer = payer.map(|payer| format!(" --payer {payer}")).unwrap_or_default();
-    format!("--root {root}{payer} --cycle {cycle}")
+    format!("--customer {customer}{payer} --cycle {cycle}")
 }
 
 /// Arguments of `bills show`.
@@ -91,9 +91,9 @@ pub struct EstimateArguments {
 /// Arguments of `bills list`.
 #[derive(Args, Clone, Debug)]
 pub struct ListArguments {
-    /// Root of the hierarchy
+    /// The customer: the root account of its hierarchy
     #[arg(long, value_name = "ACCOUNT")]
-    pub root: AccountId,
+    pub customer: AccountId,
     /// Only bills of this payer
     #[arg(long, value_name = "ACCOUNT")]
     pub payer: Option<AccountId>,
@@ -163,25 +163,25 @@ struct Bills {
 async fn estimate(arguments: &EstimateArguments, client: &Client, out: &Out) -> Result<Exit, Error> {
     let (which, by, form) = (&arguments.shown.which, arguments.shown.by, proto::BillForm::Canonical);
     if let Some(group) = &arguments.pro_forma {
-        let reply = client.pro_forma(&which.root, group, Some(which.cycle), form).await?;
+        let reply = client.pro_forma(&which.customer, group, Some(which.cycle), form).await?;
         show_bills(&reply.bills, by, out)?;
         if reply.bills.is_empty() {
             out.say(&format!("nothing is on the pro forma bill of {group} for {}: no usage was counted", which.cycle));
         }
         return Ok(Exit::Ok);
     }
-    let reply = client.estimate(&which.root, which.payer.as_ref(), Some(which.cycle), form).await?;
+    let reply = client.estimate(&which.customer, which.payer.as_ref(), Some(which.cycle), form).await?;
     if let (Some(payer), true) = (&which.payer, reply.bills.is_empty()) {
-        check_payer(client, &which.root, payer).await?;
+        check_payer(client, &which.customer, payer).await?;
     }
     show_bills(&reply.bills, by, out)?;
-    let (root, cycle) = (&which.root, which.cycle);
+    let (customer, cycle) = (&which.customer, which.cycle);
     if reply.bills.is_empty() {
         out.say(&format!("nothing is owed for {cycle}: no usage was counted that has no bill yet"));
         out.next("reckoner usage push -f usage.jsonl");
     } else {
         out.next(&format!(
-            "reckoner bills explain {} --line 1   (or 'reckoner cycles close --root {root} --cycle {cycle}')",
+            "reckoner bills explain {} --line 1   (or 'reckoner cycles close --customer {customer} --cycle {cycle}')",
             which.arguments()
         ));
     }
@@ -191,7 +191,7 @@ async fn estimate(arguments: &EstimateArguments, client: &Client, out: &Out) -> 
 async fn show(arguments: &ShowArguments, client: &Client, out: &Out) -> Result<Exit, Error> {
     let (which, by) = (&arguments.which, arguments.by);
     let request = proto::ShowBillsRequest {
-        root: which.root.to_string(),
+        customer: which.customer.to_string(),
         payer: which.payer.as_ref().map(ToString::to_string).unwrap_or_default(),
         cycle: which.cycle.to_string(),
         number: String::new(),
@@ -200,11 +200,11 @@ async fn show(arguments: &ShowArguments, client: &Client, out: &Out) -> Result<E
     };
     let reply = client.bills(request).await?;
     if let (Some(payer), true) = (&which.payer, reply.bills.is_empty()) {
-        check_payer(client, &which.root, payer).await?;
+        check_payer(client, &which.customer, payer).await?;
     }
     show_bills(&reply.bills, by, out)?;
     if reply.bills.is_empty() {
-        let whose = which.payer.as_ref().unwrap_or(&which.root);
+        let whose = which.payer.as_ref().unwrap_or(&which.customer);
         out.say(&format!("{whose} has no issued bill of {}", which.cycle));
         out.next(&format!("reckoner bills estimate {}", which.arguments()));
     } else {
@@ -230,9 +230,9 @@ fn show_bills(bills: &[proto::Bill], by: By, out: &Out) -> Result<(), Error> {
 }
 
 async fn list(arguments: &ListArguments, client: &Client, out: &Out) -> Result<Exit, Error> {
-    let bills = client.list_bills(&arguments.root, arguments.payer.as_ref(), arguments.cycle).await?;
+    let bills = client.list_bills(&arguments.customer, arguments.payer.as_ref(), arguments.cycle).await?;
     if let (Some(payer), true) = (&arguments.payer, bills.is_empty()) {
-        check_payer(client, &arguments.root, payer).await?;
+        check_payer(client, &arguments.customer, payer).await?;
     }
     let exit = if bills.iter().any(|bill| bill.status == "lost") { Exit::Degraded } else { Exit::Ok };
     if out.is_json() {
@@ -240,17 +240,17 @@ async fn list(arguments: &ListArguments, client: &Client, out: &Out) -> Result<E
         out.json(&serde_json::json!({ "bills": bills }));
         return Ok(exit);
     }
-    let root = &arguments.root;
+    let customer = &arguments.customer;
     match bills.first() {
         None => {
-            out.say(&format!("{root} has no bills yet"));
+            out.say(&format!("{customer} has no bills yet"));
             out.next(&format!(
-                "reckoner accounts list   (shows the cycles), then 'reckoner cycles close --root {root}'"
+                "reckoner accounts list   (shows the cycles), then 'reckoner cycles close --customer {customer}'"
             ));
         }
         Some(first) => {
             show_summaries(&bills, out);
-            out.next(&format!("reckoner bills show {}", whose(root, arguments.payer.as_ref(), &first.cycle)));
+            out.next(&format!("reckoner bills show {}", whose(customer, arguments.payer.as_ref(), &first.cycle)));
         }
     }
     Ok(exit)
@@ -260,7 +260,7 @@ async fn list(arguments: &ListArguments, client: &Client, out: &Out) -> Result<E
 struct ExplainReport {
     #[serde(flatten)]
     envelope: Envelope,
-    root: AccountId,
+    customer: AccountId,
     payer: AccountId,
     cycle: CycleId,
     explanations: Vec<Explanation>,
@@ -279,7 +279,7 @@ async fn explain_bill(arguments: &ExplainArguments, client: &Client, out: &Out) 
     // The node returns the bill with the catalogue and contract entries behind its lines.
     let which = &arguments.which;
     let request = proto::ExplainRequest {
-        root: which.root.to_string(),
+        customer: which.customer.to_string(),
         payer: which.payer.as_ref().map(ToString::to_string).unwrap_or_default(),
         cycle: which.cycle.to_string(),
         line: arguments.line,
@@ -314,7 +314,7 @@ async fn explain_bill(arguments: &ExplainArguments, client: &Client, out: &Out) 
         let envelope = Envelope::of(&bill);
         out.json(&ExplainReport {
             envelope,
-            root: body.root,
+            customer: body.root,
             payer: body.payer,
             cycle: body.cycle,
             explanations,
@@ -348,7 +348,7 @@ mod tests {
         let catalogue = r#"{"kind":"Catalogue","name":"demo","currency":"USD","effective":"2024-09",
             "meters":[{"id":"calls","service":"api","usage_type":"calls"}],
             "skus":[{"id":"calls","match":{"service":"api"},"unit":"calls","rate":"0.01"}]}"#;
-        let hierarchy = r#"{"kind":"Hierarchy","root":"acme","catalogue":"demo",
+        let hierarchy = r#"{"kind":"Hierarchy","customer":"acme","catalogue":"demo",
             "cycles":{"first":"2024-09","close":"manual"}}"#;
         let record =
             r#"{"account":"acme","service":"api","usage_type":"calls","quantity":"150.5","start":"2024-09-18"}"#;
@@ -366,9 +366,9 @@ mod tests {
 
     #[test]
     fn the_next_command_is_for_the_same_payer() {
-        let (root, payer) = (AccountId::new("acme").unwrap(), AccountId::new("p").unwrap());
-        assert_eq!(whose(&root, Some(&payer), &"2024-09"), "--root acme --payer p --cycle 2024-09");
-        assert_eq!(whose(&root, None, &"2024-09"), "--root acme --cycle 2024-09");
+        let (customer, payer) = (AccountId::new("acme").unwrap(), AccountId::new("p").unwrap());
+        assert_eq!(whose(&customer, Some(&payer), &"2024-09"), "--customer acme --payer p --cycle 2024-09");
+        assert_eq!(whose(&customer, None, &"2024-09"), "--customer acme --cycle 2024-09");
     }
 
     #[test]

@@ -26,10 +26,10 @@ pub enum CyclesCommand {
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("whose").required(true))]
 pub struct CloseArguments {
-    /// Root of the hierarchy
+    /// The customer: the root account of its hierarchy
     #[arg(long, value_name = "ACCOUNT", group = "whose")]
-    pub root: Option<AccountId>,
-    /// All hierarchies; waits for the last bill, is safe to repeat and goes on where it stopped
+    pub customer: Option<AccountId>,
+    /// All customers; waits for the last bill, is safe to repeat and goes on where it stopped
     #[arg(long, group = "whose")]
     pub all: bool,
     /// Cycle, like 2024-09
@@ -40,9 +40,9 @@ pub struct CloseArguments {
 /// Arguments of `bills issue`.
 #[derive(Args, Clone, Debug)]
 pub struct IssueArguments {
-    /// Root of the hierarchy
+    /// The customer: the root account of its hierarchy
     #[arg(long, value_name = "ACCOUNT")]
-    pub root: AccountId,
+    pub customer: AccountId,
     /// Cycle, like 2024-09: the one that is open, or a closed one with late usage
     #[arg(long)]
     pub cycle: CycleId,
@@ -51,9 +51,9 @@ pub struct IssueArguments {
 /// Arguments of `bills refund`.
 #[derive(Args, Clone, Debug)]
 pub struct RefundArguments {
-    /// Root of the hierarchy
+    /// The customer: the root account of its hierarchy
     #[arg(long, value_name = "ACCOUNT")]
-    pub root: AccountId,
+    pub customer: AccountId,
     /// Number of the bill, like acme-0001
     #[arg(long, value_name = "NUMBER")]
     pub bill: String,
@@ -70,7 +70,7 @@ pub struct RefundArguments {
 
 #[derive(Serialize)]
 struct RefundReport {
-    root: String,
+    customer: String,
     bill: String,
     state: String,
     /// The document; none where nothing of the bill is left.
@@ -79,7 +79,7 @@ struct RefundReport {
 
 #[derive(Serialize)]
 struct CloseReport {
-    root: String,
+    customer: String,
     cycle: CycleId,
     state: String,
     bills: Vec<SummaryRow>,
@@ -89,20 +89,26 @@ struct CloseReport {
 }
 
 pub async fn run(command: CyclesCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
-    let CyclesCommand::Close(CloseArguments { root, cycle, .. }) = command;
+    let CyclesCommand::Close(CloseArguments { customer, cycle, .. }) = command;
     let client = globals.connect().await?;
-    match &root {
-        Some(root) => close(root, cycle, &client, out).await,
+    match &customer {
+        Some(customer) => close(customer, cycle, &client, out).await,
         None => close_all(cycle, &client, out).await,
     }
 }
 
-async fn close(root: &AccountId, cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, Error> {
-    let reply = client.close(root, cycle).await?;
+async fn close(customer: &AccountId, cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, Error> {
+    let reply = client.close(customer, cycle).await?;
     let ended_grace = reply.grace_until_ns.map(|ns| Timestamp(ns).to_string());
     if out.is_json() {
         let bills = reply.bills.iter().map(summary).collect();
-        out.json(&CloseReport { root: root.to_string(), cycle, state: reply.state.clone(), bills, ended_grace });
+        out.json(&CloseReport {
+            customer: customer.to_string(),
+            cycle,
+            state: reply.state.clone(),
+            bills,
+            ended_grace,
+        });
     } else {
         show_summaries(&reply.bills, out);
         if let Some(until) = ended_grace {
@@ -112,7 +118,7 @@ async fn close(root: &AccountId, cycle: CycleId, client: &Client, out: &Out) -> 
         }
     }
     if reply.state == "issued" {
-        out.next(&format!("reckoner bills show --root {root} --cycle {cycle}"));
+        out.next(&format!("reckoner bills show --customer {customer} --cycle {cycle}"));
         return Ok(Exit::Ok);
     }
     out.say(&format!("the cycle is {}: its bills are being computed", reply.state));
@@ -121,22 +127,22 @@ async fn close(root: &AccountId, cycle: CycleId, client: &Client, out: &Out) -> 
 }
 
 pub async fn issue(arguments: &IssueArguments, client: &Client, out: &Out) -> Result<Exit, Error> {
-    let IssueArguments { root, cycle } = arguments;
-    let reply = client.issue(root, *cycle).await?;
+    let IssueArguments { customer, cycle } = arguments;
+    let reply = client.issue(customer, *cycle).await?;
     if out.is_json() {
         let bills = reply.bills.iter().map(summary).collect();
-        let (root, state) = (root.to_string(), reply.state.clone());
-        out.json(&CloseReport { root, cycle: *cycle, state, bills, ended_grace: None });
+        let (customer, state) = (customer.to_string(), reply.state.clone());
+        out.json(&CloseReport { customer, cycle: *cycle, state, bills, ended_grace: None });
     } else if !reply.bills.is_empty() {
         show_summaries(&reply.bills, out);
     }
     match (reply.state.as_str(), reply.bills.first()) {
         ("issued", Some(bill)) => {
-            out.next(&format!("reckoner bills explain --root {root} --cycle {cycle} --number {}", bill.number));
+            out.next(&format!("reckoner bills explain --customer {customer} --cycle {cycle} --number {}", bill.number));
             Ok(Exit::Ok)
         }
         ("issued", None) => {
-            out.say(&format!("everything that {root} used in {cycle} is billed already"));
+            out.say(&format!("everything that {customer} used in {cycle} is billed already"));
             Ok(Exit::Ok)
         }
         (state, _) => {
@@ -148,25 +154,30 @@ pub async fn issue(arguments: &IssueArguments, client: &Client, out: &Out) -> Re
 }
 
 pub async fn refund(arguments: &RefundArguments, client: &Client, out: &Out) -> Result<Exit, Error> {
-    let RefundArguments { root, bill, amount, reason, reference } = arguments;
+    let RefundArguments { customer, bill, amount, reason, reference } = arguments;
     let request = proto::RefundRequest {
-        root: root.to_string(),
+        customer: customer.to_string(),
         number: bill.clone(),
         amount: amount.to_string(),
         reason: reason.clone(),
         reference: reference.clone(),
     };
-    let reply = client.refund(root, request).await?;
+    let reply = client.refund(customer, request).await?;
     if out.is_json() {
         let bills = reply.bills.iter().map(summary).collect();
-        out.json(&RefundReport { root: root.to_string(), bill: bill.clone(), state: reply.state.clone(), bills });
+        out.json(&RefundReport {
+            customer: customer.to_string(),
+            bill: bill.clone(),
+            state: reply.state.clone(),
+            bills,
+        });
     } else if !reply.bills.is_empty() {
         show_summaries(&reply.bills, out);
     }
     match (reply.state.as_str(), reply.bills.first()) {
         ("issued", Some(made)) => {
             let (cycle, number) = (&made.cycle, &made.number);
-            out.next(&format!("reckoner bills explain --root {root} --cycle {cycle} --number {number}"));
+            out.next(&format!("reckoner bills explain --customer {customer} --cycle {cycle} --number {number}"));
             Ok(Exit::Ok)
         }
         ("issued", None) => {
@@ -184,7 +195,7 @@ pub async fn refund(arguments: &RefundArguments, client: &Client, out: &Out) -> 
 #[derive(Serialize)]
 struct ClosedAll {
     cycle: CycleId,
-    roots: u64,
+    customers: u64,
     issued: u64,
     bills: u64,
     left: Vec<LeftRow>,
@@ -193,7 +204,7 @@ struct ClosedAll {
 
 #[derive(Serialize)]
 struct LeftRow {
-    root: String,
+    customer: String,
     reason: String,
     detail: String,
 }
@@ -210,7 +221,7 @@ fn is_final(status: &tonic::Status) -> bool {
 
 async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, Error> {
     let mut progress = client.close_all(cycle).await?;
-    let bar = out.progress(0, "hierarchies");
+    let bar = out.progress(0, "customers");
 
     // A broken stream is reopened a limited number of times; any progress resets that count.
     let mut last = proto::CloseProgress::default();
@@ -219,7 +230,7 @@ async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, E
     while !last.done {
         match progress.message().await {
             Ok(Some(message)) => {
-                bar.set_length(message.roots);
+                bar.set_length(message.customers);
                 bar.set_position(message.issued);
                 tries = if message.issued > last.issued { 0 } else { tries };
                 last = message;
@@ -245,17 +256,17 @@ async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, E
             Some(refusal) => (refusal.reason.clone(), refusal.detail.clone()),
             None => Default::default(),
         };
-        LeftRow { root: left.root.clone(), reason, detail }
+        LeftRow { customer: left.customer.clone(), reason, detail }
     });
     let left: Vec<LeftRow> = left.collect();
     for row in &left {
-        out.warn(&format!("{}: {}: {}", row.root, row.reason, row.detail));
+        out.warn(&format!("{}: {}: {}", row.customer, row.reason, row.detail));
     }
-    let (roots, issued, bills, done) = (last.roots, last.issued, last.bills, last.done);
+    let (customers, issued, bills, done) = (last.customers, last.issued, last.bills, last.done);
     if out.is_json() {
-        out.json(&ClosedAll { cycle, roots, issued, bills, left, done });
+        out.json(&ClosedAll { cycle, customers, issued, bills, left, done });
     } else {
-        out.line(&format!("{cycle}: {issued} of {roots} hierarchies issued, {bills} bills"));
+        out.line(&format!("{cycle}: {issued} of {customers} customers issued, {bills} bills"));
     }
 
     // The command succeeds only if the bills of every hierarchy are issued.
@@ -264,7 +275,7 @@ async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, E
             out.next("give the same command again; it goes on where it stopped");
             Err(error)
         }
-        None if issued == roots && done => Ok(Exit::Ok),
+        None if issued == customers && done => Ok(Exit::Ok),
         None => {
             out.next("give the same command again once what is named above is settled");
             Ok(Exit::Failed)

@@ -62,7 +62,10 @@ pub(super) fn found<T>(reply: Result<T, Error>) -> Result<Option<T>, Error> {
     match reply {
         Ok(reply) => Ok(Some(reply)),
         Err(error)
-            if matches!(error.reason(), Some(Reason::UnknownRoot | Reason::UnknownCatalogue | Reason::NotFound)) =>
+            if matches!(
+                error.reason(),
+                Some(Reason::UnknownCustomer | Reason::UnknownCatalogue | Reason::NotFound)
+            ) =>
         {
             Ok(None)
         }

@@ -29,9 +29,9 @@ const CHANGES_SHOWN: usize = 20;
 /// Arguments of `bills export`.
 #[derive(Args, Clone, Debug)]
 pub struct ExportArguments {
-    /// Root of the hierarchy
+    /// The customer: the root account of its hierarchy
     #[arg(long, value_name = "ACCOUNT")]
-    pub root: AccountId,
+    pub customer: AccountId,
     /// Only the bill of this payer; the counters are those of the whole hierarchy all the same
     #[arg(long, value_name = "ACCOUNT")]
     pub payer: Option<AccountId>,
@@ -53,7 +53,7 @@ pub struct VerifyArguments {
 /// What `bills export -o json` prints.
 #[derive(Serialize)]
 struct ExportReport {
-    root: AccountId,
+    customer: AccountId,
     cycle: CycleId,
     out: String,
     bills: usize,
@@ -64,7 +64,7 @@ struct ExportReport {
 #[derive(Serialize)]
 struct VerifyReport {
     file: String,
-    root: AccountId,
+    customer: AccountId,
     cycle: CycleId,
     equal: bool,
     counters: usize,
@@ -73,9 +73,9 @@ struct VerifyReport {
 
 /// Runs `bills export`.
 pub async fn export(arguments: &ExportArguments, client: &Client, out: &Out) -> Result<Exit, Error> {
-    let bundle = fetch(client, &arguments.root, arguments.payer.as_ref(), arguments.cycle, true).await?;
+    let bundle = fetch(client, &arguments.customer, arguments.payer.as_ref(), arguments.cycle, true).await?;
     if bundle.bills.is_empty() {
-        let whose = arguments.payer.as_ref().unwrap_or(&arguments.root);
+        let whose = arguments.payer.as_ref().unwrap_or(&arguments.customer);
         return Err(Error::invalid(format!("{whose} has no bill of {}: no usage was counted", arguments.cycle)));
     }
     let name = arguments.out.display().to_string();
@@ -83,7 +83,7 @@ pub async fn export(arguments: &ExportArguments, client: &Client, out: &Out) -> 
     std::fs::write(&arguments.out, bundle.text() + "\n").map_err(failed)?;
     let (bills, counters) = (bundle.bills.len(), bundle.counters.len());
     if out.is_json() {
-        out.json(&ExportReport { root: bundle.root, cycle: bundle.cycle, out: name, bills, counters });
+        out.json(&ExportReport { customer: bundle.customer, cycle: bundle.cycle, out: name, bills, counters });
     } else {
         out.line(&format!(
             "{name}: {bills} bills, {counters} counters, catalogue, contract and hierarchy of {}",
@@ -102,7 +102,7 @@ pub fn verify(arguments: &VerifyArguments, out: &Out) -> Result<Exit, Error> {
     let exit = if equal { Exit::Ok } else { Exit::Differences };
     let (file, counters) = (arguments.file.display().to_string(), bundle.counters.len());
     if out.is_json() {
-        out.json(&VerifyReport { file, root: bundle.root, cycle: bundle.cycle, equal, counters, bills });
+        out.json(&VerifyReport { file, customer: bundle.customer, cycle: bundle.cycle, equal, counters, bills });
         return Ok(exit);
     }
     let rows = bills.iter().map(|verdict| {
@@ -127,13 +127,13 @@ pub fn verify(arguments: &VerifyArguments, out: &Out) -> Result<Exit, Error> {
 /// A cycle's bills, issued or as they stand, with all that they are made of.
 pub(super) async fn fetch(
     client: &Client,
-    root: &AccountId,
+    customer: &AccountId,
     payer: Option<&AccountId>,
     cycle: CycleId,
     as_billed: bool,
 ) -> Result<Bundle, Error> {
     for _ in 0..READS_MAX {
-        let bundle = fetch_once(client, root, payer, cycle, as_billed).await?;
+        let bundle = fetch_once(client, customer, payer, cycle, as_billed).await?;
         // An issued bill stands as it is. An estimate moves while usage comes in: bills and counters that are not of
         // one moment are read again.
         let moves = bundle.bills.iter().any(|bill| bill.status != "issued");
@@ -148,15 +148,15 @@ pub(super) async fn fetch(
 
 async fn fetch_once(
     client: &Client,
-    root: &AccountId,
+    customer: &AccountId,
     payer: Option<&AccountId>,
     cycle: CycleId,
     as_billed: bool,
 ) -> Result<Bundle, Error> {
     // The reply contains hierarchy and contract, but only names the catalogue.
     let documents = match as_billed {
-        true => client.documents_as_billed(root, cycle).await?,
-        false => client.documents(root, Some(cycle)).await?,
+        true => client.documents_as_billed(customer, cycle).await?,
+        false => client.documents(customer, Some(cycle)).await?,
     };
     let hierarchy =
         serde_json::from_slice(&documents.hierarchy).map_err(|error| unreadable("hierarchy", error.to_string()))?;
@@ -186,10 +186,10 @@ async fn fetch_once(
 
     let mut bundle = Bundle {
         format: FORMAT,
-        root: root.clone(),
+        customer: customer.clone(),
         cycle,
         payer: payer.cloned(),
-        bills: bills(client, root, payer, cycle).await?,
+        bills: bills(client, customer, payer, cycle).await?,
         hierarchy,
         catalogue,
         contract: contract.map_err(|error| unreadable("contract", error.to_string()))?,
@@ -229,15 +229,15 @@ async fn catalogue_of(client: &Client, version: &proto::Version) -> Result<Catal
 
 async fn bills(
     client: &Client,
-    root: &AccountId,
+    customer: &AccountId,
     payer: Option<&AccountId>,
     cycle: CycleId,
 ) -> Result<Vec<BundledBill>, Error> {
     let form = proto::BillForm::Canonical;
-    let issued = !client.list_bills(root, payer, Some(cycle)).await?.is_empty();
+    let issued = !client.list_bills(customer, payer, Some(cycle)).await?.is_empty();
     let reply = if issued {
         let request = proto::ShowBillsRequest {
-            root: root.to_string(),
+            customer: customer.to_string(),
             payer: payer.map(ToString::to_string).unwrap_or_default(),
             cycle: cycle.to_string(),
             number: String::new(),
@@ -246,7 +246,7 @@ async fn bills(
         };
         client.bills(request).await?
     } else {
-        client.estimate(root, payer, Some(cycle), form).await?
+        client.estimate(customer, payer, Some(cycle), form).await?
     };
     let bundled = |bill: &proto::Bill| Ok(BundledBill::new(bill, &body_of(bill)?));
     reply.bills.iter().map(bundled).collect()

@@ -152,8 +152,8 @@ pub enum Command {
     /// Estimate, issue, show and explain bills
     #[command(subcommand, alias = "bill")]
     Bills(bills::BillsCommand),
-    /// Hierarchies and their accounts
-    #[command(subcommand, alias = "account")]
+    /// Customers and their accounts
+    #[command(subcommand, aliases = ["account", "customers", "customer"])]
     Accounts(accounts::AccountsCommand),
     /// Catalogues and their versions
     #[command(subcommand, alias = "catalogues")]
@@ -236,8 +236,8 @@ mod tests {
             "reckoner usage push -f usage.jsonl",
             "reckoner usage push -f usage.csv --producer meter-7",
             "reckoner usage push -f - --format csv --column quantity=Menge --column account=Kunde --by-line",
-            "reckoner usage get --root acme --cycle 2024-09",
-            "reckoner usage get --root acme",
+            "reckoner usage get --customer acme --cycle 2024-09",
+            "reckoner usage get --customer acme",
             "reckoner catalogue import --from oci -f prices.json --name oci --effective 2026-09",
             "reckoner catalogue import --from aws-offer -f a.json b.json --name aws --effective 2026-09 --currency USD \
              --after old.yaml --out aws.yaml --apply",
@@ -245,22 +245,22 @@ mod tests {
             // These verbs help to prepare a change of documents.
             "reckoner diff -f examples/quickstart -o json",
             "reckoner schema Contract",
-            "reckoner simulate --against 2024-09 --root acme -f contract.yaml",
+            "reckoner simulate --against 2024-09 --customer acme -f contract.yaml",
             // These verbs make and read bills.
-            "reckoner bills export --root acme --cycle 2024-09 --out acme.json",
-            "reckoner bills export --root acme --payer p --cycle 2024-09 --out acme.json",
+            "reckoner bills export --customer acme --cycle 2024-09 --out acme.json",
+            "reckoner bills export --customer acme --payer p --cycle 2024-09 --out acme.json",
             "reckoner bills verify acme.json -o json",
-            "reckoner bills estimate --root acme --cycle 2024-09",
-            "reckoner bills estimate --root acme --payer p --cycle 2024-09",
-            "reckoner cycles close --root acme --cycle 2024-09",
+            "reckoner bills estimate --customer acme --cycle 2024-09",
+            "reckoner bills estimate --customer acme --payer p --cycle 2024-09",
+            "reckoner cycles close --customer acme --cycle 2024-09",
             "reckoner cycles close --all --cycle 2024-09",
-            "reckoner bills show --root acme --cycle 2024-09",
-            "reckoner bills show --root acme --cycle 2024-09 --by sku",
-            "reckoner bills list --root acme",
-            "reckoner bills explain --root acme --cycle 2024-09 --line 3",
+            "reckoner bills show --customer acme --cycle 2024-09",
+            "reckoner bills show --customer acme --cycle 2024-09 --by sku",
+            "reckoner bills list --customer acme",
+            "reckoner bills explain --customer acme --cycle 2024-09 --line 3",
             // The rest cover accounts, catalogues, the cluster and offline simulation.
             "reckoner accounts list",
-            "reckoner accounts list --root acme",
+            "reckoner accounts list --customer acme",
             "reckoner accounts show acme",
             "reckoner account show acme",
             "reckoner cluster node undrain 2 --dry-run",
@@ -285,12 +285,12 @@ mod tests {
         check("reckoner", Exit::Usage);
         check("reckoner frobnicate", Exit::Usage);
         check("reckoner validate", Exit::Usage);
-        check("reckoner cycles close --root acme", Exit::Usage);
+        check("reckoner cycles close --customer acme", Exit::Usage);
         check("reckoner cycles close --cycle 2024-09", Exit::Usage);
-        check("reckoner cycles close --all --root acme --cycle 2024-09", Exit::Usage);
-        check("reckoner bills estimate --root acme --cycle 2024-13", Exit::Usage);
-        check("reckoner usage get --root acme -o xml", Exit::Usage);
-        check("reckoner bills explain --root acme --cycle 2024-09 --line 0", Exit::Usage);
+        check("reckoner cycles close --all --customer acme --cycle 2024-09", Exit::Usage);
+        check("reckoner bills estimate --customer acme --cycle 2024-13", Exit::Usage);
+        check("reckoner usage get --customer acme -o xml", Exit::Usage);
+        check("reckoner bills explain --customer acme --cycle 2024-09 --line 0", Exit::Usage);
         check("reckoner cluster backup", Exit::Usage);
         check("reckoner cluster backup --to a verify b", Exit::Usage);
         check("reckoner --help", Exit::Ok);

@@ -9,24 +9,24 @@ use crate::error::Error;
 use crate::proto::AccountMembership;
 
 /// An error where the account is no payer of the root; says who is in its place.
-pub async fn check_payer(client: &Client, root: &AccountId, payer: &AccountId) -> Result<(), Error> {
+pub async fn check_payer(client: &Client, customer: &AccountId, payer: &AccountId) -> Result<(), Error> {
     let memberships = match client.show_account(payer).await {
         Ok(reply) => reply.memberships,
         Err(error) if error.reason() == Some(Reason::UnknownAccount) => Vec::new(),
         Err(error) => return Err(error),
     };
-    match stranger(root, payer, &memberships) {
+    match stranger(customer, payer, &memberships) {
         None => Ok(()),
         Some(why) => Err(Error::invalid(format!(
-            "{payer} is not a payer of {root}: {why}; see 'reckoner accounts list --root {root}'"
+            "{payer} is not a payer of {customer}: {why}; see 'reckoner accounts list --customer {customer}'"
         ))),
     }
 }
 
 /// Why an account does not pay in a hierarchy, by its memberships; payers pay for themselves.
-fn stranger(root: &AccountId, payer: &AccountId, memberships: &[AccountMembership]) -> Option<String> {
-    let of = |own: &AccountMembership| own.hierarchy.as_ref().map(|hierarchy| hierarchy.root.clone());
-    let here = memberships.iter().filter(|own| of(own).as_deref() == Some(root.as_str()));
+fn stranger(customer: &AccountId, payer: &AccountId, memberships: &[AccountMembership]) -> Option<String> {
+    let of = |own: &AccountMembership| own.hierarchy.as_ref().map(|hierarchy| hierarchy.customer.clone());
+    let here = memberships.iter().filter(|own| of(own).as_deref() == Some(customer.as_str()));
     let payers: Vec<&str> = here.filter_map(|own| own.account.as_ref()).map(|own| own.payer.as_str()).collect();
     if payers.contains(&payer.as_str()) {
         return None;
@@ -46,13 +46,13 @@ mod tests {
     #[test]
     fn who_does_not_pay_is_told_who_does() {
         fn check(memberships: &[(&str, &str)], expected: Option<&str>) {
-            let membership = |(root, payer): &(&str, &str)| AccountMembership {
-                hierarchy: Some(Hierarchy { root: (*root).to_owned(), ..Hierarchy::default() }),
+            let membership = |(customer, payer): &(&str, &str)| AccountMembership {
+                hierarchy: Some(Hierarchy { customer: (*customer).to_owned(), ..Hierarchy::default() }),
                 account: Some(Account { id: "x".to_owned(), payer: (*payer).to_owned(), ..Account::default() }),
             };
             let memberships: Vec<_> = memberships.iter().map(membership).collect();
-            let (root, payer) = (AccountId::new("acme").unwrap(), AccountId::new("x").unwrap());
-            assert_eq!(stranger(&root, &payer, &memberships).as_deref(), expected);
+            let (customer, payer) = (AccountId::new("acme").unwrap(), AccountId::new("x").unwrap());
+            assert_eq!(stranger(&customer, &payer, &memberships).as_deref(), expected);
         }
         check(&[("acme", "x")], None);
         check(&[("acme", "x"), ("globex", "globex")], None);

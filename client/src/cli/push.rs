@@ -344,7 +344,7 @@ fn report(
         return Exit::Failed;
     }
     if broken.is_none() {
-        out.next("reckoner accounts list   (then 'reckoner bills estimate --root ACCOUNT --cycle CYCLE')");
+        out.next("reckoner accounts list   (then 'reckoner bills estimate --customer ACCOUNT --cycle CYCLE')");
     }
     Exit::Ok
 }

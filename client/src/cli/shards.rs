@@ -78,8 +78,8 @@ pub struct MoveSlots {
     #[arg(long, value_name = "SLOTS", value_parser = slots, group = "which")]
     pub slots: Option<(u32, u32)>,
     /// The slot of this hierarchy
-    #[arg(long, value_name = "ROOT", group = "which")]
-    pub root: Option<String>,
+    #[arg(long, value_name = "CUSTOMER", group = "which")]
+    pub customer: Option<String>,
     /// Id of the shard that takes them
     #[arg(long, value_name = "SHARD")]
     pub to: u32,
@@ -106,7 +106,8 @@ pub async fn run(command: ShardsCommand, globals: &Globals, out: &Out) -> Result
             (Change::Merge(proto::MergeShards { from: merge.shard, into: merge.into }), merge.mode)
         }
         ShardsCommand::Move(own) => {
-            let of_root = own.root.as_deref().map(|root| u32::from(reckoner_shard::placement::slot_of(root).0));
+            let of_root =
+                own.customer.as_deref().map(|customer| u32::from(reckoner_shard::placement::slot_of(customer).0));
             let (first, last) = own.slots.or(of_root.map(|slot| (slot, slot))).unwrap_or_default();
             (Change::Move(proto::MoveSlots { first, last, to: own.to }), own.mode)
         }
@@ -261,7 +262,7 @@ pub struct ShardRow {
     applied: u64,
     replicas: Vec<ReplicaRow>,
     slots: u32,
-    hierarchies: u64,
+    customers: u64,
     counters: u64,
     records: u64,
     wanted: Vec<u64>,
@@ -288,7 +289,7 @@ pub fn shard_row(shard: proto::ShardStatus) -> ShardRow {
         applied: shard.applied,
         replicas: shard.replicas.into_iter().map(replica).collect(),
         slots: shard.slots,
-        hierarchies: shard.hierarchies,
+        customers: shard.customers,
         counters: shard.counters,
         records: shard.records,
         wanted: shard.wanted,
@@ -311,11 +312,11 @@ pub fn shard_table(shards: Vec<ShardRow>, out: &Out) {
             },
             shard.committed.to_string(),
             shard.slots.to_string(),
-            shard.hierarchies.to_string(),
+            shard.customers.to_string(),
             shard.counters.to_string(),
             shard.records.to_string(),
         ]
     });
-    let header = ["shard", "leader", "replicas", "committed", "slots", "hierarchies", "counters", "records"];
+    let header = ["shard", "leader", "replicas", "committed", "slots", "customers", "counters", "records"];
     out.table(&header, &[3, 4, 5, 6, 7], shards.collect());
 }

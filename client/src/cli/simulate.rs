@@ -36,11 +36,11 @@ pub struct Simulate {
     #[arg(long, required_unless_present = "against", conflicts_with = "against")]
     pub cycle: Option<CycleId>,
     /// Price what this cycle of the cluster really counted, and compare with its bills
-    #[arg(long, value_name = "CYCLE", requires = "root")]
+    #[arg(long, value_name = "CYCLE", requires = "customer")]
     pub against: Option<CycleId>,
-    /// With --against: root of the hierarchy
+    /// With --against: the customer
     #[arg(long, value_name = "ACCOUNT", requires = "against")]
-    pub root: Option<AccountId>,
+    pub customer: Option<AccountId>,
     /// Bills that were issued before, as 'bills show -o json' or 'simulate -o json' printed them, oldest first: the
     /// result is the difference to those of the cycle; those of earlier cycles say what was used of balances
     #[arg(long, value_name = "BILL.json", conflicts_with = "against")]
@@ -56,7 +56,7 @@ pub struct Simulate {
 /// What `simulate -o json` prints.
 #[derive(Serialize)]
 struct SimulateReport {
-    root: AccountId,
+    customer: AccountId,
     cycle: CycleId,
     /// Records that were counted.
     counted: usize,
@@ -73,10 +73,10 @@ struct SimulateReport {
 
 /// Runs `simulate`. Exit 1 where a line of usage was refused; the bills of the rest are printed all the same.
 pub async fn run(arguments: &Simulate, globals: &Globals, out: &Out) -> Result<Exit, Error> {
-    match (arguments.against, &arguments.root, arguments.cycle, &arguments.usage) {
-        (Some(cycle), Some(root), ..) => against::run(&arguments.files, root, cycle, globals, out).await,
+    match (arguments.against, &arguments.customer, arguments.cycle, &arguments.usage) {
+        (Some(cycle), Some(customer), ..) => against::run(&arguments.files, customer, cycle, globals, out).await,
         (_, _, Some(cycle), Some(usage)) => of_files(arguments, cycle, usage, out),
-        _ => Err(Error::invalid("simulate needs --usage and --cycle, or --against and --root")),
+        _ => Err(Error::invalid("simulate needs --usage and --cycle, or --against and --customer")),
     }
 }
 
@@ -127,7 +127,7 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: &Path, out: &Out) -> Re
 
     if out.is_json() {
         out.json(&SimulateReport {
-            root: chosen.hierarchy.root.clone(),
+            customer: chosen.hierarchy.root.clone(),
             cycle,
             counted: simulated.rows.counted,
             duplicates: simulated.rows.duplicates,

@@ -12,7 +12,7 @@ use crate::proto;
 #[derive(Serialize)]
 pub(super) struct SummaryRow {
     number: String,
-    root: String,
+    customer: String,
     payer: String,
     currency: String,
     cycle: String,
@@ -29,7 +29,7 @@ pub(super) struct SummaryRow {
 pub(super) fn summary(bill: &proto::BillSummary) -> SummaryRow {
     SummaryRow {
         number: bill.number.clone(),
-        root: bill.root.clone(),
+        customer: bill.customer.clone(),
         payer: bill.payer.clone(),
         currency: bill.currency.clone(),
         cycle: bill.cycle.clone(),

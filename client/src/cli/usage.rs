@@ -28,9 +28,9 @@ pub enum UsageCommand {
 /// Arguments of `usage get`.
 #[derive(Args, Clone, Debug)]
 pub struct GetArguments {
-    /// Root of the hierarchy
+    /// The customer: the root account of its hierarchy
     #[arg(long, value_name = "ACCOUNT")]
-    pub root: AccountId,
+    pub customer: AccountId,
     /// Cycle, like 2024-09; without it the oldest that still counts
     #[arg(long)]
     pub cycle: Option<CycleId>,
@@ -49,7 +49,7 @@ pub async fn run(command: UsageCommand, globals: &Globals, out: &Out) -> Result<
 
 #[derive(Serialize)]
 struct Counters {
-    root: String,
+    customer: String,
     cycle: String,
     counters: Vec<CounterRow>,
 }
@@ -73,7 +73,7 @@ struct CounterRow {
 async fn get(arguments: &GetArguments, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let client = globals.connect().await?;
     let mut request = proto::GetUsageRequest {
-        root: arguments.root.to_string(),
+        customer: arguments.customer.to_string(),
         cycle: arguments.cycle.map(|cycle| cycle.to_string()).unwrap_or_default(),
         account: arguments.account.as_ref().map(ToString::to_string).unwrap_or_default(),
         page_size: PAGE,
@@ -96,7 +96,7 @@ async fn get(arguments: &GetArguments, globals: &Globals, out: &Out) -> Result<E
     }
 
     if out.is_json() {
-        out.json(&Counters { root: arguments.root.to_string(), cycle, counters: rows });
+        out.json(&Counters { customer: arguments.customer.to_string(), cycle, counters: rows });
         return Ok(Exit::Ok);
     }
 
@@ -124,8 +124,8 @@ async fn get(arguments: &GetArguments, globals: &Globals, out: &Out) -> Result<E
     let header =
         ["account", "service", "usage type", "operation", "region", "attributes", "bucket", "quantity", "records", ""];
     out.table(&header, &[7, 8], rows.collect());
-    out.say(&format!("{count} counters of {} in {cycle}", arguments.root));
-    out.next(&format!("reckoner bills estimate --root {} --cycle {cycle}", arguments.root));
+    out.say(&format!("{count} counters of {} in {cycle}", arguments.customer));
+    out.next(&format!("reckoner bills estimate --customer {} --cycle {cycle}", arguments.customer));
     Ok(Exit::Ok)
 }
 

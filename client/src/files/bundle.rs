@@ -40,7 +40,7 @@ pub const FORMAT: u32 = 1;
 #[serde(deny_unknown_fields)]
 pub struct Bundle {
     pub format: u32,
-    pub root: AccountId,
+    pub customer: AccountId,
     pub cycle: CycleId,
     /// Set where the file holds the bills of this payer alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]

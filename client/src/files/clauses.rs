@@ -70,7 +70,7 @@ mod tests {
     use crate::files::tree::parse;
 
     fn contract(clause: &str) -> Result<ContractDocument, Finding> {
-        let text = format!("kind: Contract\nroot: acme\neffective: 2024-09\nclauses:\n  - {clause}\n");
+        let text = format!("kind: Contract\ncustomer: acme\neffective: 2024-09\nclauses:\n  - {clause}\n");
         let source = Arc::new(Source { name: "c.yaml".to_owned(), text });
         read_contract(&source, &parse(&source).unwrap()[0])
     }

@@ -284,8 +284,8 @@ skus:
     #[test]
     fn several_kinds_are_read_from_one_file() {
         let text = format!(
-            "{CATALOGUE}---\nkind: Hierarchy\nroot: acme\ncatalogue: demo\ncycles: {{first: 2024-09, close: manual}}\n---\n\
-             kind: Contract\nroot: acme\neffective: 2024-09\nclauses: []\n"
+            "{CATALOGUE}---\nkind: Hierarchy\ncustomer: acme\ncatalogue: demo\ncycles: {{first: 2024-09, close: manual}}\n---\n\
+             kind: Contract\ncustomer: acme\neffective: 2024-09\nclauses: []\n"
         );
         let (documents, findings) = read_source(&source(&text));
         let named: Vec<(&str, &str)> = documents.iter().map(|d| (d.document.kind(), d.document.name())).collect();

@@ -30,7 +30,7 @@ pub fn bill(body: &BillBody, form: proto::BillForm) -> proto::Bill {
 /// A body as fields.
 pub fn detail(body: &BillBody) -> proto::BillDetail {
     proto::BillDetail {
-        root: body.root.to_string(),
+        customer: body.root.to_string(),
         payer: body.payer.to_string(),
         currency: body.currency.to_string(),
         cycle: body.cycle.to_string(),

@@ -44,7 +44,7 @@ pub fn write(folder: &Path, name: &str, text: &str) -> String {
 const CATALOGUE: &str = "kind: Catalogue\nname: demo\ncurrency: USD\neffective: 2024-09\nmeters:\n  - {id: calls, service: \
                          api, usage_type: calls}\nskus:\n  - {id: calls, match: {service: api}, unit: calls, rate: \
                          0.01}\n";
-const HIERARCHY: &str = "kind: Hierarchy\nroot: acme\ncatalogue: demo\ncycles: {first: 2024-09, close: manual}\n";
+const HIERARCHY: &str = "kind: Hierarchy\ncustomer: acme\ncatalogue: demo\ncycles: {first: 2024-09, close: manual}\n";
 
 #[tokio::test]
 async fn files_are_validated_without_a_server() {
@@ -198,12 +198,12 @@ const ASKING: &[&str] = &[
     "apply -f FILE",
     "diff -f FILE",
     "usage push -f FILE",
-    "usage get --root acme",
-    "bills estimate --root acme --cycle 2024-09",
-    "cycles close --root acme --cycle 2024-09",
+    "usage get --customer acme",
+    "bills estimate --customer acme --cycle 2024-09",
+    "cycles close --customer acme --cycle 2024-09",
     "cycles close --all --cycle 2024-09",
-    "bills show --root acme --cycle 2024-09",
-    "bills list --root acme",
+    "bills show --customer acme --cycle 2024-09",
+    "bills list --customer acme",
     "accounts list",
     "accounts show acme",
     "accounts move a --to acme --at 2024-09-18 --plan",

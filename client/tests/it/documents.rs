@@ -43,12 +43,12 @@ fn without_quotes(json: &str) -> (String, usize) {
 /// Fields that the examples do not have.
 const MORE: &str = r#"
 kind: Hierarchy
-root: "123456789012"
+customer: "123456789012"
 catalogue: demo
 cycles: {first: 2024-09, close: automatic, grace: 5d, interim: {days: [10], spend: "10000.50"}}
 ---
 kind: Contract
-root: "123456789012"
+customer: "123456789012"
 effective: 2024-09
 clauses:
   - {id: a, mechanism: credit, amount: "150", priority: 1, account: "123456789012"}
@@ -79,7 +79,7 @@ fn a_hierarchy_may_be_as_large_as_is_said() {
     let hierarchy = |length: usize| {
         let accounts: Vec<String> = (0..90_000).map(|id| format!("{{ id: a{id:0length$} }}")).collect();
         format!(
-            "kind: Hierarchy\nroot: acme\ncatalogue: api\naccounts: [{}]\ncycles: {{ first: 2025-09, close: manual }}\n",
+            "kind: Hierarchy\ncustomer: acme\ncatalogue: api\naccounts: [{}]\ncycles: {{ first: 2025-09, close: manual }}\n",
             accounts.join(", ")
         )
     };
@@ -95,7 +95,7 @@ fn a_hierarchy_may_be_as_large_as_is_said() {
 #[test]
 fn many_documents_are_read_from_one_file() {
     let hierarchy = |id: usize| {
-        format!("kind: Hierarchy\nroot: c{id}\ncatalogue: api\ncycles: {{ first: 2025-09, close: manual }}\n")
+        format!("kind: Hierarchy\ncustomer: c{id}\ncatalogue: api\ncycles: {{ first: 2025-09, close: manual }}\n")
     };
     let text: Vec<String> = (0..2_000).map(hierarchy).collect();
     assert_eq!(read(text.join("---\n")).len(), 2_000);

@@ -199,7 +199,7 @@ impl World {
 
     pub fn add_root(&mut self, root: &str) {
         let document = format!(
-            r#"{{"kind":"Hierarchy","root":"{root}","catalogue":"demo","cycles":{{"first":"2024-09","close":"manual"}}}}"#
+            r#"{{"kind":"Hierarchy","customer":"{root}","catalogue":"demo","cycles":{{"first":"2024-09","close":"manual"}}}}"#
         );
         let document: reckoner_shard::account::document::HierarchyDocument = serde_json::from_str(&document).unwrap();
         let shard = self.shard_of(slot_of(root));
@@ -418,7 +418,7 @@ impl Usage for FakeNode {
         let world = self.world.lock();
         let accounts = request.into_inner().accounts.into_iter().map(|account| {
             let memberships = world.directory.get(&account).map(|root| Membership {
-                root: root.clone(),
+                customer: root.clone(),
                 slot: slot_of(root).0.into(),
                 from_ns: "2024-09-01".parse::<Timestamp>().unwrap().0,
                 until_ns: None,

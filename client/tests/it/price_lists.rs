@@ -53,7 +53,7 @@ fn oci_list() -> ImportedCatalogue {
 
 /// The one bill of records of account acme.
 fn bill(catalogue: &CatalogueDocument, records: &[Value]) -> BillBody {
-    let hierarchy = json!({"kind": "Hierarchy", "root": "acme", "catalogue": catalogue.name,
+    let hierarchy = json!({"kind": "Hierarchy", "customer": "acme", "catalogue": catalogue.name,
         "cycles": {"first": "2026-09", "close": "manual"}});
     let hierarchy: HierarchyDocument = serde_json::from_value(hierarchy).unwrap();
     let records: Vec<UsageRecord> =

@@ -75,10 +75,10 @@ fn every_example_is_valid_under_the_schema_of_its_kind() {
 
 const CATALOGUE: &str = "kind: Catalogue\nname: demo\ncurrency: USD\neffective: 2024-09\nmeters:\n  - {id: calls, service: api, \
                          usage_type: calls, scale: 0}\nskus:\n  - {id: calls, match: {service: api}, unit: calls, rate: 0.01}\n";
-const CONTRACT: &str = "kind: Contract\nroot: acme\neffective: 2024-09\nclauses:\n  - {id: c, mechanism: percent, kind: \
+const CONTRACT: &str = "kind: Contract\ncustomer: acme\neffective: 2024-09\nclauses:\n  - {id: c, mechanism: percent, kind: \
                         service, percent: 12, scope: {service: [api, web]}}\n";
 const HIERARCHY: &str =
-    "kind: Hierarchy\nroot: 123456789012\ncatalogue: demo\ncycles: {first: 2024-09, close: manual, grace: 5d}\n";
+    "kind: Hierarchy\ncustomer: 123456789012\ncatalogue: demo\ncycles: {first: 2024-09, close: manual, grace: 5d}\n";
 
 #[test]
 fn what_has_the_wrong_shape_is_not_valid() {

@@ -60,7 +60,7 @@ impl AccountReader<'_> {
                     from_ns: period.from.0,
                     until_ns: wire::until_out(period.until),
                     catalogue: catalogues.get(&root).cloned(),
-                    root: root.to_string(),
+                    customer: root.to_string(),
                 });
             }
             accounts.push(Resolved { account: id.to_string(), memberships });
@@ -69,7 +69,7 @@ impl AccountReader<'_> {
     }
 
     pub async fn list(&self, request: ListAccountsRequest) -> Result<ListAccountsReply, ApiError> {
-        if request.root.is_empty() { self.list_roots(request).await } else { self.list_of(request).await }
+        if request.customer.is_empty() { self.list_roots(request).await } else { self.list_of(request).await }
     }
 
     pub async fn show(&self, request: ShowAccountRequest) -> Result<ShowAccountReply, ApiError> {
@@ -146,12 +146,12 @@ impl AccountReader<'_> {
             let part = roster::of(self.0, shard, &asked, Freshness::AtLeast(position.index)).await?;
             hierarchies.extend(part.rows.into_iter().filter_map(|row| row.hierarchy));
         }
-        hierarchies.sort_by(|one, other| one.root.cmp(&other.root));
-        Ok(ListAccountsReply { hierarchies, accounts: Vec::new(), next_page_token, positions })
+        hierarchies.sort_by(|one, other| one.customer.cmp(&other.customer));
+        Ok(ListAccountsReply { customers: hierarchies, accounts: Vec::new(), next_page_token, positions })
     }
 
     pub async fn documents(&self, request: DocumentsRequest) -> Result<DocumentsReply, ApiError> {
-        let root = wire::account_in(&request.root)?;
+        let root = wire::account_in(&request.customer)?;
         let cycle = wire::cycle_in(&request.cycle)?;
         let (shard, mut read) = wire::read_of(self.0, &root, request.freshness).await?;
         if let Some(cycle) = cycle {
@@ -261,14 +261,14 @@ impl AccountReader<'_> {
     }
 
     async fn list_of(&self, request: ListAccountsRequest) -> Result<ListAccountsReply, ApiError> {
-        let root = wire::account_in(&request.root)?;
+        let root = wire::account_in(&request.customer)?;
         let (rows, first) = wire::page(request.page_size, &request.page_token)?;
         let (shard, read) = wire::read_of(self.0, &root, request.freshness).await?;
         let tree = read.view.hierarchy(&root)?;
         let at = running(&read.view, &root, self.0.clock.now())?;
         let page = tree.accounts().iter().skip(first).take(rows);
         Ok(ListAccountsReply {
-            hierarchies: vec![roster::hierarchy(self.0, &read.view, &root, shard)?],
+            customers: vec![roster::hierarchy(self.0, &read.view, &root, shard)?],
             accounts: page.flat_map(|account| account_out(&tree, account, at)).collect(),
             next_page_token: wire::next_page(first, rows, tree.accounts().len()),
             positions: vec![wire::position_out(shard, read.position, self.0.meta.state().epoch())],

@@ -72,7 +72,7 @@ impl Bills for BillsService {
     async fn estimate(&self, request: Request<EstimateRequest>) -> Result<Response<BillsReply>, Status> {
         let request = request.into_inner();
         let form = request.form();
-        let root = wire::account_in(&request.root)?;
+        let root = wire::account_in(&request.customer)?;
         let cycle = wire::cycle_in(&request.cycle)?;
         let (shard, read) = wire::read_of(&self.0, &root, request.freshness).await?;
         let bodies = if request.pro_forma.is_empty() {
@@ -88,7 +88,7 @@ impl Bills for BillsService {
     async fn close(&self, request: Request<CloseRequest>) -> Result<Response<CloseReply>, Status> {
         let deadline = deadline_of(request.metadata());
         let request = request.into_inner();
-        let root = wire::account_in(&request.root)?;
+        let root = wire::account_in(&request.customer)?;
         let cycle = wire::cycle_named(&request.cycle)?;
         Ok(Response::new(close::one(&self.0, &root, cycle, deadline).await?))
     }
@@ -96,7 +96,7 @@ impl Bills for BillsService {
     async fn issue(&self, request: Request<CloseRequest>) -> Result<Response<CloseReply>, Status> {
         let deadline = deadline_of(request.metadata());
         let request = request.into_inner();
-        let root = wire::account_in(&request.root)?;
+        let root = wire::account_in(&request.customer)?;
         let cycle = wire::cycle_named(&request.cycle)?;
         Ok(Response::new(close::extra(&self.0, &root, cycle, deadline).await?))
     }
@@ -116,7 +116,7 @@ impl Bills for BillsService {
     async fn show(&self, request: Request<ShowBillsRequest>) -> Result<Response<BillsReply>, Status> {
         let request = request.into_inner();
         let form = request.form();
-        let root = wire::account_in(&request.root)?;
+        let root = wire::account_in(&request.customer)?;
         let cycle = wire::cycle_in(&request.cycle)?;
         if cycle.is_none() && request.number.is_empty() {
             return Err(ApiError::invalid("name a cycle or a bill's number").into());
@@ -149,7 +149,7 @@ impl Bills for BillsService {
 
     async fn list(&self, request: Request<ListBillsRequest>) -> Result<Response<ListBillsReply>, Status> {
         let request = request.into_inner();
-        let root = wire::account_in(&request.root)?;
+        let root = wire::account_in(&request.customer)?;
         let cycle = wire::cycle_in(&request.cycle)?;
         let (shard, read) = wire::read_of(&self.0, &root, request.freshness).await?;
         let (token, rows) = (&request.page_token, wire::page_rows(request.page_size));

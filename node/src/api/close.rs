@@ -70,7 +70,7 @@ pub async fn extra(
 
 /// Pays back of a bill and waits for the document until `deadline`; without one, nothing of the bill is left.
 pub async fn refund(context: &Arc<Context>, request: RefundRequest, deadline: Instant) -> Result<CloseReply, ApiError> {
-    let root = wire::account_in(&request.root)?;
+    let root = wire::account_in(&request.customer)?;
     let amount = request.amount.parse::<Money>();
     let amount = amount.map_err(|error| ApiError::invalid(format!("amount '{}': {error}", request.amount)))?;
     let slot = slot_of(root.as_str());
@@ -226,7 +226,7 @@ async fn run(context: &Arc<Context>, cycle: CycleId, tell: &Tell) -> Result<(), 
         let open: Vec<&(ShardId, AccountId, bool)> =
             look.open.iter().filter(|(_, root, _)| !refused.contains_key(root)).collect();
         let mut progress = CloseProgress {
-            roots: look.roots,
+            customers: look.roots,
             issued: look.issued,
             bills: look.bills,
             left: Vec::new(),
@@ -242,7 +242,7 @@ async fn run(context: &Arc<Context>, cycle: CycleId, tell: &Tell) -> Result<(), 
                 .get(root)
                 .cloned()
                 .unwrap_or_else(|| Refusal::new(Reason::CycleNotOpen, format!("the bills of '{root}' {state}")));
-            progress.left.push(CloseLeft { root: root.to_string(), refusal: Some(refusal_out(&why)) });
+            progress.left.push(CloseLeft { customer: root.to_string(), refusal: Some(refusal_out(&why)) });
         }
         let is_over = progress.done || hindered.is_some() && issued_at.elapsed() > HINDERED_MAX;
         if tell.send(Ok(progress)).await.is_err() || is_over {

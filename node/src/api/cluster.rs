@@ -120,7 +120,7 @@ pub(super) async fn shard_here(context: &Arc<Context>, id: u32) -> Option<ShardS
         committed: status.committed.unwrap_or(0),
         applied: status.applied.map_or(0, |position| position.index),
         replicas,
-        hierarchies: totals.hierarchies,
+        customers: totals.hierarchies,
         counters: totals.counters,
         records: totals.records,
         ids_bytes_max: totals.ids_bytes_max,

@@ -24,7 +24,7 @@ use crate::routing::context::Context;
 
 /// Reads counters of one cycle: on time first, what came late beside it.
 pub async fn get(context: &Arc<Context>, request: GetUsageRequest) -> Result<GetUsageReply, ApiError> {
-    let root = wire::account_in(&request.root)?;
+    let root = wire::account_in(&request.customer)?;
     let (rows, first) = wire::page(request.page_size, &request.page_token)?;
     let (shard, read) = wire::read_of(context, &root, request.freshness).await?;
     let cycle = match wire::cycle_in(&request.cycle)? {

@@ -23,7 +23,7 @@ const PAYERS_NAMED: usize = 10;
 /// Explains the issued bill where there is one, else the estimate.
 pub async fn explain(context: &Arc<Context>, request: ExplainRequest) -> Result<ExplainReply, ApiError> {
     let form = request.form();
-    let root = wire::account_in(&request.root)?;
+    let root = wire::account_in(&request.customer)?;
     let cycle = wire::cycle_in(&request.cycle)?;
     let (shard, read) = wire::read_of(context, &root, request.freshness).await?;
     let mut found = match (request.number.as_str(), cycle) {

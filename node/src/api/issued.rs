@@ -208,7 +208,7 @@ pub async fn summary(context: &Arc<Context>, root: &AccountId, bill: &IssuedBill
     };
     Ok(BillSummary {
         number: number_of(&bill.envelope),
-        root: root.to_string(),
+        customer: root.to_string(),
         payer: bill.envelope.payer.to_string(),
         currency: bill.envelope.currency.to_string(),
         cycle: bill.cycle.to_string(),
@@ -230,7 +230,7 @@ pub async fn lost_cycle(
 ) -> Option<BillSummary> {
     let named = contents::named_or_lost(context, view, cycle).await.ok()?;
     named.lost_pages.iter().any(|page| page.slot == slot_of(root.as_str())).then(|| BillSummary {
-        root: root.to_string(),
+        customer: root.to_string(),
         cycle: cycle.to_string(),
         status: "lost".to_owned(),
         ..BillSummary::default()

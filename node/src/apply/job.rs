@@ -245,7 +245,7 @@ async fn check_left_behind(context: &Arc<Context>, document: &CatalogueDocument)
     let missing = document.not_for.iter().filter(|root| !customers.contains(*root));
     let problem = |root: &AccountId| {
         let message = format!("'{root}' is no customer of catalogue '{}'", document.name);
-        unknown("not_for", message, "name the roots of hierarchies that use it, as 'accounts list' shows them")
+        unknown("not_for", message, "name customers that use it, as 'accounts list' shows them")
     };
     Ok(missing.take(PROBLEMS_MAX).map(problem).collect())
 }
@@ -311,7 +311,7 @@ async fn check_contract(
             // From whichever node has it.
             let known = match context.client.documents(&contract.root, None).await {
                 Ok(known) => Some(known),
-                Err(Error::Refused { code, .. }) if code == Reason::UnknownRoot.code() => None,
+                Err(Error::Refused { code, .. }) if code == Reason::UnknownCustomer.code() => None,
                 Err(error) => return Err(ApiError::unavailable(error.to_string())),
             };
             hierarchy = known.map(|known| tree_of(&known.hierarchy)).transpose()?;
@@ -319,8 +319,8 @@ async fn check_contract(
         }
     };
     let Some(catalogue) = catalogue else {
-        let message = format!("there is no hierarchy of root '{root}'");
-        return Ok(vec![unknown("root", message, "apply it before, or in the same job")]);
+        let message = format!("there is no hierarchy of customer '{root}'");
+        return Ok(vec![unknown("customer", message, "apply it before, or in the same job")]);
     };
     let compiled = known(context, catalogues, &catalogue).await?;
     let own = contract.clone();

@@ -216,7 +216,9 @@ fn metadata(redirect: &Redirect) -> HashMap<String, String> {
 /// The gRPC code that comes nearest; callers go by the reason.
 fn code_of(reason: Reason) -> Code {
     match reason {
-        Reason::UnknownAccount | Reason::UnknownRoot | Reason::UnknownCatalogue | Reason::NotFound => Code::NotFound,
+        Reason::UnknownAccount | Reason::UnknownCustomer | Reason::UnknownCatalogue | Reason::NotFound => {
+            Code::NotFound
+        }
         Reason::UnknownMeter
         | Reason::UnknownAttribute
         | Reason::InvalidValue

@@ -70,7 +70,7 @@ fn next() {
          \x20 reckoner serve --data-dir ./data                       a node of your own; in a second terminal:\n\
          \x20 reckoner apply -f examples/quickstart                  prices, accounts, a contract\n\
          \x20 reckoner usage push -f examples/quickstart/usage.jsonl\n\
-         \x20 reckoner bills estimate --root acme --cycle 2026-09\n\
+         \x20 reckoner bills estimate --customer acme --cycle 2026-09\n\
          \x20 reckoner --help"
     );
 }
@@ -227,7 +227,7 @@ async fn estimate(client: &Client, root: &AccountId, cycle: CycleId) -> Result<B
 
 async fn shown(client: &Client, root: &AccountId, cycle: CycleId) -> Result<proto::Bill> {
     let request = proto::ShowBillsRequest {
-        root: root.to_string(),
+        customer: root.to_string(),
         cycle: cycle.to_string(),
         form: proto::BillForm::Canonical.into(),
         ..proto::ShowBillsRequest::default()
@@ -239,7 +239,7 @@ async fn counted_records(client: &Client, root: &AccountId, cycle: CycleId) -> R
     let (mut counted, mut page_token) = (0, String::new());
     loop {
         let request = proto::GetUsageRequest {
-            root: root.to_string(),
+            customer: root.to_string(),
             cycle: cycle.to_string(),
             page_token,
             ..proto::GetUsageRequest::default()

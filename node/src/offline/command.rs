@@ -68,8 +68,8 @@ fn restore_into(from: &Path, data_dir: &Path, address: &str, out: &Out) -> anyho
         out.json(&restored);
     } else {
         out.say(&format!(
-            "cluster {} is made of a backup of {}: {} hierarchies in {} shards, {} bills and archives; node {} is its first",
-            restored.cluster, restored.from, restored.hierarchies, restored.shards, restored.contents, restored.node
+            "cluster {} is made of a backup of {}: {} customers in {} shards, {} bills and archives; node {} is its first",
+            restored.cluster, restored.from, restored.customers, restored.shards, restored.contents, restored.node
         ));
         out.next(&format!("reckoner serve --data-dir {} --listen {address}", data_dir.display()));
     }

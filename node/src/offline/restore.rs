@@ -36,7 +36,7 @@ pub struct RestoreReport {
     pub from: String,
     pub node: u64,
     pub shards: usize,
-    pub hierarchies: u64,
+    pub customers: u64,
     /// Bills and archives.
     pub contents: u64,
     pub catalogues: u64,
@@ -161,7 +161,7 @@ fn fill(
         from: backup.manifest.cluster.clone(),
         node,
         shards: checked.len(),
-        hierarchies: checked.iter().map(|shard| shard.hierarchies).sum(),
+        customers: checked.iter().map(|shard| shard.customers).sum(),
         contents: backup.manifest.contents,
         catalogues: backup.manifest.catalogues,
     })

@@ -263,7 +263,7 @@ pub fn hierarchy(context: &Context, view: &View, root: &AccountId, shard: ShardI
         .rev()
         .find(|version| version.effective <= cycles.open && version.until.is_none_or(|until| cycles.open < until));
     Ok(Hierarchy {
-        root: root.to_string(),
+        customer: root.to_string(),
         catalogue: tree.catalogue.to_string(),
         currency: currency.map_or_else(String::new, |currency| currency.to_string()),
         payers: tree.payers().len() as u32,

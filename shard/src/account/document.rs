@@ -42,7 +42,8 @@ pub enum HierarchyKind {
 #[serde(deny_unknown_fields)]
 pub struct HierarchyDocument {
     pub kind: HierarchyKind,
-    /// The account that names the hierarchy; it never changes.
+    /// The customer's name, which is also the id of its root account; it never changes.
+    #[serde(rename = "customer")]
     pub root: AccountId,
     /// The catalogue that prices its usage; it never changes.
     pub catalogue: CatalogueName,
@@ -369,8 +370,9 @@ mod tests {
     use super::*;
 
     fn read(rest: &str) -> Result<HierarchyDocument, String> {
-        let text =
-            format!(r#"{{"kind":"Hierarchy","root":"acme","catalogue":"aws","cycles":{{"first":"2024-09"}}{rest}}}"#);
+        let text = format!(
+            r#"{{"kind":"Hierarchy","customer":"acme","catalogue":"aws","cycles":{{"first":"2024-09"}}{rest}}}"#
+        );
         serde_json::from_str(&text).map_err(|error| error.to_string())
     }
 
@@ -397,7 +399,7 @@ mod tests {
     fn interim_bills_have_days_that_every_month_has() {
         fn check(interim: &str, expected: &[&str]) {
             let text = format!(
-                r#"{{"kind":"Hierarchy","root":"a","catalogue":"c","cycles":{{"first":"2024-09","interim":{interim}}}}}"#
+                r#"{{"kind":"Hierarchy","customer":"a","catalogue":"c","cycles":{{"first":"2024-09","interim":{interim}}}}}"#
             );
             let document: HierarchyDocument = serde_json::from_str(&text).unwrap();
             assert_eq!(document.canonical(), serde_json::to_vec(&document).unwrap());

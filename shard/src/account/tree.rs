@@ -137,7 +137,7 @@ impl Hierarchy {
         for (what, count) in [("payers", next.payers.len()), ("groups", next.groups.len())] {
             if count > NAMES_EVER_MAX {
                 let detail = format!(
-                    "'{}' would have had {count} {what} since its beginning, at most {NAMES_EVER_MAX} are kept; use a new root",
+                    "'{}' would have had {count} {what} since its beginning, at most {NAMES_EVER_MAX} are kept; use a new customer",
                     self.root
                 );
                 return Err(Refusal::new(Reason::LimitReached, detail));
@@ -167,7 +167,8 @@ impl Hierarchy {
     /// What a document may never change.
     fn check_fixed(&self, document: &HierarchyDocument) -> Result<(), Refusal> {
         let fixed = |what: &str, was: String, is: String| {
-            let detail = format!("{what} of hierarchy '{}' is {was} and cannot become {is}; use a new root", self.root);
+            let detail =
+                format!("{what} of hierarchy '{}' is {was} and cannot become {is}; use a new customer", self.root);
             Err(Refusal::new(Reason::VersionConflict, detail))
         };
         if document.catalogue != self.catalogue {

@@ -4,7 +4,7 @@ use super::*;
 
 fn document(rest: &str) -> HierarchyDocument {
     let text =
-        format!(r#"{{"kind":"Hierarchy","root":"acme","catalogue":"aws","cycles":{{"first":"2024-09"}}{rest}}}"#);
+        format!(r#"{{"kind":"Hierarchy","customer":"acme","catalogue":"aws","cycles":{{"first":"2024-09"}}{rest}}}"#);
     serde_json::from_str(&text).unwrap()
 }
 

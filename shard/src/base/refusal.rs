@@ -43,7 +43,7 @@ pub enum Reason {
     CycleRunning = 40,
     CycleClosed = 41,
     CycleNotOpen = 42,
-    UnknownRoot = 43,
+    UnknownCustomer = 43,
     UnknownCatalogue = 44,
     EffectiveTooEarly = 45,
     VersionConflict = 46,
@@ -90,7 +90,7 @@ impl Reason {
         Reason::CycleRunning,
         Reason::CycleClosed,
         Reason::CycleNotOpen,
-        Reason::UnknownRoot,
+        Reason::UnknownCustomer,
         Reason::UnknownCatalogue,
         Reason::EffectiveTooEarly,
         Reason::VersionConflict,
@@ -135,7 +135,7 @@ impl Reason {
             UnknownAccount | UnknownMeter | UnknownAttribute | InvalidValue | QuantityTooFine | QuantityTooLarge
             | NegativeQuantity | TooEarly | TooFarAhead | IdReused | IdTooOld | SeriesLimit | CorrectionTooLarge
             | NumberTooOld | StaleEpoch | UnknownEpoch | ProducerKind | ProducerMismatch | Malformed
-            | BatchTooLarge | CycleRunning | CycleClosed | CycleNotOpen | UnknownRoot | UnknownCatalogue
+            | BatchTooLarge | CycleRunning | CycleClosed | CycleNotOpen | UnknownCustomer | UnknownCatalogue
             | EffectiveTooEarly | VersionConflict | InvalidDocument | NotFound | LimitReached | CloseOldestFirst
             | HierarchyHalted | Unbillable | InUse => false,
         }

@@ -365,7 +365,7 @@ impl<'a> UsageStage<'a> {
             return Ok(None);
         }
         let owner =
-            |key: &&SplitKey| matches!(key, SplitKey::Root | SplitKey::Payer | SplitKey::Group | SplitKey::Account);
+            |key: &&SplitKey| matches!(key, SplitKey::Customer | SplitKey::Payer | SplitKey::Group | SplitKey::Account);
         let owner = SplitBy(price.split_by.0.iter().filter(owner).cloned().collect());
         if self.reaching.as_ref().is_none_or(|(own, _)| *own != index) {
             let mut by_owner: BTreeMap<Vec<&'a str>, Vec<Vec<&MeasuredSeries>>> = BTreeMap::new();

@@ -51,7 +51,7 @@ impl Case {
 
     /// Of the root `root`.
     pub fn hierarchy(payers: Value, groups: Value, accounts: Value) -> Hierarchy {
-        let document: HierarchyDocument = serde_json::from_value(json!({"kind": "Hierarchy", "root": "root",
+        let document: HierarchyDocument = serde_json::from_value(json!({"kind": "Hierarchy", "customer": "root",
             "catalogue": "public", "payers": payers, "groups": groups, "accounts": accounts,
             "cycles": {"first": "2024-09"}}))
         .unwrap();
@@ -60,7 +60,7 @@ impl Case {
 
     pub fn clauses(mut self, clauses: Value) -> Case {
         let document: ContractDocument = serde_json::from_value(
-            json!({"kind": "Contract", "root": "root", "effective": "2024-09", "clauses": clauses}),
+            json!({"kind": "Contract", "customer": "root", "effective": "2024-09", "clauses": clauses}),
         )
         .unwrap();
         let contract = Contract::compile(&document, Some(&self.catalogue));

@@ -176,7 +176,7 @@ fn balances_are_read_and_posted() {
 #[test]
 fn parts_of_a_hierarchy_sum_to_the_whole() {
     let case = clauses(json!([
-        {"id": "v", "mechanism": "volume", "per": "root", "model": "graduated",
+        {"id": "v", "mechanism": "volume", "per": "customer", "model": "graduated",
          "bands": [{"up_to": "10", "percent": "1"}, {"percent": "3.33"}]},
         {"id": "f", "mechanism": "fixed_discount", "amount": "1"},
         {"id": "p", "mechanism": "prepayment", "amount": "5", "percent": "3"},

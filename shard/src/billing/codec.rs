@@ -213,7 +213,7 @@ impl<'a> Writer<'a> {
     fn key(&mut self, key: &'a SplitKey) -> u32 {
         match key {
             SplitKey::Attribute(name) => ATTRIBUTE_KEY + self.string(name),
-            SplitKey::Root => 0,
+            SplitKey::Customer => 0,
             SplitKey::Payer => 1,
             SplitKey::Group => 2,
             SplitKey::Account => 3,
@@ -467,7 +467,7 @@ impl Reader<'_> {
 
     fn key(&self, number: u32) -> Result<SplitKey, CodecError> {
         Ok(match number {
-            0 => SplitKey::Root,
+            0 => SplitKey::Customer,
             1 => SplitKey::Payer,
             2 => SplitKey::Group,
             3 => SplitKey::Account,

@@ -362,7 +362,7 @@ impl<'a> Terms<'a> {
     pub fn together(&self, per: Per, drafts: &[Draft<'_>]) -> Vec<Vec<usize>> {
         match per {
             Per::Payer => (0..drafts.len()).map(|draft| vec![draft]).collect(),
-            Per::Root => vec![(0..drafts.len()).collect()],
+            Per::Customer => vec![(0..drafts.len()).collect()],
         }
     }
 

@@ -97,7 +97,7 @@ fn several_ladders_share_a_free_pool() {
 #[test]
 fn pools_may_span_payers_and_name_their_root() {
     let mut price = graduated(&[("100", "1"), ("", "0.5")]);
-    price["pool"] = json!({"split_by": ["root"]});
+    price["pool"] = json!({"split_by": ["customer"]});
     let accounts = json!([{"id": "a", "payer": "root"}, {"id": "b", "payer": "p"}]);
     let case = Case::with(transfer(price, "month"), json!(["root", "p"]), accounts)
         .usage(&["a transfer out - 100", "b transfer out - 300"]);
@@ -105,7 +105,7 @@ fn pools_may_span_payers_and_name_their_root() {
     let bodies = case.fold();
     let totals: Vec<_> = bodies.iter().map(|body| (body.payer.as_str(), body.total.to_string())).collect();
     assert_eq!(totals, [("p", "187.5".to_owned()), ("root", "62.5".to_owned())]);
-    assert_eq!(bodies[0].pools[0].keys, [(crate::pricing::pool::SplitKey::Root, "root".to_owned())]);
+    assert_eq!(bodies[0].pools[0].keys, [(crate::pricing::pool::SplitKey::Customer, "root".to_owned())]);
     assert_eq!(bodies[0].pools[0].slices.len(), 2);
 }
 

@@ -189,7 +189,7 @@ impl<'a> Terms<'a> {
         let sums = sums.ok_or_else(overflow)?;
         Ok(match trigger.per {
             Per::Payer => sums.iter().map(|(spend, quantity)| trigger.is_reached(*spend, *quantity)).collect(),
-            Per::Root => {
+            Per::Customer => {
                 let spend = checked_sum(sums.iter().map(|sum| sum.0)).ok_or_else(overflow)?;
                 let quantity = sums.iter().try_fold(Quantity::ZERO, |sum, (_, own)| sum.checked_add(*own));
                 vec![trigger.is_reached(spend, quantity.ok_or_else(overflow)?); drafts.len()]

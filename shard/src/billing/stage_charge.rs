@@ -250,7 +250,7 @@ impl<'a> Terms<'a> {
         };
         // Of a payer that is named also where it has no bill yet: then its group is empty.
         let groups: Vec<(&AccountId, Vec<usize>)> = match (limit.per, &limit.payer) {
-            (Per::Root, named) => vec![(self.payer_of(named.as_ref()), (0..drafts.len()).collect())],
+            (Per::Customer, named) => vec![(self.payer_of(named.as_ref()), (0..drafts.len()).collect())],
             (Per::Payer, Some(named)) => {
                 let payer = self.payer_of(Some(named));
                 let own = (0..drafts.len()).filter(|place| drafts[*place].payer == payer);

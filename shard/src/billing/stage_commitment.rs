@@ -32,11 +32,11 @@ impl<'a> Terms<'a> {
         let used = paid.iter().try_fold(0i128, |sum, paid| sum.checked_add(paid.left)).ok_or_else(overflow)?;
 
         // What lies beyond costs more.
-        let progress = self.progress(clause, own.yearly.as_ref(), Per::Root, &group, drafts);
+        let progress = self.progress(clause, own.yearly.as_ref(), Per::Customer, &group, drafts);
         let Cuts { runs, unseen } = cut(&own.steps, progress, &mut paid, &ladders, drafts).ok_or_else(overflow)?;
         self.tally_ladder(clause, BalanceKind::Spend, paid.iter().map(|paid| (paid.place, paid.current)), drafts)?;
         self.charge_overage(clause, own, &runs, &paid, drafts)?;
-        self.year_to_date(clause, Per::Root, &group, unseen, drafts)?;
+        self.year_to_date(clause, Per::Customer, &group, unseen, drafts)?;
 
         // What is missing is due once the cycle is over.
         let Some(true_up) = own.true_up.as_ref().filter(|_| !self.interim) else { return Ok(()) };

@@ -266,7 +266,7 @@ impl<'a> UsageStage<'a> {
     fn keys(&self, used: &PricedSeries<'a>, split_by: &SplitBy, keys: &mut Vec<&'a str>) {
         for key in &split_by.0 {
             match key {
-                SplitKey::Root | SplitKey::Payer | SplitKey::Group | SplitKey::Account => {
+                SplitKey::Customer | SplitKey::Payer | SplitKey::Group | SplitKey::Account => {
                     self.owner_key(used.series.account.as_str(), used.payer, used.group, key, keys);
                 }
                 SplitKey::Region => keys.push(&used.series.region),
@@ -303,7 +303,7 @@ impl<'a> UsageStage<'a> {
         keys: &mut Vec<&'a str>,
     ) {
         match key {
-            SplitKey::Root => keys.push(self.context.root.as_str()),
+            SplitKey::Customer => keys.push(self.context.root.as_str()),
             SplitKey::Payer => keys.push(payer.as_str()),
             SplitKey::Group => {
                 keys.push(payer.as_str());

@@ -18,7 +18,7 @@ use crate::usage::series::Dimensions;
 /// A bill.
 #[derive(Clone, Debug, Serialize)]
 pub struct BillView {
-    pub root: AccountId,
+    pub customer: AccountId,
     /// On a pro forma bill who stands for the payer.
     pub payer: AccountId,
     /// The billing group of a pro forma bill, which nobody owes.
@@ -299,7 +299,7 @@ pub struct ShareView {
 impl BillView {
     pub fn new(body: &BillBody) -> BillView {
         BillView {
-            root: body.root.clone(),
+            customer: body.root.clone(),
             payer: body.payer.clone(),
             pro_forma: body.pro_forma.clone(),
             currency: body.currency,

@@ -28,7 +28,8 @@ pub enum ContractKind {
 #[serde(deny_unknown_fields)]
 pub struct ContractDocument {
     pub kind: ContractKind,
-    /// Root of the hierarchy whose terms these are.
+    /// The customer whose terms these are.
+    #[serde(rename = "customer")]
     pub root: AccountId,
     /// For people.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -186,7 +186,7 @@ clause!(
         #[serde(default, skip_serializing_if = "is_default")]
         lasting: bool,
         /// `root` (default): the amount once for all payers together; `payer`: the amount for each payer.
-        #[serde(default = "root")]
+        #[serde(default = "per_customer")]
         per: Per,
     }
 );
@@ -367,7 +367,7 @@ clause!(
         /// `payer` (default): of each payer with lines in scope; `root`: of all together, on the bill of `payer`.
         #[serde(default)]
         per: Per,
-        /// With `per: payer`: only this payer, also without usage. With `per: root`: whose bill has the line (default:
+        /// With `per: payer`: only this payer, also without usage. With `per: customer`: whose bill has the line (default:
         /// root's).
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payer: Option<AccountId>,
@@ -536,8 +536,8 @@ fn yes() -> bool {
     true
 }
 
-fn root() -> Per {
-    Per::Root
+fn per_customer() -> Per {
+    Per::Customer
 }
 
 fn volume() -> TierModel {

@@ -43,7 +43,7 @@ pub enum Per {
     #[default]
     Payer,
     /// All payers of the hierarchy together.
-    Root,
+    Customer,
 }
 
 /// What a percentage is taken of.

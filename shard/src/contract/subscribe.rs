@@ -168,7 +168,7 @@ impl Compiler<'_> {
                 SplitKey::Attribute(name) => {
                     sku.matches.attributes.get(name).is_some_and(|pattern| pattern.exact().is_some())
                 }
-                SplitKey::Root | SplitKey::Payer | SplitKey::Group | SplitKey::Account | SplitKey::Sku => true,
+                SplitKey::Customer | SplitKey::Payer | SplitKey::Group | SplitKey::Account | SplitKey::Sku => true,
             };
             if !is_plain {
                 self.problems.error(

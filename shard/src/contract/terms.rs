@@ -249,7 +249,7 @@ impl Contract {
                     names.extend(yearly.balances(id, *per, payers, *until).take(most.saturating_add(1)));
                 }
                 Mechanism::UsageCommitment(own) => {
-                    names.extend(own.yearly.iter().flat_map(|own| own.balances(id, Per::Root, payers, *until)));
+                    names.extend(own.yearly.iter().flat_map(|own| own.balances(id, Per::Customer, payers, *until)));
                 }
 
                 // These amounts are granted or charged only once, so a balance tracks their use.

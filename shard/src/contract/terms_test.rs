@@ -23,7 +23,7 @@ fn catalogue() -> Catalogue {
 }
 
 fn document(clauses: Value) -> ContractDocument {
-    serde_json::from_value(json!({"kind": "Contract", "root": "acme", "effective": "2024-09", "clauses": clauses}))
+    serde_json::from_value(json!({"kind": "Contract", "customer": "acme", "effective": "2024-09", "clauses": clauses}))
         .unwrap()
 }
 
@@ -269,7 +269,7 @@ fn what_no_clause_can_mean_is_refused() {
     both["rate"] = json!("1");
     one(both, &["clauses[0]: clause c has both rate and tiers; state one"]);
     one(
-        json!({"mechanism": "private_rate", "scope": {}, "rate": "1", "per": "root"}),
+        json!({"mechanism": "private_rate", "scope": {}, "rate": "1", "per": "customer"}),
         &["clauses[0].per: clause c has one rate, which has no per; drop per, or list tiers"],
     );
 
@@ -430,7 +430,7 @@ fn a_currency_has_a_rate_from_the_first_cycle_on() {
 #[test]
 fn billing_groups_are_priced_by_rules_that_do_not_overlap() {
     let check = |pro_forma: Value, expected: &[&str]| {
-        let document = json!({"kind": "Contract", "root": "acme", "effective": "2024-09", "pro_forma": pro_forma});
+        let document = json!({"kind": "Contract", "customer": "acme", "effective": "2024-09", "pro_forma": pro_forma});
         let document: ContractDocument = serde_json::from_value(document).unwrap();
         let found: Vec<String> = document.check(Some(&catalogue()), None).iter().map(Problem::to_string).collect();
         assert_eq!(found.len(), expected.len(), "{found:#?}");
@@ -570,7 +570,7 @@ fn a_contract_names_its_balances() {
         {"id": "off", "mechanism": "fixed_discount", "amount": "1"},
         {"id": "each", "mechanism": "fixed_discount", "amount": "1", "lasting": true, "per": "payer"},
         {"id": "promo", "mechanism": "credit", "amount": "1"},
-        {"id": "units", "mechanism": "private_rate", "scope": {"sku": "box"}, "tiers": [{"rate": "1"}], "per": "root",
+        {"id": "units", "mechanism": "private_rate", "scope": {"sku": "box"}, "tiers": [{"rate": "1"}], "per": "customer",
          "period": "contract_year", "starts": "2024-03", "until": "2026-01"},
         {"id": "spend", "mechanism": "volume", "bands": [{"percent": "1"}], "period": "contract_year",
          "until": "2025-09"},

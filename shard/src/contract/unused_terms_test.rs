@@ -28,7 +28,7 @@ fn catalogue() -> Catalogue {
 /// `acme` pays for itself, `a` and `b`, `globex` for itself and `c`; `b` and `c` are in group `research`.
 fn hierarchy() -> Hierarchy {
     let document: HierarchyDocument = serde_json::from_value(json!({
-        "kind": "Hierarchy", "root": "acme", "catalogue": "public", "payers": ["acme", "globex"],
+        "kind": "Hierarchy", "customer": "acme", "catalogue": "public", "payers": ["acme", "globex"],
         "groups": ["research", "spare"],
         "accounts": [{"id": "a"}, {"id": "b", "group": "research"},
             {"id": "c", "payer": "globex", "group": "research"}],
@@ -41,7 +41,7 @@ fn hierarchy() -> Hierarchy {
 
 /// Each problem as it is told, errors marked.
 fn check_contract(rest: Value, expected: &[&str]) {
-    let mut document = json!({"kind": "Contract", "root": "acme", "effective": "2026-01"});
+    let mut document = json!({"kind": "Contract", "customer": "acme", "effective": "2026-01"});
     document.as_object_mut().unwrap().extend(rest.as_object().unwrap().clone());
     let document: ContractDocument = serde_json::from_value(document).unwrap();
     let told = |problem: &Problem| format!("{}{problem}", if problem.is_error() { "error: " } else { "" });

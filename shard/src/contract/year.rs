@@ -100,7 +100,7 @@ impl Yearly {
     ) -> impl Iterator<Item = BalanceKey> {
         let years = (0..YEARS_MAX).filter_map(|year| CycleId::from_ordinal(self.starts.ordinal() + year * YEAR));
         let years = years.take_while(move |begins| until.is_none_or(|until| *begins < until));
-        let shared = (per == Per::Root).then_some(None);
+        let shared = (per == Per::Customer).then_some(None);
         let own = payers.iter().filter(move |_| per == Per::Payer).map(Some);
         let owners = shared.into_iter().chain(own);
         years.flat_map(move |begins| owners.clone().map(move |payer| self.balance(clause, begins, payer)))

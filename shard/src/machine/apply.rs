@@ -173,14 +173,14 @@ impl State {
 /// The field that says whose document it is.
 #[derive(Deserialize)]
 struct DocumentOwner {
-    root: AccountId,
+    customer: AccountId,
 }
 
 /// The hierarchies that a command is of.
 fn roots_of_command(command: &Command) -> Vec<AccountId> {
     match command {
         Command::PutHierarchy { document, .. } | Command::PutContract { document, .. } => {
-            serde_json::from_slice::<DocumentOwner>(document).map(|named| named.root).into_iter().collect()
+            serde_json::from_slice::<DocumentOwner>(document).map(|named| named.customer).into_iter().collect()
         }
         Command::Cut { root, .. }
         | Command::RecallCycle { root, .. }

@@ -336,7 +336,7 @@ fn a_contract_goes_on_with_a_year_that_has_a_minimum() {
     let mut store = TestBillStore::new(None);
     store.shard.activate(Catalogue::compile(&serde_json::from_value(document).unwrap()).unwrap(), 2).unwrap();
     let mut check = |terms: &str, expected: Result<(), Reason>| {
-        let document = format!(r#"{{"kind":"Contract","root":"acme","clauses":[],{terms}}}"#);
+        let document = format!(r#"{{"kind":"Contract","customer":"acme","clauses":[],{terms}}}"#);
         let put = Command::PutContract { document: document.into_bytes(), job: String::new() };
         assert_eq!(store.shard.command(put).map(drop), expected, "{terms}");
     };
@@ -360,7 +360,7 @@ fn a_cycle_is_billed_at_the_rate_of_its_first_bill() {
     store.push("2024-09", 150);
     assert_eq!(store.start_run("2024-09"), money(&["225"]));
     let clauses = yen("160");
-    let document = format!(r#"{{"kind":"Contract","root":"acme","effective":"2024-09","clauses":[{clauses}]}}"#);
+    let document = format!(r#"{{"kind":"Contract","customer":"acme","effective":"2024-09","clauses":[{clauses}]}}"#);
     store.shard.ok(Command::PutContract { document: document.into_bytes(), job: String::new() });
     store.restart();
     // 2.01 x 150 = 301.5, so 302 in all.
@@ -378,7 +378,8 @@ fn a_cycle_is_billed_at_the_rate_of_its_first_bill() {
 
 /// A contract of `acme` from a cycle on.
 fn agreed(effective: &str, clauses: &str) -> Command {
-    let document = format!(r#"{{"kind":"Contract","root":"acme","effective":"{effective}","clauses":[{clauses}]}}"#);
+    let document =
+        format!(r#"{{"kind":"Contract","customer":"acme","effective":"{effective}","clauses":[{clauses}]}}"#);
     Command::PutContract { document: document.into_bytes(), job: String::new() }
 }
 
@@ -453,7 +454,7 @@ fn many_subscriptions_of_long_ago_are_not_compared_for_ever() {
     let mut put = |count: usize| {
         let subscriptions: Vec<_> = (0..count).map(seat).collect();
         let contract = json!({
-            "kind": "Contract", "root": "acme", "effective": "2174-09", "clauses": [], "subscriptions": subscriptions,
+            "kind": "Contract", "customer": "acme", "effective": "2174-09", "clauses": [], "subscriptions": subscriptions,
         });
         shard.command(Command::PutContract { document: contract.to_string().into_bytes(), job: String::new() })
     };

@@ -38,7 +38,7 @@ impl Shop {
         billed: &[BillBody],
         interim: bool,
     ) -> Result<SimulationResult, SimulateError> {
-        let hierarchy = json!({"kind": "Hierarchy", "root": "root", "catalogue": "c",
+        let hierarchy = json!({"kind": "Hierarchy", "customer": "root", "catalogue": "c",
             "accounts": [{"id": "a"}, {"id": "b"}], "cycles": {"first": "2026-01"}});
         let catalogue = serde_json::from_value(self.catalogue.clone()).unwrap();
         let contract = self.contract.clone().map(|contract| serde_json::from_value(contract).unwrap());
@@ -104,7 +104,7 @@ fn zero_usage_pays_the_first_flat_part_where_the_price_says_so() {
     shop.catalogue["prices"][0]["free_units"] = json!("4");
     shop.check(&["a 3 2026-09-01"], &["usage a m free 3 0 0", "usage a m 1 0 0 5"]);
     shop.catalogue["prices"][0]["free_units"] = json!("0");
-    shop.contract = Some(json!({"kind": "Contract", "root": "root", "effective": "2026-01",
+    shop.contract = Some(json!({"kind": "Contract", "customer": "root", "effective": "2026-01",
         "subscriptions": [{"id": "s", "account": "b", "sku": "m", "from": "2026-09-30"}]}));
     shop.check(&[], &["usage b m 1 0 0 5"]);
     shop.check(&["a 0 2026-09-01"], &["usage b m 1 0 0 5"]);
@@ -161,7 +161,7 @@ fn limits_follow_the_subscriptions_of_a_pool() {
     // Nobody subscribes: in full.
     shop.check(&["a 4 2026-09-01"], &["usage a m 1 4 1 4", "usage a m minimum - - 5"]);
     let subscribed = |subscriptions: Value| {
-        Some(json!({"kind": "Contract", "root": "root", "effective": "2026-01", "subscriptions": subscriptions}))
+        Some(json!({"kind": "Contract", "customer": "root", "effective": "2026-01", "subscriptions": subscriptions}))
     };
     // Ten days of thirty: at least 3, at most 10.
     shop.contract =
@@ -257,7 +257,7 @@ fn a_pool_of_a_year_goes_on_and_is_billed_in_parts_like_at_once() {
     let next = records(&["a 7 2027-01-05"]);
     let bodies = shop.simulated(&next, &billed, false).unwrap().bodies;
     assert_eq!(lines(&bodies), ["usage a m free 5 0 0", "usage a m 1 2 2 4"]);
-    shop.contract = Some(json!({"kind": "Contract", "root": "root", "effective": "2027-01", "until": "2027-02"}));
+    shop.contract = Some(json!({"kind": "Contract", "customer": "root", "effective": "2027-01", "until": "2027-02"}));
     let bodies = shop.simulated(&next, &billed, false).unwrap().bodies;
     assert_eq!(lines(&bodies), ["usage a m free 5 0 0", "usage a m 1 2 2 4", "usage a m minimum - - 36"]);
 }
@@ -298,7 +298,7 @@ fn named_hours_price_what_was_used_in_them() {
     shop.catalogue["prices"][0]["minimum"] = json!("9");
     shop.catalogue["skus"].as_array_mut().unwrap().push(json!({"id": "rest", "unit": "units", "rate": "1",
         "match": {"hours": {"except": [{"from": 8, "to": 20}]}}}));
-    shop.contract = Some(json!({"kind": "Contract", "root": "root", "effective": "2026-01",
+    shop.contract = Some(json!({"kind": "Contract", "customer": "root", "effective": "2026-01",
         "subscriptions": [{"id": "s", "account": "a", "sku": "m", "from": "2026-09-30"}]}));
     shop.check(&["a 4 2026-09-01T20:00:00Z"], &["usage a m minimum - - 9", "usage a rest 1 4 1 4"]);
 }

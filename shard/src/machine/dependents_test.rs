@@ -89,7 +89,7 @@ fn a_contract_that_follows_one_that_ended_begins_its_subscriptions_anew() {
     for due in ["arrears", "advance"] {
         let mut store = plan_until_december(due, "");
         let settled =
-            format!(r#"{{"kind":"Contract","root":"acme","effective":"2024-12",{}}}"#, subscribed("2024-10-01"));
+            format!(r#"{{"kind":"Contract","customer":"acme","effective":"2024-12",{}}}"#, subscribed("2024-10-01"));
         let goes_on = Command::PutContract { document: settled.into_bytes(), job: String::new() };
         assert_eq!(store.shard.command(goes_on), Err(Reason::InvalidDocument));
         store.contract_from("2024-12", &subscribed("2024-12-01"));

@@ -103,7 +103,7 @@ fn producers_that_are_used_once_cost_nothing_for_ever() {
 
 /// A contract of `acme` with more JSON fields.
 fn contract_of_acme(effective: &str, rest: &str) -> Command {
-    let text = format!(r#"{{"kind":"Contract","root":"acme","effective":"{effective}"{rest}}}"#);
+    let text = format!(r#"{{"kind":"Contract","customer":"acme","effective":"{effective}"{rest}}}"#);
     let document: crate::contract::document::ContractDocument = serde_json::from_str(&text).unwrap();
     Command::PutContract { document: document.canonical(), job: String::new() }
 }
@@ -148,7 +148,7 @@ fn contracts_have_versions() {
     let mut shard = TestShard::acme();
     let contract = |effective: &str, share: &str| {
         let document = format!(
-            r#"{{"kind":"Contract","root":"acme","effective":"{effective}","clauses":[{{"id":"d","mechanism":"percent","kind":"cross_service","percent":"{share}"}}]}}"#
+            r#"{{"kind":"Contract","customer":"acme","effective":"{effective}","clauses":[{{"id":"d","mechanism":"percent","kind":"cross_service","percent":"{share}"}}]}}"#
         );
         let document: crate::contract::document::ContractDocument = serde_json::from_str(&document).unwrap();
         Command::PutContract { document: document.canonical(), job: String::new() }
@@ -168,9 +168,9 @@ fn contracts_have_versions() {
     shard.ok(Command::Cut { root: account("acme"), cycle: cycle("2024-09"), manual: true });
     assert_eq!(shard.command(contract("2024-09", "8")), Err(Reason::EffectiveTooEarly));
     assert_eq!(source(&mut shard, "2024-11"), Some(2));
-    let stranger = r#"{"kind":"Contract","root":"nobody","effective":"2024-09"}"#;
+    let stranger = r#"{"kind":"Contract","customer":"nobody","effective":"2024-09"}"#;
     let stranger = Command::PutContract { document: stranger.into(), job: String::new() };
-    assert_eq!(shard.command(stranger), Err(Reason::UnknownRoot));
+    assert_eq!(shard.command(stranger), Err(Reason::UnknownCustomer));
 }
 
 #[test]

@@ -237,7 +237,7 @@ pub fn hierarchy(draw: &mut Draw) -> String {
         accounts.push(json!({"id": draw.name(), "from": draw.of(&["1970-01-01", "2024-11-01", "2200-12-31"])}));
     }
     let mut document = json!({
-        "kind": "Hierarchy", "root": root, "catalogue": "c", "groups": ["red"], "accounts": accounts,
+        "kind": "Hierarchy", "customer": root, "catalogue": "c", "groups": ["red"], "accounts": accounts,
         "payers": [root, format!("a-{root}")],
         "cycles": {
             "first": "2024-09", "close": draw.of(&["manual", "automatic", "automatic"]), "grace": draw.of(&["0h", "5d", "90d"]),
@@ -291,7 +291,7 @@ pub fn contract(draw: &mut Draw, now: Timestamp) -> String {
     }
 
     // Some contracts also get a subscription or an end.
-    let mut document = json!({"kind": "Contract", "root": root, "effective": draw.cycle(now), "clauses": clauses});
+    let mut document = json!({"kind": "Contract", "customer": root, "effective": draw.cycle(now), "clauses": clauses});
     if draw.one_in(4) {
         let (fee, from) = (draw.of(&["setup", "plan"]), now.cycle().start());
         document["subscriptions"] =

@@ -110,7 +110,7 @@ fn usage_that_panics_halts_its_hierarchy_alone() {
 fn a_command_that_panics_halts_its_hierarchy_alone() {
     let mut shard = shard();
     let contract = |root: &str| {
-        let document = format!(r#"{{"kind":"Contract","root":"{root}","effective":"2024-09"}}"#).into_bytes();
+        let document = format!(r#"{{"kind":"Contract","customer":"{root}","effective":"2024-09"}}"#).into_bytes();
         Command::PutContract { document, job: String::new() }
     };
     let open =

@@ -16,7 +16,7 @@ use crate::pricing::catalogue::Catalogue;
 fn interim(interim: &str) -> TestBillStore {
     let mut shard = TestShard::new();
     let document = format!(
-        r#"{{"kind":"Hierarchy","root":"acme","catalogue":"c","payers":["acme","a","b"],
+        r#"{{"kind":"Hierarchy","customer":"acme","catalogue":"c","payers":["acme","a","b"],
         "cycles":{{"first":"2024-09","close":"manual","interim":{interim}}}}}"#
     );
     shard.ok(Command::PutHierarchy { document: document.into_bytes(), job: String::new() });
@@ -194,7 +194,7 @@ fn a_prepayment_is_bought_once_and_a_larger_one_for_the_rest() {
     };
     assert_eq!(balances(&mut store), ["45", "90"]);
     // October of another version: 30 more are bought.
-    let document = format!(r#"{{"kind":"Contract","root":"acme","effective":"2024-10",{}}}"#, clause("120"));
+    let document = format!(r#"{{"kind":"Contract","customer":"acme","effective":"2024-10",{}}}"#, clause("120"));
     store.shard.ok(Command::PutContract { document: document.into_bytes(), job: String::new() });
     assert_eq!(store.run_for("2024-10", Cause::Purchases), money(&["30"]));
     store.push("2024-10", 10_000);
@@ -235,7 +235,7 @@ fn what_a_year_is_short_of_is_a_bill_of_its_own() {
 fn a_part_of_a_year_is_settled_by_what_was_used_until_its_end() {
     let commitment = r#"{"id":"edp","mechanism":"commitment","years":["100"],"starts":"2024-09""#;
     let mut store = TestBillStore::new(Some(&format!(r#"{commitment},"until":"2024-10"}}"#)));
-    let next = format!(r#"{{"kind":"Contract","root":"acme","effective":"2024-10","clauses":[{commitment}}}]}}"#);
+    let next = format!(r#"{{"kind":"Contract","customer":"acme","effective":"2024-10","clauses":[{commitment}}}]}}"#);
     store.shard.ok(Command::PutContract { document: next.into_bytes(), job: String::new() });
     store.push("2024-09", 4_000);
     // 40 used, and 60 that the part is short of.

@@ -143,7 +143,7 @@ fn a_close_goes_step_by_step_and_every_step_repeats() {
     shard.stamp = time("2024-10-02");
     assert_eq!(shard.command(cut(false)), Err(Reason::CycleRunning));
     let stranger = Command::Cut { root: account("nobody"), cycle: september, manual: true };
-    assert_eq!(shard.command(stranger), Err(Reason::UnknownRoot));
+    assert_eq!(shard.command(stranger), Err(Reason::UnknownCustomer));
     shard.effects.clear();
     let done = shard.ok(cut(true));
     let cycle = september;
@@ -173,7 +173,8 @@ fn a_close_goes_step_by_step_and_every_step_repeats() {
 #[test]
 fn what_is_due_follows_the_shards_time() {
     let mut shard = TestShard::new();
-    let automatic = r#"{"kind":"Hierarchy","root":"auto","catalogue":"c","cycles":{"first":"2024-09","grace":"2d"}}"#;
+    let automatic =
+        r#"{"kind":"Hierarchy","customer":"auto","catalogue":"c","cycles":{"first":"2024-09","grace":"2d"}}"#;
     shard.ok(Command::PutHierarchy { document: automatic.into(), job: "j".into() });
     shard.put("acme", "").unwrap();
     let due = |shard: &mut TestShard, stamp: &str| {

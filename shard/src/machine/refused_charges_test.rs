@@ -157,7 +157,7 @@ fn subscriptions_that_make_no_sense_are_refused() {
         let catalogue = crate::pricing::catalogue::Catalogue::compile(&catalogue).unwrap();
         let mut own = json!({"id": "s", "from": "2026-09-10"});
         merge(&mut own, subscription);
-        let document = json!({"kind": "Contract", "root": "root", "effective": "2026-09", "subscriptions": [own]});
+        let document = json!({"kind": "Contract", "customer": "root", "effective": "2026-09", "subscriptions": [own]});
         let document: crate::contract::document::ContractDocument = serde_json::from_value(document).unwrap();
         let found: Vec<String> = document.check(Some(&catalogue), None).iter().map(ToString::to_string).collect();
         assert_eq!(found.len(), expected.len(), "{found:#?}");

@@ -34,21 +34,21 @@ fn documents(at: &str) -> Documents {
             {"id": "calls", "match": {"usage_type": "calls"}, "unit": "calls", "rate": "0.0000004"},
         ],
         "prices": [
-            {"id": "storage", "model": "graduated", "pool": {"split_by": ["root", "region"]}, "tiers": [
+            {"id": "storage", "model": "graduated", "pool": {"split_by": ["customer", "region"]}, "tiers": [
                 {"up_to": "5", "rate": "0.7", "flat": "1.5"}, {"up_to": "20", "rate": "0.33"}, {"rate": "0.1"}]},
             {"id": "box", "model": "volume", "attribution": "sequence", "free_units": "3", "tiers": [
                 {"up_to": "50", "rate": "0.096"}, {"rate": "0.0912345"}]},
         ],
         "pools": [{"id": "free", "units": "2.5", "skus": ["storage"]}],
     });
-    let contract = json!({"kind": "Contract", "root": "root", "effective": "2024-09", "clauses": [
+    let contract = json!({"kind": "Contract", "customer": "root", "effective": "2024-09", "clauses": [
         {"id": "flat", "mechanism": "private_rate", "scope": {"sku": "storage", "attributes": {"class": "cold*"}},
          "rate": "0.3"},
         {"id": "abd", "mechanism": "percent", "kind": "attribute", "scope": {"region": "eu"}, "percent": "7.5"},
         {"id": "edp", "mechanism": "percent", "kind": "cross_service", "percent": "11", "text": "Enterprise",
          "trigger": {"scope": {"service": "ec2"}, "spend": "1"}},
     ]});
-    let hierarchy = json!({"kind": "Hierarchy", "root": "root", "catalogue": "public", "payers": ["root", "p"],
+    let hierarchy = json!({"kind": "Hierarchy", "customer": "root", "catalogue": "public", "payers": ["root", "p"],
         "accounts": [{"id": "a"}, {"id": "b", "until": "2024-09-20"}, {"id": "c", "payer": "p"}],
         "cycles": {"first": "2024-09"}});
     Documents {
@@ -156,7 +156,7 @@ fn rows_of_other_months_and_corrections_count_as_in_a_cluster() {
         {"id": "disk", "match": {"usage_type": "disk"}, "unit": "GB", "rate": "1"},
         {"id": "bytes", "match": {"usage_type": "bytes"}, "unit": "B", "rate": "1"},
     ]});
-    let hierarchy = json!({"kind": "Hierarchy", "root": "root", "catalogue": "c", "cycles": {"first": "2026-07"}});
+    let hierarchy = json!({"kind": "Hierarchy", "customer": "root", "catalogue": "c", "cycles": {"first": "2026-07"}});
 
     let row = |id: &str, usage_type: &str, quantity: i32, start: &str, more: Value| {
         let mut row = json!({"id": id, "account": "root", "service": "s", "usage_type": usage_type,

@@ -287,7 +287,7 @@ impl SlotData {
         }
     }
 
-    /// The number of a root; UNKNOWN_ROOT where it is not here.
+    /// The number of a root; UNKNOWN_CUSTOMER where it is not here.
     pub fn root_number(&self, root: &AccountId) -> Result<u32, Refusal> {
         self.root_numbers.get(root).copied().ok_or_else(|| unknown_root(root))
     }
@@ -349,7 +349,7 @@ pub(super) fn check_owned<'a>(
 }
 
 pub(super) fn unknown_root(root: &AccountId) -> Refusal {
-    Refusal::new(Reason::UnknownRoot, format!("no hierarchy '{root}' is here; apply its document first"))
+    Refusal::new(Reason::UnknownCustomer, format!("no hierarchy '{root}' is here; apply its document first"))
 }
 
 /// A slot with its look-ups.

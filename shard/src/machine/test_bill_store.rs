@@ -46,7 +46,7 @@ impl TestBillStore {
 
     /// The same from another cycle on.
     pub fn contract_from(&mut self, effective: &str, rest: &str) {
-        let document = format!(r#"{{"kind":"Contract","root":"acme","effective":"{effective}",{rest}}}"#);
+        let document = format!(r#"{{"kind":"Contract","customer":"acme","effective":"{effective}",{rest}}}"#);
         self.shard.ok(Command::PutContract { document: document.into_bytes(), job: String::new() });
     }
 

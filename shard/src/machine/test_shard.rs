@@ -91,7 +91,7 @@ pub fn yearly_list(effective: &str, price: &Value) -> Catalogue {
 /// A hierarchy document; `rest` is more JSON fields, beginning with a comma.
 pub fn hierarchy(root: &str, first: &str, rest: &str) -> Vec<u8> {
     let text = format!(
-        r#"{{"kind":"Hierarchy","root":"{root}","catalogue":"c","cycles":{{"first":"{first}","close":"manual"}}{rest}}}"#
+        r#"{{"kind":"Hierarchy","customer":"{root}","catalogue":"c","cycles":{{"first":"{first}","close":"manual"}}{rest}}}"#
     );
     let document: crate::account::document::HierarchyDocument = serde_json::from_str(&text).unwrap();
     document.canonical()

@@ -162,7 +162,12 @@ fn what_cannot_move_is_refused() {
         AccountTransfer { account: account("x"), ..own.clone() },
         Reason::UnknownAccount,
     );
-    check(&mut shard, TransferStep::End, AccountTransfer { from: account("x"), ..own.clone() }, Reason::UnknownRoot);
+    check(
+        &mut shard,
+        TransferStep::End,
+        AccountTransfer { from: account("x"), ..own.clone() },
+        Reason::UnknownCustomer,
+    );
     check(&mut shard, TransferStep::End, AccountTransfer { to: account("acme"), ..own.clone() }, Reason::InvalidValue);
     check(
         &mut shard,

@@ -70,7 +70,7 @@ fn prices() -> Catalogue {
 fn contracts_that_are_made_to_take_long_do_not() {
     let catalogue = prices();
     let check = |name: &str, is_good: bool, more: Value| {
-        let mut document = json!({"kind": "Contract", "root": "acme", "effective": "2025-09", "clauses": []});
+        let mut document = json!({"kind": "Contract", "customer": "acme", "effective": "2025-09", "clauses": []});
         document.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         let document: ContractDocument = serde_json::from_value(document).unwrap();
         let bytes = document.canonical().len();
@@ -134,7 +134,7 @@ fn contracts_that_are_made_to_take_long_do_not() {
 fn hierarchies_that_are_made_to_take_long_do_not() {
     fn check(name: &str, is_good: bool, more: Value) {
         let mut document =
-            json!({"kind": "Hierarchy", "root": "acme", "catalogue": "c", "cycles": {"first": "2025-09"}});
+            json!({"kind": "Hierarchy", "customer": "acme", "catalogue": "c", "cycles": {"first": "2025-09"}});
         document.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         let document: HierarchyDocument = serde_json::from_value(document).unwrap();
         let begin = processor_time();

@@ -163,9 +163,9 @@ impl Compiler<'_> {
             return;
         }
         let (id, place) = (&price.id, place.key("pool").key("period"));
-        for key in split_by.0.iter().filter(|key| !matches!(key, SplitKey::Payer | SplitKey::Root)) {
+        for key in split_by.0.iter().filter(|key| !matches!(key, SplitKey::Payer | SplitKey::Customer)) {
             let message = format!("price {id} lasts a contract year and splits its pool by {key}");
-            self.problems.error(&place, message, "split it by payer or root, and give each sku a price of its own");
+            self.problems.error(&place, message, "split it by payer or customer, and give each sku a price of its own");
         }
         let has = [
             ("flat_when_zero", price.flat_when_zero),

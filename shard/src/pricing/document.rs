@@ -33,7 +33,7 @@ pub struct CatalogueDocument {
     /// Where it was taken from, for people: code and version of each price list. It changes no bill.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub source: Vec<String>,
-    /// Customers, by the roots of their hierarchies, that stay on the version before this one. A later version that
+    /// Customers that stay on the version before this one. A later version that
     /// does not name them is theirs again. A version with such customers declares no new meters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_for: Vec<AccountId>,
@@ -419,7 +419,7 @@ pub struct RecordsDocument {
     pub maximum: Option<String>,
 }
 
-/// A meter that chooses a price's tier by what the pool's owner (account, group, payer or root, as the pool is split)
+/// A meter that chooses a price's tier by what the pool's owner (account, group, payer or customer, as the pool is split)
 /// used of it in the cycle, in the meter's own unit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -517,7 +517,7 @@ pub struct RoundUnitsDocument {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PoolDocument {
-    /// `account`, `group`, `payer`, `root`, `region`, `service`, `sku`, `attribute:<name>`. If none of the first four
+    /// `account`, `group`, `payer`, `customer`, `region`, `service`, `sku`, `attribute:<name>`. If none of the first four
     /// is named, `payer` is implied.
     #[serde(default)]
     pub split_by: Vec<String>,
@@ -538,7 +538,7 @@ pub enum PoolPeriod {
     /// Each hour; the meters keep hours.
     Hour,
     /// Twelve cycles, by the contract's `starts`; without a contract from the hierarchy's first cycle on. Of sums and
-    /// counts, split by payer or root; what earlier cycles of the year used stands in balances of the hierarchy.
+    /// counts, split by payer or customer; what earlier cycles of the year used stands in balances of the hierarchy.
     ContractYear,
 }
 

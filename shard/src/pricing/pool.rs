@@ -13,7 +13,7 @@ use crate::base::problem::{DocumentPath, Problems};
 /// One thing that separates pools of the same price from each other.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SplitKey {
-    Root,
+    Customer,
     Payer,
     Group,
     Account,
@@ -26,7 +26,7 @@ pub enum SplitKey {
 impl SplitKey {
     fn parse(text: &str) -> Option<SplitKey> {
         Some(match text {
-            "root" => SplitKey::Root,
+            "customer" => SplitKey::Customer,
             "payer" => SplitKey::Payer,
             "group" => SplitKey::Group,
             "account" => SplitKey::Account,
@@ -45,7 +45,7 @@ impl SplitKey {
 impl fmt::Display for SplitKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            SplitKey::Root => "root",
+            SplitKey::Customer => "customer",
             SplitKey::Payer => "payer",
             SplitKey::Group => "group",
             SplitKey::Account => "account",
@@ -83,12 +83,12 @@ impl SplitBy {
                 None => problems.error(
                     &place.index(index),
                     format!("unknown pool key '{text}'"),
-                    "use account, group, payer, root, region, service, sku or attribute:<name>",
+                    "use account, group, payer, customer, region, service, sku or attribute:<name>",
                 ),
             }
         }
         let owner =
-            |key: &SplitKey| matches!(key, SplitKey::Root | SplitKey::Payer | SplitKey::Group | SplitKey::Account);
+            |key: &SplitKey| matches!(key, SplitKey::Customer | SplitKey::Payer | SplitKey::Group | SplitKey::Account);
         if !keys.iter().any(owner) {
             keys.push(SplitKey::Payer);
         }
@@ -133,7 +133,7 @@ mod tests {
         }
         check(&[], "payer", 0);
         check(&["region"], "payer region", 0);
-        check(&["region", "root"], "root region", 0);
+        check(&["region", "customer"], "customer region", 0);
         check(&["sku", "account"], "account sku", 0);
         check(&["attribute:class"], "payer attribute:class", 0);
         check(&["attribute:", "colour"], "payer", 2);

@@ -280,7 +280,7 @@ fn by_record(rng: &mut SmallRng, id: &str, behind: Behind) -> Value {
 }
 
 fn split_by(rng: &mut SmallRng, class: bool) -> Vec<&'static str> {
-    let mut keys = vec!["account", "group", "payer", "root", "region", "service", "sku"];
+    let mut keys = vec!["account", "group", "payer", "customer", "region", "service", "sku"];
     if class {
         keys.push("attribute:class");
     }

@@ -33,7 +33,7 @@ pub fn contract(rng: &mut SmallRng, root: &str, effective: Cycle, catalogue: &Va
 
 /// A contract of a hierarchy, of clauses of every mechanism.
 pub fn deal(rng: &mut SmallRng, hierarchy: &Value, effective: Cycle, catalogue: &Value) -> Value {
-    let mut contract = draw(rng, text(&hierarchy["root"], ""), effective, catalogue, Some(hierarchy));
+    let mut contract = draw(rng, text(&hierarchy["customer"], ""), effective, catalogue, Some(hierarchy));
     if chance(rng, 25) {
         let mut order = vec!["priority", "expiry", "services", "age"];
         order.shuffle(rng);
@@ -44,7 +44,7 @@ pub fn deal(rng: &mut SmallRng, hierarchy: &Value, effective: Cycle, catalogue: 
 }
 
 fn draw(rng: &mut SmallRng, root: &str, effective: Cycle, catalogue: &Value, all: Option<&Value>) -> Value {
-    let mut contract = json!({ "kind": "Contract", "root": root, "effective": cycle_name(effective) });
+    let mut contract = json!({ "kind": "Contract", "customer": root, "effective": cycle_name(effective) });
     if chance(rng, 20) {
         contract["stages"] = stages(rng);
     }
@@ -134,7 +134,7 @@ fn clause(rng: &mut SmallRng, root: &str, catalogue: &Value, on: &[&str]) -> Val
         let other = one(rng, list(catalogue, "skus")).clone();
         let counted =
             if chance(rng, 60) { json!({ "sku": other["id"] }) } else { scope::scope(rng, root, catalogue, &other) };
-        let mut trigger = json!({ "scope": counted, "per": *one(rng, &["payer", "root"]) });
+        let mut trigger = json!({ "scope": counted, "per": *one(rng, &["payer", "customer"]) });
         if chance(rng, 70) {
             trigger["bound"] = json!(*one(rng, &["upper", "lower"]));
         }

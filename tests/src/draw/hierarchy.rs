@@ -38,7 +38,7 @@ pub fn hierarchy(rng: &mut SmallRng, root: &str, first: &str) -> Value {
         accounts.push(json!({ "id": one(rng, &payers), "group": *one(rng, GROUPS) }));
     }
     json!({
-        "kind": "Hierarchy", "root": root, "catalogue": "random", "payers": payers, "groups": GROUPS, "accounts": accounts,
+        "kind": "Hierarchy", "customer": root, "catalogue": "random", "payers": payers, "groups": GROUPS, "accounts": accounts,
         "cycles": { "first": first, "close": "manual", "grace": "2d" },
     })
 }
@@ -55,7 +55,7 @@ pub fn amended(rng: &mut SmallRng, hierarchy: &Value, cycle: Cycle, version: u32
     let until = |row: &Value| row["until"].as_str().map(time_of);
 
     if rows.is_empty() || chance(rng, 20) {
-        let mut new = json!({ "id": format!("{}-new{version}", text(&hierarchy["root"], "")) });
+        let mut new = json!({ "id": format!("{}-new{version}", text(&hierarchy["customer"], "")) });
         if chance(rng, 60) {
             new["from"] = json!(instant(at));
         }

@@ -36,7 +36,7 @@ fn rules(rng: &mut SmallRng, hierarchy: &Value, catalogue: &Value) -> Vec<Value>
         json!({ "usage_type": sku["match"]["usage_type"], "operation": *one(rng, &["read", "*"]) }),
         json!({ "usage_type": ["u*"] }),
         json!({ "service": "*" }),
-        json!({ "account": [hierarchy["root"], "root-0", "root-1", "root-2"] }),
+        json!({ "account": [hierarchy["customer"], "root-0", "root-1", "root-2"] }),
         json!({}),
     ];
     scopes.shuffle(rng);
@@ -66,7 +66,7 @@ fn lines(rng: &mut SmallRng, hierarchy: &Value, catalogue: &Value, effective: Cy
             line["itemised"] = json!(chance(rng, 40));
             if chance(rng, 50) {
                 let sku = one(rng, list(catalogue, "skus")).clone();
-                line["scope"] = scope(rng, text(&hierarchy["root"], ""), catalogue, &sku);
+                line["scope"] = scope(rng, text(&hierarchy["customer"], ""), catalogue, &sku);
             }
         }
         if line["itemised"] != true && chance(rng, 30) {

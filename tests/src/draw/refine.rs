@@ -59,7 +59,7 @@ pub fn years(
         let bounds = [list(clause, "tiers"), list(clause, "bands")].concat();
         let committed = ["amount", "quantity"].iter().filter_map(|field| clause[field].as_str());
         let bounds: Vec<&str> = bounds.iter().filter_map(|step| step["up_to"].as_str()).chain(committed).collect();
-        let is_shared = clause["mechanism"] == "usage_commitment" || text(&clause["per"], "payer") == "root";
+        let is_shared = clause["mechanism"] == "usage_commitment" || text(&clause["per"], "payer") == "customer";
         let whose = if is_shared { vec![json!("")] } else { list(hierarchy, "payers").to_vec() };
         for payer in whose {
             for begins in [begins, begins - 12] {
@@ -194,7 +194,7 @@ pub fn pool_years(rng: &mut SmallRng, catalogue: &mut Value, percent: u32) {
         }
 
         // The price loses the options that an annual pool does not support.
-        let split_by = *one(rng, &[&["payer"][..], &["payer"], &["root"], &["payer", "root"], &[]]);
+        let split_by = *one(rng, &[&["payer"][..], &["payer"], &["customer"], &["payer", "customer"], &[]]);
         price["pool"] = json!({ "split_by": split_by, "period": "contract_year" });
         for field in ["flat_when_zero", "round_units"] {
             price.as_object_mut().expect("an object").remove(field);
@@ -262,7 +262,7 @@ pub fn climbed(
     // An annual pool has balances for each payer, or one set for the whole customer.
     for price in list(catalogue, "prices").iter().filter(|price| price["pool"]["period"] == "contract_year") {
         let keys = names(&price["pool"]["split_by"]);
-        let alone = keys.contains(&"root") && !keys.contains(&"payer");
+        let alone = keys.contains(&"customer") && !keys.contains(&"payer");
         let whose = if alone { vec![json!("")] } else { list(hierarchy, "payers").to_vec() };
         for payer in whose {
             // Of a year that began with this cycle nothing is there but by mistake; of the one before it no longer

@@ -82,11 +82,11 @@ pub fn clause(
     (hierarchy, effective): (&Value, Cycle),
     catalogue: &Value,
 ) -> Option<Value> {
-    let root = text(&hierarchy["root"], "");
+    let root = text(&hierarchy["customer"], "");
     let mut clause = json!({ "mechanism": mechanism });
 
     // Several mechanisms share these choices.
-    let whose = *one(rng, &["payer", "root"]);
+    let whose = *one(rng, &["payer", "customer"]);
     let model = *one(rng, &["volume", "graduated"]);
     let bound = *one(rng, &["lower", "upper"]);
     let account = one(rng, &accounts(hierarchy)).clone();
@@ -270,7 +270,7 @@ pub fn exclusive(rng: &mut SmallRng, hierarchy: &Value, catalogue: &Value, on: &
         json!({ "usage_type": usage_type, "operation": "*" }),
         json!({ "usage_type": ["u*"] }),
         json!({ "service": "*" }),
-        json!({ "account": [hierarchy["root"], "root-0", "root-1"] }),
+        json!({ "account": [hierarchy["customer"], "root-0", "root-1"] }),
     ];
     let mut clauses = Vec::new();
     for scope in scopes {

@@ -13,7 +13,7 @@ use crate::model::series::{Counter, Series, is_summed, list, text};
 
 /// Every account that a hierarchy's usage can name.
 pub fn accounts(hierarchy: &Value) -> Vec<String> {
-    let mut accounts = vec![text(&hierarchy["root"], "").to_owned()];
+    let mut accounts = vec![text(&hierarchy["customer"], "").to_owned()];
     accounts.extend(list(hierarchy, "accounts").iter().map(|row| text(&row["id"], "").to_owned()));
     accounts.extend(list(hierarchy, "payers").iter().map(|payer| text(payer, "").to_owned()));
     accounts

@@ -322,7 +322,7 @@ impl Case {
         let counters = self.counted();
         let (cycle, usage) = (cycle_name(self.cycle), (&*counters, &*self.records));
         let (root, member) = (self.root(), self.member());
-        let (root, payers) = (text(&root.hierarchy["root"], ""), root.payers());
+        let (root, payers) = (text(&root.hierarchy["customer"], ""), root.payers());
         let whose = Whose {
             first: self.cycle,
             root,

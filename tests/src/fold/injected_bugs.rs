@@ -87,7 +87,7 @@ pub const FAULTS: &[Fault] = &[
         let before = keys.clone();
         keys.retain(|key| key != "payer");
         if !keys.iter().any(|key| ["account", "group"].contains(&key.as_str())) {
-            keys.push("root".to_owned());
+            keys.push("customer".to_owned());
         }
         price["pool"] = json!({ "split_by": keys });
         keys != before
@@ -161,7 +161,7 @@ pub const FAULTS: &[Fault] = &[
     })),
     mutated!("a trigger over the other payers too", |case| clauses(case, |clauses| {
         for trigger in clauses.iter_mut().filter_map(|clause| clause.get_mut("trigger")) {
-            trigger["per"] = json!("root");
+            trigger["per"] = json!("customer");
         }
     })),
     mutated!("exclusions ignored", |case| clauses(case, |clauses| {
@@ -241,12 +241,12 @@ pub const FAULTS: &[Fault] = &[
         true
     })),
     mutated!("volume discounts of all payers together", |case| mechanism(case, "volume", |clause| {
-        let own = clause["per"] != "root";
-        clause["per"] = json!("root");
+        let own = clause["per"] != "customer";
+        clause["per"] = json!("customer");
         own
     })),
     mutated!("a minimum of everyone due from each payer", |case| mechanism(case, "minimum", |clause| {
-        let root = clause["per"] == "root";
+        let root = clause["per"] == "customer";
         clause["per"] = json!("payer");
         root
     })),
@@ -267,8 +267,8 @@ pub const FAULTS: &[Fault] = &[
     })),
     mutated!("an hour's waiver used in any hour", |case| mechanism(case, "waiver", |clause| remove(clause, "period"))),
     mutated!("waivers over all payers", |case| mechanism(case, "waiver", |clause| {
-        let own = clause["per"] != "root";
-        clause["per"] = json!("root");
+        let own = clause["per"] != "customer";
+        clause["per"] = json!("customer");
         own
     })),
     mutated!("credits by age, whatever the order says", |case| {
@@ -283,7 +283,7 @@ pub const FAULTS: &[Fault] = &[
     })),
     mutated!("a fee's minimum forgotten", |case| mechanism(case, "percent_fee", |clause| remove(clause, "minimum"))),
     mutated!("a fixed discount of all due to each payer", |case| mechanism(case, "fixed_discount", |clause| {
-        let root = clause["per"] == "root";
+        let root = clause["per"] == "customer";
         clause["per"] = json!("payer");
         root
     })),

@@ -117,7 +117,7 @@ impl Draft<'_> {
     /// Whose lines a clause takes together: each payer's own, or (`None`) everyone's.
     pub fn together(&self, clause: &Value, default: &str) -> Vec<Option<String>> {
         match text(&clause["per"], default) {
-            "root" => vec![None],
+            "customer" => vec![None],
             _ => self.payers().into_iter().map(Some).collect(),
         }
     }
@@ -303,7 +303,7 @@ impl Draft<'_> {
 
     /// The account that bears what no usage makes: the clause's, else the payer of the root account.
     pub fn bearer(&self, clause: &Value) -> String {
-        let root = || (self.member)(text(&self.contract["root"], "")).payer;
+        let root = || (self.member)(text(&self.contract["customer"], "")).payer;
         clause["account"].as_str().or(clause["payer"].as_str()).map_or_else(root, str::to_owned)
     }
 

@@ -147,7 +147,8 @@ impl Root {
     pub fn amend(&mut self, hierarchy: Value, running: Cycle) {
         self.hierarchy = hierarchy;
         let rows = list(&self.hierarchy, "accounts").iter();
-        let ids = rows.map(|row| &row["id"]).chain(list(&self.hierarchy, "payers")).chain([&self.hierarchy["root"]]);
+        let ids =
+            rows.map(|row| &row["id"]).chain(list(&self.hierarchy, "payers")).chain([&self.hierarchy["customer"]]);
         let ids: BTreeSet<String> = ids.map(|id| text(id, "").to_owned()).collect();
         for account in ids {
             let rows = list(&self.hierarchy, "accounts").iter().filter(|row| row["id"].as_str() == Some(&account));
@@ -174,7 +175,7 @@ impl Root {
         };
         let rows: Vec<&Value> = list(&self.hierarchy, "accounts").iter().filter(|row| named(&row["id"])).collect();
         if rows.is_empty() {
-            return named(&self.hierarchy["root"]) || list(&self.hierarchy, "payers").iter().any(named);
+            return named(&self.hierarchy["customer"]) || list(&self.hierarchy, "payers").iter().any(named);
         }
         rows.into_iter().any(inside)
     }
@@ -182,13 +183,13 @@ impl Root {
     /// All payers; without any the root account.
     pub fn payers(&self) -> Vec<String> {
         let payers: Vec<&Value> = list(&self.hierarchy, "payers").iter().collect();
-        let payers = if payers.is_empty() { vec![&self.hierarchy["root"]] } else { payers };
+        let payers = if payers.is_empty() { vec![&self.hierarchy["customer"]] } else { payers };
         payers.into_iter().map(|payer| text(payer, "").to_owned()).collect()
     }
 
     /// Payer and group of an account as the newest document has them.
     fn stated(&self, account: &str) -> (String, String) {
-        let (root, payers) = (text(&self.hierarchy["root"], "").to_owned(), self.payers());
+        let (root, payers) = (text(&self.hierarchy["customer"], "").to_owned(), self.payers());
         let default = if payers.contains(&root) { root } else { payers[0].clone() };
         let row = list(&self.hierarchy, "accounts").iter().find(|row| row["id"].as_str() == Some(account));
         let stated = |field: &str| row.and_then(|row| row[field].as_str()).map(str::to_owned);
@@ -216,7 +217,7 @@ impl Root {
     /// Whether the account has or had anything to do with the hierarchy.
     fn names(&self, account: &str) -> bool {
         let named = |value: &Value| value.as_str() == Some(account);
-        named(&self.hierarchy["root"])
+        named(&self.hierarchy["customer"])
             || list(&self.hierarchy, "payers").iter().any(named)
             || list(&self.hierarchy, "accounts").iter().any(|row| named(&row["id"]))
     }
@@ -355,7 +356,7 @@ impl Root {
         let name = cycle_name(cycle);
         let contract = Root::governing(&self.contracts, cycle);
         let (counters, records) = (self.counters(cycle, false), self.records(cycle, false));
-        let (root, payers) = (text(&self.hierarchy["root"], ""), self.payers());
+        let (root, payers) = (text(&self.hierarchy["customer"], ""), self.payers());
         let (first, later, drawn) = (self.first, &self.used_later(cycle), &self.used(cycle..=cycle));
         let member = |account: &str| self.member(account, cycle);
         let exchanged = &self.exchanged.get(&cycle).cloned().unwrap_or_default();
@@ -572,7 +573,7 @@ fn count_spread(
         let owner = roots.values().find(|root| root.slot == slot && root.has_member(account, at));
         let owner = owner.ok_or("UNKNOWN_ACCOUNT")?;
         owner.late(at)?;
-        places.push((text(&owner.hierarchy["root"], "").to_owned(), at, part));
+        places.push((text(&owner.hierarchy["customer"], "").to_owned(), at, part));
     }
     if places.iter().any(|(root, at, part)| roots[root].takes_too_much(meter, &Row { start: *at, ..row.clone() }, part))
     {

@@ -63,13 +63,13 @@ pub type Pool<'a> = Vec<&'a mut PricedUse>;
 /// The key of the pool that a series belongs to (decision 4): per payer where no owner is named; a group is one
 /// payer's.
 pub fn pool_key(used: &PricedUse, split_by: &[&str]) -> Vec<String> {
-    let owned = split_by.iter().any(|key| ["account", "group", "payer", "root"].contains(key));
+    let owned = split_by.iter().any(|key| ["account", "group", "payer", "customer"].contains(key));
     let implied = if owned { &[][..] } else { &["payer"][..] };
     let value = |key: &&str| match *key {
         "account" => used.series.account.clone(),
         "group" => format!("{} {}", used.member.payer, used.member.group),
         "payer" => used.member.payer.clone(),
-        "root" => String::new(),
+        "customer" => String::new(),
         "region" => used.series.region.clone(),
         "service" => used.series.service.clone(),
         "sku" => text(&used.sku["id"], "").to_owned(),

@@ -113,7 +113,7 @@ impl<'a> Year<'a> {
 
 fn is_of_payer(price: &Value) -> bool {
     let keys = names(&price["pool"]["split_by"]);
-    !keys.contains(&"root") || keys.contains(&"payer")
+    !keys.contains(&"customer") || keys.contains(&"payer")
 }
 
 /// Who stands for a pool that used nothing in a cycle: the payer's own account (of all payers together the root

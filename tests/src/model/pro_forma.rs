@@ -70,7 +70,7 @@ fn terms(cycle: &str, own: &Value) -> Value {
     };
     let clauses: Vec<Value> = list(own, "rules").iter().map(rule).chain(list(own, "lines").iter().map(line)).collect();
     json!({
-        "root": own["account"], "effective": cycle,
+        "customer": own["account"], "effective": cycle,
         "stages": ["usage", "attribute_percent", "fees", "rounding"], "clauses": clauses,
     })
 }

@@ -31,7 +31,7 @@ pub fn purchases(
         let (_, missing) = left_to_buy(clause, balances);
         let missing = if is_by_line(catalogue) { payable_of(catalogue, &missing) } else { missing };
         if missing > whole(0) {
-            let root = || member(text(&contract["root"], "")).payer;
+            let root = || member(text(&contract["customer"], "")).payer;
             amounts.push((clause["payer"].as_str().map_or_else(root, str::to_owned), missing));
         }
     }

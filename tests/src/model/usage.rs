@@ -88,7 +88,7 @@ fn reached_by(
     (catalogue, measured): (&Value, &[PricedUse]),
     span: Span,
 ) -> Option<usize> {
-    let owners = ["account", "group", "payer", "root"];
+    let owners = ["account", "group", "payer", "customer"];
     let mut keys: Vec<&str> = split_by(price).into_iter().filter(|key| owners.contains(key)).collect();
     if keys.is_empty() {
         keys.push("payer");

@@ -8,7 +8,7 @@ use crate::model::exact::whole;
 use crate::model::series::{number, text};
 
 pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
-    for payer in draft.together(clause, "root") {
+    for payer in draft.together(clause, "customer") {
         let balance = of_payer(&name("discount", text(&clause["id"], "")), payer.as_deref());
         let lasting = clause["lasting"] == true;
         let amount = number(&clause["amount"], "0");

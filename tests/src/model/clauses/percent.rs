@@ -53,7 +53,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
 }
 
 fn is_triggered(draft: &Draft<'_>, trigger: &Value, payer: &str) -> bool {
-    let everyone = text(&trigger["per"], "payer") == "root";
+    let everyone = text(&trigger["per"], "payer") == "customer";
     let counts = |item: &usize| {
         let item = &draft.items[*item];
         (everyone || item.member.payer == payer) && in_scope(&trigger["scope"], item)

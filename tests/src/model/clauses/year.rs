@@ -17,7 +17,7 @@ pub fn starts(draft: &Draft<'_>, clause: &Value) -> Cycle {
 
 /// Charges what other bills of the year cost more or less by now: the payer's own, or the root's.
 pub fn to_date(draft: &mut Draft<'_>, clause: &Value, payer: Option<&str>, amount: Exact) {
-    let payer = payer.map_or_else(|| (draft.member)(text(&draft.contract["root"], "")).payer, str::to_owned);
+    let payer = payer.map_or_else(|| (draft.member)(text(&draft.contract["customer"], "")).payer, str::to_owned);
     let id = text(&clause["id"], "");
     let amount = draft.charge_as(clause, &payer, id, amount);
     let is_own = |item: &Item| !item.is_usage && item.sku == id && item.series.account == payer;

@@ -28,8 +28,8 @@ use crate::base::time::CycleId;
 use crate::base::wide::power_of_ten;
 use crate::base::work::{CHECK_STEPS_MAX, Work};
 use crate::pricing::catalogue::{Catalogue, Meter, Sku};
+use crate::pricing::compile_ladder::{number, rate, units};
 use crate::pricing::document::Bucket;
-use crate::pricing::ladders::{number, rate, units};
 use crate::pricing::limits::{BOUND_MAX, CLAUSES_MAX, TIERS_MAX};
 use crate::pricing::order::check_order;
 

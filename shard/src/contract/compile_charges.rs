@@ -23,9 +23,9 @@ use crate::base::money::{Money, Quantity, Rate};
 use crate::base::problem::DocumentPath;
 use crate::base::time::{CycleId, Timestamp};
 use crate::pricing::active::{Prorating, Span};
+use crate::pricing::compile_ladder::{number, rate, units};
 use crate::pricing::document::TierBound;
 use crate::pricing::document_fee::Prorate;
-use crate::pricing::ladders::{number, rate, units};
 use crate::pricing::order::Stage;
 
 /// Years of a commitment: the longest known have five.

@@ -8,7 +8,7 @@ use crate::base::money::{RATE_SCALE, Rate};
 use crate::base::problem::DocumentPath;
 use crate::base::time::{CycleId, Timestamp};
 use crate::base::wide::power_of_ten;
-use crate::pricing::ladders::rate;
+use crate::pricing::compile_ladder::rate;
 
 /// Dated rates of one clause: a rate a day for over two years.
 const RATES_MAX: usize = 1_000;

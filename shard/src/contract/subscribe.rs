@@ -10,9 +10,9 @@ use crate::base::money::Quantity;
 use crate::base::problem::DocumentPath;
 use crate::pricing::active::Span;
 use crate::pricing::catalogue::Catalogue;
+use crate::pricing::compile_ladder::number;
 use crate::pricing::document::PoolPeriod;
 use crate::pricing::document_fee::{FeeDue, FeePeriod, Prorate};
-use crate::pricing::ladders::number;
 use crate::pricing::limits::{FEE_QUANTITY_MAX, SUBSCRIPTIONS_MAX};
 use crate::pricing::pool::SplitKey;
 

@@ -8,13 +8,13 @@ use ethnum::I256;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
+use super::compile_ladder;
 use super::document::{
     Aggregation, Attribution, Bucket, CatalogueDocument, CountedOf, LevelDocument, MeterDocument, PoolPeriod,
     RoundingAt, Spread,
 };
 use super::document_fee::{FeeDue, FeePeriod, Prorate};
 use super::hours::WeekHours;
-use super::ladders;
 use super::limits::{COUNTER_MAX, CYCLE_HOURS_MIN, LOT_COST_MAX, LOT_UNITS_MAX};
 use super::order::Stage;
 use super::pool::{FreePool, SplitBy};
@@ -86,8 +86,9 @@ impl Meter {
     /// The largest counter that neither costs nor measures more than a lot may, at `rate` a unit after `convert`.
     pub fn ceiling_at(&self, convert: &Convert, rate: Rate) -> i128 {
         let hours = if convert.by_hours_of_cycle { CYCLE_HOURS_MIN } else { 1 };
-        let by_units = ladders::ceiling(self.scale, convert.divide, hours, Rate::ONE, LOT_UNITS_MAX, COUNTER_MAX);
-        ladders::ceiling(self.scale, convert.divide, hours, rate, LOT_COST_MAX, by_units)
+        let by_units =
+            compile_ladder::ceiling(self.scale, convert.divide, hours, Rate::ONE, LOT_UNITS_MAX, COUNTER_MAX);
+        compile_ladder::ceiling(self.scale, convert.divide, hours, rate, LOT_COST_MAX, by_units)
     }
 }
 

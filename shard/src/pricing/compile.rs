@@ -1,5 +1,5 @@
 //! From a catalogue document to a catalogue: every reference resolved. Collects all problems before it gives up.
-//! Ladders are read in `ladders.rs`, prices in `compile_price.rs`; overlaps are found in `overlap.rs`, contradictions
+//! Ladders are read in `compile_ladder.rs`, prices in `compile_price.rs`; overlaps are found in `overlap.rs`, contradictions
 //! and ceilings in `cross.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,13 +10,13 @@ use super::catalogue::{
     Catalogue, Convert, Lookup, Meter, MeterIndex, PoolIndex, Price, PriceIndex, RoundingRule, SeriesPattern, Sku,
     SkuIndex, meter_scale,
 };
+use super::compile_ladder::{self, units};
 use super::document::{
     Aggregation, Bucket, CatalogueDocument, ConvertDocument, CountedOf, LevelDocument, MatchDocument, MeterDocument,
     PoolPeriod, PriceDocument, Spread,
 };
 use super::document_hours::HoursDocument;
 use super::hours::WeekHours;
-use super::ladders::{self, units};
 use super::limits::{
     ATTRIBUTES_MAX, COUNTER_MAX, DIVISOR_MAX, DIVISOR_MIN, ITEMS_MAX, LEVEL_MAX, NOT_FOR_MAX, SOURCES_MAX,
     YEARLY_PRICES_MAX,
@@ -444,7 +444,7 @@ impl Compiler<'_> {
                     }
                 },
                 (None, Some(rate)) => {
-                    let rate = ladders::rate(rate, &place.key("rate"), &mut self.problems);
+                    let rate = compile_ladder::rate(rate, &place.key("rate"), &mut self.problems);
                     prices.push(Price::per_unit(PriceId::new(&sku.id).unwrap_or_else(|_| unnamed()), rate));
                     Some(PriceIndex(prices.len() as u32 - 1))
                 }
@@ -506,7 +506,7 @@ impl Compiler<'_> {
         let mut divide = Quantity::ONE;
         if let Some(text) = convert.and_then(|convert| convert.divide.as_ref()) {
             let place = place.key("divide");
-            divide = ladders::number(text, "divide", DIVISOR_MAX, &place, &mut self.problems);
+            divide = compile_ladder::number(text, "divide", DIVISOR_MAX, &place, &mut self.problems);
             if divide < DIVISOR_MIN {
                 let help =
                     format!("give a divisor of at least {DIVISOR_MIN}, in the meter's units for one priced unit");

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use super::catalogue::{Price, RecordRule};
 use super::compile::{Compiler, unnamed};
+use super::compile_ladder::{self, units};
 use super::document::{Model, PoolPeriod, PriceDocument, PriceProrate, RecordsDocument, TierDocument};
 use super::document_fee::Prorate;
-use super::ladders::{self, units};
 use super::limits::{CAP_MAX, CHANGES_MAX, MINIMUM_MAX, PER_RECORD_MAX};
 use super::pool::{SplitBy, SplitKey};
 use super::rate::Ladder;
@@ -21,7 +21,7 @@ impl Compiler<'_> {
     /// One price without the SKUs that name it.
     pub(super) fn price(&mut self, price: &PriceDocument, place: &DocumentPath) -> Price {
         let id = self.read(PriceId::new(&price.id), &place.key("id"));
-        let ladder = ladders::compile(price, place, &mut self.problems);
+        let ladder = compile_ladder::compile(price, place, &mut self.problems);
 
         // Free units, rounding and the pool decide what quantity reaches the tiers.
         let free_units = price
@@ -48,7 +48,7 @@ impl Compiler<'_> {
         // A price may add charges and limits beside its tiers.
         let problems = &mut self.problems;
         let mut money = |text: &Option<String>, field: &str, max: Money| {
-            text.as_ref().map(|text| ladders::number(text, field, max, &place.key(field), problems))
+            text.as_ref().map(|text| compile_ladder::number(text, field, max, &place.key(field), problems))
         };
         let per_record = money(&price.per_record, "per_record", PER_RECORD_MAX).unwrap_or_default();
         let minimum = money(&price.minimum, "minimum", MINIMUM_MAX).unwrap_or_default();
@@ -151,7 +151,7 @@ impl Compiler<'_> {
                 self.problems.error(&place.key("from"), message, "sort the changes, oldest first");
             }
             let own = PriceDocument { rate: change.rate.clone(), tiers: change.tiers.clone(), ..common.clone() };
-            changes.push((from, ladders::compile(&own, &place, &mut self.problems)));
+            changes.push((from, compile_ladder::compile(&own, &place, &mut self.problems)));
         }
         changes
     }
@@ -238,7 +238,7 @@ impl Compiler<'_> {
         let free_amount = records.free_amount.as_ref();
         let free_amount = free_amount.map(|text| units(text, "free_amount", &place.key("free_amount"), problems));
         let mut money = |text: &Option<String>, field: &str, max: Money| {
-            text.as_ref().map(|text| ladders::number(text, field, max, &place.key(field), problems))
+            text.as_ref().map(|text| compile_ladder::number(text, field, max, &place.key(field), problems))
         };
         let minimum = money(&records.minimum, "minimum", PER_RECORD_MAX).unwrap_or_default();
         let maximum = money(&records.maximum, "maximum", CAP_MAX);

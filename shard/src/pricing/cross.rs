@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::catalogue::{Catalogue, Convert, Lookup, Meter, MeterIndex, Price, PriceIndex, ReachedBy, Sku};
 use super::compile::Compiler;
+use super::compile_ladder::{highest_rate, units};
 use super::document::{Aggregation, Attribution, Bucket, Model, PoolPeriod};
-use super::ladders::{highest_rate, units};
 use super::limits::{CEILING_UNITS_MIN, REACHED_BY_MAX};
 use super::pool::SplitKey;
 use crate::base::money::{Quantity, Rate, print_scaled};

@@ -1,5 +1,5 @@
 //! A catalogue as people write it: YAML or JSON, decimals as strings. Only shapes live here; checking and compiling
-//! live in `catalogue.rs`. The canonical form, for hashes and storage, is the compact JSON of these types.
+//! live in `compile*.rs`. The canonical form, for hashes and storage, is the compact JSON of these types.
 
 use std::collections::BTreeMap;
 
@@ -303,7 +303,7 @@ pub struct PriceDocument {
     /// Of `per_unit`: each unit; of `package`: each package.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<String>,
-    /// Of `graduated`, `volume` and `stairstep`, lowest first; the last has no `up_to`.
+    /// Of `graduated`, `graduated_percentage`, `volume` and `stairstep`, lowest first; the last has no `up_to`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tiers: Vec<TierDocument>,
     /// Of `percentage`: the share of the quantity, 0 to 10,000 percent.

@@ -113,7 +113,7 @@ pub async fn in_place(client: &Client, nodes: usize) -> Result<()> {
     loop {
         let status = client.status().await?;
         let is_there = status.shards.iter().all(|shard| {
-            !shard.moving && shard.leader_node != 0 && shard.replicas.len() == nodes && !shard.wanted.is_empty()
+            !shard.moving && shard.leader_node != 0 && shard.replicas.len() == nodes && !shard.desired.is_empty()
         });
         if status.nodes.len() == nodes && status.nodes.iter().all(|node| node.reachable) && is_there {
             return Ok(());

@@ -183,7 +183,7 @@ async fn settled(client: &Client, nodes: &[u64]) -> anyhow::Result<()> {
     loop {
         let status = client.status().await?;
         let there = |shard: &reckoner_client::proto::ShardStatus| {
-            let mut wanted = shard.wanted.clone();
+            let mut wanted = shard.desired.clone();
             wanted.sort_unstable();
             !shard.moving && wanted == nodes && shard.replicas.len() == nodes.len()
         };

@@ -62,7 +62,7 @@ pub async fn work(world: World, changes: Vec<Change>) -> turmoil::Result {
                 return Ok(());
             }
             let replicas = world.shared.lock().replicas;
-            let is_founded = status.shards.iter().all(|shard| !shard.moving && shard.wanted.len() as u64 == replicas);
+            let is_founded = status.shards.iter().all(|shard| !shard.moving && shard.desired.len() as u64 == replicas);
             let rests = status.slots_to_move + status.slots_moving == 0;
             let is_there = rests && is_founded && status.shards.iter().all(|shard| shard.slots > 0);
             // Whoever answered may not have heard of the last request.

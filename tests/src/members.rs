@@ -192,9 +192,9 @@ impl Operator {
                 let ids: Vec<u64> = status.nodes.iter().filter(is_active).map(|node| node.id).collect();
                 let there = |shard: &proto::ShardStatus| {
                     !shard.moving
-                        && shard.wanted.len() as u64 == replicas
+                        && shard.desired.len() as u64 == replicas
                         && shard.replicas.len() as u64 == replicas
-                        && shard.wanted.iter().all(|node| ids.contains(node))
+                        && shard.desired.iter().all(|node| ids.contains(node))
                 };
                 let shards = self.world.settings.shards as usize;
                 let is_all = status.shards.len() == shards || self.world.shared.lock().layouts;

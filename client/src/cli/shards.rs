@@ -265,7 +265,7 @@ pub struct ShardRow {
     customers: u64,
     counters: u64,
     records: u64,
-    wanted: Vec<u64>,
+    desired: Vec<u64>,
     moving: bool,
     /// The last comparison of its replicas.
     check: Option<CheckRow>,
@@ -292,7 +292,7 @@ pub fn shard_row(shard: proto::ShardStatus) -> ShardRow {
         customers: shard.customers,
         counters: shard.counters,
         records: shard.records,
-        wanted: shard.wanted,
+        desired: shard.desired,
         moving: shard.moving,
         check: shard.check.map(check_row),
     }
@@ -307,7 +307,7 @@ pub fn shard_table(shards: Vec<ShardRow>, out: &Out) {
             shard.id.to_string(),
             leader,
             match shard.moving {
-                true => format!("{} -> {}", replicas.join(" "), plain(&shard.wanted)),
+                true => format!("{} -> {}", replicas.join(" "), plain(&shard.desired)),
                 false => replicas.join(" "),
             },
             shard.committed.to_string(),

@@ -69,7 +69,7 @@ fn shard_in_map(context: &Context, row: &ReplicasRow) -> ShardStatus {
     ShardStatus {
         id: row.shard,
         slots: ranges.iter().map(|range| range.count() as u32).sum(),
-        wanted: row.nodes.clone(),
+        desired: row.nodes.clone(),
         moving: !row.held.is_empty() && !row.is_settled(),
         ..ShardStatus::default()
     }

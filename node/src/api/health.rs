@@ -333,7 +333,7 @@ fn listed(shards: &BTreeSet<u32>) -> String {
 
 /// Members that must become full replicas before the group has as many as it should: voters that are none, and nodes
 /// that should hold a replica while there are too few.
-pub fn lacking(own: u64, wanted: &[u64], status: &Status, answering: &BTreeSet<NodeId>) -> Vec<(u64, Lack)> {
+pub fn lacking(own: u64, desired: &[u64], status: &Status, answering: &BTreeSet<NodeId>) -> Vec<(u64, Lack)> {
     let full_from = status.committed.unwrap_or(0).saturating_sub(ENTRIES_BEHIND_MAX);
     let lack = |node: u64| {
         let matched = status.matched.get(&NodeId(node)).copied().flatten();
@@ -344,8 +344,8 @@ pub fn lacking(own: u64, wanted: &[u64], status: &Status, answering: &BTreeSet<N
         }
     };
     let voters: BTreeSet<u64> = status.voters.iter().map(|node| node.0).collect();
-    let is_short = voters.iter().filter(|node| lack(**node).is_none()).count() < wanted.len();
-    let needed = wanted.iter().copied().filter(|_| is_short);
+    let is_short = voters.iter().filter(|node| lack(**node).is_none()).count() < desired.len();
+    let needed = desired.iter().copied().filter(|_| is_short);
     let all: BTreeSet<u64> = voters.iter().copied().chain(needed).collect();
     all.into_iter().filter_map(|node| Some((node, lack(node)?))).collect()
 }
@@ -533,11 +533,11 @@ impl Context {
         }
     }
 
-    fn lacking_in(&self, group: &Group, wanted: &[u64]) -> Vec<(u64, Lack)> {
+    fn lacking_in(&self, group: &Group, desired: &[u64]) -> Vec<(u64, Lack)> {
         let status = group.watch();
         let status = status.borrow();
         match status.role {
-            Role::Leader => lacking(self.node, wanted, &status, &group.answering()),
+            Role::Leader => lacking(self.node, desired, &status, &group.answering()),
             _ => Vec::new(),
         }
     }

@@ -71,7 +71,7 @@ fn a_node_tells_what_is_wrong_with_it() {
 
 #[test]
 fn a_lost_voter_counts_until_it_is_none_and_has_a_successor() {
-    let check = |wanted: &[u64], voters: &[u64], answering: &[u64], expected: &[(u64, Lack)]| {
+    let check = |desired: &[u64], voters: &[u64], answering: &[u64], expected: &[(u64, Lack)]| {
         let matched = [(1, Some(5_000)), (2, Some(4_900)), (3, Some(5_000)), (4, Some(100)), (5, None)];
         let status = Status {
             committed: Some(5_000),
@@ -80,7 +80,7 @@ fn a_lost_voter_counts_until_it_is_none_and_has_a_successor() {
             ..Status::default()
         };
         let answering = answering.iter().copied().map(NodeId).collect();
-        assert_eq!(lacking(1, wanted, &status, &answering), expected, "{wanted:?} {voters:?} {answering:?}");
+        assert_eq!(lacking(1, desired, &status, &answering), expected, "{desired:?} {voters:?} {answering:?}");
     };
     check(&[1], &[1], &[], &[]);
     check(&[1, 2, 3], &[1, 2, 3], &[1, 2, 3], &[]);

@@ -67,7 +67,7 @@ async fn plan_layout(context: &Arc<Context>, request: &SetLayoutRequest) -> Resu
     let change = if state.has_heard(&request.id) { None } else { Some(change) };
     let planned = match change {
         Some(change) => layout::layout(&state, change).map_err(|refusal| unplanned(refusal.into()))?,
-        None => SetLayout { ranges: state.wanted().to_vec(), ..SetLayout::default() },
+        None => SetLayout { ranges: state.desired().to_vec(), ..SetLayout::default() },
     };
     let command = Command::SetLayout(SetLayout { change: request.id.clone(), ..planned });
 
@@ -88,7 +88,7 @@ async fn plan_layout(context: &Arc<Context>, request: &SetLayoutRequest) -> Resu
         bytes: known(slots.from).map(|bytes| share(&state, slots.from, slots.last - slots.first + 1, bytes)),
     });
     let moves: Vec<PlannedSlots> = moves.collect();
-    let has = |shard: &u32| after.wanted().iter().any(|range| range.shard == *shard);
+    let has = |shard: &u32| after.desired().iter().any(|range| range.shard == *shard);
     let shards = |state: &MetaState| state.replicas().iter().map(|row| row.shard).collect::<BTreeSet<u32>>();
     let retired: Vec<u32> = shards(&after).into_iter().filter(|shard| !has(shard)).collect();
     let reply = LayoutReply {
@@ -129,8 +129,8 @@ pub async fn check(context: &Arc<Context>, shards: &[u32]) -> Result<CheckShards
         let detail = format!("there is no shard {unknown}; see cluster shards list");
         return Err(Refusal::new(Reason::NotFound, detail).into());
     }
-    let wanted = if shards.is_empty() { known } else { shards.to_vec() };
-    let begun = join_all(wanted.into_iter().map(|shard| async move {
+    let desired = if shards.is_empty() { known } else { shards.to_vec() };
+    let begun = join_all(desired.into_iter().map(|shard| async move {
         match shard_client::execute(context, ShardId(shard), &[shard_command::Command::Digest]).await {
             Ok((_, position)) => ShardChecking { shard, index: position.index, error: String::new() },
             Err(error) => ShardChecking { shard, index: 0, error: error.status().message().to_owned() },

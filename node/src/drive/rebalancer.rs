@@ -125,8 +125,8 @@ impl Rebalancer {
             self.leads_for_others.lock().remove(&row.shard);
             return;
         }
-        let wanted: BTreeSet<NodeId> = row.nodes.iter().copied().map(NodeId).collect();
-        match self.drive(state, shard.group(), &status, &wanted, &wanted).await {
+        let desired: BTreeSet<NodeId> = row.nodes.iter().copied().map(NodeId).collect();
+        match self.drive(state, shard.group(), &status, &desired, &desired).await {
             // Only a leader that has its vote confirmed by others may say who the members are.
             Ok(true) if !row.is_settled() && shard.group().read_barrier(CHANGE_TIMEOUT).await.is_ok() => {
                 let held =

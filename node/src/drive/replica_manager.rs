@@ -196,7 +196,7 @@ impl OpenReplicas {
         self.give_up_failed(&state);
 
         // Founders bring a new group into being, and whoever comes later is added by its leader.
-        let wanted: BTreeMap<ShardId, Option<BTreeMap<NodeId, String>>> = state
+        let desired: BTreeMap<ShardId, Option<BTreeMap<NodeId, String>>> = state
             .replicas()
             .iter()
             .filter(|row| row.is_on(self.context.node))
@@ -208,7 +208,7 @@ impl OpenReplicas {
             .collect();
 
         // Replicas that the map no longer gives this node are closed and marked for removal.
-        let surplus: Vec<ShardId> = self.open.keys().filter(|shard| !wanted.contains_key(shard)).copied().collect();
+        let surplus: Vec<ShardId> = self.open.keys().filter(|shard| !desired.contains_key(shard)).copied().collect();
         for shard in surplus {
             tracing::info!(%shard, "the shard's replicas are elsewhere, this one is dropped");
             self.close(shard).await;
@@ -216,14 +216,14 @@ impl OpenReplicas {
         }
         self.rebuild().await;
         let rebuild_queue = &self.context.rebuild_queue;
-        let is_left = |shard: &ShardId| !wanted.contains_key(shard) && !rebuild_queue.is_running(*shard);
+        let is_left = |shard: &ShardId| !desired.contains_key(shard) && !rebuild_queue.is_running(*shard);
         self.leaving.extend(self.rebuilt.extract_if(.., is_left));
-        self.leaving.retain(|shard| !wanted.contains_key(shard));
+        self.leaving.retain(|shard| !desired.contains_key(shard));
 
         // Missing replicas are opened, unless they are already opening or being rebuilt.
         let is_missing =
             |id: &ShardId| !self.open.contains_key(id) && !self.opening.contains(id) && !rebuild_queue.is_running(*id);
-        let missing: Vec<_> = wanted.into_iter().filter(|(shard, _)| is_missing(shard)).collect();
+        let missing: Vec<_> = desired.into_iter().filter(|(shard, _)| is_missing(shard)).collect();
         for (shard, founders) in missing {
             self.begin_to_open(shard, founders, myself).await?;
         }
@@ -323,7 +323,7 @@ impl OpenReplicas {
     }
 
     /// Removes what replicas that moved away left on disk. What this node knows of the map may be old: the replica
-    /// could be wanted here again, and its leader count on what it once answered. It is closed by now and answers
+    /// could be desired here again, and its leader count on what it once answered. It is closed by now and answers
     /// nothing more, so the map of this moment decides; where nobody tells it, the files wait.
     async fn forget_left(&mut self) {
         if self.leaving.is_empty() {

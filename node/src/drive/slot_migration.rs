@@ -1,5 +1,5 @@
 //! The slot migrator: a loop on every node that carries slots between shards. The meta group's leader begins the moves
-//! that the wanted layout asks for; the leader of the shard that slots leave freezes them, carries them over and asks
+//! that the desired layout asks for; the leader of the shard that slots leave freezes them, carries them over and asks
 //! for the decision; then each shard's leader makes its shard settle by it. Every step is safe to repeat, so whoever
 //! leads next goes on. What moves is decided in [`crate::tables::layout`], what a step does in
 //! `machine/slot_migration.rs` of the shard.
@@ -89,7 +89,7 @@ impl SlotMigrator {
         let retired = layout::next_retired(state).into_iter().map(|shard| meta::Command::Retire(Retire { shard }));
         for command in starts.chain(retired) {
             if let Err(error) = self.context.meta.propose(command).await {
-                tracing::debug!(%error, "a step towards the wanted layout is not recorded yet");
+                tracing::debug!(%error, "a step towards the desired layout is not recorded yet");
                 return;
             }
         }

@@ -9,7 +9,7 @@ use prost::Message as _;
 /// Steps that are carried out together: enough to fill a flush of the log, few enough for one node's connections.
 pub const WAVE_MAX: usize = 64;
 
-/// What is wanted of a node.
+/// What is desired of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum NodeState {
@@ -59,11 +59,11 @@ pub struct ReplicasRow {
     /// Who should hold them; the first should lead.
     #[prost(uint64, repeated, tag = "2")]
     pub nodes: Vec<u64>,
-    /// Who may hold them, ascending: who did when that was last confirmed, and whoever was wanted since; empty until
+    /// Who may hold them, ascending: who did when that was last confirmed, and whoever was desired since; empty until
     /// the founders are at work. A node keeps its replica open while it is in either list.
     #[prost(uint64, repeated, tag = "3")]
     pub held: Vec<u64>,
-    /// How often others were wanted than before.
+    /// How often others were desired than before.
     #[prost(uint64, tag = "4")]
     pub changes: u64,
 }
@@ -79,7 +79,7 @@ impl ReplicasRow {
         self.nodes.contains(&node) || self.held.contains(&node)
     }
 
-    /// Other nodes are wanted, or the same in another order. Those of before may be members by now, though nobody has
+    /// Other nodes are desired, or the same in another order. Those of before may be members by now, though nobody has
     /// confirmed it yet: they keep their replicas until somebody confirms that these here do without them.
     pub fn want(&mut self, nodes: &[u64]) {
         if sorted(self.nodes.clone()) != sorted(nodes.to_vec()) {
@@ -286,7 +286,7 @@ pub struct Tables {
     pub last_node: u64,
     /// Where slots should be, where that is not where they are; sorted, all of them, or none.
     #[prost(message, repeated, tag = "10")]
-    pub wanted: Vec<RangeRow>,
+    pub desired: Vec<RangeRow>,
     /// By id.
     #[prost(message, repeated, tag = "11")]
     pub moves: Vec<MoveRow>,
@@ -296,7 +296,7 @@ pub struct Tables {
     /// The highest id that a shard ever had; 0 before any was added.
     #[prost(uint32, tag = "13")]
     pub last_shard: u32,
-    /// Why slots did not go where they were wanted, in words; empty where they did.
+    /// Why slots did not go where they were desired, in words; empty where they did.
     #[prost(string, tag = "14")]
     pub halted: String,
     /// Older identities of this cluster.
@@ -365,7 +365,7 @@ pub struct Join {
     pub ticket: Bytes,
 }
 
-/// An operator says what is wanted of nodes, and where replicas go by that.
+/// An operator says what is desired of nodes, and where replicas go by that.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SetNode {
     #[prost(uint64, tag = "1")]

@@ -46,18 +46,18 @@ impl MetaState {
     }
 
     /// Where slots should be; where they are, unless an operator wants otherwise.
-    pub fn wanted(&self) -> &[RangeRow] {
-        if self.tables.wanted.is_empty() { &self.tables.ranges } else { &self.tables.wanted }
+    pub fn desired(&self) -> &[RangeRow] {
+        if self.tables.desired.is_empty() { &self.tables.ranges } else { &self.tables.desired }
     }
 
-    /// Why slots did not go where they were wanted; empty where nothing went wrong.
+    /// Why slots did not go where they were desired; empty where nothing went wrong.
     pub fn halted(&self) -> &str {
         &self.tables.halted
     }
 
     /// How many slots are not where they should be.
     pub fn slots_to_move(&self) -> u32 {
-        let (now, then) = (owners(self.ranges()), owners(self.wanted()));
+        let (now, then) = (owners(self.ranges()), owners(self.desired()));
         now.iter().zip(&then).filter(|(now, then)| now != then).count() as u32
     }
 
@@ -114,10 +114,10 @@ impl MetaState {
         }
 
         // A changed layout lifts a halt. Only new shards raise the epoch, since no slot has moved yet.
-        let before = self.tables.wanted.clone();
-        self.tables.wanted = layout.ranges;
+        let before = self.tables.desired.clone();
+        self.tables.desired = layout.ranges;
         self.forget_fulfilled();
-        if self.tables.wanted == before && layout.shards.is_empty() {
+        if self.tables.desired == before && layout.shards.is_empty() {
             return Ok(unchanged());
         }
         self.tables.halted.clear();
@@ -143,9 +143,9 @@ impl MetaState {
             return Err(conflict(format!("slots {first} to {last} do not go from shard {from} to shard {to}")));
         }
         // Planned for a request that another one has taken the place of since.
-        let then = owners(self.wanted());
+        let then = owners(self.desired());
         if !(first..=last).all(|slot| then[slot as usize] == to) {
-            return Err(conflict(format!("slots {first} to {last} are not wanted in shard {to} any more")));
+            return Err(conflict(format!("slots {first} to {last} are not desired in shard {to} any more")));
         }
         self.tables.last_move += 1;
         let (id, state) = (self.tables.last_move, MoveState::Carrying as i32);
@@ -166,18 +166,18 @@ impl MetaState {
             self.tables.ranges = ranges(&now);
         }
         if !decide.halt.is_empty() {
-            self.tables.wanted = ranges(&self.after_moves());
+            self.tables.desired = ranges(&self.after_moves());
             self.tables.halted = decide.halt;
         }
         self.forget_fulfilled();
         Ok(Outcome::default())
     }
 
-    /// Nothing is wanted any more that is not so; what is still being carried may yet come otherwise.
+    /// Nothing is desired any more that is not so; what is still being carried may yet come otherwise.
     fn forget_fulfilled(&mut self) {
         let carries = self.moves().iter().any(|row| row.state() == MoveState::Carrying);
-        if !carries && owners(&self.tables.wanted) == owners(&self.tables.ranges) {
-            self.tables.wanted.clear();
+        if !carries && owners(&self.tables.desired) == owners(&self.tables.ranges) {
+            self.tables.desired.clear();
         }
     }
 
@@ -215,7 +215,7 @@ impl MetaState {
     fn is_idle(&self, shard: u32) -> bool {
         let has = |ranges: &[RangeRow]| ranges.iter().any(|range| range.shard == shard);
         let moves = self.moves().iter().any(|row| row.from == shard || row.to == shard);
-        !(has(self.ranges()) || has(self.wanted()) || moves)
+        !(has(self.ranges()) || has(self.desired()) || moves)
     }
 }
 
@@ -248,7 +248,7 @@ pub fn layout(state: &MetaState, change: LayoutChange) -> Result<SetLayout, Refu
     };
 
     // The request edits the desired owner of each slot, so it builds on changes that are still under way.
-    let mut then = owners(state.wanted());
+    let mut then = owners(state.desired());
     let mut new = 0..0;
     let next = state.last_shard() + 1;
     match change {
@@ -344,7 +344,7 @@ fn spread(now: &[u32], shards: &[u32]) -> Vec<u32> {
 
 /// Everything that has to move, neighbours together, by first slot.
 pub fn planned(state: &MetaState) -> Vec<StartMove> {
-    let (now, then) = (owners(state.ranges()), owners(state.wanted()));
+    let (now, then) = (owners(state.ranges()), owners(state.desired()));
     let mut planned: Vec<StartMove> = Vec::new();
     for (slot, (from, to)) in (0..).zip(now.into_iter().zip(then)).filter(|(_, (from, to))| from != to) {
         match planned.last_mut() {

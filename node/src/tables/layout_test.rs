@@ -48,7 +48,7 @@ fn follow(state: &mut MetaState) -> usize {
         let next = next_moves(state);
         if next.is_empty() {
             assert_eq!(state.slots_to_move(), 0);
-            assert!(state.tables.wanted.is_empty() && state.moves().is_empty());
+            assert!(state.tables.desired.is_empty() && state.moves().is_empty());
             assert!(next_retired(state).is_empty());
             return moved;
         }

@@ -76,13 +76,13 @@ fn level_leaders(rows: &mut [ReplicasRow], active: &[u64]) {
     }
 }
 
-/// The rows of `plan` that differ from what is wanted now, as many as may move now.
+/// The rows of `plan` that differ from what is desired now, as many as may move now.
 pub fn next_rows(state: &MetaState, plan: &[ReplicasRow]) -> Vec<ReplicasRow> {
     let moving = state.replicas().iter().filter(|row| !row.is_settled()).count();
     let mut room = MOVES_MAX.saturating_sub(moving);
     let mut next = Vec::new();
-    for (own, wanted) in state.replicas().iter().zip(plan) {
-        if own.nodes == wanted.nodes {
+    for (own, desired) in state.replicas().iter().zip(plan) {
+        if own.nodes == desired.nodes {
             continue;
         }
         let sorted = |nodes: &[u64]| {
@@ -91,11 +91,11 @@ pub fn next_rows(state: &MetaState, plan: &[ReplicasRow]) -> Vec<ReplicasRow> {
             nodes
         };
         // Another order is no move, and a row that moves already may change its mind.
-        if sorted(&own.nodes) == sorted(&wanted.nodes) || !own.is_settled() {
-            next.push(wanted.clone());
+        if sorted(&own.nodes) == sorted(&desired.nodes) || !own.is_settled() {
+            next.push(desired.clone());
         } else if room > 0 {
             room -= 1;
-            next.push(wanted.clone());
+            next.push(desired.clone());
         }
     }
     next

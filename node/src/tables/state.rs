@@ -256,18 +256,18 @@ impl MetaState {
     /// before that node left, and the next one will do without it.
     fn place(&mut self, place: &PlaceReplicas) -> Result<Outcome, Refusal> {
         let mut outcome = unchanged();
-        for wanted in &place.rows {
+        for desired in &place.rows {
             let is_active = |id: &u64| self.node(*id).is_some_and(|node| node.state() == NodeState::Active);
-            if wanted.nodes.is_empty() || !wanted.nodes.iter().all(is_active) {
+            if desired.nodes.is_empty() || !desired.nodes.iter().all(is_active) {
                 continue;
             }
-            let Some(row) = self.tables.replicas.iter_mut().find(|row| row.shard == wanted.shard) else { continue };
+            let Some(row) = self.tables.replicas.iter_mut().find(|row| row.shard == desired.shard) else { continue };
             // Its founders are told once: others would found another group.
             if row.held.is_empty() {
                 continue;
             }
-            if row.nodes != wanted.nodes {
-                row.want(&wanted.nodes);
+            if row.nodes != desired.nodes {
+                row.want(&desired.nodes);
                 outcome.unchanged = false;
             }
         }
@@ -442,7 +442,7 @@ mod tests {
         let first = place(&mut state, &[4, 2, 3]);
         assert_eq!(held(&mut state, &[4, 2, 3], first), (vec![2, 3, 4], true));
         let second = place(&mut state, &[4, 3, 1]);
-        // Node 1 may be a member again by the time that it is wanted no more.
+        // Node 1 may be a member again by the time that it is desired no more.
         let third = place(&mut state, &[4, 3, 2]);
         assert_eq!(held(&mut state, &[4, 3, 2], first), (vec![1, 2, 3, 4], false), "found before both changes");
         assert_eq!(held(&mut state, &[4, 3, 1], second), (vec![1, 2, 3, 4], false), "found before the last one");

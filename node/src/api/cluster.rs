@@ -70,13 +70,13 @@ fn shard_in_map(context: &Context, row: &ReplicasRow) -> ShardStatus {
         id: row.shard,
         slots: ranges.iter().map(|range| range.count() as u32).sum(),
         desired: row.nodes.clone(),
-        moving: !row.held.is_empty() && !row.is_settled(),
+        moving: !row.current.is_empty() && !row.is_settled(),
         ..ShardStatus::default()
     }
 }
 
 fn holders(row: &ReplicasRow) -> Vec<u64> {
-    let mut holders = sorted(&[&row.held[..], &row.nodes].concat());
+    let mut holders = sorted(&[&row.current[..], &row.nodes].concat());
     holders.dedup();
     holders
 }
@@ -156,7 +156,7 @@ impl Cluster for ClusterService {
         let planned = plan::placement(&state);
         let shards = state.replicas().iter().zip(&planned).map(|(row, planned)| async move {
             let mut status = shard_status(context, row).await;
-            status.moving |= !row.held.is_empty() && sorted(&row.nodes) != sorted(&planned.nodes);
+            status.moving |= !row.current.is_empty() && sorted(&row.nodes) != sorted(&planned.nodes);
             status
         });
         let nodes = state.nodes().map(|node| async move {

@@ -76,8 +76,8 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
         }
     }
     let majority_lost = state.replicas().iter().filter(|row| {
-        let left = row.held.iter().filter(|held| **held != node.id).count();
-        wanted == NodeState::Removed && row.held.contains(&node.id) && left * 2 <= row.held.len()
+        let left = row.current.iter().filter(|held| **held != node.id).count();
+        wanted == NodeState::Removed && row.current.contains(&node.id) && left * 2 <= row.current.len()
     });
     for row in majority_lost {
         risks.push(format!("shard {} has no majority without node {}; it must come back first", row.shard, node.id));
@@ -161,10 +161,10 @@ pub fn holds(state: &MetaState, node: u64) -> u32 {
 
 /// The shards whose replicas would be elsewhere, or are not yet where they should be.
 fn moves(context: &Context, now: &[ReplicasRow], then: &[ReplicasRow]) -> Vec<PlannedMove> {
-    let differ = now.iter().zip(then).filter(|(now, then)| !same(&now.held, &then.nodes));
+    let differ = now.iter().zip(then).filter(|(now, then)| !same(&now.current, &then.nodes));
     let planned = differ.map(|(now, then)| {
         let bytes = context.host.find(GroupId(now.shard)).and_then(|group| group.snapshot_bytes());
-        PlannedMove { shard: now.shard, from: now.held.clone(), to: then.nodes.clone(), bytes }
+        PlannedMove { shard: now.shard, from: now.current.clone(), to: then.nodes.clone(), bytes }
     });
     planned.collect()
 }

@@ -83,7 +83,7 @@ fn sources(context: &Context, corrupt: &CorruptReplica) -> Vec<(u64, String)> {
         return known;
     }
     let row = state.replicas().iter().find(|row| row.shard == corrupt.shard.0);
-    let held = row.map(|row| row.held.clone()).unwrap_or_default();
+    let held = row.map(|row| row.current.clone()).unwrap_or_default();
     let others = held.into_iter().filter(|node| *node != context.node);
     others.filter_map(|node| Some((node, state.address(node)?.to_owned()))).collect()
 }

@@ -202,7 +202,7 @@ impl OpenReplicas {
             .filter(|row| row.is_on(self.context.node))
             .map(|row| {
                 let member = |id: &u64| (NodeId(*id), state.address(*id).unwrap_or_default().to_owned());
-                let founders = row.held.is_empty().then(|| row.nodes.iter().map(member).collect());
+                let founders = row.current.is_empty().then(|| row.nodes.iter().map(member).collect());
                 (ShardId(row.shard), founders)
             })
             .collect();

@@ -256,7 +256,7 @@ impl StoppedNode {
         for row in self.state.replicas() {
             let found = standing(GroupId(row.shard))?;
             // Files of a replica that went elsewhere may lie here still.
-            let is_own = row.nodes.contains(&node) || row.held.contains(&node);
+            let is_own = row.nodes.contains(&node) || row.current.contains(&node);
             if is_own && found.is_there() {
                 groups.push(group_report(found, node));
             } else {

@@ -62,7 +62,7 @@ pub struct ReplicasRow {
     /// Who may hold them, ascending: who did when that was last confirmed, and whoever was desired since; empty until
     /// the founders are at work. A node keeps its replica open while it is in either list.
     #[prost(uint64, repeated, tag = "3")]
-    pub held: Vec<u64>,
+    pub current: Vec<u64>,
     /// How often others were desired than before.
     #[prost(uint64, tag = "4")]
     pub changes: u64,
@@ -71,19 +71,19 @@ pub struct ReplicasRow {
 impl ReplicasRow {
     /// Whether the replicas are where they should be.
     pub fn is_settled(&self) -> bool {
-        self.held == sorted(self.nodes.clone())
+        self.current == sorted(self.nodes.clone())
     }
 
     /// Whether a node should have a replica, or may still have one.
     pub fn is_on(&self, node: u64) -> bool {
-        self.nodes.contains(&node) || self.held.contains(&node)
+        self.nodes.contains(&node) || self.current.contains(&node)
     }
 
     /// Other nodes are desired, or the same in another order. Those of before may be members by now, though nobody has
     /// confirmed it yet: they keep their replicas until somebody confirms that these here do without them.
     pub fn want(&mut self, nodes: &[u64]) {
         if sorted(self.nodes.clone()) != sorted(nodes.to_vec()) {
-            self.held = sorted([&self.held[..], &self.nodes].concat());
+            self.current = sorted([&self.current[..], &self.nodes].concat());
             self.changes += 1;
         }
         self.nodes = nodes.to_vec();
@@ -377,7 +377,7 @@ pub struct SetNode {
 /// Where replicas should be.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PlaceReplicas {
-    /// Their `held` is not looked at.
+    /// Their `current` is not looked at.
     #[prost(message, repeated, tag = "1")]
     pub rows: Vec<ReplicasRow>,
 }
@@ -510,7 +510,7 @@ pub enum Command {
     #[prost(message, tag = "9")]
     Place(PlaceReplicas),
     #[prost(message, tag = "10")]
-    Held(ConfirmVoters),
+    ConfirmVoters(ConfirmVoters),
     #[prost(message, tag = "11")]
     SetLayout(SetLayout),
     #[prost(message, tag = "12")]

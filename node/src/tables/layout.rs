@@ -362,7 +362,7 @@ pub fn next_moves(state: &MetaState) -> Vec<StartMove> {
     }
     let mut busy: BTreeSet<u32> = state.moves().iter().flat_map(|row| [row.from, row.to]).collect();
     let room = MOVES_MAX.saturating_sub(state.moves().len());
-    let is_founded = |shard: u32| state.replicas().iter().any(|row| row.shard == shard && !row.held.is_empty());
+    let is_founded = |shard: u32| state.replicas().iter().any(|row| row.shard == shard && !row.current.is_empty());
     let mut next: Vec<StartMove> = Vec::new();
     for run in planned(state) {
         if next.len() < room && is_founded(run.to) && !busy.contains(&run.from) && !busy.contains(&run.to) {

@@ -16,7 +16,11 @@ fn founded_with(shards: u32) -> MetaState {
 fn settle_replicas(state: &mut MetaState) {
     for row in state.replicas().to_vec() {
         state
-            .apply(&encode(Command::Held(ConfirmVoters { shard: row.shard, nodes: row.nodes, changes: row.changes })))
+            .apply(&encode(Command::ConfirmVoters(ConfirmVoters {
+                shard: row.shard,
+                nodes: row.nodes,
+                changes: row.changes,
+            })))
             .unwrap();
     }
 }

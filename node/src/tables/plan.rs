@@ -136,7 +136,7 @@ mod tests {
     fn settle(state: &mut MetaState) {
         for row in state.replicas().to_vec() {
             state
-                .apply(&encode(Command::Held(ConfirmVoters {
+                .apply(&encode(Command::ConfirmVoters(ConfirmVoters {
                     shard: row.shard,
                     nodes: row.nodes,
                     changes: row.changes,

@@ -71,7 +71,7 @@ impl MetaState {
             Command::Join(join) => self.join(join),
             Command::SetNode(set) => self.set_node(&set),
             Command::Place(place) => self.place(&place),
-            Command::Held(held) => self.held(held),
+            Command::ConfirmVoters(current) => self.confirm_voters(current),
             Command::SetLayout(layout) => self.set_layout(layout),
             Command::StartMove(start) => self.start_move(&start),
             Command::Decide(decide) => self.decide(decide),
@@ -263,7 +263,7 @@ impl MetaState {
             }
             let Some(row) = self.tables.replicas.iter_mut().find(|row| row.shard == desired.shard) else { continue };
             // Its founders are told once: others would found another group.
-            if row.held.is_empty() {
+            if row.current.is_empty() {
                 continue;
             }
             if row.nodes != desired.nodes {
@@ -274,18 +274,18 @@ impl MetaState {
         Ok(outcome)
     }
 
-    fn held(&mut self, held: ConfirmVoters) -> Result<Outcome, Refusal> {
-        let row = self.tables.replicas.iter_mut().find(|row| row.shard == held.shard);
-        let row = row.ok_or_else(|| Refusal::new(Reason::NotFound, format!("there is no shard {}", held.shard)))?;
-        if held.changes != row.changes {
+    fn confirm_voters(&mut self, current: ConfirmVoters) -> Result<Outcome, Refusal> {
+        let row = self.tables.replicas.iter_mut().find(|row| row.shard == current.shard);
+        let row = row.ok_or_else(|| Refusal::new(Reason::NotFound, format!("there is no shard {}", current.shard)))?;
+        if current.changes != row.changes {
             return Ok(unchanged());
         }
-        let mut nodes = held.nodes;
+        let mut nodes = current.nodes;
         nodes.sort_unstable();
-        let unchanged = row.held == nodes;
+        let unchanged = row.current == nodes;
         // Founders are where the map says from the beginning.
-        let moved = !unchanged && !row.held.is_empty();
-        row.held = nodes;
+        let moved = !unchanged && !row.current.is_empty();
+        row.current = nodes;
         self.tables.epoch += u64::from(moved);
         Ok(Outcome { unchanged, ..Outcome::default() })
     }
@@ -434,20 +434,20 @@ mod tests {
             apply(state, Command::Place(PlaceReplicas { rows: vec![row] }));
             state.replicas()[0].changes
         };
-        let held = |state: &mut MetaState, nodes: &[u64], changes: u64| {
-            apply(state, Command::Held(ConfirmVoters { shard: 1, nodes: nodes.to_vec(), changes }));
-            (state.replicas()[0].held.clone(), state.replicas()[0].is_settled())
+        let confirm = |state: &mut MetaState, nodes: &[u64], changes: u64| {
+            apply(state, Command::ConfirmVoters(ConfirmVoters { shard: 1, nodes: nodes.to_vec(), changes }));
+            (state.replicas()[0].current.clone(), state.replicas()[0].is_settled())
         };
-        assert_eq!(held(&mut state, &[1, 2, 3], 0), (vec![1, 2, 3], true));
+        assert_eq!(confirm(&mut state, &[1, 2, 3], 0), (vec![1, 2, 3], true));
         let first = place(&mut state, &[4, 2, 3]);
-        assert_eq!(held(&mut state, &[4, 2, 3], first), (vec![2, 3, 4], true));
+        assert_eq!(confirm(&mut state, &[4, 2, 3], first), (vec![2, 3, 4], true));
         let second = place(&mut state, &[4, 3, 1]);
         // Node 1 may be a member again by the time that it is desired no more.
         let third = place(&mut state, &[4, 3, 2]);
-        assert_eq!(held(&mut state, &[4, 3, 2], first), (vec![1, 2, 3, 4], false), "found before both changes");
-        assert_eq!(held(&mut state, &[4, 3, 1], second), (vec![1, 2, 3, 4], false), "found before the last one");
+        assert_eq!(confirm(&mut state, &[4, 3, 2], first), (vec![1, 2, 3, 4], false), "found before both changes");
+        assert_eq!(confirm(&mut state, &[4, 3, 1], second), (vec![1, 2, 3, 4], false), "found before the last one");
         assert_eq!(place(&mut state, &[2, 3, 4]), third, "another order is no change");
-        assert_eq!(held(&mut state, &[4, 3, 2], third), (vec![2, 3, 4], true));
+        assert_eq!(confirm(&mut state, &[4, 3, 2], third), (vec![2, 3, 4], true));
     }
 
     #[test]

@@ -25,8 +25,12 @@ impl MetaState {
         let node = backup.last_node + 1;
         let id = |number: u128| Bytes::copy_from_slice(&number.to_be_bytes());
         let range = |range: &proto::SlotRange| RangeRow { first: range.first, last: range.last, shard: range.shard };
-        let replicas =
-            |shard: &u32| ReplicasRow { shard: *shard, nodes: vec![node], held: vec![node], ..ReplicasRow::default() };
+        let replicas = |shard: &u32| ReplicasRow {
+            shard: *shard,
+            nodes: vec![node],
+            current: vec![node],
+            ..ReplicasRow::default()
+        };
         let catalogue = |row: &proto::KeptCatalogue| CatalogueRow {
             name: row.name.clone(),
             version: row.version,
@@ -71,7 +75,7 @@ impl MetaState {
             row.state = NodeState::Removed as i32;
         }
         for row in &mut tables.replicas {
-            (row.nodes, row.held) = (vec![recover.node], vec![recover.node]);
+            (row.nodes, row.current) = (vec![recover.node], vec![recover.node]);
             row.changes += 1;
         }
         let cluster = std::mem::replace(&mut tables.cluster, recover.cluster);

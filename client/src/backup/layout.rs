@@ -2,7 +2,7 @@
 //! and its blake3; the manifest carries its own.
 //!
 //! ```text
-//! manifest.json     what is here; seal = blake3 of the same text with an empty seal
+//! manifest.json     what is here; checksum = blake3 of the same text with an empty checksum
 //! cluster.bin       BackupReply (protobuf): slots, shards, catalogue versions
 //! shard-N.image     a shard's state: chunks, each behind section and length (u32 each, little endian)
 //! contents-N.pack   bills and archives: each behind its id (38 bytes) and length (u64, little endian)
@@ -63,8 +63,8 @@ pub struct Manifest {
     pub catalogues: u64,
     /// All files but this one, by name.
     pub files: Vec<FileRow>,
-    /// blake3 of this text with an empty seal, in hexadecimal.
-    pub seal: String,
+    /// blake3 of this text with an empty checksum, in hexadecimal.
+    pub checksum: String,
 }
 
 /// One shard.
@@ -135,8 +135,8 @@ pub fn failed(path: &Path, error: &io::Error) -> Error {
 impl Manifest {
     /// The text as it is written, sealed.
     pub fn text(&self) -> String {
-        let open = Manifest { seal: String::new(), ..self.clone() }.plain();
-        Manifest { seal: blake3::hash(open.as_bytes()).to_hex().to_string(), ..self.clone() }.plain()
+        let open = Manifest { checksum: String::new(), ..self.clone() }.plain();
+        Manifest { checksum: blake3::hash(open.as_bytes()).to_hex().to_string(), ..self.clone() }.plain()
     }
 
     fn plain(&self) -> String {
@@ -165,7 +165,7 @@ impl Manifest {
             return Err(Error::invalid(why + "; use the version that wrote it"));
         }
         if manifest.text() != text {
-            return Err(damaged(&path, "it is not what its seal says"));
+            return Err(damaged(&path, "it is not what its checksum says"));
         }
         Ok(manifest)
     }
@@ -310,7 +310,7 @@ mod tests {
             lost: BTreeMap::new(),
             catalogues: 0,
             files: vec![file],
-            seal: String::new(),
+            checksum: String::new(),
         }
     }
 

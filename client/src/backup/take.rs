@@ -369,7 +369,7 @@ async fn end(
         lost,
         catalogues: cluster.catalogues.len() as u64,
         files,
-        seal: String::new(),
+        checksum: String::new(),
     };
 
     // The manifest marks the backup as complete, so it appears atomically after all other files are durable.

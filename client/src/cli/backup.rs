@@ -50,7 +50,7 @@ struct BackupReport {
     lost: usize,
     catalogues: u64,
     /// blake3 of the manifest, which names all else.
-    seal: String,
+    checksum: String,
     shards: Vec<ShownShard>,
 }
 
@@ -147,7 +147,7 @@ fn show(directory: &Path, manifest: Manifest, checked: &[ImageSummary], out: &Ou
         cluster: manifest.cluster,
         taken: manifest.taken,
         version: manifest.version,
-        seal: manifest.seal,
+        checksum: manifest.checksum,
     };
 
     if out.is_json() {

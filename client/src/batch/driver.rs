@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use super::gather::{BatchSettings, BatcherShared, Message, Sink};
 use super::lane::{Event, InFlight, Lane, LaneEvent};
 use super::numbers::Numbers;
-use super::records::{Astray, Records, Run, SettledRecords};
+use super::records::{Records, ReroutedRecord, Run, SettledRecords};
 use crate::error::Error;
 use crate::proto;
 use crate::retry::Waits;
@@ -100,7 +100,7 @@ pub(super) struct Driver {
     /// Slots that hold runs.
     holding: Vec<Slot>,
     /// Records whose account may have moved, until they are looked up again.
-    astray: Vec<Astray>,
+    to_reroute: Vec<ReroutedRecord>,
 }
 
 impl Driver {
@@ -124,7 +124,7 @@ impl Driver {
             trouble: String::new(),
             unswept: false,
             holding: Vec::new(),
-            astray: Vec::new(),
+            to_reroute: Vec::new(),
         }
     }
 
@@ -173,7 +173,7 @@ impl Driver {
             }
             Message::Dispatched(body) => body.into_runs(false).into_iter().for_each(|run| self.route(run)),
             Message::Found(body) => body.into_runs(true).into_iter().for_each(|run| self.route(run)),
-            Message::Lost(astray) => self.give_up(&astray),
+            Message::Lost(to_reroute) => self.give_up(&to_reroute),
         }
     }
 

@@ -16,7 +16,7 @@ use reckoner_shard::usage::series::SeriesKey;
 use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::time::Instant;
 
-use super::records::{Astray, Body, PendingRecord, Series, SettledRecords};
+use super::records::{Body, PendingRecord, ReroutedRecord, Series, SettledRecords};
 use crate::client::Client;
 use crate::directory::Home;
 use crate::error::Error;
@@ -199,7 +199,7 @@ pub(super) enum Message {
     /// Records that were refused where their account was, under the series of where it is.
     Found(Body),
     /// A record that was refused, and has no other home.
-    Lost(Box<Astray>),
+    Lost(Box<ReroutedRecord>),
     /// A record that was refused before it was sent.
     Local { number: Option<u64>, id: String, refusal: Refusal },
 }

@@ -161,7 +161,7 @@ impl Run {
 
 /// A record without a home.
 #[derive(Debug)]
-pub(super) struct Astray {
+pub(super) struct ReroutedRecord {
     pub record: PendingRecord,
     pub key: SeriesKey,
     pub scale: u8,

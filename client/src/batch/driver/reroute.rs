@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::Driver;
 use crate::batch::gather::{BatcherShared, Message, Open};
-use crate::batch::records::{Astray, Body, PendingRecord, Records, Run, Series, SettledRecords};
+use crate::batch::records::{Body, PendingRecord, Records, ReroutedRecord, Run, Series, SettledRecords};
 use crate::directory::Home;
 
 /// Between two questions to a directory that cannot be reached.
@@ -40,25 +40,25 @@ impl Driver {
             let id = String::from_utf8_lossy(id).into_owned();
             let extra = record.has_extra.then(|| run.body.extras.get(&record.number).cloned()).flatten();
             let (record, slot, refusal) = (*record, run.slot, refusal.clone());
-            self.astray.push(Astray { record, key, scale, id, extra, slot, refusal });
+            self.to_reroute.push(ReroutedRecord { record, key, scale, id, extra, slot, refusal });
         }
         true
     }
 
     /// Has the homes of what went astray looked up, beside this task.
     pub(super) fn look_up(&mut self) {
-        if !self.astray.is_empty() {
-            tokio::spawn(find(self.shared.clone(), std::mem::take(&mut self.astray)));
+        if !self.to_reroute.is_empty() {
+            tokio::spawn(find(self.shared.clone(), std::mem::take(&mut self.to_reroute)));
         }
     }
 
     /// The refusal stands.
-    pub(super) fn give_up(&mut self, astray: &Astray) {
+    pub(super) fn give_up(&mut self, to_reroute: &ReroutedRecord) {
         let records = match self.shared.epoch {
-            Some(_) => Records::Number(astray.record.number),
-            None => Records::Id(&astray.id),
+            Some(_) => Records::Number(to_reroute.record.number),
+            None => Records::Id(&to_reroute.id),
         };
-        let verdict = Verdict::Refused(astray.refusal.clone());
+        let verdict = Verdict::Refused(to_reroute.refusal.clone());
         self.shared.count(&verdict, 1);
         self.sink.settled(SettledRecords { verdict: &verdict, records });
         self.shared.settle(1);
@@ -66,9 +66,9 @@ impl Driver {
 }
 
 /// Asks the directory, and hands each record back with its new home or its refusal.
-async fn find(shared: Arc<BatcherShared>, astray: Vec<Astray>) {
+async fn find(shared: Arc<BatcherShared>, to_reroute: Vec<ReroutedRecord>) {
     // One lookup covers all accounts. It is retried until it succeeds or the batcher fails.
-    let mut accounts: Vec<AccountId> = astray.iter().map(|own| own.key.account.clone()).collect();
+    let mut accounts: Vec<AccountId> = to_reroute.iter().map(|own| own.key.account.clone()).collect();
     accounts.sort_unstable();
     accounts.dedup();
     let since = Instant::now();
@@ -83,7 +83,7 @@ async fn find(shared: Arc<BatcherShared>, astray: Vec<Astray>) {
     // Each record gets a series in its new slot; a record without a home is reported as lost.
     let mut body = Body::default();
     let mut homes: HashMap<(SeriesKey, Slot), Series> = HashMap::new();
-    for own in astray {
+    for own in to_reroute {
         let home = home_of(&shared, &own, since).await;
         let Some(driver) = shared.driver.upgrade() else { return };
         let Some((home, quantity)) = home else {
@@ -119,7 +119,7 @@ async fn find(shared: Arc<BatcherShared>, astray: Vec<Astray>) {
 }
 
 /// Another home than the one that refused the record, and its quantity at the scale there.
-async fn home_of(shared: &BatcherShared, own: &Astray, since: Instant) -> Option<(Home, i128)> {
+async fn home_of(shared: &BatcherShared, own: &ReroutedRecord, since: Instant) -> Option<(Home, i128)> {
     let at = Timestamp(own.record.start);
     if !shared.client.directory().places(&own.key.account, at) {
         return None;
@@ -143,7 +143,7 @@ async fn home_of(shared: &BatcherShared, own: &Astray, since: Instant) -> Option
 }
 
 /// What is pushed from now on goes to the new home, also under the old handle.
-fn place(open: &mut Open, own: &Astray, home: Home, series: Series) {
+fn place(open: &mut Open, own: &ReroutedRecord, home: Home, series: Series) {
     if own.scale == home.scale {
         open.moved.insert(own.record.series, (home.from, series));
     }

@@ -120,7 +120,7 @@ pub struct Routes {
     /// When the map last came or was asked for.
     asked: Mutex<Option<Instant>>,
     /// Since when no call has succeeded, and why the last one did not.
-    trouble: Mutex<Option<(Instant, String)>>,
+    failure: Mutex<Option<(Instant, String)>>,
 }
 
 impl Routes {
@@ -150,7 +150,7 @@ impl Routes {
             turn: AtomicUsize::new(0),
             silent: Mutex::new(BTreeMap::new()),
             asked: Mutex::new(None),
-            trouble: Mutex::new(None),
+            failure: Mutex::new(None),
         })
     }
 
@@ -203,14 +203,14 @@ impl Routes {
 
     /// Remembers how a try ended: with an answer, or why not.
     pub fn tried(&self, failure: Option<&str>) {
-        let mut trouble = self.trouble.lock();
-        let since = trouble.as_ref().map_or_else(Instant::now, |(since, _)| *since);
-        *trouble = failure.map(|why| (since, why.to_owned()));
+        let mut latest = self.failure.lock();
+        let since = latest.as_ref().map_or_else(Instant::now, |(since, _)| *since);
+        *latest = failure.map(|why| (since, why.to_owned()));
     }
 
     /// For how long no call has succeeded, and why; `None` where the last one did.
-    pub fn trouble(&self) -> Option<(Duration, String)> {
-        self.trouble.lock().as_ref().map(|(since, why)| (since.elapsed(), why.clone()))
+    pub fn failure(&self) -> Option<(Duration, String)> {
+        self.failure.lock().as_ref().map(|(since, why)| (since.elapsed(), why.clone()))
     }
 
     /// Remembers whether a node answered.

@@ -94,7 +94,7 @@ pub(super) struct Driver {
     asking: Arc<AtomicBool>,
     /// When the last verdict came, and what has gone wrong since; for giving up.
     progress: Instant,
-    trouble: String,
+    failure: String,
     /// Slots began to hold since the queues were last looked through.
     unswept: bool,
     /// Slots that hold runs.
@@ -121,7 +121,7 @@ impl Driver {
             map_is_old: false,
             asking: Arc::default(),
             progress: Instant::now(),
-            trouble: String::new(),
+            failure: String::new(),
             unswept: false,
             holding: Vec::new(),
             to_reroute: Vec::new(),
@@ -379,7 +379,7 @@ impl Driver {
     /// No stream to the shard is tried for a while. A redirect to a known leader is followed at once, but not two in a
     /// row: nodes that disagree are not chased in a ring.
     fn pause(&mut self, shard: ShardId, hint: Option<Duration>, at_once: bool, error: &Error) {
-        self.trouble = error.to_string();
+        self.failure = error.to_string();
         let (seed, far) = (self.shared.client.config().seed, Instant::now() + Duration::from_secs(3_600));
         let lane = self.lane(shard);
         lane.followed = at_once && !lane.followed;
@@ -398,7 +398,7 @@ impl Driver {
     fn on_tick(&mut self) {
         let patience = self.shared.config.give_up_after;
         if self.progress.elapsed() >= patience {
-            let (spent, why) = (patience.as_secs_f32(), std::mem::take(&mut self.trouble));
+            let (spent, why) = (patience.as_secs_f32(), std::mem::take(&mut self.failure));
             self.shared.fail(Error::Unavailable {
                 message: format!("no record got a verdict for {spent} s: {why}"),
                 unknown: true,

@@ -115,11 +115,11 @@ fn seen_by(status: &Status) -> AddressProbe {
 }
 
 /// Tells once what calls wait for, where that takes longer than a moment.
-pub async fn tell_trouble(client: Client, patience: Duration) {
+pub async fn tell_failure(client: Client, patience: Duration) {
     let begun = Instant::now();
     while begun.elapsed() < patience {
         sleep(LOOK_INTERVAL).await;
-        if let Some((since, why)) = client.routes().trouble()
+        if let Some((since, why)) = client.routes().failure()
             && since >= SILENCE_MAX
         {
             return say(&format!("still trying, for {} s at most: {why}", patience.as_secs()));

@@ -127,7 +127,7 @@ impl Globals {
     pub fn client(&self) -> Result<Client, Error> {
         let deadline = Duration::from_secs(self.timeout);
         let client = Client::lazy(&self.endpoint, ClientConfig { deadline, ..ClientConfig::default() })?;
-        tokio::spawn(connect::tell_trouble(client.clone(), deadline));
+        tokio::spawn(connect::tell_failure(client.clone(), deadline));
         Ok(client)
     }
 }

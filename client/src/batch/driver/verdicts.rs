@@ -108,7 +108,7 @@ impl Driver {
                 Reason::WrongShard => self.map_is_old = true,
                 _ => {}
             }
-            self.trouble = refusal.to_string();
+            self.failure = refusal.to_string();
             self.hold(sent.run, Some(refusal.reason));
             return;
         }

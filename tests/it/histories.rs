@@ -13,7 +13,7 @@ use reckoner_shard::base::money::Money;
 use reckoner_shard::billing::kind::Cause;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_tests::differential::{Pair, Push, slot_of_root};
+use reckoner_tests::differential::{DifferentialTest, Push, slot_of_root};
 use reckoner_tests::draw::words::{chance, one, quantity};
 use reckoner_tests::draw::{catalogue, contract, fees, hierarchy, refine, spread, usage};
 use reckoner_tests::model::calendar::{Cycle, cycle_name, start_of};
@@ -96,7 +96,7 @@ struct Sender {
 
 struct History {
     rng: SmallRng,
-    pair: Pair,
+    pair: DifferentialTest,
     catalogue: Value,
     roots: Vec<String>,
     senders: Vec<Sender>,
@@ -112,7 +112,7 @@ impl History {
             15..35 => rng.random_range(10..=100),
             _ => 1_000_000,
         };
-        let mut pair = Pair::new(start_of(FIRST) + HOUR, ids);
+        let mut pair = DifferentialTest::new(start_of(FIRST) + HOUR, ids);
         let first = cycle_name(FIRST);
         let mut catalogue = catalogue::catalogue(&mut rng, &first);
         catalogue["fees"] = fees::fees(&mut rng);
@@ -545,7 +545,7 @@ fn any_order_and_batching_bills_alike() {
     for seed in 0..ORDERS {
         let History { mut rng, mut pair, catalogue, roots, .. } = History::new(seed);
         let root = roots[0].clone();
-        let mut other = Pair::new(start_of(FIRST) + HOUR, 1_000_000);
+        let mut other = DifferentialTest::new(start_of(FIRST) + HOUR, 1_000_000);
         other.activate(&catalogue, FIRST);
         let hierarchy = pair.ledger.roots[&root].hierarchy.clone();
         other.put_hierarchy(&hierarchy, FIRST, &catalogue, "create");

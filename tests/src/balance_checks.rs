@@ -13,7 +13,7 @@ use reckoner_shard::billing::surplus::NEVER_PAID;
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 use reckoner_shard::pricing::order::Stage;
 
-use crate::differential::{Pair, cycle_id};
+use crate::differential::{DifferentialTest, cycle_id};
 use crate::model::calendar::{Cycle, cycle_name};
 use crate::model::exact::{exact, text, whole};
 use crate::model::series::{list, number};
@@ -50,7 +50,7 @@ fn check_storing(whole: &Cycles) {
     }
 }
 
-impl Pair {
+impl DifferentialTest {
     /// Balances say what bills did, and no more is drawn than there was. `bodies`: the latest bills, of a cycle.
     pub(crate) fn check_balances(&mut self, root: &str, cycle: Cycle, bodies: &[BillBody]) {
         let (id, name) = (AccountId::new(root).expect("a root"), cycle_name(cycle));

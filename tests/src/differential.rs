@@ -54,7 +54,7 @@ pub struct Push<'a> {
 }
 
 /// Both, and what the sender learnt from the machine's answers.
-pub struct Pair {
+pub struct DifferentialTest {
     pub machine: Machine,
     pub ledger: Ledger,
     numbers: BTreeMap<u16, Numbers>,
@@ -79,14 +79,14 @@ pub fn cycle_id(cycle: Cycle) -> CycleId {
     cycle_name(cycle).parse().expect("a cycle")
 }
 
-impl Pair {
+impl DifferentialTest {
     /// `ids`: how many ids of records the shard keeps.
-    pub fn new(stamp: i64, ids: usize) -> Pair {
+    pub fn new(stamp: i64, ids: usize) -> DifferentialTest {
         let machine = Machine::with_ids(Timestamp(stamp), ids as u64 * ID_BYTES);
         let ledger = Ledger::new(ids);
         let (issued, archives) = (BTreeMap::new(), BTreeMap::new());
         let (refunds, refunded, numbers, met) = Default::default();
-        Pair { machine, ledger, numbers, issued, archives, refunds, refunded, bug: None, met }
+        DifferentialTest { machine, ledger, numbers, issued, archives, refunds, refunded, bug: None, met }
     }
 
     /// A new catalogue version, effective from a cycle on.

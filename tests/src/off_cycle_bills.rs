@@ -18,17 +18,17 @@ use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::order::Stage;
 
 use crate::compare::ComparedBills;
-use crate::differential::{Pair, cycle_id, hash_of};
+use crate::differential::{DifferentialTest, cycle_id, hash_of};
 use crate::model::bill::Bills;
 use crate::model::calendar::{Cycle, cycle_name};
 use crate::model::exact::{Exact, Total as _, exact};
 use crate::model::postings::{Charges, RefundedBill};
 use crate::model::refunds::refunded;
 
-impl Pair {
+impl DifferentialTest {
     /// Bills what of a cycle has no bill yet, while `meanwhile` happens. All bills of the cycle then come to the
     /// model's one bill over everything that was known at the billing run; at a threshold those of who came to it.
-    pub fn issue(&mut self, root: &str, cycle: Cycle, cause: Cause, meanwhile: impl FnOnce(&mut Pair)) {
+    pub fn issue(&mut self, root: &str, cycle: Cycle, cause: Cause, meanwhile: impl FnOnce(&mut DifferentialTest)) {
         let is_open = cycle == self.ledger.roots[root].open;
         let id = AccountId::new(root).expect("a root");
         let run = Command::StartBillingRun { root: id, cycle: cycle_id(cycle), cause: cause.clone() };
@@ -140,7 +140,14 @@ impl Pair {
     }
 
     /// Pays back of one of the bills of a cycle, `pick` of those that there are, while `meanwhile` happens.
-    pub fn pay_back(&mut self, root: &str, cycle: Cycle, pick: usize, cents: u32, meanwhile: impl FnOnce(&mut Pair)) {
+    pub fn pay_back(
+        &mut self,
+        root: &str,
+        cycle: Cycle,
+        pick: usize,
+        cents: u32,
+        meanwhile: impl FnOnce(&mut DifferentialTest),
+    ) {
         let id = AccountId::new(root).expect("a root");
         let cycles = self.machine.state.view().cycles(&id).expect("a known root");
         let bills: Vec<_> = cycles.bills_of(cycle_id(cycle)).map(|(_, bill)| bill.clone()).collect();

@@ -12,7 +12,7 @@ use reckoner_shard::pricing::document::{CatalogueDocument, PoolPeriod, RoundingA
 use reckoner_shard::pricing::pool::SplitKey;
 use serde_json::Value;
 
-use crate::differential::Pair;
+use crate::differential::DifferentialTest;
 use crate::model::calendar::{Cycle, cycle_name, months};
 use crate::model::ledger::Root;
 
@@ -28,7 +28,7 @@ struct YearTotals {
     returns: i128,
 }
 
-impl Pair {
+impl DifferentialTest {
     /// Adds up the years of all prices whose pools last one, and that have one price list from their first cycle on.
     pub fn check_years(&mut self, root: &str) {
         let known = &self.ledger.roots[root];

@@ -11,7 +11,7 @@ use reckoner_shard::billing::kind::Cause;
 use serde_json::{Value, json};
 
 use crate::billing_run::InjectedBug;
-use crate::differential::{Pair, cycle_id};
+use crate::differential::{DifferentialTest, cycle_id};
 use crate::draw::words::{chance, one, quantity};
 use crate::draw::{catalogue, contract, currency, fees, hierarchy, refine, usage};
 use crate::model::balance;
@@ -29,7 +29,7 @@ const ROOT: &str = "root";
 
 struct Customer {
     rng: SmallRng,
-    pair: Pair,
+    pair: DifferentialTest,
     catalogue: Value,
     /// All records so far.
     sent: Vec<SentRecord>,
@@ -59,7 +59,7 @@ pub fn live(seed: u64, bug: Option<&'static InjectedBug>) -> BTreeMap<String, u6
 impl Customer {
     fn new(seed: u64) -> Customer {
         let mut rng = SmallRng::seed_from_u64(seed);
-        let mut pair = Pair::new(start_of(FIRST) + HOUR, 1_000_000);
+        let mut pair = DifferentialTest::new(start_of(FIRST) + HOUR, 1_000_000);
         let mut catalogue = catalogue::catalogue(&mut rng, &cycle_name(FIRST));
         catalogue["fees"] = fees::fees(&mut rng);
         // Every third customer has years wherever there can be any.
@@ -131,7 +131,7 @@ impl Customer {
     /// Corrects a month, and the later ones that the shard then wants corrected. Among them must be each that now
     /// begins at another height of a clause's ladder.
     fn correct(&mut self, first: Cycle) {
-        let ladders = |pair: &Pair, cycle: Cycle| {
+        let ladders = |pair: &DifferentialTest, cycle: Cycle| {
             let mut posted = pair.ledger.roots[ROOT].posted.get(&cycle).cloned().unwrap_or_default();
             posted.retain(|name, _| ["units", "spend"].contains(&balance::parts(name).0));
             posted

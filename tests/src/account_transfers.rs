@@ -20,7 +20,7 @@ use crate::push::document;
 use crate::world::{NEXT, World, hierarchy, root};
 
 /// The move's job.
-const JOB: &str = "nomad";
+const JOB: &str = "transfer";
 
 /// The job of the move that comes to nothing.
 const IN_VAIN: &str = "in-vain";

@@ -258,16 +258,16 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     }
 
     // Crash points lie inside account moves too.
-    let is_nomadic = bug.is_none() && (plan.quiet || seed % 2 == 0);
+    let has_transfers = bug.is_none() && (plan.quiet || seed % 2 == 0);
     let is_of_files = matches!(bug, Some(ClusterBug::ArrivalsNotKept | ClusterBug::JoinersNotKept));
-    if is_nomadic || is_of_files || bug == Some(ClusterBug::TransfersNotKept) {
+    if has_transfers || is_of_files || bug == Some(ClusterBug::TransfersNotKept) {
         // Every second of these accounts changes hands by files alone.
         let by_files = is_of_files || bug.is_none() && !plan.quiet && seed % 4 == 0;
         let going = TransferProgress::new(by_files);
         if by_files {
-            sim.client("mover", account_transfers::by_files(world.clone(), going.clone()));
+            sim.client("transfers", account_transfers::by_files(world.clone(), going.clone()));
         } else {
-            sim.client("mover", account_transfers::work(world.clone(), going.clone(), plan.quiet));
+            sim.client("transfers", account_transfers::work(world.clone(), going.clone(), plan.quiet));
         }
         let transferred = Producer::of_transfer(world.clone(), SEQUENCED + BY_ID + 1, going);
         sim.client(transferred.name.clone(), transferred.work());
@@ -356,7 +356,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
                 break Ok(());
             }
             judging = true;
-            sim.client("judge", verify(world.clone()));
+            sim.client("checks", verify(world.clone()));
         }
         if calm_since.is_some_and(|since| sim.elapsed() > since + HEALING_MAX) {
             let missing = world.shared.lock().oracle.unanswered();

@@ -239,7 +239,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
                 break Ok(());
             }
             is_judged = true;
-            sim.client("judge", verify(world.clone(), used.clone()));
+            sim.client("checks", verify(world.clone(), used.clone()));
         }
         if calm_since.is_some_and(|since| sim.elapsed() > since + HEALING_MAX) {
             break Err(format!("not healed {HEALING_MAX:?} after the storm"));

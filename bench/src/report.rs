@@ -71,7 +71,7 @@ pub struct FailoverRun {
     pub kill_p50_ms: f64,
     pub kill_p99_ms: f64,
     pub kill_max_ms: f64,
-    /// Leaders that were stopped by a signal, which hand over first.
+    /// Leaders that were stopped by a signal, which transfer leadership first.
     pub stops: u32,
     pub stop_p50_ms: f64,
     pub stop_max_ms: f64,

@@ -193,7 +193,7 @@ impl LocalCluster {
         }
     }
 
-    /// Ends a node as a crash would: its connections break and nothing is handed over.
+    /// Ends a node as a crash would: its connections break and no leadership is transferred.
     pub async fn kill(&mut self, id: u64) {
         if let Some(node) = self.take(id) {
             node.kill().await;

@@ -315,7 +315,7 @@ async fn three_nodes_lose_a_leader_and_count_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_pushes_during_a_hand_over_is_told_who_leads_next() {
+async fn whoever_pushes_during_a_leadership_transfer_is_told_who_leads_next() {
     const SHARD: ShardId = ShardId(1);
     let cluster = LocalCluster::start(LocalConfig { nodes: 3, shards: 1, ..LocalConfig::default() }).await.unwrap();
     cluster.ready(PATIENCE).await.unwrap();

@@ -260,7 +260,7 @@ impl Group {
         status
     }
 
-    /// Terms that began since the group was opened here: each is an election or a hand-over.
+    /// Terms that began since the group was opened here: each is an election or a leadership transfer.
     pub fn elections(&self) -> u64 {
         self.inner.elections.load(Ordering::Relaxed)
     }

@@ -1,4 +1,4 @@
-//! Who belongs to a group and who leads it: members with and without a vote, who answers, and handing over.
+//! Who belongs to a group and who leads it: members with and without a vote, who answers, and leadership transfers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

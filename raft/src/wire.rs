@@ -225,7 +225,7 @@ pub(crate) fn transfer_answer_in(
 ) -> Result<openraft::raft::TransferLeaderResponse<Types>, Malformed> {
     use openraft::raft::TransferLeaderError as Refused;
     use proto::transfer_answer::Result as Answer;
-    Ok(match part(answer.result, "result of a hand-over")? {
+    Ok(match part(answer.result, "result of a leadership transfer")? {
         Answer::Accepted(_) => Ok(()),
         Answer::VoteChanged(changed) => Err(Refused::VoteChanged {
             expected: vote_in(&part(changed.expected, "expected vote")?),

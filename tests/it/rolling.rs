@@ -15,7 +15,7 @@ use reckoner_tests::roots::{Pusher, counted, expected, root, set_up};
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The longest pause between two acknowledgements, a few elections on a machine with other work. In order, leaders are
-/// handed over, and it is a fraction of that.
+/// transferred, and it is a fraction of that.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// Usage goes on for so long between two stops.

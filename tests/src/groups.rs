@@ -76,7 +76,7 @@ struct Push {
 /// What an operator asks of a group's leader.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 enum Order {
-    /// Hand over.
+    /// Transfers leadership.
     Transfer { to: u64 },
     /// Only these vote; the others stay and learn.
     Voters { nodes: BTreeSet<u64> },

@@ -41,7 +41,7 @@ pub struct Mix {
     pub copies: bool,
     /// Whether entries in that node's log and its bills may be spoilt.
     pub log_rot: bool,
-    /// Whether leaders are handed over and voters changed meanwhile. No fault, but it meets them.
+    /// Whether leadership is transferred and voters changed meanwhile. No fault, but it meets them.
     pub operate: bool,
     /// The longest flush; each disk draws its own.
     pub flush_max: Duration,
@@ -165,7 +165,7 @@ pub struct InjectedFaults {
     pub rotten_logs: u64,
     /// Nodes ended at a crash point.
     pub crash_points: u64,
-    /// Leaders handed over and members changed, as an operator would.
+    /// Leadership transferred and members changed, as an operator would.
     pub operations: u64,
     /// Clocks set wrong.
     pub clocks: u64,

@@ -42,7 +42,7 @@ use crate::tables::survival::Former;
 const BARRIER_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// How long a new leader may take to be known.
-const HANDOVER_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+const LEADER_TRANSFER_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// Longest address of a node; a host name has 253 bytes at most.
 const ADDRESS_BYTES_MAX: usize = 300;
@@ -292,8 +292,8 @@ impl Internal for InternalService {
     ) -> Result<Response<TransferLeadershipReply>, Status> {
         let TransferLeadershipRequest { shard, to } = request.into_inner();
         let group = shard_client::replica(&self.0, ShardId(shard))?.group().clone();
-        let handed = group.transfer_leader(NodeId(to), HANDOVER_TIMEOUT).await;
-        handed.map_err(|error| ApiError::of_group(error, shard, 0))?;
+        let transferred = group.transfer_leader(NodeId(to), LEADER_TRANSFER_TIMEOUT).await;
+        transferred.map_err(|error| ApiError::of_group(error, shard, 0))?;
         Ok(Response::new(TransferLeadershipReply {}))
     }
 }

@@ -121,7 +121,7 @@ fn describe() {
     describe_gauge!(LEADS, "1 where this node leads the group");
     describe_gauge!(LEADERLESS, "1 where this node knows of nobody who leads the group");
     describe_gauge!(TERM, "Raft term");
-    describe_counter!(ELECTIONS, "elections and hand-overs of the group since it was opened here");
+    describe_counter!(ELECTIONS, "elections and leadership transfers of the group since it was opened here");
     describe_gauge!(GROUPS, "groups whose replica is open on this node, the meta group among them");
     describe_gauge!(COMMITTED, "highest index known to be on a majority");
     describe_gauge!(APPLIED, "highest index applied here");

@@ -123,7 +123,7 @@ fn leader_of(context: &Context, row: &ReplicasRow) -> Option<u64> {
     Some(shard.group().status().leader?.0.0)
 }
 
-/// Asks the leader to hand over; what went wrong, if something did.
+/// Asks the leader to transfer its leadership; what went wrong, if something did.
 async fn transfer_leadership(
     context: &Arc<Context>,
     state: &MetaState,

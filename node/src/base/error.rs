@@ -15,7 +15,7 @@ use tonic_types::{ErrorDetails, StatusExt as _};
 
 use super::admission::Full;
 
-/// When to come back after nobody could lead: a part of an election, or a hand-over.
+/// When to come back after nobody could lead: a part of an election, or a leadership transfer.
 pub const UNAVAILABLE_RETRY: Duration = Duration::from_millis(100);
 
 /// The only words for a node that goes down.

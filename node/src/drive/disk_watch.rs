@@ -12,7 +12,7 @@ use crate::base::disk::INTERVAL;
 use crate::routing::context::Context;
 
 /// A leader that gives way does so within this.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
+const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Looks at the disk for as long as the node lives.
 pub async fn watch(context: Weak<Context>) {
@@ -38,7 +38,7 @@ async fn give_way(context: &Context, group: &Group) {
     let follows = |node: &&NodeId| status.matched.get(node).copied().flatten() >= status.committed;
     let has_room = |node: &&NodeId| node.0 != context.node && !context.disks.is_short_at(node.0);
     let Some(next) = status.voters.iter().filter(has_room).find(follows) else { return };
-    match group.transfer_leader(*next, HANDOVER_TIMEOUT).await {
+    match group.transfer_leader(*next, LEADER_TRANSFER_TIMEOUT).await {
         Ok(()) => tracing::info!(group = %group.id(), %next, "the disk is short here: another node leads"),
         Err(error) => tracing::info!(group = %group.id(), %error, "the disk is short here, and nobody else leads yet"),
     }

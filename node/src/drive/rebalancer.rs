@@ -33,8 +33,8 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// One change of members; it is tried again at the next look.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A leader that leaves hands over first.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
+/// A leader that leaves transfers its leadership first.
+const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A learner this many entries behind gets its vote, where a majority of the voters is closer: it is there within a
 /// moment.
@@ -43,7 +43,7 @@ const LAG_MAX: u64 = 1_000;
 /// A voter this many entries behind what is committed is close: what it lacks is on its way.
 const CLOSE: u64 = 64;
 
-/// A shard is led by another node than the map's first this long before it is handed over: a node that comes and goes
+/// A shard is led by another node than the map's first this long before leadership moves: a node that comes and goes
 /// takes no leader along each time.
 const BALANCE_AFTER: Duration = Duration::from_secs(10);
 
@@ -144,7 +144,7 @@ impl Rebalancer {
         }
     }
 
-    /// Hands a shard over to the node that should lead it, once that has followed closely for a while.
+    /// Transfers a shard's leadership to the node that should lead it, once that has followed closely for a while.
     async fn balance(&self, row: &ReplicasRow, group: &Group, status: &Status) {
         let preferred = row
             .nodes
@@ -168,8 +168,8 @@ impl Rebalancer {
             }
             is_time
         };
-        if is_time && let Err(error) = group.transfer_leader(preferred, HANDOVER_TIMEOUT).await {
-            tracing::info!(shard = row.shard, %error, "the shard is not handed over");
+        if is_time && let Err(error) = group.transfer_leader(preferred, LEADER_TRANSFER_TIMEOUT).await {
+            tracing::info!(shard = row.shard, %error, "leadership is not transferred");
         }
     }
 
@@ -239,7 +239,7 @@ impl Rebalancer {
             let reached = |node: &&NodeId| state.node(node.0).is_some_and(|row| row.state() == NodeState::Active);
             let furthest = voters.iter().filter(reached).max_by_key(|node| status.matched.get(node).copied().flatten());
             if let Some(to) = furthest {
-                group.transfer_leader(*to, HANDOVER_TIMEOUT).await?;
+                group.transfer_leader(*to, LEADER_TRANSFER_TIMEOUT).await?;
             }
             return Ok(false);
         }

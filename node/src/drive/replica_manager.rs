@@ -31,8 +31,8 @@ use crate::tables::state::MetaState;
 /// How often the groups are compared with the map when nothing changed: an open that failed is tried again.
 const RECONCILE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How long handing a leader over may take at a stop; elections do it otherwise.
-const HANDOVER_TIMEOUT: Duration = Duration::from_millis(700);
+/// How long a leadership transfer may take at a stop; elections do it otherwise.
+const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// Shards that are opened at once. Each serves as soon as it is open, so fewer at a time serve earlier; a few more than
 /// processors, for some of them wait for the disk or for a peer.
@@ -439,8 +439,8 @@ pub async fn transfer_leadership(context: &Context) {
         (status.role == Role::Leader).then_some((group, furthest))
     });
     join_all(led.map(|(group, to)| async move {
-        if let Err(error) = group.transfer_leader(to, HANDOVER_TIMEOUT).await {
-            tracing::info!(group = %group.id(), %to, %error, "leadership not handed over, an election will");
+        if let Err(error) = group.transfer_leader(to, LEADER_TRANSFER_TIMEOUT).await {
+            tracing::info!(group = %group.id(), %to, %error, "leadership is not transferred, an election will");
         }
     }))
     .await;

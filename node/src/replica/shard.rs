@@ -148,13 +148,13 @@ impl Shard {
         self.status.borrow().leader.as_ref().map(|(node, address)| (node.0, address.clone()))
     }
 
-    /// Who leads once this replica, which took no proposal, knows it: after a hand-over, an election, or a moment in
+    /// Who leads once this replica, which took no proposal, knows it: after a leadership transfer, an election, or a moment in
     /// which it was not sure that it leads itself, as when it begins to. `None` where that is not known within
     /// `patience`, or the node stops.
     pub async fn next_leader(&self, patience: Duration) -> Option<(u64, String)> {
         let (resources, mut status) = (&self.parts.resources, self.status.clone());
         let begun = status.borrow().clone();
-        // While it hands over, this node is still named as the leader, in the term that ends.
+        // During a transfer, this node is still named as the leader, in the term that ends.
         let is_known = |now: &Status| {
             let leader = now.leader.as_ref().map(|(node, _)| node.0);
             leader.is_some_and(|leader| leader != resources.node || now.term > begun.term || begun.leader.is_none())

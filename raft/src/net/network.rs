@@ -326,7 +326,7 @@ impl RaftNetworkV2<Types> for Link {
         let call = Call::Transfer(wire::transfer_out(&request));
         match self.call(Lane::Liveness, call, option.soft_ttl()).await? {
             Answer::Transfer(answer) => Ok(self.read_answer(wire::transfer_answer_in(answer))?),
-            _ => Err(misfit(self.target, "a hand-over").into()),
+            _ => Err(misfit(self.target, "a leadership transfer").into()),
         }
     }
 }

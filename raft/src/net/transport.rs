@@ -11,7 +11,7 @@ pub use crate::wire::proto::{PeerReply, PeerRequest};
 /// Which of the two streams to a peer carries a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Lane {
-    /// Votes, heartbeats, leader hand-over: small, never behind a large message.
+    /// Votes, heartbeats, leadership transfer: small, never behind a large message.
     Liveness,
     /// Entries and snapshots.
     Bulk,

@@ -45,7 +45,7 @@ async fn an_old_copy(is_doubted: bool) {
     assert!(!groups[copied].is_in_doubt());
     let at = leader(&groups).await;
     if at != copied {
-        groups[at].transfer_leader(nodes[copied].id, SOON).await.expect("handed over");
+        groups[at].transfer_leader(nodes[copied].id, SOON).await.expect("leadership is transferred");
     }
 }
 

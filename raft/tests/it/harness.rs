@@ -109,7 +109,7 @@ struct WiresState {
     hosts: BTreeMap<NodeId, Host>,
     cut: BTreeSet<NodeId>,
     snapshots_begun: usize,
-    loses_hand_overs: bool,
+    loses_leader_transfers: bool,
 }
 
 impl Wires {
@@ -126,8 +126,8 @@ impl Wires {
         self.state.lock().cut.remove(&node);
     }
     /// From now on nobody hears that it should take over.
-    pub fn lose_hand_overs(&self) {
-        self.state.lock().loses_hand_overs = true;
+    pub fn lose_leader_transfers(&self) {
+        self.state.lock().loses_leader_transfers = true;
     }
     pub fn snapshots_begun(&self) -> usize {
         self.state.lock().snapshots_begun
@@ -149,7 +149,7 @@ impl Transport for Wires {
                 state.snapshots_begun += 1;
             }
             let from = NodeId(request.from);
-            let is_lost = state.loses_hand_overs && matches!(request.call, Some(Call::Transfer(_)));
+            let is_lost = state.loses_leader_transfers && matches!(request.call, Some(Call::Transfer(_)));
             let cut = is_lost || state.cut.contains(&to) || state.cut.contains(&from);
             state.hosts.get(&to).filter(|_| !cut).cloned()
         };

@@ -100,13 +100,13 @@ async fn a_leader_without_a_majority_takes_nothing_on_trust() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_barrier_after_a_hand_over_is_not_stale() {
+async fn a_barrier_after_a_leadership_transfer_is_not_stale() {
     let (_wires, nodes, groups) = three().await;
     for round in 0..6 {
         let applied = propose(&groups, format!("round {round}").as_bytes()).await;
         let at = leader(&groups).await;
         let to = nodes[(at + 1) % 3].id;
-        groups[at].transfer_leader(to, SOON).await.expect("handed over");
+        groups[at].transfer_leader(to, SOON).await.expect("leadership is transferred");
         let new = (at + 1) % 3;
         until("the new leader", || (groups[new].status().role == Role::Leader).then_some(())).await;
         let barrier = groups[new].read_barrier(SOON).await.expect("barrier");
@@ -158,7 +158,7 @@ async fn nothing_is_handed_to_a_peer_that_is_behind() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whoever_writes_during_a_hand_over_is_told_that_nobody_leads_yet() {
+async fn whoever_writes_during_a_leadership_transfer_is_told_that_nobody_leads_yet() {
     let (wires, nodes, groups) = three().await;
     let at = leader(&groups).await;
     let to = (at + 1) % 3;
@@ -167,7 +167,7 @@ async fn whoever_writes_during_a_hand_over_is_told_that_nobody_leads_yet() {
         (groups[at].status().matched.get(&nodes[to].id) == Some(&groups[at].status().last_log)).then_some(())
     })
     .await;
-    wires.lose_hand_overs();
+    wires.lose_leader_transfers();
     let handed = groups[at].transfer_leader(nodes[to].id, Duration::from_millis(600)).await;
     assert!(matches!(&handed, Err(Error::Unavailable { .. })), "{handed:?}");
     let refused = groups[at].propose(Bytes::from_static(b"between"), SOON).await;

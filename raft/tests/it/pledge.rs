@@ -82,7 +82,7 @@ async fn a_majority_of_the_past(keeps_its_word: bool) {
     let voters: BTreeSet<NodeId> = [id, nodes[away].id, NodeId(4)].into();
     whole[at].change_membership(voters, false, SOON).await.expect("a voter");
     same_books(&[&fourth, &nodes[gone]], 8).await;
-    whole[at].transfer_leader(id, SOON).await.expect("handed over");
+    whole[at].transfer_leader(id, SOON).await.expect("leadership is transferred");
     until("it leads", || (back.status().role == Role::Leader).then_some(())).await;
     whole[at].stop().await;
     let rest = [back, whole[1 - at].clone()];

@@ -1,4 +1,4 @@
-//! Who operates the groups while faults happen: leaders are handed over, and voters come and go.
+//! Who operates the groups while faults happen: leadership is transferred, and voters come and go.
 
 use std::time::Duration;
 

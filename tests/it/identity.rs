@@ -133,12 +133,12 @@ async fn a_copy_of_a_node_alone_ends_itself() -> anyhow::Result<()> {
     cluster.restart(1).await?;
     cluster.ready(PATIENCE).await?;
     let (data_dir, listen) = (at("copy"), "127.0.0.1:0".to_owned());
-    let twin = Node::open(Config { data_dir, listen, ..Config::default() }).await;
-    let said = match twin {
-        Ok(twin) => {
-            let reason = tokio::time::timeout(PATIENCE, twin.failed()).await?;
-            ensure!(twin.is_fenced(), "{reason}");
-            twin.kill().await;
+    let duplicate = Node::open(Config { data_dir, listen, ..Config::default() }).await;
+    let said = match duplicate {
+        Ok(duplicate) => {
+            let reason = tokio::time::timeout(PATIENCE, duplicate.failed()).await?;
+            ensure!(duplicate.is_fenced(), "{reason}");
+            duplicate.kill().await;
             reason
         }
         Err(error) => error.to_string(),

@@ -1,4 +1,4 @@
-//! The harness: a slow twin of the product, random documents and usage, whole nodes under faults in virtual time. The
+//! The harness: a reference model of the product, random documents and usage, whole nodes under faults in virtual time. The
 //! stories that use it are in `it/`.
 
 pub mod account_transfers;

@@ -286,11 +286,11 @@ impl Config {
             if member.address.is_empty() {
                 return Err(bad("members", format!("member {} has no address", member.id)));
             }
-            let twin = self.members[..at].iter().find(|m| m.id == member.id || m.address == member.address);
-            if let Some(twin) = twin {
+            let duplicate = self.members[..at].iter().find(|m| m.id == member.id || m.address == member.address);
+            if let Some(duplicate) = duplicate {
                 let message = format!(
                     "members {} at {} and {} at {} share an id or an address; make them differ",
-                    twin.id, twin.address, member.id, member.address
+                    duplicate.id, duplicate.address, member.id, member.address
                 );
                 return Err(bad("members", message));
             }

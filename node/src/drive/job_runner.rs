@@ -14,7 +14,7 @@ use crate::base::internal::ProposeRequest;
 use crate::base::internal::internal_client::InternalClient;
 use crate::peers::calls;
 use crate::routing::context::Context;
-use crate::routing::identity_check::refuse_twin;
+use crate::routing::identity_check::refuse_duplicate;
 use crate::tables::command::{self, Command, EndSteps, NodeRow, PutNode, StepEnd, StepState};
 use crate::tables::state::{MetaState, founding};
 
@@ -81,8 +81,8 @@ impl JobRunner {
             return;
         }
         let (client, run) = (&context.client, Some(context.run));
-        if let Err(twin) = refuse_twin(client, &recorded, context.cluster, context.node, run).await {
-            return context.fatal_error.fence(&twin.to_string());
+        if let Err(duplicate) = refuse_duplicate(client, &recorded, context.cluster, context.node, run).await {
+            return context.fatal_error.fence(&duplicate.to_string());
         }
         let node = NodeRow { id: context.node, address: context.address.clone(), ..NodeRow::default() };
         let command = Command::PutNode(PutNode { node: Some(node) });

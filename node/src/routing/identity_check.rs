@@ -84,11 +84,11 @@ pub async fn at_start(
 
     // Whoever answers there is not this process, which does not serve yet: its settings were copied with the directory.
     if bound.to_string() != address {
-        refuse_twin(&client, address, cluster, node, None).await?;
+        refuse_duplicate(&client, address, cluster, node, None).await?;
     }
     // Left by a crash, or copied with the directory.
     if let Some(before) = before {
-        refuse_twin(&client, &before, cluster, node, None).await?;
+        refuse_duplicate(&client, &before, cluster, node, None).await?;
     }
 
     // The cluster's membership decides. If nobody answers, the node may start.
@@ -100,7 +100,7 @@ pub async fn at_start(
              --apply) and start this one with --join"
         ))),
         MembershipAnswer::Member { address: recorded, .. } if known.is_some() && recorded != address => {
-            refuse_twin(&client, &recorded, cluster, node, None).await
+            refuse_duplicate(&client, &recorded, cluster, node, None).await
         }
         MembershipAnswer::Member { .. } | MembershipAnswer::Nothing => Ok(()),
     }
@@ -155,7 +155,7 @@ async fn look(context: &Context) -> Result<bool, Fenced> {
         MembershipAnswer::Removed(why) | MembershipAnswer::Outlived(why) => Err(Fenced(why)),
         MembershipAnswer::Member { address, .. } => {
             if address != context.address {
-                refuse_twin(&context.client, &address, context.cluster, context.node, Some(context.run)).await?;
+                refuse_duplicate(&context.client, &address, context.cluster, context.node, Some(context.run)).await?;
             }
             Ok(true)
         }
@@ -168,7 +168,7 @@ async fn look(context: &Context) -> Result<bool, Fenced> {
 ///
 /// # Errors
 /// That process.
-pub async fn refuse_twin(
+pub async fn refuse_duplicate(
     client: &Client,
     address: &str,
     cluster: u128,

@@ -201,10 +201,10 @@ impl MetaState {
             self.tables.epoch += u64::from(!unchanged);
             return Ok(Outcome { node, unchanged, ..Outcome::default() });
         }
-        if let Some(twin) = self.nodes().find(|node| node.address == join.address) {
+        if let Some(duplicate) = self.nodes().find(|node| node.address == join.address) {
             let detail = format!(
                 "{} is the address of node {}; remove that node first, or choose another",
-                join.address, twin.id
+                join.address, duplicate.id
             );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }

@@ -41,9 +41,9 @@ impl State {
         if step.changed {
             let frozen = match cause {
                 Cause::Asked | Cause::Late | Cause::Day(_) | Cause::Spend(_) | Cause::Purchases => {
-                    let twin = live.freeze();
+                    let copy = live.freeze();
                     live.thaw();
-                    FrozenCounters::Twin(twin)
+                    FrozenCounters::Slot(copy)
                 }
                 // Nothing that came since the close is in these.
                 Cause::Shortfall | Cause::Refund(_) => FrozenCounters::Packed(Arc::default()),
@@ -73,7 +73,7 @@ impl FrozenCounters {
     pub(super) fn series(&self, number: u32, run: &BillingRun) -> Vec<wire_state::ArchivedSeries> {
         match self {
             FrozenCounters::Packed(series) => series.to_vec(),
-            FrozenCounters::Twin(slot) => known(slot, &slot.roots[number as usize], run.cycle, run.interim),
+            FrozenCounters::Slot(slot) => known(slot, &slot.roots[number as usize], run.cycle, run.interim),
         }
     }
 }

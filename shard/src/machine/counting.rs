@@ -320,8 +320,8 @@ fn moves(live: &LiveSlot, target: &Target) -> Vec<Timestamp> {
     }
     let newest = data.series.member_of(&live.series_index, member.account.as_str());
     let mut moves = Vec::new();
-    for twin in data.series.twins(newest) {
-        let root = data.series.members[twin as usize].root as usize;
+    for namesake in data.series.namesakes(newest) {
+        let root = data.series.members[namesake as usize].root as usize;
         let account = data.roots[root].hierarchy.account(&member.account);
         let periods = account.and_then(|account| account.periods()).unwrap_or(&[]);
         moves.extend(periods.iter().flat_map(|period| [period.from, period.until]));

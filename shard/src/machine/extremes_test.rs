@@ -125,19 +125,19 @@ impl World {
         if self.latest.len() > 6 {
             self.latest.pop_front();
         }
-        let mut twin = if self.draw.one_in(6) { Some(restored(&mut self.shard.state)) } else { None };
+        let mut copy = if self.draw.one_in(6) { Some(restored(&mut self.shard.state)) } else { None };
         let before = self.shard.state.hash();
         let begun = Instant::now();
         let applied = self.shard.state.apply(self.shard.index + 1, &entry, &self.shard.blobs);
         assert!(begun.elapsed() < TIME_MAX, "an entry took {:?}", begun.elapsed());
-        if let Some(twin) = &mut twin {
-            let careful = twin.apply_carefully(self.shard.index + 1, &entry, &self.shard.blobs);
+        if let Some(copy) = &mut copy {
+            let careful = copy.apply_carefully(self.shard.index + 1, &entry, &self.shard.blobs);
             assert_eq!(
                 careful,
                 applied.clone().map(|applied| (applied, Vec::new())),
                 "part by part it comes to the same"
             );
-            assert_eq!(twin.hash(), self.shard.state.hash(), "part by part it gives the same");
+            assert_eq!(copy.hash(), self.shard.state.hash(), "part by part it gives the same");
         }
         let outcome = match applied {
             Ok(applied) => decode_outcome(&applied.outcome).unwrap(),

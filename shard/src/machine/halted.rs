@@ -97,14 +97,14 @@ impl State {
     /// Makes everything as a view has it; slots that were not written to since stay.
     fn put_back(&mut self, before: &View) {
         for (number, place) in (0..).zip(&mut self.slots) {
-            let twin = before.slots.get(&number);
-            let is_same = match (place.as_ref(), twin) {
-                (Some(live), Some(twin)) => live.is_still(twin),
+            let copy = before.slots.get(&number);
+            let is_same = match (place.as_ref(), copy) {
+                (Some(live), Some(copy)) => live.is_still(copy),
                 (None, None) => true,
                 (Some(_), None) | (None, Some(_)) => false,
             };
             if !is_same {
-                *place = twin.map(thawed);
+                *place = copy.map(thawed);
             }
         }
         (self.identity, self.machine) = (before.identity.clone(), before.machine);
@@ -145,13 +145,13 @@ impl State {
 }
 
 /// A slot as it was when it was frozen.
-fn thawed(twin: &Arc<SlotData>) -> Box<LiveSlot> {
+fn thawed(copy: &Arc<SlotData>) -> Box<LiveSlot> {
     let mut reader = SlotsReader::default();
-    write_slot_with_checksums(twin, &mut |part| {
-        reader.take(twin.slot.0.into(), part).expect("what a slot writes can be read");
+    write_slot_with_checksums(copy, &mut |part| {
+        reader.take(copy.slot.0.into(), part).expect("what a slot writes can be read");
     });
     let mut slots = reader.finish().expect("what a slot writes can be read");
-    slots.remove(&twin.slot.0).expect("one slot was written")
+    slots.remove(&copy.slot.0).expect("one slot was written")
 }
 
 impl RootRow {
@@ -213,7 +213,8 @@ impl State {
         let named = records.filter_map(|reference| account_of(data, segment, reference));
         let accounts: BTreeSet<&str> =
             named.chain(segment.definitions.iter().map(|definition| definition.account)).collect();
-        let members = accounts.into_iter().flat_map(|account| data.series.twins(data.series.member_of(index, account)));
+        let members =
+            accounts.into_iter().flat_map(|account| data.series.namesakes(data.series.member_of(index, account)));
         let roots: BTreeSet<u32> = members.map(|member| data.series.members[member as usize].root).collect();
         roots.into_iter().map(|root| data.roots[root as usize].hierarchy.root.clone()).collect()
     }

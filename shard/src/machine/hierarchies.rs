@@ -292,11 +292,11 @@ pub(super) fn add_members(live: &mut LiveSlot, root: u32, hierarchy: &Hierarchy)
             None => data.series.add_member(index, &account.id, root, &mut data.roots[root as usize].newest),
         };
         let newest = data.series.member_of(index, account.id.as_str());
-        let twins: Vec<u32> = data.series.twins(newest).collect();
-        let checked = account.periods().is_some() || twins.len() > 1;
+        let namesakes: Vec<u32> = data.series.namesakes(newest).collect();
+        let checked = account.periods().is_some() || namesakes.len() > 1;
         set_checked(live, member, checked);
-        for twin in twins.into_iter().filter(|twin| *twin != member) {
-            set_checked(live, twin, true);
+        for namesake in namesakes.into_iter().filter(|namesake| *namesake != member) {
+            set_checked(live, namesake, true);
         }
     }
 }

@@ -111,8 +111,8 @@ fn every_kind_is_kept_restored_and_archived() {
     let mut sorted = expected.map(str::to_owned);
     sorted.sort();
     assert_eq!(found, sorted);
-    let mut twin = restored(&mut shard).unwrap();
-    assert_eq!(twin.hash(), shard.state.hash());
+    let mut copy = restored(&mut shard).unwrap();
+    assert_eq!(copy.hash(), shard.state.hash());
 
     // What is kept goes with the cycle, and levels begin the next one: 30, and 30.
     let root = account("acme");

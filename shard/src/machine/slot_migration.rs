@@ -109,8 +109,8 @@ impl State {
     pub fn arrived(&self, id: u64) -> Option<View> {
         let slots = self.migrations.arriving.get(&id).filter(|arriving| arriving.manifest.is_some())?;
         let slots = slots_of(slots).ok()?;
-        let twins = slots.into_iter().map(|(slot, mut live)| (slot, live.freeze()));
-        Some(self.view_with(twins.collect()))
+        let copies = slots.into_iter().map(|(slot, mut live)| (slot, live.freeze()));
+        Some(self.view_with(copies.collect()))
     }
 
     pub(super) fn freeze_slots(&mut self, id: u64, slots: SlotRange) -> Result<Done, Refusal> {

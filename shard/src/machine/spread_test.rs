@@ -54,9 +54,9 @@ fn sequenced(previous: Option<u64>) -> HeadMode {
 fn restart(shard: &mut TestShard) {
     let mut parts = Vec::new();
     shard.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
-    let mut twin = State::restore(parts).unwrap();
-    assert_eq!(twin.hash(), shard.state.hash());
-    shard.state = twin;
+    let mut copy = State::restore(parts).unwrap();
+    assert_eq!(copy.hash(), shard.state.hash());
+    shard.state = copy;
 }
 
 const NIGHT: &str = "a core 1200 2024-09-30T18:00:00Z 2024-10-01T06:00:00Z";

@@ -261,8 +261,8 @@ pub struct SlotData {
 /// Counters as they were at the entry of a billing run.
 #[derive(Clone, Debug)]
 pub(super) enum FrozenCounters {
-    /// In a twin of the whole slot, which costs nothing until the slot is written to.
-    Twin(Arc<SlotData>),
+    /// In a frozen copy of the whole slot, which costs nothing until the slot is written to.
+    Slot(Arc<SlotData>),
     /// As a snapshot told them.
     Packed(Arc<Vec<wire_state::ArchivedSeries>>),
 }
@@ -306,7 +306,7 @@ impl SlotData {
         Arc::make_mut(self.transfers.get_or_insert_default())
     }
 
-    /// A twin that stays as it is now.
+    /// A frozen copy that stays as it is now.
     fn freeze(&mut self) -> SlotData {
         SlotData {
             slot: self.slot,
@@ -362,7 +362,7 @@ pub(super) struct LiveSlot {
     pub opens: Vec<u32>,
     /// When something may be due for its hierarchies.
     pub due: Timetable,
-    /// The latest twin, while nothing was written since.
+    /// The latest copy, while nothing was written since.
     frozen: Option<Arc<SlotData>>,
 }
 
@@ -375,15 +375,15 @@ impl LiveSlot {
         LiveSlot { data, series_index, known_index, opens, due, frozen: None }
     }
 
-    /// Must come before any write, so that no twin is handed out that is older than the slot.
+    /// Must come before any write, so that no copy is handed out that is older than the slot.
     pub fn thaw(&mut self) {
         self.frozen = None;
         self.due.is_written = true;
     }
 
-    /// Whether nothing was written since that twin was made.
-    pub fn is_still(&self, twin: &Arc<SlotData>) -> bool {
-        self.frozen.as_ref().is_some_and(|frozen| Arc::ptr_eq(frozen, twin))
+    /// Whether nothing was written since that copy was made.
+    pub fn is_still(&self, copy: &Arc<SlotData>) -> bool {
+        self.frozen.as_ref().is_some_and(|frozen| Arc::ptr_eq(frozen, copy))
     }
 
     pub fn freeze(&mut self) -> Arc<SlotData> {

@@ -95,7 +95,7 @@ impl Target {
             let account = data.roots[root].hierarchy.account(&member.account);
             account.is_some_and(|account| account.is_member_at(at))
         };
-        let Some(owner) = data.series.twins(newest).find(is_member) else {
+        let Some(owner) = data.series.namesakes(newest).find(is_member) else {
             let detail = format!("account '{}' belongs to no hierarchy here at {at}", member.account);
             return Err(Refusal::new(Reason::UnknownAccount, format!("{detail}; resolve it for that time")));
         };

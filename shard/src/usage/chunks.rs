@@ -1,10 +1,10 @@
-//! A long vector in chunks that can be frozen without copying: a frozen twin shares every chunk, and the first write to
+//! A long vector in chunks that can be frozen without copying: a frozen copy shares every chunk, and the first write to
 //! a chunk afterwards copies that chunk alone. Between freezes a write costs no more than in a plain vector, for no
 //! reference count is touched.
 
 use std::sync::Arc;
 
-/// Items of a chunk: small enough that a write beside a frozen twin copies little, large enough that freezing has few
+/// Items of a chunk: small enough that a write beside a frozen copy copies little, large enough that freezing has few
 /// pointers to share.
 pub const CHUNK: usize = 256;
 const SHIFT: u32 = CHUNK.trailing_zeros();
@@ -13,7 +13,7 @@ const SHIFT: u32 = CHUNK.trailing_zeros();
 enum Chunk<T> {
     /// Only here.
     Owned(Vec<T>),
-    /// Perhaps also in a frozen twin.
+    /// Perhaps also in a frozen copy.
     Shared(Arc<Vec<T>>),
 }
 
@@ -124,7 +124,7 @@ impl<T: Clone> Chunks<T> {
         self.chunks.iter().flat_map(|chunk| chunk.items())
     }
 
-    /// A twin that stays as it is now.
+    /// A frozen copy that stays as it is now.
     pub fn freeze(&mut self) -> Chunks<T> {
         Chunks { chunks: self.chunks.iter_mut().map(Chunk::share).collect() }
     }
@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_frozen_twin_does_not_change() {
+    fn a_frozen_copy_does_not_change() {
         let mut live = Chunks::default();
         for n in 0..1000 {
             live.push(n);

@@ -227,7 +227,7 @@ pub struct SideCell {
     pub records: u64,
 }
 
-/// An ordered table of cells, grouped so that a write beside a frozen twin copies one group.
+/// An ordered table of cells, grouped so that a write beside a frozen copy copies one group.
 #[derive(Clone, Debug, Default)]
 pub struct SideTable {
     groups: BTreeMap<u32, Arc<BTreeMap<SideKey, SideCell>>>,
@@ -406,7 +406,7 @@ impl Counters {
         }
     }
 
-    /// A twin that stays as it is now.
+    /// A frozen copy that stays as it is now.
     pub fn freeze(&mut self) -> Counters {
         let lanes = self.lanes.each_mut().map(Lane::freeze);
         let (buckets, late) = (self.buckets.clone(), self.late.clone());

@@ -153,7 +153,7 @@ impl Deduplication {
         }
     }
 
-    /// A twin that stays as it is now.
+    /// A frozen copy that stays as it is now.
     pub fn freeze(&mut self) -> Deduplication {
         Deduplication { producers: self.producers.freeze(), ids: self.ids.freeze(), departed: self.departed.clone() }
     }

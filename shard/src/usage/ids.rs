@@ -141,7 +141,7 @@ impl Ids {
         count
     }
 
-    /// A twin that stays as it is now.
+    /// A frozen copy that stays as it is now.
     pub fn freeze(&mut self) -> Ids {
         let hours = self.hours.iter_mut().map(|(key, entries)| (*key, entries.freeze())).collect();
         Ids { hours, known_from: self.known_from.clone() }

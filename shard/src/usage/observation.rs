@@ -84,7 +84,7 @@ pub enum Join {
 
 type Group = Arc<BTreeMap<ObservationKey, Observation>>;
 
-/// An ordered table of entries, grouped so that a write beside a frozen twin copies a part of few series.
+/// An ordered table of entries, grouped so that a write beside a frozen copy copies a part of few series.
 #[derive(Clone, Debug, Default)]
 pub struct ObservationTable {
     groups: BTreeMap<(u32, u8), Group>,

@@ -84,7 +84,7 @@ pub struct Member {
     /// Newest series of the member, the start of a chain through [`Row::next`].
     pub newest: u32,
     /// The same account in another hierarchy of this slot.
-    pub twin: u32,
+    pub namesake: u32,
     /// The member of the same root before this one.
     pub sibling: u32,
     /// How many series it has.
@@ -180,7 +180,7 @@ fn is_same(dimensions: &Dimensions, definition: &Definition<'_>) -> bool {
 }
 
 impl SeriesTable {
-    /// The account's newest member; more are its twins.
+    /// The account's newest member; more are its namesakes.
     pub fn member_of(&self, index: &SeriesIndex, account: &str) -> Option<u32> {
         let found = index
             .accounts
@@ -191,12 +191,12 @@ impl SeriesTable {
     /// The account's member in one root.
     pub fn member_in(&self, index: &SeriesIndex, account: &str, root: u32) -> Option<u32> {
         let first = self.member_of(index, account);
-        self.twins(first).find(|member| self.members[*member as usize].root == root)
+        self.namesakes(first).find(|member| self.members[*member as usize].root == root)
     }
 
-    /// A member and its twins.
-    pub fn twins(&self, first: Option<u32>) -> impl Iterator<Item = u32> + '_ {
-        let next = |member: &u32| Some(self.members[*member as usize].twin).filter(|twin| *twin != NONE);
+    /// A member and its namesakes.
+    pub fn namesakes(&self, first: Option<u32>) -> impl Iterator<Item = u32> + '_ {
+        let next = |member: &u32| Some(self.members[*member as usize].namesake).filter(|namesake| *namesake != NONE);
         std::iter::successors(first, next)
     }
 
@@ -204,12 +204,12 @@ impl SeriesTable {
     /// `newest` is the root's newest member so far, or [`NONE`]; it becomes this one.
     pub fn add_member(&mut self, index: &mut SeriesIndex, account: &AccountId, root: u32, newest: &mut u32) -> u32 {
         let number = self.members.len() as u32;
-        let twin = self.member_of(index, account.as_str()).unwrap_or(NONE);
+        let namesake = self.member_of(index, account.as_str()).unwrap_or(NONE);
         self.members.push(Member {
             account: account.clone(),
             root,
             newest: NONE,
-            twin,
+            namesake,
             sibling: std::mem::replace(newest, number),
             series: 0,
             checked: false,
@@ -347,7 +347,7 @@ impl SeriesTable {
         SeriesKey { account, dimensions: self.metrics[row.metric as usize].dimensions.clone() }
     }
 
-    /// A twin that stays as it is now.
+    /// A frozen copy that stays as it is now.
     pub fn freeze(&mut self) -> SeriesTable {
         SeriesTable {
             generation: self.generation,
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn names_have_one_number_each_and_twins_are_found() {
+    fn names_have_one_number_each_and_namesakes_are_found() {
         let (mut table, mut index) = (SeriesTable::default(), SeriesIndex::default());
         let a = AccountId::new("a").unwrap();
         let in_first = table.add_member(&mut index, &a, 0, &mut { NONE });

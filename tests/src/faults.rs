@@ -42,7 +42,7 @@ struct WireState {
 
 /// What happens to one call.
 #[derive(Debug, Clone, Copy, Default)]
-struct Fate {
+struct CallFaults {
     request_lost: bool,
     answer_lost: bool,
     before: Duration,
@@ -82,7 +82,7 @@ impl Wire {
         self.0.lock().bug
     }
 
-    fn fate(&self, request: &PeerRequest) -> Fate {
+    fn faults(&self, request: &PeerRequest) -> CallFaults {
         let mut wire = self.0.lock();
         let WireState { mix, random, calm, bug, injected } = &mut *wire;
         let answered_falsely = match (*bug, &request.call) {
@@ -92,23 +92,23 @@ impl Wire {
             (Some(ClusterBug::FalseVote), Some(Call::Vote(_) | Call::PreVote(_))) => random.random_bool(0.5),
             _ => false,
         };
-        let mut fate = Fate { answered_falsely, ..Fate::default() };
+        let mut faults = CallFaults { answered_falsely, ..CallFaults::default() };
         if *calm {
-            return fate;
+            return faults;
         }
         let mut hit = |permille: u32| permille > 0 && random.random_range(0..1_000) < permille;
-        fate.request_lost = hit(mix.loss_permille);
-        fate.answer_lost = hit(mix.loss_permille);
+        faults.request_lost = hit(mix.loss_permille);
+        faults.answer_lost = hit(mix.loss_permille);
         let (delayed, doubled) = (hit(mix.delay_permille), hit(mix.duplicate_permille));
         let mut wait = || random.random_range(Duration::ZERO..=mix.delay_max);
         if delayed {
-            (fate.before, fate.after) = (wait(), wait());
+            (faults.before, faults.after) = (wait(), wait());
         }
-        fate.again = doubled.then(wait);
-        injected.lost += u64::from(fate.request_lost || fate.answer_lost);
+        faults.again = doubled.then(wait);
+        injected.lost += u64::from(faults.request_lost || faults.answer_lost);
         injected.delayed += u64::from(delayed);
         injected.doubled += u64::from(doubled);
-        fate
+        faults
     }
 }
 
@@ -135,19 +135,19 @@ impl Transport for FaultyTransport {
         request: PeerRequest,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<PeerReply, TransportError>> {
-        let fate = self.wire.fate(&request);
+        let faults = self.wire.faults(&request);
         let (inner, address) = (self.inner.clone(), address.to_owned());
         let late = TransportError::TimedOut { to, after: timeout };
         Box::pin(async move {
             let call = async {
-                if fate.answered_falsely {
+                if faults.answered_falsely {
                     return Ok(falsely(&request));
                 }
-                if fate.request_lost {
+                if faults.request_lost {
                     return std::future::pending().await;
                 }
-                tokio::time::sleep(fate.before).await;
-                if let Some(wait) = fate.again {
+                tokio::time::sleep(faults.before).await;
+                if let Some(wait) = faults.again {
                     let (inner, address, copy) = (inner.clone(), address.clone(), request.clone());
                     tokio::spawn(async move {
                         tokio::time::sleep(wait).await;
@@ -156,10 +156,10 @@ impl Transport for FaultyTransport {
                     });
                 }
                 let reply = inner.call(to, &address, lane, request, timeout).await;
-                if fate.answer_lost {
+                if faults.answer_lost {
                     return std::future::pending().await;
                 }
-                tokio::time::sleep(fate.after).await;
+                tokio::time::sleep(faults.after).await;
                 reply
             };
             tokio::time::timeout(timeout, call).await.unwrap_or(Err(late))

@@ -32,7 +32,7 @@ pub struct RecordPlace {
 
 /// What became of a record, as far as its sender was told.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum RecordFate {
+enum RecordOutcome {
     Nothing,
     Counted,
     Late,
@@ -45,7 +45,7 @@ enum RecordFate {
 struct SentRecord {
     place: RecordPlace,
     thousandths: i128,
-    told: RecordFate,
+    told: RecordOutcome,
 }
 
 /// A verdict, in the oracle's words.
@@ -89,7 +89,7 @@ impl Oracle {
         if let Some(root) = self.homes.get(&(place.account.clone(), place.cycle.clone())) {
             place.root.clone_from(root);
         }
-        self.sent.entry(name).or_insert(SentRecord { place, thousandths, told: RecordFate::Nothing });
+        self.sent.entry(name).or_insert(SentRecord { place, thousandths, told: RecordOutcome::Nothing });
     }
 
     /// Usage of an account in a cycle is another hierarchy's, whenever it was sent.
@@ -108,14 +108,14 @@ impl Oracle {
             return Err(format!("{name:?} was answered {verdict:?} and never sent"));
         };
         let next = match (&sent.told, verdict) {
-            (RecordFate::Nothing, Verdict::Accepted { late: false }) => RecordFate::Counted,
-            (RecordFate::Nothing, Verdict::Accepted { late: true }) => RecordFate::Late,
-            (RecordFate::Nothing, Verdict::Duplicate) => RecordFate::Duplicate,
-            (RecordFate::Nothing, Verdict::Refused(code)) => RecordFate::Refused(code.clone()),
-            (known @ (RecordFate::Counted | RecordFate::Late | RecordFate::Duplicate), Verdict::Duplicate) => {
+            (RecordOutcome::Nothing, Verdict::Accepted { late: false }) => RecordOutcome::Counted,
+            (RecordOutcome::Nothing, Verdict::Accepted { late: true }) => RecordOutcome::Late,
+            (RecordOutcome::Nothing, Verdict::Duplicate) => RecordOutcome::Duplicate,
+            (RecordOutcome::Nothing, Verdict::Refused(code)) => RecordOutcome::Refused(code.clone()),
+            (known @ (RecordOutcome::Counted | RecordOutcome::Late | RecordOutcome::Duplicate), Verdict::Duplicate) => {
                 known.clone()
             }
-            (RecordFate::Refused(before), Verdict::Refused(code)) if before == code => return Ok(()),
+            (RecordOutcome::Refused(before), Verdict::Refused(code)) if before == code => return Ok(()),
             (before, _) => return Err(format!("{name:?} was {before:?} and is {verdict:?} now")),
         };
         sent.told = next;
@@ -149,7 +149,7 @@ impl Oracle {
 
     /// Records with a verdict.
     pub fn answered(&self) -> u64 {
-        self.sent.values().filter(|sent| sent.told != RecordFate::Nothing).count() as u64
+        self.sent.values().filter(|sent| sent.told != RecordOutcome::Nothing).count() as u64
     }
 
     /// Records without a verdict.
@@ -161,7 +161,7 @@ impl Oracle {
     pub fn refused(&self) -> BTreeMap<String, u64> {
         let mut refused = BTreeMap::new();
         for sent in self.sent.values() {
-            if let RecordFate::Refused(code) = &sent.told {
+            if let RecordOutcome::Refused(code) = &sent.told {
                 *refused.entry(code.clone()).or_default() += 1;
             }
         }
@@ -173,10 +173,10 @@ impl Oracle {
         for sent in self.sent.values().filter(|sent| sent.place.root == root && sent.place.cycle == cycle) {
             let sum = sums.entry(sent.place.clone()).or_default();
             match sent.told {
-                RecordFate::Counted => sum.counted += sent.thousandths,
-                RecordFate::Late => sum.late += sent.thousandths,
-                RecordFate::Duplicate => sum.either += sent.thousandths,
-                RecordFate::Refused(_) | RecordFate::Nothing => (),
+                RecordOutcome::Counted => sum.counted += sent.thousandths,
+                RecordOutcome::Late => sum.late += sent.thousandths,
+                RecordOutcome::Duplicate => sum.either += sent.thousandths,
+                RecordOutcome::Refused(_) | RecordOutcome::Nothing => (),
             }
         }
         sums

@@ -512,7 +512,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     let mut again = false;
 
     // Faults strike for `length`; then the cluster must heal in time and pass the final checks.
-    let judged = loop {
+    let outcome = loop {
         match calm_since {
             None if sim.elapsed() >= length => {
                 storm.calm(&mut sim);
@@ -569,7 +569,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         checked: shared.run.checked,
         steps: steps.counts(),
     };
-    judged.map(|()| report).map_err(|words| Failure { seed, words, story: storm.story.clone() })
+    outcome.map(|()| report).map_err(|words| Failure { seed, words, story: storm.story.clone() })
 }
 
 fn verify(world: &World, tallies: BTreeMap<u32, Tally>) -> Result<(), String> {

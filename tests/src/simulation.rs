@@ -321,7 +321,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     let mut judging = false;
 
     // Faults strike for `length`; then the cluster must heal in time and pass the final checks.
-    let judged = loop {
+    let outcome = loop {
         match calm_since {
             None if sim.elapsed() >= length => {
                 storm.calm(&mut sim);
@@ -376,5 +376,5 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     tracing::info!(refused = ?shared.oracle.refused(), "refused");
     let (trace, checked) = (shared.run.trace(), shared.run.checked);
     let report = Report { seed, trace, simulated, injected, checked, steps: steps.counts() };
-    judged.map(|()| report).map_err(|words| Failure { seed, words, story: storm.story.clone() })
+    outcome.map(|()| report).map_err(|words| Failure { seed, words, story: storm.story.clone() })
 }

@@ -215,7 +215,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     let mut storm = Storm::new(Mix { log_rot: mix.rot, ..mix }, random.random(), victims, groups, wire);
 
     let (mut calm_since, mut is_judged) = (None, false);
-    let judged = loop {
+    let outcome = loop {
         match calm_since {
             None if sim.elapsed() >= length => {
                 storm.calm(&mut sim);
@@ -251,5 +251,5 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     let shared = world.shared.lock();
     let (trace, checked) = (shared.run.trace(), shared.run.checked);
     let report = Report { seed, trace, simulated, injected: storm.injected(), checked, steps: BTreeMap::new() };
-    judged.map(|()| report).map_err(|words| Failure { seed, words, story: storm.story.clone() })
+    outcome.map(|()| report).map_err(|words| Failure { seed, words, story: storm.story.clone() })
 }

@@ -198,7 +198,7 @@ impl ConsistencyCheck {
                 }
 
                 // A replica with another hash is asked once for its full digest, to locate the difference.
-                let verdict = judge((node, own.whole()), &voters, &reports);
+                let verdict = verdict_of((node, own.whole()), &voters, &reports);
                 for (other, hash) in reports.iter().filter_map(|(other, hash)| Some((*other, (*hash)?))) {
                     if hash != own.whole() && !places.contains_key(&other) {
                         let address = status.addresses.get(&NodeId(other)).cloned();
@@ -411,7 +411,7 @@ enum Verdict {
 }
 
 /// Judges the replica `own` by what voters reported: a hash, or that they will never have one.
-fn judge(own: (u64, Hash), voters: &BTreeSet<u64>, reports: &BTreeMap<u64, Option<Hash>>) -> Verdict {
+fn verdict_of(own: (u64, Hash), voters: &BTreeSet<u64>, reports: &BTreeMap<u64, Option<Hash>>) -> Verdict {
     let mut counts: BTreeMap<Hash, usize> = BTreeMap::new();
     for voter in voters {
         if let Some(Some(hash)) = reports.get(voter) {
@@ -436,7 +436,11 @@ mod tests {
         let check = |own: Hash, voters: &[u64], others: &[(u64, Option<Hash>)], expected: Verdict| {
             let mut reports: BTreeMap<u64, Option<Hash>> = others.iter().copied().collect();
             reports.insert(1, Some(own));
-            assert_eq!(judge((1, own), &voters.iter().copied().collect(), &reports), expected, "{voters:?} {others:?}");
+            assert_eq!(
+                verdict_of((1, own), &voters.iter().copied().collect(), &reports),
+                expected,
+                "{voters:?} {others:?}"
+            );
         };
         check(a, &[1], &[], Verdict::Equal);
         check(a, &[1, 2, 3], &[], Verdict::Open);

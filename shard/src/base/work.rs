@@ -62,7 +62,7 @@ impl Work {
     }
 
     /// Refuses a document that took too much.
-    pub fn judge(&self, what: &str, help: &str, problems: &mut Problems) {
+    pub fn check_limit(&self, what: &str, help: &str, problems: &mut Problems) {
         if self.refuses && self.is_over() {
             let message =
                 format!("checking {what} takes more than {} steps of comparing, which is the limit", self.max);
@@ -81,7 +81,7 @@ mod tests {
             assert!(work.steps(3) && !work.is_over());
             assert!(!work.step() && work.is_over());
             let mut problems = Problems::default();
-            work.judge("the contract", "split it", &mut problems);
+            work.check_limit("the contract", "split it", &mut problems);
             assert_eq!(problems.into_vec().len(), refusals);
         }
         check(&Work::checking(3), 1);

@@ -85,7 +85,7 @@ fn compile(
     let contract = compiler.run();
     let what = format!("this contract of {} clauses", document.clauses.len());
     let help = "write names in place of patterns with *, shorten lists of them, or merge clauses that do the same";
-    work.judge(&what, help, &mut compiler.problems);
+    work.check_limit(&what, help, &mut compiler.problems);
     let good = !compiler.problems.has_errors();
     (contract.filter(|_| good), compiler.problems.into_vec())
 }

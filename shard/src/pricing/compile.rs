@@ -69,7 +69,7 @@ pub fn compile(document: &CatalogueDocument, work: &Work) -> (Option<Catalogue>,
     let catalogue = compiler.run();
     let what = format!("this catalogue of {} meters and {} skus", document.meters.len(), document.skus.len());
     let help = "write names in place of patterns with * in match, or split the catalogue by service";
-    work.judge(&what, help, &mut compiler.problems);
+    work.check_limit(&what, help, &mut compiler.problems);
     let good = !compiler.problems.has_errors();
     (catalogue.filter(|_| good), compiler.problems.into_vec())
 }

@@ -96,7 +96,7 @@ struct Sender {
 
 struct History {
     rng: SmallRng,
-    pair: DifferentialTest,
+    test: DifferentialTest,
     catalogue: Value,
     roots: Vec<String>,
     senders: Vec<Sender>,
@@ -112,26 +112,26 @@ impl History {
             15..35 => rng.random_range(10..=100),
             _ => 1_000_000,
         };
-        let mut pair = DifferentialTest::new(start_of(FIRST) + HOUR, ids);
+        let mut test = DifferentialTest::new(start_of(FIRST) + HOUR, ids);
         let first = cycle_name(FIRST);
         let mut catalogue = catalogue::catalogue(&mut rng, &first);
         catalogue["fees"] = fees::fees(&mut rng);
         refine::pool_years(&mut rng, &mut catalogue, 20);
         spread::meters(&mut rng, &mut catalogue, 25);
-        pair.activate(&catalogue, FIRST);
+        test.activate(&catalogue, FIRST);
         let roots: Vec<String> = (0..rng.random_range(1..=2)).map(|index| format!("root{index}")).collect();
         for root in &roots {
             let hierarchy = hierarchy::hierarchy(&mut rng, root, &first);
-            pair.put_hierarchy(&hierarchy, FIRST, &catalogue, &format!("create {root}"));
+            test.put_hierarchy(&hierarchy, FIRST, &catalogue, &format!("create {root}"));
         }
         let mut senders = Vec::new();
         for index in 0..rng.random_range(1..=4) {
             let (producer, root) = (format!("p{index}"), one(&mut rng, &roots).clone());
             let epoch =
-                chance(&mut rng, 70).then(|| pair.open(&producer, None, None).expect("nothing is recorded yet"));
+                chance(&mut rng, 70).then(|| test.open(&producer, None, None).expect("nothing is recorded yet"));
             senders.push(Sender { producer, root, epoch, sent: Vec::new(), rerouted: Vec::new(), next: 1 });
         }
-        History { rng, pair, catalogue, roots, senders, jobs: 0 }
+        History { rng, test, catalogue, roots, senders, jobs: 0 }
     }
 
     /// Runs to the end and says what it met.
@@ -153,13 +153,13 @@ impl History {
                 90..91 => self.amend(),
                 91..93 => self.reprice(),
                 93..94 => self.agree(),
-                94..98 => self.pair.machine.restore(),
+                94..98 => self.test.machine.restore(),
                 _ => self.estimate(),
             }
         }
         self.estimate();
-        self.pair.machine.replay();
-        self.pair.met
+        self.test.machine.replay();
+        self.test.met
     }
 
     /// New records, one batch.
@@ -205,7 +205,7 @@ impl History {
                 Push { root, producer, sending, records, numbered: *numbered }
             })
             .collect();
-        self.pair.push_all(&pushes);
+        self.test.push_all(&pushes);
         self.met("several segments");
     }
 
@@ -240,7 +240,7 @@ impl History {
         let sender = &self.senders[at];
         let (epoch, producer) = (sender.epoch.expect("sequenced"), sender.producer.clone());
         let numbered = chance(&mut self.rng, 70);
-        self.pair.push(&root, &producer, SendMode::Rerouted { epoch }, &records, numbered);
+        self.test.push(&root, &producer, SendMode::Rerouted { epoch }, &records, numbered);
     }
 
     /// Draws an epoch or records progress of a file, rightly or wrongly.
@@ -250,10 +250,10 @@ impl History {
         let sender = self.senders.iter().position(|sender| sender.producer == producer && sender.epoch.is_some());
         if let Some(at) = sender.filter(|_| chance(&mut self.rng, 60)) {
             let epoch = self.senders[at].epoch.map(|epoch| if chance(&mut self.rng, 80) { epoch } else { epoch + 1 });
-            self.pair.open(&producer, epoch, file);
+            self.test.open(&producer, epoch, file);
             return;
         }
-        let opened = self.pair.open(&producer, None, file);
+        let opened = self.test.open(&producer, None, file);
         if let (Some(epoch), Some(at)) = (opened, sender) {
             self.senders[at].epoch = Some(epoch);
         }
@@ -273,11 +273,11 @@ impl History {
             times.push((from, until));
             from = until + rng.random_range(0..2) * HOUR;
         }
-        self.pair.put_directory(&account, &root, &times);
+        self.test.put_directory(&account, &root, &times);
     }
 
     fn met(&mut self, what: &str) {
-        *self.pair.met.entry(what.to_owned()).or_default() += 1;
+        *self.test.met.entry(what.to_owned()).or_default() += 1;
     }
 
     /// Sends a part of what was sent before once more, cut anywhere; by id some with another body.
@@ -295,7 +295,7 @@ impl History {
             changed.row.end += HOUR;
             let sender = &self.senders[at];
             let (root, producer) = (sender.root.clone(), sender.producer.clone());
-            return self.pair.push(&root, &producer, SendMode::ById, &[changed], true);
+            return self.test.push(&root, &producer, SendMode::ById, &[changed], true);
         }
         self.push(at, from, until);
     }
@@ -306,7 +306,7 @@ impl History {
         let sender = &self.senders[at];
         let previous = from.checked_sub(1).map(|before| sender.sent[before].number);
         let sending = sender.epoch.map_or(SendMode::ById, |epoch| SendMode::Sequenced { epoch, previous });
-        self.pair.push(&sender.root, &sender.producer, sending, &sender.sent[from..until], numbered);
+        self.test.push(&sender.root, &sender.producer, sending, &sender.sent[from..until], numbered);
     }
 
     /// A segment that follows one that never arrived, then that one, then the first again: each record counts once.
@@ -341,8 +341,8 @@ impl History {
             Some(epoch) => (SendMode::Sequenced { epoch, previous: Some(sender.next) }, SendMode::ById),
             None => (SendMode::ById, SendMode::Sequenced { epoch: 1, previous: None }),
         };
-        self.pair.push_stale(&root, &producer, own, &sent);
-        self.pair.push(&root, &producer, other, &[sent], false);
+        self.test.push_stale(&root, &producer, own, &sent);
+        self.test.push(&root, &producer, other, &[sent], false);
     }
 
     /// Another writer opens the producer's next epoch; what the older one still sends is refused once the new one
@@ -350,7 +350,7 @@ impl History {
     fn reopen(&mut self) {
         let Some(at) = self.senders.iter().position(|sender| sender.epoch.is_some()) else { return };
         let old = self.senders[at].epoch;
-        self.senders[at].epoch = self.pair.open(&self.senders[at].producer, None, None);
+        self.senders[at].epoch = self.test.open(&self.senders[at].producer, None, None);
         if self.senders[at].sent.is_empty() {
             return;
         }
@@ -358,32 +358,32 @@ impl History {
         self.push(at, last - 1, last);
         let sender = &self.senders[at];
         let sending = SendMode::Sequenced { epoch: old.expect("sequenced"), previous: None };
-        self.pair.push(&sender.root, &sender.producer, sending, &sender.sent[..1], false);
+        self.test.push(&sender.root, &sender.producer, sending, &sender.sent[..1], false);
     }
 
     /// Ends the oldest cycle of a root and bills it.
     fn close(&mut self) {
         let root = one(&mut self.rng, &self.roots).clone();
-        self.pair.close(&root);
+        self.test.close(&root);
     }
 
     /// Bills outside a close: of the open cycle, or of one that is closed.
     fn issue(&mut self) {
         let root = one(&mut self.rng, &self.roots).clone();
-        let cycle = self.rng.random_range(FIRST..=self.pair.ledger.roots[&root].open);
+        let cycle = self.rng.random_range(FIRST..=self.test.ledger.roots[&root].open);
         let restores = chance(&mut self.rng, 30);
         let cause = match self.rng.random_range(0..5) {
             // Days, thresholds and purchases are of the open cycle.
-            4 if cycle == self.pair.ledger.roots[&root].open => Cause::Purchases,
-            0 if cycle == self.pair.ledger.roots[&root].open => Cause::Day(self.rng.random_range(2..=28)),
-            1 if cycle == self.pair.ledger.roots[&root].open => {
+            4 if cycle == self.test.ledger.roots[&root].open => Cause::Purchases,
+            0 if cycle == self.test.ledger.roots[&root].open => Cause::Day(self.rng.random_range(2..=28)),
+            1 if cycle == self.test.ledger.roots[&root].open => {
                 Cause::Spend(Money(Money::ONE.0 * self.rng.random_range(1..200)))
             }
             _ => Cause::Asked,
         };
-        self.pair.issue(&root, cycle, cause, |pair| {
+        self.test.issue(&root, cycle, cause, |test| {
             if restores {
-                pair.machine.restore();
+                test.machine.restore();
             }
         });
     }
@@ -392,12 +392,12 @@ impl History {
     fn pay_back(&mut self) {
         let root = one(&mut self.rng, &self.roots).clone();
         let restores = chance(&mut self.rng, 30);
-        for cycle in FIRST..=self.pair.ledger.roots[&root].open {
+        for cycle in FIRST..=self.test.ledger.roots[&root].open {
             let pick = self.rng.random_range(0..100);
             let cents = self.rng.random_range(1..10_000);
-            self.pair.pay_back(&root, cycle, pick, cents, |pair| {
+            self.test.pay_back(&root, cycle, pick, cents, |test| {
                 if restores {
-                    pair.machine.restore();
+                    test.machine.restore();
                 }
             });
         }
@@ -406,7 +406,7 @@ impl History {
     /// Adds an account to a hierarchy, or puts the same document once more.
     fn amend(&mut self) {
         let root = one(&mut self.rng, &self.roots).clone();
-        let known = &self.pair.ledger.roots[&root];
+        let known = &self.test.ledger.roots[&root];
         let mut hierarchy = known.hierarchy.clone();
         if chance(&mut self.rng, 70) {
             self.jobs += 1;
@@ -414,22 +414,22 @@ impl History {
             hierarchy["accounts"].as_array_mut().expect("a list").push(added);
         }
         let job = format!("amend {}", self.jobs);
-        self.pair.put_hierarchy(&hierarchy, FIRST, &self.catalogue, &job);
+        self.test.put_hierarchy(&hierarchy, FIRST, &self.catalogue, &job);
     }
 
     /// Other SKUs, prices and pools from the first cycle on that no root has open.
     fn reprice(&mut self) {
-        let open = self.pair.ledger.roots.values().map(|root| root.open).max().expect("a root");
+        let open = self.test.ledger.roots.values().map(|root| root.open).max().expect("a root");
         catalogue::reprice(&mut self.rng, &mut self.catalogue);
         refine::pool_years(&mut self.rng, &mut self.catalogue, 20);
         self.catalogue["effective"] = json!(cycle_name(open + 1));
-        self.pair.activate(&self.catalogue, open + 1);
+        self.test.activate(&self.catalogue, open + 1);
     }
 
     /// Another contract, from the open cycle or the next on.
     fn agree(&mut self) {
         let root = one(&mut self.rng, &self.roots).clone();
-        let known = &self.pair.ledger.roots[&root];
+        let known = &self.test.ledger.roots[&root];
         let latest = known.contracts.last().map_or(known.open, |(from, _)| *from);
         let effective = latest.max(known.open + self.rng.random_range(0..=1));
         let mut contract = contract::contract(&mut self.rng, &root, effective, &self.catalogue);
@@ -442,23 +442,23 @@ impl History {
             refine::at_once(&mut self.rng, &mut contract, &self.catalogue);
         }
         self.jobs += 1;
-        self.pair.put_contract(&contract, effective, &format!("agree {}", self.jobs));
+        self.test.put_contract(&contract, effective, &format!("agree {}", self.jobs));
     }
 
     fn estimate(&mut self) {
         for root in self.roots.clone() {
-            let open = self.pair.ledger.roots[&root].open;
+            let open = self.test.ledger.roots[&root].open;
             for cycle in FIRST..=open + 1 {
-                self.pair.compare_counters(&root, cycle);
+                self.test.compare_counters(&root, cycle);
             }
-            self.pair.compare_bills(&root, open);
+            self.test.compare_bills(&root, open);
         }
     }
 
     /// A record of a root's usage; about one in ten has a flaw.
     fn row(&mut self, root: &str) -> Row {
         let rng = &mut self.rng;
-        let known = &self.pair.ledger.roots[root];
+        let known = &self.test.ledger.roots[root];
         let accounts = usage::accounts(&known.hierarchy);
         let meter = one(rng, list(&self.catalogue, "meters"));
         let flaw = if chance(rng, 10) { rng.random_range(0..5) } else { 5 };
@@ -543,11 +543,11 @@ fn machine_and_model_agree() {
 #[test]
 fn any_order_and_batching_bills_alike() {
     for seed in 0..ORDERS {
-        let History { mut rng, mut pair, catalogue, roots, .. } = History::new(seed);
+        let History { mut rng, mut test, catalogue, roots, .. } = History::new(seed);
         let root = roots[0].clone();
         let mut other = DifferentialTest::new(start_of(FIRST) + HOUR, 1_000_000);
         other.activate(&catalogue, FIRST);
-        let hierarchy = pair.ledger.roots[&root].hierarchy.clone();
+        let hierarchy = test.ledger.roots[&root].hierarchy.clone();
         other.put_hierarchy(&hierarchy, FIRST, &catalogue, "create");
         let accounts = usage::accounts(&hierarchy);
         let mut sent: Vec<SentRecord> = Vec::new();
@@ -564,17 +564,17 @@ fn any_order_and_batching_bills_alike() {
             // Numbers and ids are in one order, which tells apart what is of one time.
             sent.push(SentRecord { number, id: format!("r-{number:05}"), row });
         }
-        let epoch = pair.open("numbered", None, None).expect("a new producer");
+        let epoch = test.open("numbered", None, None).expect("a new producer");
         let mut previous = None;
         for records in sent.chunks(rng.random_range(1..=7)) {
-            pair.push(&root, "numbered", SendMode::Sequenced { epoch, previous }, records, true);
+            test.push(&root, "numbered", SendMode::Sequenced { epoch, previous }, records, true);
             previous = records.last().map(|sent| sent.number);
         }
         sent.shuffle(&mut rng);
         for records in sent.chunks(rng.random_range(1..=7)) {
             other.push(&root, "by id", SendMode::ById, records, false);
         }
-        assert_eq!(pair.bills(&root, FIRST), other.bills(&root, FIRST), "seed {seed}");
+        assert_eq!(test.bills(&root, FIRST), other.bills(&root, FIRST), "seed {seed}");
     }
 }
 

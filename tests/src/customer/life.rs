@@ -29,7 +29,7 @@ const ROOT: &str = "root";
 
 struct Customer {
     rng: SmallRng,
-    pair: DifferentialTest,
+    test: DifferentialTest,
     catalogue: Value,
     /// All records so far.
     sent: Vec<SentRecord>,
@@ -44,33 +44,33 @@ struct Customer {
 /// Lives through all months with a bug or without, and says what it came across. Panics at the first difference.
 pub fn live(seed: u64, bug: Option<&'static InjectedBug>) -> BTreeMap<String, u64> {
     let mut customer = Customer::new(seed);
-    customer.pair.bug = bug;
+    customer.test.bug = bug;
     customer.agree(FIRST);
     for cycle in FIRST..FIRST + MONTHS {
         customer.month(cycle);
-        customer.pair.check_years(ROOT);
+        customer.test.check_years(ROOT);
     }
-    customer.pair.check_again(ROOT);
-    customer.pair.machine.replay();
+    customer.test.check_again(ROOT);
+    customer.test.machine.replay();
     customer.note_bills();
-    customer.pair.met
+    customer.test.met
 }
 
 impl Customer {
     fn new(seed: u64) -> Customer {
         let mut rng = SmallRng::seed_from_u64(seed);
-        let mut pair = DifferentialTest::new(start_of(FIRST) + HOUR, 1_000_000);
+        let mut test = DifferentialTest::new(start_of(FIRST) + HOUR, 1_000_000);
         let mut catalogue = catalogue::catalogue(&mut rng, &cycle_name(FIRST));
         catalogue["fees"] = fees::fees(&mut rng);
         // Every third customer has years wherever there can be any.
         let percent = if chance(&mut rng, 33) { 100 } else { 20 };
         refine::pool_years(&mut rng, &mut catalogue, percent);
-        pair.activate(&catalogue, FIRST);
+        test.activate(&catalogue, FIRST);
         let hierarchy = hierarchy::hierarchy(&mut rng, ROOT, &cycle_name(FIRST));
-        pair.put_hierarchy(&hierarchy, FIRST, &catalogue, "create");
+        test.put_hierarchy(&hierarchy, FIRST, &catalogue, "create");
         Customer {
             rng,
-            pair,
+            test,
             catalogue,
             sent: Vec::new(),
             documents: 0,
@@ -99,14 +99,14 @@ impl Customer {
         // A bill before the month ends, after which the contract may be another one.
         if chance(&mut self.rng, 20) {
             let at = self.rng.random_range(0..hours_of(cycle)) * HOUR;
-            self.pair.machine.stamp = self.pair.machine.stamp.max(Timestamp(start_of(cycle) + at));
-            self.pair.issue(ROOT, cycle, Cause::Asked, |_| {});
+            self.test.machine.stamp = self.test.machine.stamp.max(Timestamp(start_of(cycle) + at));
+            self.test.issue(ROOT, cycle, Cause::Asked, |_| {});
             if chance(&mut self.rng, 25) {
                 self.agree(cycle);
             }
             self.use_something(cycle);
         }
-        self.pair.close(ROOT);
+        self.test.close(ROOT);
 
         // What comes late has its bill at once or with what comes later, and any bill may be paid back.
         if chance(&mut self.rng, 25) {
@@ -119,7 +119,7 @@ impl Customer {
         if chance(&mut self.rng, 15) {
             let (paid, pick) = (self.rng.random_range(FIRST..=cycle), self.rng.random_range(0..100));
             let cents = self.rng.random_range(1..20_000);
-            self.pair.pay_back(ROOT, paid, pick, cents, |_| {});
+            self.test.pay_back(ROOT, paid, pick, cents, |_| {});
             // Now and then it turns out that nothing was used at all.
             if chance(&mut self.rng, 40) {
                 self.take_back(paid);
@@ -131,23 +131,23 @@ impl Customer {
     /// Corrects a month, and the later ones that the shard then wants corrected. Among them must be each that now
     /// begins at another height of a clause's ladder.
     fn correct(&mut self, first: Cycle) {
-        let ladders = |pair: &DifferentialTest, cycle: Cycle| {
-            let mut posted = pair.ledger.roots[ROOT].posted.get(&cycle).cloned().unwrap_or_default();
+        let ladders = |test: &DifferentialTest, cycle: Cycle| {
+            let mut posted = test.ledger.roots[ROOT].posted.get(&cycle).cloned().unwrap_or_default();
             posted.retain(|name, _| ["units", "spend"].contains(&balance::parts(name).0));
             posted
         };
         let mut changed: Vec<String> = Vec::new();
-        for cycle in first..self.pair.ledger.roots[ROOT].open {
-            let cycles = self.pair.machine.state.view().cycles(&ROOT.parse().expect("a name")).expect("a known root");
+        for cycle in first..self.test.ledger.roots[ROOT].open {
+            let cycles = self.test.machine.state.view().cycles(&ROOT.parse().expect("a name")).expect("a known root");
             let is_due = cycles.late.get(&cycle_id(cycle)).is_some_and(|late| late.due);
-            let before = ladders(&self.pair, cycle);
+            let before = ladders(&self.test, cycle);
             if changed.iter().any(|name| before.contains_key(name)) {
                 assert!(is_due, "{} climbed from another height and is not corrected", cycle_name(cycle));
-                self.pair.meet("a later month corrected");
+                self.test.meet("a later month corrected");
             }
             if is_due || cycle == first {
-                self.pair.issue(ROOT, cycle, Cause::Asked, |_| {});
-                let now = ladders(&self.pair, cycle);
+                self.test.issue(ROOT, cycle, Cause::Asked, |_| {});
+                let now = ladders(&self.test, cycle);
                 changed.extend(
                     before.keys().chain(now.keys()).filter(|name| before.get(*name) != now.get(*name)).cloned(),
                 );
@@ -157,11 +157,11 @@ impl Customer {
 
     /// Accounts come and go, or change payer or group.
     fn regroup(&mut self, cycle: Cycle) {
-        let known = &self.pair.ledger.roots[ROOT].hierarchy;
+        let known = &self.test.ledger.roots[ROOT].hierarchy;
         let Some((next, what)) = hierarchy::amended(&mut self.rng, known, cycle, self.documents) else { return };
         self.documents += 1;
-        self.pair.put_hierarchy(&next, FIRST, &self.catalogue, &format!("amend {}", self.documents));
-        self.pair.meet(what);
+        self.test.put_hierarchy(&next, FIRST, &self.catalogue, &format!("amend {}", self.documents));
+        self.test.meet(what);
     }
 
     /// Another price list; its fees have other amounts.
@@ -173,13 +173,13 @@ impl Customer {
 
     fn activate(&mut self, effective: Cycle) {
         self.catalogue["effective"] = json!(cycle_name(effective));
-        self.pair.activate(&self.catalogue, effective);
+        self.test.activate(&self.catalogue, effective);
         self.is_new = true;
     }
 
     /// A new contract, or the one before with other amounts.
     fn agree(&mut self, effective: Cycle) {
-        let known = &self.pair.ledger.roots[ROOT];
+        let known = &self.test.ledger.roots[ROOT];
         if known.contracts.last().is_some_and(|(latest, _)| *latest > effective) {
             return;
         }
@@ -196,15 +196,15 @@ impl Customer {
             return;
         }
         self.documents += 1;
-        self.pair.put_contract(&next, effective, &format!("agree {}", self.documents));
-        let latest = self.pair.ledger.roots[ROOT].contracts.last();
+        self.test.put_contract(&next, effective, &format!("agree {}", self.documents));
+        let latest = self.test.ledger.roots[ROOT].contracts.last();
         self.is_new &= latest.is_none_or(|(_, latest)| *latest != next);
     }
 
     /// A few records of a month, most of few accounts and meters.
     fn use_something(&mut self, cycle: Cycle) {
         let rng = &mut self.rng;
-        let accounts = usage::accounts(&self.pair.ledger.roots[ROOT].hierarchy);
+        let accounts = usage::accounts(&self.test.ledger.roots[ROOT].hierarchy);
         let mut records = Vec::new();
         for _ in 0..rng.random_range(0..=8) {
             let meter = one(rng, list(&self.catalogue, "meters"));
@@ -239,19 +239,19 @@ impl Customer {
             self.sent.push(SentRecord { number, id: format!("r-{number}"), row });
         }
         if from < self.sent.len() {
-            self.pair.push(ROOT, "meter", SendMode::ById, &self.sent[from..], false);
+            self.test.push(ROOT, "meter", SendMode::ById, &self.sent[from..], false);
         }
     }
 
     /// What there was on bills: each kind of balance, other currencies, what refunds had paid back before.
     fn note_bills(&mut self) {
         let mut met = Vec::new();
-        for body in self.pair.issued.values().flatten() {
+        for body in self.test.issued.values().flatten() {
             met.extend(body.balances.iter().map(|own| balance::parts(&own.key.to_string()).0.to_owned()));
             met.extend(body.exchange.iter().map(|_| "another currency".to_owned()));
             met.extend((body.already_refunded > Money::ZERO).then(|| "refunded before".to_owned()));
         }
-        met.iter().for_each(|what| self.pair.meet(what));
+        met.iter().for_each(|what| self.test.meet(what));
     }
 }
 

@@ -37,7 +37,7 @@ impl<'a> UsageStage<'a> {
             match (&price.records, &year) {
                 (Some(rule), _) => self.charge_records(price, rule, pool, here)?,
                 (None, Some(year)) => self.apply_annual_tiers(year, pool, here)?,
-                (None, None) => self.climb_within(price, reached, pool, here, window.as_ref())?,
+                (None, None) => self.apply_tiers_within(price, reached, pool, here, window.as_ref())?,
             }
         }
         if windows.len() > 1 {
@@ -83,7 +83,7 @@ impl<'a> UsageStage<'a> {
         self.merge(first, Some(pool), &price.id)
     }
 
-    fn climb_within(
+    fn apply_tiers_within(
         &mut self,
         price: &Price,
         reached: Option<usize>,
@@ -94,7 +94,7 @@ impl<'a> UsageStage<'a> {
         let overflow = || FoldError::Overflow { what: format!("the amount under price {}", price.id) };
         let changed = (!price.changes.is_empty()).then(|| price.ladders(self.measure.cycle));
         if let Some(ladders) = changed.as_ref().filter(|ladders| ladders.len() > 1) {
-            return self.climb_parts(price, ladders, pool, members);
+            return self.apply_tiers_by_part(price, ladders, pool, members);
         }
         let ladder = changed.as_ref().map_or(&price.ladder, |ladders| ladders[0].1);
         let brought = self.brought(members, window);

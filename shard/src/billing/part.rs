@@ -11,7 +11,7 @@ use crate::pricing::rate::Ladder;
 
 impl UsageStage<'_> {
     /// Charges a pool under several ladders, each from an hour of the cycle on.
-    pub(super) fn climb_parts(
+    pub(super) fn apply_tiers_by_part(
         &mut self,
         price: &Price,
         ladders: &[(u32, &Ladder)],

@@ -159,7 +159,7 @@ fn price(rng: &mut SmallRng, (id, cycle): (&str, &str), behind: Behind, meters: 
 }
 
 /// A ladder that levels walk.
-fn walked_by_level(rng: &mut SmallRng, id: &str, behind: Behind) -> Value {
+fn time_weighted_price(rng: &mut SmallRng, id: &str, behind: Behind) -> Value {
     let mut price = json!({ "id": id, "model": "graduated", "prorate": "ladder" });
     let count = rng.random_range(1..=4);
     let mut tiers: Vec<Value> = (0..count).map(|_| tier(rng, "graduated", false)).collect();
@@ -444,10 +444,10 @@ fn set_prices(rng: &mut SmallRng, document: &mut Value, wide: bool) {
         let id = format!("price{}", prices.len());
         let behind = behind(&meters, together.iter());
         let looks_at_records = wide && behind.records && chance(rng, 70);
-        let walked = wide && behind.levels && chance(rng, 50);
-        let price = match (looks_at_records, walked) {
+        let is_time_weighted = wide && behind.levels && chance(rng, 50);
+        let price = match (looks_at_records, is_time_weighted) {
             (true, _) => by_record(rng, &id, behind),
-            (_, true) => walked_by_level(rng, &id, behind),
+            (_, true) => time_weighted_price(rng, &id, behind),
             _ => price(rng, (&id, &cycle), behind, &meters, wide),
         };
         let convert = (!looks_at_records && chance(rng, 40)).then(|| {

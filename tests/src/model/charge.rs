@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::calendar::time_of;
 use super::exact::{Exact, Total as _, exact, rounded, whole};
-use super::ladder::{Slice, ladder, ladder_part, rate_of, tiers_of, walked};
+use super::ladder::{Slice, ladder, ladder_part, rate_of, tiers_of, time_weighted_tiers};
 use super::line::Line;
 use super::measure::{HOUR, Span, counted_of};
 use super::pool::{ALWAYS, Pool, PricedUse, parts, stretches, take};
@@ -37,12 +37,14 @@ pub fn charge(pool: &mut Pool<'_>, price: &Value, span: Span, reached: Option<us
             let units: Exact = pool.iter().map(|used| used.units_in(hours)).total();
             let end = &begin + units;
             let slices = match versions.len() {
-                1 if price["prorate"] == "ladder" => walked(price, &stretches(pool, span), span.hours, &pool[0].sku),
+                1 if price["prorate"] == "ladder" => {
+                    time_weighted_tiers(price, &stretches(pool, span), span.hours, &pool[0].sku)
+                }
                 1 => ladder(price, &total, reached),
                 _ if end == begin => Vec::new(),
                 _ => ladder_part(price, &begin, &end, &total),
             };
-            climb(pool, price, slices, sequence, lines, hours);
+            apply_tiers(pool, price, slices, sequence, lines, hours);
             begin = end;
         }
     } else if price["flat_when_zero"] == true {
@@ -230,7 +232,7 @@ pub fn give_free(
 }
 
 /// Every slice is divided over the members by what of them is left in some hours, its amount like its quantity.
-pub fn climb(
+pub fn apply_tiers(
     pool: &mut Pool<'_>,
     price: &Value,
     slices: Vec<Slice>,

@@ -111,7 +111,7 @@ pub fn ladder_part(price: &Value, begin: &Exact, end: &Exact, whole: &Exact) -> 
 /// A level walks the ladder: each unit pays its slice's rate for the share of the cycle in which it was there, each
 /// tier that the peak reached its flat part in full (decision 2). `stretches`: units from one height of the ladder to
 /// another, and the nanoseconds for which they were there.
-pub fn walked(price: &Value, stretches: &[(Exact, Exact, Exact)], hours: i64, sku: &Value) -> Vec<Slice> {
+pub fn time_weighted_tiers(price: &Value, stretches: &[(Exact, Exact, Exact)], hours: i64, sku: &Value) -> Vec<Slice> {
     let convert = &sku["convert"];
     let by_hours = if convert["by_hours_of_cycle"] == true { whole(hours.into()) } else { whole(1) };
     let divisor = number(&convert["divide"], "1") * by_hours;

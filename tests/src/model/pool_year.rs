@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::balance::{of_months, of_payer, of_year};
 use super::calendar::{Cycle, cycle_name, months};
-use super::charge::{climb, give_free, hold_at, per_record, push};
+use super::charge::{apply_tiers, give_free, hold_at, per_record, push};
 use super::exact::{Exact, Total as _, exact, whole};
 use super::ladder::{Slice, cost, ladder, tier_of, tiers_of};
 use super::line::Line;
@@ -182,7 +182,7 @@ pub fn charge_year(catalogue: &Value, pool: &mut Pool<'_>, price: &Value, year: 
     let rest = &cost - slices.iter().map(|(.., amount)| amount).total();
     let (weights, standing) = shares(pool);
     if standing.is_none() {
-        climb(pool, price, slices, sequence, lines, &ALWAYS);
+        apply_tiers(pool, price, slices, sequence, lines, &ALWAYS);
     }
     share(pool, (&weights, standing), "year_to_date", rest.clone().max(whole(0)), lines);
     per_record(pool, price, lines);

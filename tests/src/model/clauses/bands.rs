@@ -9,12 +9,18 @@ use crate::model::year_bills::LadderParts;
 
 /// The parts of `measure` by step: all of it in the highest that its bills reached, or each step its part. Nothing has
 /// no parts.
-pub fn cut(climbed: &LadderParts, measure: &Exact, steps: &[Value], climb: &str, bound: &str) -> Vec<(Exact, usize)> {
+pub fn cut(
+    climbed: &LadderParts,
+    measure: &Exact,
+    steps: &[Value],
+    apply_tiers: &str,
+    bound: &str,
+) -> Vec<(Exact, usize)> {
     if *measure <= whole(0) {
         return Vec::new();
     }
     let ends = || steps.iter().map(|step| step["up_to"].as_str());
-    if climb == "volume" {
+    if apply_tiers == "volume" {
         return vec![(measure.clone(), tier_of(ends(), &climbed.highest_end(), bound == "lower"))];
     }
     let ends: Vec<Option<Exact>> = ends().map(|end| end.map(exact)).collect();
@@ -23,11 +29,17 @@ pub fn cut(climbed: &LadderParts, measure: &Exact, steps: &[Value], climb: &str,
 }
 
 /// The parts of `measure` and their percentages.
-pub fn shares(climbed: &LadderParts, measure: &Exact, clause: &Value, climb: &str, bound: &str) -> Vec<(Exact, Exact)> {
+pub fn shares(
+    climbed: &LadderParts,
+    measure: &Exact,
+    clause: &Value,
+    apply_tiers: &str,
+    bound: &str,
+) -> Vec<(Exact, Exact)> {
     let bands = match [list(clause, "bands"), list(clause, "tiers")].concat() {
         none if none.is_empty() => vec![serde_json::json!({ "percent": text(&clause["percent"], "0") })],
         bands => bands,
     };
-    let cut = cut(climbed, measure, &bands, climb, bound).into_iter();
+    let cut = cut(climbed, measure, &bands, apply_tiers, bound).into_iter();
     cut.map(|(part, at)| (part, number(&bands[at]["percent"], "0"))).collect()
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::bands::cut;
-use super::year::climb;
+use super::year::apply_tiers;
 use crate::model::draft::Draft;
 use crate::model::exact::{Exact, Total as _, divided, rounded, whole};
 use crate::model::pool::parts;
@@ -34,7 +34,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         // The private tiers apply to the units of all ladders together.
         let total: Exact = left.iter().total();
         let (model, bound) = (text(&clause["model"], "graduated"), text(&clause["bound"], "upper"));
-        let climbed = climb(draft, clause, "units", payer.as_deref(), total.clone());
+        let climbed = apply_tiers(draft, clause, "units", payer.as_deref(), total.clone());
         let private: Vec<(Exact, Exact)> = cut(&climbed.parts, &total, list(clause, "tiers"), model, bound)
             .into_iter()
             .map(|(part, tier)| (part, number(&list(clause, "tiers")[tier]["rate"], "0")))

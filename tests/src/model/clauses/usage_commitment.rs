@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use super::tiered_rate::{ladders, tier_of};
-use super::year::{climb, tally, to_date};
+use super::year::{apply_tiers, tally, to_date};
 use crate::model::draft::Draft;
 use crate::model::exact::{Exact, Total as _, divided, rounded, whole};
 use crate::model::line::Line;
@@ -71,7 +71,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     let counted = |of: &[usize]| of.iter().map(|at| &charges[*at].counts).total();
     let sizes: Vec<Exact> = cut.iter().map(|ladder| ladder.iter().map(|tier| counted(tier)).total()).collect();
     let used: Exact = sizes.iter().total();
-    let climbed = climb(draft, clause, if by_unit { "units" } else { "spend" }, None, used.clone());
+    let climbed = apply_tiers(draft, clause, if by_unit { "units" } else { "spend" }, None, used.clone());
     let within = climbed.parts.by_step(&[Some(committed.clone()), None], &used).remove(0);
     let mut inside = vec![whole(0); charges.len()];
     for (ladder, mut open) in cut.iter().zip(parts(&within, &sizes)) {

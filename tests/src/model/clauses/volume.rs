@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::bands::shares;
-use super::year::{climb, tally, to_date};
+use super::year::{apply_tiers, tally, to_date};
 use crate::model::draft::Draft;
 use crate::model::exact::{Exact, Total as _, divided, rounded, whole};
 use crate::model::rounding::SCALE;
@@ -18,7 +18,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         let measure =
             if quantity { items.iter().map(|item| &draft.items[*item].quantity).total() } else { spend.clone() };
         let of = if quantity { "units" } else { "spend" };
-        let climbed = climb(draft, clause, of, payer.as_deref(), measure.clone());
+        let climbed = apply_tiers(draft, clause, of, payer.as_deref(), measure.clone());
         let parts = shares(&climbed.parts, &measure, clause, model, bound);
         // Measured in units, the bands divide the net amount like the units in them.
         let shares: Vec<Exact> = parts.iter().map(|(part, _)| part.clone()).collect();

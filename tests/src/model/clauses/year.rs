@@ -96,7 +96,7 @@ impl ClimbedSteps {
 }
 
 /// Climbs a clause's ladder with all of a cycle, which brings `whole` of `units` or `spend`.
-pub fn climb(draft: &mut Draft<'_>, clause: &Value, of: &str, payer: Option<&str>, whole: Exact) -> ClimbedSteps {
+pub fn apply_tiers(draft: &mut Draft<'_>, clause: &Value, of: &str, payer: Option<&str>, whole: Exact) -> ClimbedSteps {
     let steps = Steps::of(clause);
     if clause["period"] != "contract_year" {
         return ClimbedSteps {

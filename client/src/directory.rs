@@ -68,7 +68,7 @@ impl Home {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct KnownAccount {
+pub(crate) struct CachedAccount {
     pub(crate) members: Arc<[Member]>,
     /// Before the question.
     pub(crate) asked: Instant,
@@ -79,7 +79,7 @@ pub(crate) struct KnownAccount {
 /// The caches of one client.
 #[derive(Debug, Default)]
 pub struct Directory {
-    pub(crate) accounts: Mutex<HashMap<AccountId, KnownAccount>>,
+    pub(crate) accounts: Mutex<HashMap<AccountId, CachedAccount>>,
     pub(crate) catalogues: Mutex<HashMap<[u8; 32], Arc<Catalogue>>>,
 }
 
@@ -93,11 +93,11 @@ impl Directory {
     /// forgotten.
     pub(crate) fn places(&self, account: &AccountId, at: Timestamp) -> bool {
         let accounts = self.accounts.lock();
-        accounts.get(account).is_none_or(|known| known.members.iter().any(|member| member.holds(at)))
+        accounts.get(account).is_none_or(|cached| cached.members.iter().any(|member| member.holds(at)))
     }
 
-    pub(crate) fn known(&self, account: &AccountId) -> Option<KnownAccount> {
-        self.accounts.lock().get(account).filter(|known| known.asked.elapsed() < HOMES_KEPT).cloned()
+    pub(crate) fn cached(&self, account: &AccountId) -> Option<CachedAccount> {
+        self.accounts.lock().get(account).filter(|cached| cached.asked.elapsed() < HOMES_KEPT).cloned()
     }
 
     pub(crate) fn keep(&self, account: AccountId, members: Arc<[Member]>, asked: Instant, is_fresh: bool) {
@@ -105,6 +105,6 @@ impl Directory {
         if accounts.len() >= ACCOUNTS_KEPT_MAX {
             accounts.clear();
         }
-        accounts.insert(account, KnownAccount { members, asked, is_fresh });
+        accounts.insert(account, CachedAccount { members, asked, is_fresh });
     }
 }

@@ -21,8 +21,8 @@ impl Client {
     pub async fn prefetch(&self, accounts: &[AccountId], since: Instant) -> Result<(), Error> {
         let directory = self.directory();
         for fresh in [false, true] {
-            let is_missing = |account: &&AccountId| match directory.known(account) {
-                Some(known) => fresh && known.members.is_empty() && !(known.is_fresh && known.asked >= since),
+            let is_missing = |account: &&AccountId| match directory.cached(account) {
+                Some(cached) => fresh && cached.members.is_empty() && !(cached.is_fresh && cached.asked >= since),
                 None => true,
             };
             let mut missing: Vec<AccountId> = accounts.iter().filter(is_missing).cloned().collect();
@@ -38,15 +38,15 @@ impl Client {
     /// Memberships of an account, from the cache where it has any that hold at `at`. That it has none is only true of
     /// an answer of its own slot after `since`: what was applied before then is known.
     pub async fn members(&self, account: &AccountId, at: Timestamp, since: Instant) -> Result<Arc<[Member]>, Error> {
-        let known = self.directory().known(account);
-        if let Some(known) = &known {
-            let fits = known.members.iter().any(|member| member.holds(at));
-            if fits || known.is_fresh && known.asked >= since {
-                return Ok(known.members.clone());
+        let cached = self.directory().cached(account);
+        if let Some(cached) = &cached {
+            let fits = cached.members.iter().any(|member| member.holds(at));
+            if fits || cached.is_fresh && cached.asked >= since {
+                return Ok(cached.members.clone());
             }
         }
         let one = std::slice::from_ref(account);
-        if known.is_none() {
+        if cached.is_none() {
             let members = self.ask_for(one, false).await?;
             if members.iter().any(|member| member.holds(at)) {
                 return Ok(members);
@@ -66,11 +66,11 @@ impl Client {
             return Ok(Home { slot, scale: SCALE_UNKNOWN, from: at, until: Some(Timestamp(at.0.saturating_add(1))) });
         };
         let mut scale = self.scale(member, key).await?;
-        let known = self.directory().known(&key.account);
+        let cached = self.directory().cached(&key.account);
         let mut tries = match member.catalogue {
             // Every hierarchy has a catalogue: the node that answered lags behind.
             None => LAGGING_TRIES,
-            Some(_) => u32::from(known.is_none_or(|known| !known.is_fresh || known.asked < since)),
+            Some(_) => u32::from(cached.is_none_or(|cached| !cached.is_fresh || cached.asked < since)),
         };
         while scale.is_none() && tries > 0 {
             tries -= 1;

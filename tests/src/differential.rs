@@ -13,7 +13,7 @@ use reckoner_shard::billing::bill::{BillBody, postings};
 use reckoner_shard::billing::codec::{body_hash, encode};
 use reckoner_shard::billing::cycle::BillHash;
 use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::machine::billing_runs::KnownUsage;
+use reckoner_shard::machine::billing_runs::UsageSelection;
 use reckoner_shard::machine::command::{
     BatchVerdict, BilledRoot, Command, CommandOutcome, Done, FileProgress, NO_SERIES, Verdict,
 };
@@ -156,7 +156,7 @@ impl DifferentialTest {
         }
         self.meet("close");
         let bills = self.ledger.roots[root].bills(cycle);
-        compare(&self.run(root, cycle, KnownUsage::OnTime).whole(), &bills);
+        compare(&self.run(root, cycle, UsageSelection::OnTime).whole(), &bills);
         let cut = self.machine.done(Command::Cut { root: id.clone(), cycle: name, manual: true });
         self.ledger.roots.get_mut(root).expect("a known root").open += 1;
         assert_eq!(
@@ -165,11 +165,11 @@ impl DifferentialTest {
             "a cut repeats itself"
         );
         // The estimate before the cut was the bill.
-        compare(&self.run(root, cycle, KnownUsage::OnTime).whole(), &bills);
+        compare(&self.run(root, cycle, UsageSelection::OnTime).whole(), &bills);
         self.compare_counters(root, cycle);
         let archive = self.machine.state.view().archive(&id, name).expect("a cycle that is cut is archived");
         self.archives.insert((root.to_owned(), cycle), archive);
-        self.bill(root, cycle, KnownUsage::OnTime);
+        self.bill(root, cycle, UsageSelection::OnTime);
         self.compare_cycle(root, cycle, &bills);
         let known = self.ledger.roots.get_mut(root).expect("a known root");
         known.post(cycle, bills.postings);
@@ -177,10 +177,10 @@ impl DifferentialTest {
     }
 
     /// What bills of a cycle are computed from.
-    pub(crate) fn run(&mut self, root: &str, cycle: Cycle, what: KnownUsage<'_>) -> BillingRun {
+    pub(crate) fn run(&mut self, root: &str, cycle: Cycle, what: UsageSelection<'_>) -> BillingRun {
         let (id, name) = (AccountId::new(root).expect("a root"), cycle_id(cycle));
         let view = self.machine.state.view();
-        let source = view.known_source(&id, name, &self.machine.store, what).expect("a cycle that can be billed");
+        let source = view.fold_source_for(&id, name, &self.machine.store, what).expect("a cycle that can be billed");
         let issued = self.issued.get(&(root.to_owned(), cycle)).into_iter().flatten();
         let earlier = issued.chain(self.refunds_of(root, cycle)).cloned().collect();
         let mut run = BillingRun { view, source, earlier };
@@ -191,7 +191,7 @@ impl DifferentialTest {
     }
 
     /// Bills cut cycles and billing runs, twice, since it is safe to repeat.
-    pub(crate) fn bill(&mut self, root: &str, cycle: Cycle, what: KnownUsage<'_>) {
+    pub(crate) fn bill(&mut self, root: &str, cycle: Cycle, what: UsageSelection<'_>) {
         let (id, name) = (AccountId::new(root).expect("a root"), cycle_id(cycle));
         let run = self.run(root, cycle, what);
         let bodies = run.source.bills(&run.earlier).expect("nothing here overflows");
@@ -215,13 +215,13 @@ impl DifferentialTest {
 
     /// Bills or estimates on both sides, to the last digit.
     pub fn compare_bills(&mut self, root: &str, cycle: Cycle) {
-        compare(&self.run(root, cycle, KnownUsage::OnTime).whole(), &self.ledger.roots[root].bills(cycle));
+        compare(&self.run(root, cycle, UsageSelection::OnTime).whole(), &self.ledger.roots[root].bills(cycle));
     }
 
     /// The machine's bills of a cycle, once they agree with the model's.
     pub fn bills(&mut self, root: &str, cycle: Cycle) -> Vec<BillBody> {
         self.compare_bills(root, cycle);
-        self.run(root, cycle, KnownUsage::OnTime).whole()
+        self.run(root, cycle, UsageSelection::OnTime).whole()
     }
 
     /// Counters on both sides: what was counted in time (until it is archived) and what came late.

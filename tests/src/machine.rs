@@ -14,7 +14,7 @@ use reckoner_shard::billing::cycle::BillHash;
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::pro_forma::pro_forma;
 use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::machine::billing_runs::KnownUsage;
+use reckoner_shard::machine::billing_runs::UsageSelection;
 use reckoner_shard::machine::codec::{decode_outcome, encode_commands, encode_usage_entry};
 use reckoner_shard::machine::command::{BatchVerdict, BilledRoot, Command, CommandOutcome, Done, Outcome, Verdict};
 use reckoner_shard::machine::state::{Blobs, State};
@@ -142,8 +142,8 @@ impl Machine {
         let hash = Some(*blake3::hash(&archive).as_bytes());
         let billed = BilledRoot { root: root.clone(), cycle, bills, postings, run: None, archive: hash, failure: None };
         self.done(Command::Billed { slot: slot_of(root.as_str()), roots: vec![billed] });
-        let known = KnownUsage::WithLate(&archive);
-        let again = self.state.view().known_source(root, cycle, &self.store, known).expect("a closed cycle");
+        let known = UsageSelection::WithLate(&archive);
+        let again = self.state.view().fold_source_for(root, cycle, &self.store, known).expect("a closed cycle");
         let again = fold(&again.input()).expect("nothing here overflows");
         assert_eq!(again, bodies, "a recorded bill is folded again from the same balances");
     }

@@ -12,7 +12,7 @@ use reckoner_shard::billing::codec::{body_hash, encode};
 use reckoner_shard::billing::kind::{Cause, Refund};
 use reckoner_shard::billing::refund::refund;
 use reckoner_shard::contract::balance::BalanceKind;
-use reckoner_shard::machine::billing_runs::KnownUsage;
+use reckoner_shard::machine::billing_runs::UsageSelection;
 use reckoner_shard::machine::command::{BilledRoot, Command, CommandOutcome, Done};
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::order::Stage;
@@ -56,7 +56,7 @@ impl DifferentialTest {
         meanwhile(self);
         let before = self.billed(root, cycle);
         let archive = self.archives.get(&(root.to_owned(), cycle)).cloned();
-        self.bill(root, cycle, KnownUsage::AtRun(archive.as_deref()));
+        self.bill(root, cycle, UsageSelection::AtRun(archive.as_deref()));
         // Later bills go on from here; what a purchase or a threshold leaves out comes with the next bill of the cycle.
         if !matches!(cause, Cause::Purchases | Cause::Spend(_)) {
             self.ledger.roots.get_mut(root).expect("a known root").post(cycle, expected.postings.clone());

@@ -38,7 +38,7 @@ use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::time::Instant;
 
 use super::driver::Driver;
-use super::gather::{BatchSettings, BatcherShared, Counts, KnownSeries, Message, NotTaken, Open, Sink, Totals};
+use super::gather::{BatchSettings, BatcherShared, CachedSeries, Counts, Message, NotTaken, Open, Sink, Totals};
 use super::records::{Extra, PendingRecord, Series};
 use crate::client::Client;
 use crate::directory::HOMES_KEPT;
@@ -124,14 +124,14 @@ impl Batcher {
     /// Looks a series up: where its records go and at what scale. The handle is good for usage times up to, not
     /// including, the instant given back.
     pub async fn resolve(&self, key: &SeriesKey, at: Timestamp) -> Result<(Series, Option<Timestamp>), Error> {
-        if let Some(known) = self.known(key, at) {
-            return Ok((known.series, known.home.until));
+        if let Some(cached) = self.cached(key, at) {
+            return Ok((cached.series, cached.home.until));
         }
         let since = self.shared.looked_up.lock().unwrap_or_else(Instant::now);
         let home = self.shared.client.home(key, at, since).await?;
         let mut open = self.shared.open.lock();
-        let known = open.series_at(key, &home);
-        let series = known.unwrap_or_else(|| self.add(&mut open, key, home.slot, home.scale));
+        let cached = open.series_at(key, &home);
+        let series = cached.unwrap_or_else(|| self.add(&mut open, key, home.slot, home.scale));
         open.name(key, home, series);
         Ok((series, home.until))
     }
@@ -151,9 +151,9 @@ impl Batcher {
         Ok(())
     }
 
-    fn known(&self, key: &SeriesKey, at: Timestamp) -> Option<KnownSeries> {
+    fn cached(&self, key: &SeriesKey, at: Timestamp) -> Option<CachedSeries> {
         let open = self.shared.open.lock();
-        let is_known = |own: &&KnownSeries| own.home.holds(at) && own.asked.elapsed() < HOMES_KEPT;
+        let is_known = |own: &&CachedSeries| own.home.holds(at) && own.asked.elapsed() < HOMES_KEPT;
         open.names.get(key)?.iter().find(is_known).copied()
     }
 

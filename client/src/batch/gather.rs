@@ -134,14 +134,14 @@ pub(super) struct Open {
     /// The last number that was refused before it was sent.
     pub skipped: Option<u64>,
     pub series: u32,
-    pub names: HashMap<SeriesKey, Vec<KnownSeries>>,
+    pub names: HashMap<SeriesKey, Vec<CachedSeries>>,
     /// Where records of a handle go from an instant on, since its account moved.
     pub moved: HashMap<u32, (Timestamp, Series)>,
 }
 
 /// A series that was looked up.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct KnownSeries {
+pub(super) struct CachedSeries {
     pub home: Home,
     pub series: Series,
     /// When it was.
@@ -167,7 +167,7 @@ impl Open {
     pub fn name(&mut self, key: &SeriesKey, home: Home, series: Series) {
         let known = self.names.entry(key.clone()).or_default();
         known.retain(|own| own.home.from != home.from && !own.home.is_momentary());
-        known.push(KnownSeries { home, series, asked: Instant::now() });
+        known.push(CachedSeries { home, series, asked: Instant::now() });
     }
 }
 

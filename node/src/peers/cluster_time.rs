@@ -91,14 +91,14 @@ fn off_words(node: u64, ahead: i64) -> String {
 
 /// One clock, as far as it is known.
 #[derive(Clone, Copy, Debug)]
-struct KnownClock {
+struct PeerClock {
     node: u64,
     now: i64,
     is_fresh: bool,
 }
 
 /// The time by the clocks of `voters`; `None` while those of no majority are known.
-fn read(mut known: Vec<KnownClock>, voters: usize) -> Option<TimeReading> {
+fn read(mut known: Vec<PeerClock>, voters: usize) -> Option<TimeReading> {
     if known.iter().filter(|clock| clock.is_fresh).count() * 2 > voters {
         known.retain(|clock| clock.is_fresh);
     }
@@ -109,7 +109,7 @@ fn read(mut known: Vec<KnownClock>, voters: usize) -> Option<TimeReading> {
     // Of two in the middle the earlier: nothing is cut too early by it.
     let median = known[(known.len() - 1) / 2].now;
     let apart = APART_MAX.as_nanos() as u64;
-    let is_near = |clock: &&KnownClock| clock.now.abs_diff(median) <= apart;
+    let is_near = |clock: &&PeerClock| clock.now.abs_diff(median) <= apart;
     let near = known.iter().filter(|clock| clock.is_fresh).filter(is_near).count();
     let mut off: Vec<(u64, i64)> = known
         .iter()
@@ -132,7 +132,7 @@ impl ClusterTime {
         if self.trusts_itself {
             return Some(TimeReading { now: own, is_trusted: true, off: Vec::new() });
         }
-        let mut known = vec![KnownClock { node, now: own.0, is_fresh: true }];
+        let mut known = vec![PeerClock { node, now: own.0, is_fresh: true }];
         if voters.len() > 1 {
             let now = Instant::now();
             let own = ClockReading { now: own.0, at: now };
@@ -145,7 +145,7 @@ impl ClusterTime {
             known.extend(others.filter_map(|other| {
                 let heard = heard.get(other)?;
                 let is_fresh = now.saturating_duration_since(heard.at) <= FRESH;
-                Some(KnownClock { node: *other, now: heard.carried(now), is_fresh })
+                Some(PeerClock { node: *other, now: heard.carried(now), is_fresh })
             }));
         }
         read(known, voters.len())
@@ -182,7 +182,7 @@ mod tests {
         const DAY: i64 = 86_400 * S;
         // Clocks as (node, seconds), how many vote; the median, whether it is trusted, who is off.
         let check = |clocks: &[(u64, i64)], voters: usize, expected: Option<(i64, bool, &[u64])>| {
-            let known = clocks.iter().map(|(node, now)| KnownClock { node: *node, now: *now, is_fresh: true });
+            let known = clocks.iter().map(|(node, now)| PeerClock { node: *node, now: *now, is_fresh: true });
             let found = read(known.collect(), voters);
             let told = found
                 .as_ref()
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn a_clock_that_was_not_heard_of_lately_gives_no_trust() {
-        let clock = |node, now, is_fresh| KnownClock { node, now, is_fresh };
+        let clock = |node, now, is_fresh| PeerClock { node, now, is_fresh };
         let reading = read(vec![clock(1, 5, true), clock(2, 5, false), clock(3, 5, false)], 3).unwrap();
         assert!(!reading.is_trusted && reading.doubt().unwrap().contains("too few nodes answer"));
         assert!(read(vec![clock(1, 5, true), clock(2, 5, true), clock(3, 5, false)], 3).unwrap().is_trusted);

@@ -16,7 +16,7 @@ use reckoner_shard::billing::cycle::{Cycles, Late, post};
 use reckoner_shard::billing::kind::{Cause, Kind};
 use reckoner_shard::billing::refund::refund;
 use reckoner_shard::billing::year_terms::YearTerms;
-use reckoner_shard::machine::billing_runs::KnownUsage;
+use reckoner_shard::machine::billing_runs::UsageSelection;
 use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::fold_source::{ExpectedPostings, FoldSource, NoSource};
 use reckoner_shard::machine::query::View;
@@ -209,11 +209,11 @@ pub fn gather(
     let archive = view.archives_of(root, cycle).map(joined).transpose()?;
     let is_run = wanted == FoldScope::Due && view.run_of(root, cycle).is_some();
     let what = match (is_run, archive.as_deref()) {
-        (true, archive) => KnownUsage::AtRun(archive),
-        (false, Some(archive)) => KnownUsage::WithLate(archive),
-        (false, None) => KnownUsage::OnTime,
+        (true, archive) => UsageSelection::AtRun(archive),
+        (false, Some(archive)) => UsageSelection::WithLate(archive),
+        (false, None) => UsageSelection::OnTime,
     };
-    let fold = view.known_source(root, cycle, resources.catalogues.as_ref(), what)?;
+    let fold = view.fold_source_for(root, cycle, resources.catalogues.as_ref(), what)?;
     let earlier = fold.earlier.iter().map(|bill| body(resources, root, cycle, bill.body_hash));
     Ok(Source { earlier: earlier.collect::<Result<_, _>>()?, fold })
 }

@@ -84,7 +84,7 @@ fn known(slot: &SlotData, row: &RootRow, cycle: CycleId, interim: bool) -> Vec<w
 
 /// What of a cycle is to be folded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KnownUsage<'a> {
+pub enum UsageSelection<'a> {
     /// What is in memory and came in time.
     OnTime,
     /// All of an archived cycle, the late usage with it. The bytes are those of [`View::archives_of`].
@@ -102,23 +102,23 @@ impl View {
 
     /// The input of a fold of an archived cycle with everything that came late, or of a billing run. The bytes of the
     /// archive come from the store.
-    pub fn known_source(
+    pub fn fold_source_for(
         &self,
         root: &AccountId,
         cycle: CycleId,
         blobs: &dyn Blobs,
-        what: KnownUsage<'_>,
+        what: UsageSelection<'_>,
     ) -> Result<FoldSource, NoSource> {
         let bytes = match what {
-            KnownUsage::OnTime => return self.fold_source(root, cycle, blobs),
-            KnownUsage::WithLate(bytes) => Some(bytes),
-            KnownUsage::AtRun(bytes) => bytes,
+            UsageSelection::OnTime => return self.fold_source(root, cycle, blobs),
+            UsageSelection::WithLate(bytes) => Some(bytes),
+            UsageSelection::AtRun(bytes) => bytes,
         };
         let slot = self.slot_of_root(root)?;
         let row = self.root_row(root)?;
         let number = slot.root_number(root)?;
         let run = match what {
-            KnownUsage::AtRun(_) => Some(self.run_of(root, cycle).ok_or_else(|| no_run(root, cycle))?),
+            UsageSelection::AtRun(_) => Some(self.run_of(root, cycle).ok_or_else(|| no_run(root, cycle))?),
             _ => None,
         };
         let series = match &run {

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::billing_runs::KnownUsage;
+use super::billing_runs::UsageSelection;
 use super::command::Command;
 use super::test_bill_store::{TestBillStore, money};
 use super::test_shard::{TestShard, account, cycle, document, time, yearly_list};
@@ -75,11 +75,11 @@ fn late_usage_is_billed_by_the_next_close_or_by_hand() {
     // An estimate of an archived cycle says what a correction would come to.
     assert_eq!(store.push("2024-09", 9), "1 late");
     let own = &store.archives[&view.archives_of(&account("acme"), cycle("2024-09")).unwrap()[0]];
-    let source = store.shard.state.view().known_source(
+    let source = store.shard.state.view().fold_source_for(
         &account("acme"),
         cycle("2024-09"),
         &store.shard.blobs,
-        KnownUsage::WithLate(own),
+        UsageSelection::WithLate(own),
     );
     let source = source.unwrap();
     let earlier: Vec<BillBody> = source.earlier.iter().map(|bill| store.bodies[&bill.body_hash].clone()).collect();

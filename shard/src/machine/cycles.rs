@@ -121,7 +121,7 @@ fn without_archive(billed: &BilledRoot) -> Refusal {
 /// Lets the counters of a closed cycle leave memory; levels are carried on.
 fn forget_counters(live: &mut LiveSlot, root: u32, cycle: CycleId) {
     // A month later, so that others of the slot have closed the same month by then.
-    live.data.known.forget_before(&mut live.known_index, cycle.ordinal());
+    live.data.deduplication.forget_before(&mut live.deduplication_index, cycle.ordinal());
     let members: Vec<u32> = live.data.series.members_from(live.data.roots[root as usize].newest).collect();
     for member in members {
         let entry =

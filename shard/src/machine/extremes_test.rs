@@ -14,7 +14,7 @@ use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
-use super::billing_runs::KnownUsage;
+use super::billing_runs::UsageSelection;
 use super::codec::{decode_outcome, encode_commands, encode_usage_entry};
 use super::command::*;
 use super::due::{Due, DueStep};
@@ -262,10 +262,10 @@ impl World {
                 let archive =
                     archive.map(|hash| self.archives.get(&hash).cloned()).map_or(Some(None), |own| own.map(Some));
                 let what = match &run {
-                    Some(_) => KnownUsage::AtRun(archive.as_ref()?.as_deref()),
-                    None => KnownUsage::OnTime,
+                    Some(_) => UsageSelection::AtRun(archive.as_ref()?.as_deref()),
+                    None => UsageSelection::OnTime,
                 };
-                let source = view.known_source(root, cycle, &self.shard.blobs, what).unwrap();
+                let source = view.fold_source_for(root, cycle, &self.shard.blobs, what).unwrap();
                 let earlier: Vec<BillBody> =
                     source.earlier.iter().filter_map(|bill| body_of(&bill.body_hash)).collect();
                 let bodies = source.bills(&earlier).unwrap_or_else(|error| panic!("{root} {cycle}: {error}"));

@@ -17,7 +17,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::billing_runs::KnownUsage;
+use super::billing_runs::UsageSelection;
 use super::codec::{Entry, decode_entry};
 use super::command::*;
 use super::slot_migration_test::empty;
@@ -181,8 +181,8 @@ impl Replay {
             return;
         }
         let archive = view.archives_of(root, cycle).map(|hashes| self.archives[&hashes[0]].as_slice());
-        let what = if run.is_some() { KnownUsage::AtRun(archive) } else { KnownUsage::OnTime };
-        let source = view.known_source(root, cycle, &self.blobs, what).unwrap();
+        let what = if run.is_some() { UsageSelection::AtRun(archive) } else { UsageSelection::OnTime };
+        let source = view.fold_source_for(root, cycle, &self.blobs, what).unwrap();
         let earlier: Vec<BillBody> = source.earlier.iter().map(|bill| self.bodies[&bill.body_hash].clone()).collect();
         let bodies = source.bills(&earlier).unwrap();
         let archive = match source.run {

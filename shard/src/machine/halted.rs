@@ -113,7 +113,7 @@ impl State {
         (self.epochs, self.id_memory) = (before.epochs.clone(), IdShares::default());
         let leaving = &self.migrations.leaving;
         for live in self.slots.iter().flatten().filter(|live| !leaving.contains_key(&live.data.slot.0)) {
-            self.id_memory.add_slot(live.data.slot, &live.data.known.ids);
+            self.id_memory.add_slot(live.data.slot, &live.data.deduplication.ids);
         }
     }
 

@@ -15,7 +15,11 @@ const NUMBERED: HeadMode = HeadMode::Sequenced { epoch: 1, previous: None };
 
 /// What follows from the first record of the producer `odd`.
 fn odd_usage(state: &State) -> bool {
-    state.slots.iter().flatten().any(|live| live.data.known.producer(&live.known_index, "odd").is_some())
+    state
+        .slots
+        .iter()
+        .flatten()
+        .any(|live| live.data.deduplication.producer(&live.deduplication_index, "odd").is_some())
 }
 
 /// What follows from a contract.

@@ -315,7 +315,7 @@ fn note_arrivals(
     stamp: Timestamp,
 ) -> Result<(), Refusal> {
     // Nothing was passed by where nobody numbers anything.
-    if live.data.known.producers.is_empty() {
+    if live.data.deduplication.producers.is_empty() {
         return Ok(());
     }
     let mut arrivals = Vec::new();

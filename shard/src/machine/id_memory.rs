@@ -21,7 +21,7 @@ impl State {
         // Who has a single hour, and sends more of it, would forget what it just sent.
         let hours = |(slot, owner): Holder| {
             let live = self.slots[usize::from(slot)].as_ref();
-            live.map_or_else(Vec::new, |live| live.data.known.ids.hours_of(owner).take(2).collect())
+            live.map_or_else(Vec::new, |live| live.data.deduplication.ids.hours_of(owner).take(2).collect())
         };
         let is_own = |(slot, owner): &Holder| {
             *slot == segment.slot.0 && id_owner(*owner, 0) == id_owner(producer_hash(segment.producer), 0)
@@ -49,9 +49,9 @@ impl State {
         while self.id_memory.count() > capacity {
             let Some((slot, owner)) = self.id_memory.largest() else { break };
             let Some(live) = self.slots[usize::from(slot)].as_mut() else { break };
-            let Some((oldest, _)) = live.data.known.ids.hours_of(owner).next() else { break };
+            let Some((oldest, _)) = live.data.deduplication.ids.hours_of(owner).next() else { break };
             live.thaw();
-            let gone = live.data.known.ids.forget_before(&mut live.known_index.ids, owner, oldest + 1);
+            let gone = live.data.deduplication.ids.forget_before(&mut live.deduplication_index.ids, owner, oldest + 1);
             self.id_memory.forgot((slot, owner), gone);
         }
         self.sweep_ids();
@@ -60,7 +60,7 @@ impl State {
     /// Lets some of what was forgotten leave the look-ups: a whole hour at once would hold up everybody.
     fn sweep_ids(&mut self) {
         let Some(slot) = self.id_memory.sweeping() else { return };
-        let has_more = self.slots[usize::from(slot)].as_mut().is_some_and(|live| live.known_index.ids.sweep());
+        let has_more = self.slots[usize::from(slot)].as_mut().is_some_and(|live| live.deduplication_index.ids.sweep());
         if !has_more {
             self.id_memory.swept(slot);
         }

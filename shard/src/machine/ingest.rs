@@ -103,9 +103,9 @@ impl State {
             check_leaving(&live.data, segment)?;
         }
         let by_id = segment.mode == Mode::ById;
-        let producer = live.data.known.producer(&live.known_index, segment.producer);
+        let producer = live.data.deduplication.producer(&live.deduplication_index, segment.producer);
         if segment.records > 0 {
-            live.data.known.check_kind(producer, segment.producer, by_id)?;
+            live.data.deduplication.check_kind(producer, segment.producer, by_id)?;
         }
         if by_id {
             self.check_id_room(segment)?;
@@ -282,9 +282,9 @@ impl<'a> SegmentCounter<'a> {
 
     /// Records by number from a producer that sends in order: above what came before all are new.
     fn sequenced(&mut self, producer: Option<u32>, previous: Option<u64>, first: u64) {
-        let known = producer.map(|place| &self.live.data.known.producers[place as usize]);
+        let known = producer.map(|place| &self.live.data.deduplication.producers[place as usize]);
         let last = known.and_then(|known| known.numbers.last());
-        let departed = self.live.data.known.forgotten_until(self.segment.producer);
+        let departed = self.live.data.deduplication.forgotten_until(self.segment.producer);
         let is_forgotten = departed > 0 && self.window.ordinal_of(Timestamp(self.segment.base)) <= departed;
         let by_themselves =
             self.live.data.transfers.as_deref().is_some_and(|own| own.some_arrived(Timestamp(self.segment.base)));
@@ -307,13 +307,17 @@ impl<'a> SegmentCounter<'a> {
     /// Where the numbers begin that a segment of a producer in order speaks for.
     fn gap_before(&self, place: u32, first: u64, previous: Option<u64>) -> u64 {
         let data = &self.live.data;
-        data.known.producers[place as usize].numbers.gap_before(first, previous, data.series.members.len() as u32)
+        data.deduplication.producers[place as usize].numbers.gap_before(
+            first,
+            previous,
+            data.series.members.len() as u32,
+        )
     }
 
     /// Remembers that the numbers from `first` to `last` came, but for those that were refused.
     fn cover(&mut self, place: u32, first: u64, last: u64, refused: &[u64]) {
         let members = self.live.data.series.members.len() as u32;
-        let producer = self.live.data.known.producers.get_mut(place as usize).expect("the producer is known");
+        let producer = self.live.data.deduplication.producers.get_mut(place as usize).expect("the producer is known");
         producer.cycle = producer.cycle.max(self.newest);
         let mut from = first;
         for number in refused {
@@ -421,7 +425,7 @@ impl<'a> SegmentCounter<'a> {
     fn one_by_one(&mut self, producer: Option<u32>, previous: Option<u64>, first: u64, order: Order) {
         let segment = self.segment;
         let mut corrects = segment.corrects.map(|texts| texts.iter());
-        let departed = self.live.data.known.forgotten_until(segment.producer);
+        let departed = self.live.data.deduplication.forgotten_until(segment.producer);
         let (mut next, mut last) = (first, first);
         let (mut refused, mut single) = (Vec::new(), Vec::new());
         let mut accepted: Option<(u64, u32)> = None;
@@ -438,7 +442,7 @@ impl<'a> SegmentCounter<'a> {
                 // Numbers behind which this account's record may have been passed over say nothing of it.
                 let by_itself = data.transfers().is_by_itself(account, record.start);
                 let content = record.content_hash() ^ target.series_hash(data) as u32;
-                let known = producer.map(|place| &data.known.producers[place as usize]);
+                let known = producer.map(|place| &data.deduplication.producers[place as usize]);
                 let seen = known
                     .map_or(Ok(NumberStatus::New), |known| known.seen(number, target.member, by_itself, content))?;
                 let is_exact = known.is_some_and(|known| known.numbers.seen_by_itself(number) == NumberStatus::Counted);
@@ -458,12 +462,13 @@ impl<'a> SegmentCounter<'a> {
 
         // Only what was counted leaves anything.
         let Some((number, content)) = accepted else { return };
-        let known = &mut self.live.data.known;
-        let place = producer.unwrap_or_else(|| known.producer_or_new(&mut self.live.known_index, segment.producer));
+        let known = &mut self.live.data.deduplication;
+        let place =
+            producer.unwrap_or_else(|| known.producer_or_new(&mut self.live.deduplication_index, segment.producer));
         if order == Order::Rising {
             self.cover(place, self.gap_before(place, first, previous), last, &refused);
         }
-        let known: &mut Producer = self.live.data.known.producers.get_mut(place as usize).expect("it is there");
+        let known: &mut Producer = self.live.data.deduplication.producers.get_mut(place as usize).expect("it is there");
         known.cycle = known.cycle.max(self.newest);
         if producer.is_none() && single.is_empty() {
             known.remember(number, content);
@@ -489,7 +494,7 @@ impl<'a> SegmentCounter<'a> {
         let mut remembered = BTreeMap::new();
         for (at, target) in targets.into_iter().enumerate() {
             if let Some(Some(later)) = keys.get(at + RECORDS_AHEAD) {
-                self.live.known_index.ids.touch(*later);
+                self.live.deduplication_index.ids.touch(*later);
                 let series = [segment.series.get(at + RECORDS_AHEAD) as u64];
                 let lane = &self.live.data.counters.lanes[lane_of(self.window.ordinal)];
                 lane.touch(&series, segment.definitions.len() as u64);
@@ -518,7 +523,7 @@ impl<'a> SegmentCounter<'a> {
         // Duplicates cannot be detected once the ids of their hour are forgotten.
         let (name, hour) = (self.segment.producer, hour_of(record.start));
         let data = &self.live.data;
-        let known_from = data.known.ids.known_from(owner);
+        let known_from = data.deduplication.ids.known_from(owner);
         if hour < known_from {
             let detail = format!(
                 "ids of producer '{name}' are remembered for usage from {} on, the record is of {}; number it, if it was not counted",
@@ -532,7 +537,7 @@ impl<'a> SegmentCounter<'a> {
         let RecordName::Id(id) = record.name else { unreachable!("records of this segment have ids") };
         let find = |id: &[u8]| {
             let key = key_of(name, target.root(data), id);
-            (key, data.known.ids.find(&self.live.known_index.ids, owner, key))
+            (key, data.deduplication.ids.find(&self.live.deduplication_index.ids, owner, key))
         };
         let (series, content) = (target.series_hash(data) as u32, record.content_hash());
         let (key, known) = find(id);
@@ -557,8 +562,8 @@ impl<'a> SegmentCounter<'a> {
 
         // Only a counted record leaves its id behind.
         let verdict = self.count(at, record)?;
-        let LiveSlot { data, known_index, .. } = &mut *self.live;
-        data.known.ids.insert(&mut known_index.ids, owner, hour, IdEntry { key, series, content });
+        let LiveSlot { data, deduplication_index, .. } = &mut *self.live;
+        data.deduplication.ids.insert(&mut deduplication_index.ids, owner, hour, IdEntry { key, series, content });
         Ok(verdict)
     }
 }

@@ -30,7 +30,7 @@ const OF_SLOT: &[OfSlot] = &[
     ("slot_buckets", BUCKET_CELLS_MAX, |live| live.data.counters.buckets.len()),
     ("slot_late_counters", LATE_CELLS_MAX, |live| live.data.counters.late.len()),
     ("slot_kept_values", OBSERVATIONS_MAX, |live| live.data.counters.observations.len()),
-    ("slot_producers", PRODUCERS_MAX, |live| live.data.known.producers.len()),
+    ("slot_producers", PRODUCERS_MAX, |live| live.data.deduplication.producers.len()),
     ("slot_producer_homes", HOMES_PER_SLOT_MAX, |live| live.data.homes.len()),
     ("slot_moved_accounts", TRANSFERS_PER_SLOT_MAX, |live| live.data.transfers().len()),
     ("slot_level_records", LEVEL_RECORDS_MAX, |live| live.data.level_records().len()),

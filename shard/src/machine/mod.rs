@@ -53,6 +53,8 @@ mod billing_runs_test;
 #[cfg(test)]
 mod charges_test;
 #[cfg(test)]
+mod deduplication_test;
+#[cfg(test)]
 mod dependents_test;
 #[cfg(test)]
 mod documents_test;
@@ -80,8 +82,6 @@ mod measure_test;
 mod observation_test;
 #[cfg(test)]
 mod random_usage_test;
-#[cfg(test)]
-mod recognition_test;
 #[cfg(test)]
 mod refused_charges_test;
 #[cfg(test)]

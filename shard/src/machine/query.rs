@@ -239,7 +239,7 @@ impl View {
 
     /// The producers whose numbered records counted in a slot, in the order in which they came.
     pub fn producers(&self, slot: Slot) -> Vec<Producer> {
-        self.slot(slot).map_or(Vec::new(), |slot| slot.known.producers.iter().cloned().collect())
+        self.slot(slot).map_or(Vec::new(), |slot| slot.deduplication.producers.iter().cloned().collect())
     }
 
     /// How much a fold of a hierarchy has to look at: its series, and its accounts. 0 where it is not here.

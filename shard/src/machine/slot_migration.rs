@@ -131,7 +131,7 @@ impl State {
         for slot in numbers(slots) {
             migrations.leaving.insert(slot, id);
             if let Some(live) = &self.slots[usize::from(slot)] {
-                self.id_memory.subtract_slot(live.data.slot, &live.data.known.ids);
+                self.id_memory.subtract_slot(live.data.slot, &live.data.deduplication.ids);
             }
         }
         Ok(Done::Changed)
@@ -256,7 +256,7 @@ impl State {
     fn thaw_slots(&mut self, slots: SlotRange, id: u64) {
         for slot in numbers(slots).filter(|slot| self.migrations.leaving.get(slot) == Some(&id)) {
             if let Some(live) = &self.slots[usize::from(slot)] {
-                self.id_memory.add_slot(live.data.slot, &live.data.known.ids);
+                self.id_memory.add_slot(live.data.slot, &live.data.deduplication.ids);
             }
         }
     }
@@ -281,7 +281,7 @@ impl State {
         let read = slots_of(arriving).map_err(|why| conflict(format!("slots {slots} cannot be taken in: {why}")))?;
         self.stamp = self.stamp.max(manifest.stamp);
         for (slot, live) in read {
-            self.id_memory.add_slot(live.data.slot, &live.data.known.ids);
+            self.id_memory.add_slot(live.data.slot, &live.data.deduplication.ids);
             self.slots[usize::from(slot)] = Some(live);
         }
         if let Some(identity) = &mut self.identity {

@@ -273,8 +273,8 @@ fn bills_that_are_being_made_move_too() {
     assert!(to.state.due(to.stamp, usize::MAX).len() == 1, "its bills are due there");
     // A billing run has what was known when it began.
     let archive = |shard: &mut TestShard| {
-        let claimed = super::billing_runs::KnownUsage::AtRun(None);
-        shard.state.view().known_source(&account("acme"), september, &shard.blobs, claimed).unwrap().counters
+        let claimed = super::billing_runs::UsageSelection::AtRun(None);
+        shard.state.view().fold_source_for(&account("acme"), september, &shard.blobs, claimed).unwrap().counters
     };
     assert_eq!(archive(&mut from), archive(&mut to));
     assert_eq!(archive(&mut to)[0].value, 5);

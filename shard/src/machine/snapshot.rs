@@ -295,7 +295,7 @@ fn restore_shard(
     let ended = header.ended.iter().map(moved).collect::<Result<_, _>>()?;
     for (number, live) in slots {
         if !leaving.contains_key(&number) {
-            state.id_memory.add_slot(live.data.slot, &live.data.known.ids);
+            state.id_memory.add_slot(live.data.slot, &live.data.deduplication.ids);
         }
         let names = |row: &RootRow| state.catalogues.contains_key(&row.hierarchy.catalogue);
         if !live.data.roots.iter().all(names) {

@@ -46,8 +46,8 @@ fn write_slot(data: &SlotData, sink: &mut dyn FnMut(&wire_state::SlotPart)) {
         catalogues: data.catalogues.iter().map(ToString::to_string).collect(),
         meters: data.meters.iter().map(meter_to_wire).collect(),
         parts,
-        forgotten_until: data.known.departed.everybody,
-        looked_at: data.known.departed.looked_at,
+        forgotten_until: data.deduplication.departed.everybody,
+        looked_at: data.deduplication.departed.looked_at,
         level_records_made: data.level_records().made(),
         ..wire_state::SlotPart::default()
     };
@@ -103,7 +103,7 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
     }
 
     // The remaining lists describe producers, accounts and stored cycles.
-    write_known(&data.known, put);
+    write_deduplication(&data.deduplication, put);
     in_parts(data.homes.iter(), put, |part, (producer, home)| {
         let (producer, file) = (producer.to_string(), home.file.as_ref().map(file_to_wire));
         part.homes.push(wire_state::HomeOf { producer, epoch: home.epoch, file, day: home.day });
@@ -128,7 +128,7 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
 }
 
 /// What is remembered of records that were counted.
-fn write_known(known: &Deduplication, put: &mut dyn FnMut(wire_state::SlotPart)) {
+fn write_deduplication(known: &Deduplication, put: &mut dyn FnMut(wire_state::SlotPart)) {
     let (mut part, mut ranges) = (wire_state::SlotPart::default(), 0);
     for producer in known.producers.iter() {
         part.producers.push(producer_to_wire(producer));
@@ -192,7 +192,7 @@ pub(super) fn restore_slot(part: wire_state::SlotPart) -> Result<LiveSlot, Strin
     }
     restore_series(&mut data, &part)?;
     restore_counters(&mut data, &part)?;
-    data.known = restore_known(&part);
+    data.deduplication = restore_deduplication(&part);
     data.frozen = Arc::new(restore_frozen(&data, part.frozen)?);
     for home in &part.homes {
         let file = home.file.as_ref().map(file_from_wire).transpose()?;
@@ -214,7 +214,7 @@ pub(super) fn restore_slot(part: wire_state::SlotPart) -> Result<LiveSlot, Strin
     Ok(LiveSlot::new(data))
 }
 
-fn restore_known(part: &wire_state::SlotPart) -> Deduplication {
+fn restore_deduplication(part: &wire_state::SlotPart) -> Deduplication {
     let mut known = Deduplication::default();
     for producer in &part.producers {
         known.producers.push(producer_from_wire(producer));

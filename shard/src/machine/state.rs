@@ -245,7 +245,7 @@ pub struct SlotData {
     pub root_numbers: SortedMap<AccountId, u32>,
     pub counters: Counters,
     /// What was counted, so that it counts once.
-    pub known: Deduplication,
+    pub deduplication: Deduplication,
     pub homes: SortedMap<ProducerId, Home>,
     pub directory: Directory,
     /// `None`: no account ever moved.
@@ -277,7 +277,7 @@ impl SlotData {
             roots: Chunks::default(),
             root_numbers: SortedMap::default(),
             counters: Counters::default(),
-            known: Deduplication::default(),
+            deduplication: Deduplication::default(),
             homes: SortedMap::default(),
             directory: Directory::default(),
             transfers: None,
@@ -316,7 +316,7 @@ impl SlotData {
             roots: self.roots.freeze(),
             root_numbers: self.root_numbers.clone(),
             counters: self.counters.freeze(),
-            known: self.known.freeze(),
+            deduplication: self.deduplication.freeze(),
             homes: self.homes.clone(),
             directory: self.directory.clone(),
             transfers: self.transfers.clone(),
@@ -357,7 +357,7 @@ pub(super) fn unknown_root(root: &AccountId) -> Refusal {
 pub(super) struct LiveSlot {
     pub data: SlotData,
     pub series_index: SeriesIndex,
-    pub known_index: DeduplicationIndex,
+    pub deduplication_index: DeduplicationIndex,
     /// Ordinal of the oldest cycle that is not cut, by root number: what every record is compared with.
     pub opens: Vec<u32>,
     /// When something may be due for its hierarchies.
@@ -369,10 +369,10 @@ pub(super) struct LiveSlot {
 impl LiveSlot {
     pub fn new(data: SlotData) -> LiveSlot {
         let series_index = data.series.build_index();
-        let known_index = DeduplicationIndex::build(&data.known);
+        let deduplication_index = DeduplicationIndex::build(&data.deduplication);
         let opens = data.roots.iter().map(RootRow::open_ordinal).collect();
         let due = Timetable::new(data.roots.len());
-        LiveSlot { data, series_index, known_index, opens, due, frozen: None }
+        LiveSlot { data, series_index, deduplication_index, opens, due, frozen: None }
     }
 
     /// Must come before any write, so that no copy is handed out that is older than the slot.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::billing_runs::KnownUsage;
+use super::billing_runs::UsageSelection;
 use super::command::{BilledRoot, Command, Done};
 use super::due::DueStep;
 use super::state::State;
@@ -72,7 +72,8 @@ impl TestBillStore {
         let bytes = |hash: &Hash| self.archives.get(hash).map_or_else(|| self.shard.content(hash), Vec::as_slice);
         let archive = view.archives_of(&root, cycle).map(|all| all.iter().map(bytes).collect::<Vec<_>>().concat());
         let archive = archive.as_deref();
-        let what = if view.run_of(&root, cycle).is_some() { KnownUsage::AtRun(archive) } else { KnownUsage::OnTime };
+        let what =
+            if view.run_of(&root, cycle).is_some() { UsageSelection::AtRun(archive) } else { UsageSelection::OnTime };
         let run = view.run_of(&root, cycle);
         if let Some(Cause::Refund(asked)) = run.as_ref().map(|run| &run.cause) {
             let cycles = view.cycles(&root).unwrap();
@@ -81,7 +82,7 @@ impl TestBillStore {
             let body = refund(&self.bodies[&billed], &earlier, &cycles.posted(), asked);
             return self.agree(name, body.into_iter().collect(), run.map(|run| run.index), None);
         }
-        let source = view.known_source(&root, cycle, &self.shard.blobs, what).unwrap();
+        let source = view.fold_source_for(&root, cycle, &self.shard.blobs, what).unwrap();
         let earlier: Vec<BillBody> = source.earlier.iter().map(|bill| self.bodies[&bill.body_hash].clone()).collect();
         let bodies = source.bills(&earlier).unwrap();
         let (run, archive) = match source.run {

@@ -23,7 +23,8 @@ impl State {
         let mut totals = Totals { ids_bytes_max, ..Totals::default() };
         for slot in self.slots.iter().flatten().map(|live| &live.data) {
             totals.hierarchies += slot.root_numbers.len() as u64;
-            totals.ids_bytes_used += slot.known.ids.hours.values().map(|ids| ids.len() as u64 * ID_BYTES).sum::<u64>();
+            totals.ids_bytes_used +=
+                slot.deduplication.ids.hours.values().map(|ids| ids.len() as u64 * ID_BYTES).sum::<u64>();
             if !slot.series.rows.is_empty() {
                 totals.counters += slot.series.rows.len() as u64;
                 totals.records += slot.counters.records();

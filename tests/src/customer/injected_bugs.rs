@@ -14,7 +14,7 @@ use reckoner_shard::billing::kind::Kind;
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 use reckoner_shard::contract::subscription::SubscribedItem;
 use reckoner_shard::contract::terms::Contract;
-use reckoner_shard::machine::billing_runs::KnownUsage;
+use reckoner_shard::machine::billing_runs::UsageSelection;
 use reckoner_shard::machine::fold_source::FoldCounter;
 use reckoner_shard::machine::state::{Blobs, governing};
 
@@ -172,7 +172,7 @@ pub const BUGS: &[InjectedBug] = &[
         change: |run, store| {
             if run.source.run.is_some() {
                 let (root, cycle) = (&run.source.hierarchy.root, run.source.cycle);
-                let late = run.view.known_source(root, cycle, store, KnownUsage::AtRun(None));
+                let late = run.view.fold_source_for(root, cycle, store, UsageSelection::AtRun(None));
                 run.source.counters = late.expect("it is claimed").counters;
             }
         },

@@ -375,7 +375,7 @@ fn a_customer_forgets_its_own_ids_alone() {
 }
 
 #[test]
-fn strays_are_recognised_by_number_and_never_taken_on_trust() {
+fn rerouted_records_are_recognised_by_number_and_never_taken_on_trust() {
     let mut shard = TestShard::acme();
     assert_eq!(shard.sequence(None, 1, &[1, 2]), "2 accepted");
     let rerouted = |shard: &mut TestShard, rows: &[Row]| shard.send("acme", "p", HeadMode::Rerouted { epoch: 1 }, rows);

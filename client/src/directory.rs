@@ -14,10 +14,10 @@ use tokio::time::Instant;
 /// Accounts of one question; what a node answers within a few milliseconds.
 pub const RESOLVE_ACCOUNTS_MAX: usize = 1_000;
 /// Accounts kept; beyond, all are forgotten and asked for again as needed (about 200 bytes each).
-pub(crate) const ACCOUNTS_KEPT_MAX: usize = 1_000_000;
+pub(crate) const CACHED_ACCOUNTS_MAX: usize = 1_000_000;
 /// How long an answer holds: accounts move, and whoever hears of it only months later has sent too much to the wrong
 /// place.
-pub const HOMES_KEPT: Duration = Duration::from_secs(3_600);
+pub const HOME_RETENTION: Duration = Duration::from_secs(3_600);
 /// How often a node is asked again that knows a hierarchy and not yet its catalogue: two seconds in all.
 pub(crate) const LAGGING_TRIES: u32 = 20;
 pub(crate) const LAGGING_PAUSE: Duration = Duration::from_millis(100);
@@ -97,12 +97,12 @@ impl Directory {
     }
 
     pub(crate) fn cached(&self, account: &AccountId) -> Option<CachedAccount> {
-        self.accounts.lock().get(account).filter(|cached| cached.asked.elapsed() < HOMES_KEPT).cloned()
+        self.accounts.lock().get(account).filter(|cached| cached.asked.elapsed() < HOME_RETENTION).cloned()
     }
 
     pub(crate) fn keep(&self, account: AccountId, members: Arc<[Member]>, asked: Instant, is_fresh: bool) {
         let mut accounts = self.accounts.lock();
-        if accounts.len() >= ACCOUNTS_KEPT_MAX {
+        if accounts.len() >= CACHED_ACCOUNTS_MAX {
             accounts.clear();
         }
         accounts.insert(account, CachedAccount { members, asked, is_fresh });

@@ -121,7 +121,7 @@ pub type StoredState = (Option<Box<dyn ChunkSource>>, Vec<CommittedEntry>);
 ///
 /// # Errors
 /// As [`standing`].
-pub fn kept(group: GroupId, journal: &dyn Journal, snapshots: &dyn SnapshotStore) -> io::Result<StoredState> {
+pub fn stored_state(group: GroupId, journal: &dyn Journal, snapshots: &dyn SnapshotStore) -> io::Result<StoredState> {
     let stored = journal.load(group)?;
     let newest = snapshots.load(group)?.good.into_iter().next();
     let begins = newest.as_ref().and_then(|stored| stored.manifest().position.as_ref().map(|at| at.index + 1));

@@ -41,7 +41,7 @@ use super::driver::Driver;
 use super::gather::{BatchSettings, BatcherShared, CachedSeries, Counts, Message, NotTaken, Open, Sink, Totals};
 use super::records::{Extra, PendingRecord, Series};
 use crate::client::Client;
-use crate::directory::HOMES_KEPT;
+use crate::directory::HOME_RETENTION;
 use crate::error::Error;
 use crate::proto;
 
@@ -153,7 +153,7 @@ impl Batcher {
 
     fn cached(&self, key: &SeriesKey, at: Timestamp) -> Option<CachedSeries> {
         let open = self.shared.open.lock();
-        let is_known = |own: &&CachedSeries| own.home.holds(at) && own.asked.elapsed() < HOMES_KEPT;
+        let is_known = |own: &&CachedSeries| own.home.holds(at) && own.asked.elapsed() < HOME_RETENTION;
         open.names.get(key)?.iter().find(is_known).copied()
     }
 

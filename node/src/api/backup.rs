@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use reckoner_client::proto::{
-    BackupReply, ContentsPart, ContentsRequest, ImageHead, ImagePart, ImageRequest, KeptCatalogue, SlotRange,
+    BackupCatalogue, BackupReply, ContentsPart, ContentsRequest, ImageHead, ImagePart, ImageRequest, SlotRange,
 };
 use reckoner_raft::image::Image;
 use reckoner_raft::store::snapshot::PageSource;
@@ -51,7 +51,7 @@ pub async fn tables(context: &Arc<Context>) -> Result<BackupReply, ApiError> {
     let mut shards: Vec<u32> = state.replicas().iter().map(|row| row.shard).collect();
     shards.sort_unstable();
     let ranges = state.ranges().iter().map(|row| SlotRange { first: row.first, last: row.last, shard: row.shard });
-    let catalogues = state.catalogues().iter().map(|row| KeptCatalogue {
+    let catalogues = state.catalogues().iter().map(|row| BackupCatalogue {
         name: row.name.clone(),
         version: row.version,
         hash: row.hash.clone(),

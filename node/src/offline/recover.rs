@@ -204,7 +204,7 @@ fn open(data_dir: &Path) -> Result<StoppedNode, RecoverError> {
     let had_log = log.exists();
     let journal = EngineJournal::open_watched(&log, formats.clone(), Arc::new(|_| ())).map_err(failed("log"))?;
     let snapshots = SledSnapshots::open(data.folder("snapshots"), formats).map_err(failed("snapshots"))?;
-    let kept = offline::kept(GROUP, &journal, &snapshots).map_err(failed("log"))?;
+    let kept = offline::stored_state(GROUP, &journal, &snapshots).map_err(failed("log"))?;
     let state = tables(kept).map_err(|why| RecoverError::Tables { why })?;
     Ok(StoppedNode { data, identity, had_log, journal, snapshots, state })
 }
@@ -233,7 +233,7 @@ impl StoppedNode {
 
     /// Refuses a shard of which only a snapshot is left, where that owns other slots than the tables say.
     fn check_slots(&self, shard: u32) -> Result<(), RecoverError> {
-        let kept = offline::kept(GroupId(shard), &self.journal, &self.snapshots);
+        let kept = offline::stored_state(GroupId(shard), &self.journal, &self.snapshots);
         let (snapshot, entries) = kept.map_err(|source| self.failed(source))?;
         let Some(snapshot) = snapshot.filter(|_| entries.is_empty()) else { return Ok(()) };
         let state = restored(MACHINE_VERSION, snapshot);

@@ -32,7 +32,7 @@ use crate::peers::resources::Resources;
 use crate::peers::{calls, contents};
 
 /// Digests of a shard that are kept for whoever asks late: 140 KiB each at most.
-const KEPT_MAX: usize = 4;
+const DIGESTS_MAX: usize = 4;
 
 /// How fast a state is hashed and bills are read, at most: a tenth of what a core does.
 const BYTES_PER_SECOND: u64 = 64 << 20;
@@ -129,7 +129,7 @@ impl ConsistencyCheck {
                     {
                         let mut known = self.known.lock();
                         known.own.insert(index, digest.clone());
-                        while known.own.len() > KEPT_MAX {
+                        while known.own.len() > DIGESTS_MAX {
                             known.own.pop_first();
                         }
                         known.last = Some(check.clone());

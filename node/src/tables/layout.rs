@@ -22,7 +22,7 @@ pub const MOVE_SLOTS_MAX: u32 = 32;
 pub const MOVES_MAX: usize = 4;
 
 /// Ids of changes that are kept for whoever sends one again because its answer was lost.
-const CHANGES_KEPT_MAX: usize = 64;
+const RECENT_CHANGES_MAX: usize = 64;
 
 /// What an operator asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,7 +109,7 @@ impl MetaState {
         // The request's id is remembered, so that a retry changes nothing.
         if !layout.change.is_empty() {
             self.tables.changes.push(layout.change);
-            let surplus = self.tables.changes.len().saturating_sub(CHANGES_KEPT_MAX);
+            let surplus = self.tables.changes.len().saturating_sub(RECENT_CHANGES_MAX);
             self.tables.changes.drain(..surplus);
         }
 

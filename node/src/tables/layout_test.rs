@@ -144,7 +144,7 @@ fn a_change_that_is_sent_again_is_the_same_one() {
     let other = split(&state, "b");
     assert!(!apply(&mut state, Command::SetLayout(other)).unchanged);
     assert_eq!(state.replicas().len(), 4);
-    for number in 0..CHANGES_KEPT_MAX {
+    for number in 0..RECENT_CHANGES_MAX {
         let stop = SetLayout { change: number.to_string(), ..layout(&state, LayoutChange::Stop).unwrap() };
         apply(&mut state, Command::SetLayout(stop));
     }

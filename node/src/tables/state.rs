@@ -22,7 +22,7 @@ pub const REPLICAS_MAX: usize = 3;
 pub const NODES_MAX: usize = 256;
 
 /// Ended jobs that are kept for whoever asks late.
-pub const JOBS_KEPT_MAX: usize = 256;
+pub const ENDED_JOBS_MAX: usize = 256;
 
 /// Bytes of all jobs beyond which ended ones go: most have a few hundred, one of a thousand catalogues has megabytes.
 const JOBS_BYTES_MAX: usize = 8 << 20;
@@ -305,7 +305,7 @@ impl MetaState {
         }
         self.jobs.push(Arc::new(job));
         let is_full = |jobs: &[Arc<JobRow>]| {
-            jobs.len() > JOBS_KEPT_MAX || jobs.iter().map(|job| job.encoded_len()).sum::<usize>() > JOBS_BYTES_MAX
+            jobs.len() > ENDED_JOBS_MAX || jobs.iter().map(|job| job.encoded_len()).sum::<usize>() > JOBS_BYTES_MAX
         };
         while is_full(&self.jobs) {
             let Some(oldest) = self.jobs.iter().position(|job| job.ended()) else { break };

@@ -31,7 +31,7 @@ impl MetaState {
             current: vec![node],
             ..ReplicasRow::default()
         };
-        let catalogue = |row: &proto::KeptCatalogue| CatalogueRow {
+        let catalogue = |row: &proto::BackupCatalogue| CatalogueRow {
             name: row.name.clone(),
             version: row.version,
             hash: row.hash.clone(),

@@ -25,7 +25,7 @@ use crate::wire;
 use crate::wire::proto::{Generations, Manifest};
 
 /// Generations kept: the current one, and the one before it to fall back to. The log reaches back to the older.
-const KEPT: usize = 2;
+const GENERATIONS: usize = 2;
 
 /// sled's cache for one open generation. It reads pages once, in order.
 const CACHE_BYTES: u64 = 16 << 20;
@@ -65,7 +65,7 @@ struct Generation {
     path: PathBuf,
     name: String,
     manifest: Manifest,
-    kept: AtomicBool,
+    generations: AtomicBool,
     /// Shared by all readers: sled opens a database once.
     open: Mutex<Weak<Database>>,
     room: Room,
@@ -109,7 +109,7 @@ impl SnapshotStore for SledSnapshots {
 
         // Half-built and unlisted generations are leftovers of interrupted work.
         let mut state = self.inner.state.lock();
-        let kept = state.entry(group).or_default();
+        let generations = state.entry(group).or_default();
         let (named, rest) = survey(&dir, &self.inner.formats, &mut found.bad)?;
         for name in rest {
             files::remove_dir(&dir.join(name))?;
@@ -139,7 +139,7 @@ impl SnapshotStore for SledSnapshots {
             }
         }
 
-        kept.current.clone_from(&good);
+        generations.current.clone_from(&good);
         found.good = good
             .into_iter()
             .map(|generation| Arc::new(StoredGeneration(generation)) as Arc<dyn StoredSnapshot>)
@@ -174,36 +174,36 @@ impl SnapshotStore for SledSnapshots {
 
     fn adopt(&self, group: GroupId, snapshot: &Arc<dyn StoredSnapshot>) -> io::Result<()> {
         let mut state = self.inner.state.lock();
-        let kept = state.entry(group).or_default();
+        let generations = state.entry(group).or_default();
         let index = index_of(snapshot.manifest());
-        let newest = kept.current.first().map(|g| index_of(&g.manifest));
+        let newest = generations.current.first().map(|g| index_of(&g.manifest));
         if newest >= Some(index) {
             return Ok(());
         }
-        let generation = kept
+        let generation = generations
             .finished
             .iter()
             .filter_map(Weak::upgrade)
             .find(|generation| generation.name == snapshot.name())
             .ok_or_else(|| io::Error::other(format!("{} was not made by this store", snapshot.name())))?;
-        let mut current = kept.current.clone();
+        let mut current = generations.current.clone();
         current.insert(0, generation);
-        let older = current.split_off(current.len().min(KEPT));
+        let older = current.split_off(current.len().min(GENERATIONS));
         write_current(&self.inner.group_dir(group), &self.inner.formats, &current)?;
-        current[0].kept.store(true, Ordering::SeqCst);
-        kept.current = current;
-        kept.finished.retain(|finished| finished.strong_count() > 0);
+        current[0].generations.store(true, Ordering::SeqCst);
+        generations.current = current;
+        generations.finished.retain(|finished| finished.strong_count() > 0);
         for generation in older {
-            generation.kept.store(false, Ordering::SeqCst);
+            generation.generations.store(false, Ordering::SeqCst);
         }
         Ok(())
     }
 
     fn forget(&self, group: GroupId) -> io::Result<()> {
         let mut state = self.inner.state.lock();
-        if let Some(kept) = state.remove(&group) {
-            for generation in kept.current {
-                generation.kept.store(false, Ordering::SeqCst);
+        if let Some(generations) = state.remove(&group) {
+            for generation in generations.current {
+                generation.generations.store(false, Ordering::SeqCst);
             }
         }
         files::remove_dir(&self.inner.group_dir(group))
@@ -297,11 +297,11 @@ impl SnapshotWriter for Writer {
             self.path = Some(built);
         }
         let (path, name) = moved?;
-        let (kept, open, room) = (AtomicBool::new(false), Mutex::default(), self.store.room.clone());
-        let generation = Arc::new(Generation { path, name, manifest, kept, open, room });
+        let (generations, open, room) = (AtomicBool::new(false), Mutex::default(), self.store.room.clone());
+        let generation = Arc::new(Generation { path, name, manifest, generations, open, room });
         let mut state = self.store.state.lock();
-        let kept = state.entry(self.group).or_default();
-        kept.finished.push(Arc::downgrade(&generation));
+        let generations = state.entry(self.group).or_default();
+        generations.finished.push(Arc::downgrade(&generation));
         Ok(Arc::new(StoredGeneration(generation)))
     }
 }
@@ -354,8 +354,8 @@ impl Generation {
         let manifest: Manifest = wire::record_in(&store.formats, &record, "the manifest")?;
         store.formats.check(manifest.format, "the snapshot")?;
         pages::verify(&manifest, Box::new(DatabasePages::new(database, None)))?;
-        let (kept, open, room) = (AtomicBool::new(true), Mutex::default(), store.room.clone());
-        Ok(Self { path, name, manifest, kept, open, room })
+        let (generations, open, room) = (AtomicBool::new(true), Mutex::default(), store.room.clone());
+        Ok(Self { path, name, manifest, generations, open, room })
     }
 
     fn database(&self) -> io::Result<Arc<Database>> {
@@ -388,7 +388,7 @@ impl StoredSnapshot for StoredGeneration {
 
 impl Drop for Generation {
     fn drop(&mut self) {
-        if !self.kept.load(Ordering::SeqCst)
+        if !self.generations.load(Ordering::SeqCst)
             && let Err(error) = files::remove_dir(&self.path)
         {
             tracing::warn!(path = %self.path.display(), %error, "an old snapshot stays until the next start");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use reckoner_raft::group::Group;
 use reckoner_raft::machine::Position;
-use reckoner_raft::offline::{Image, found_from, kept, make_only_voter, standing};
+use reckoner_raft::offline::{Image, found_from, make_only_voter, standing, stored_state};
 use reckoner_raft::store::memory::MemoryDisk;
 use reckoner_raft::types::{GroupId, NodeId};
 
@@ -68,7 +68,7 @@ async fn the_replica_that_is_left_goes_on_alone() {
         let found = standing(GROUP, &journal, &store).expect("it is read");
         assert_eq!(found.voters.iter().map(|node| node.0).collect::<Vec<_>>(), [2]);
         assert_eq!(found.uncertain(), 4);
-        let (_, entries) = kept(GROUP, &journal, &store).expect("it is read");
+        let (_, entries) = stored_state(GROUP, &journal, &store).expect("it is read");
         assert_eq!(entries.last().map(|entry| &entry.bytes[..]), Some(&b"alone"[..]));
 
         let mut node = memory_node(2, &wires, disk);

@@ -88,7 +88,7 @@ impl DocumentPath {
 }
 
 /// Errors and warnings of one document that are kept, each: nobody reads more, and a bad document can have billions.
-const KEPT_MAX: usize = 1_000;
+const PROBLEMS_MAX: usize = 1_000;
 
 /// The problems found so far.
 #[derive(Clone, Debug, Default)]
@@ -118,17 +118,17 @@ impl Problems {
         let count = if severity == Severity::Error { &mut self.errors } else { &mut self.warnings };
         *count += 1;
         let (place, message) = match *count {
-            ..KEPT_MAX => (place.0.clone(), message),
-            KEPT_MAX => (Vec::new(), format!("there is more beside the first {}", KEPT_MAX - 1)),
+            ..PROBLEMS_MAX => (place.0.clone(), message),
+            PROBLEMS_MAX => (Vec::new(), format!("there is more beside the first {}", PROBLEMS_MAX - 1)),
             _ => return,
         };
-        let help = (!help.is_empty() && *count < KEPT_MAX).then_some(help);
+        let help = (!help.is_empty() && *count < PROBLEMS_MAX).then_some(help);
         self.kept.push(Problem { path: place, message, help, severity });
     }
 
     /// True where another error would not be kept: looking for more is in vain.
     pub fn is_full(&self) -> bool {
-        self.errors >= KEPT_MAX
+        self.errors >= PROBLEMS_MAX
     }
 
     /// True where something stops the document.
@@ -160,16 +160,16 @@ mod tests {
     #[test]
     fn a_document_with_endless_problems_has_a_list_that_ends() {
         let mut problems = Problems::default();
-        for index in 0..3 * KEPT_MAX {
+        for index in 0..3 * PROBLEMS_MAX {
             problems.warning(&DocumentPath::top().index(index), "it is odd", "");
         }
         assert!(!problems.has_errors() && !problems.is_full());
-        for index in 0..3 * KEPT_MAX {
+        for index in 0..3 * PROBLEMS_MAX {
             problems.error(&DocumentPath::top().index(index), "it is wrong", "mend it");
         }
         assert!(problems.has_errors() && problems.is_full());
         let kept = problems.into_vec();
-        assert_eq!(kept.len(), 2 * KEPT_MAX);
+        assert_eq!(kept.len(), 2 * PROBLEMS_MAX);
         assert_eq!(kept.last().unwrap().to_string(), "there is more beside the first 999");
     }
 }

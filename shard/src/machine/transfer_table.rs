@@ -13,7 +13,7 @@ use crate::base::time::{DAY, Timestamp};
 /// Accounts that moved, of one slot: each costs about 200 bytes for ever.
 pub const TRANSFERS_PER_SLOT_MAX: usize = 1 << 18;
 /// How long it is remembered which usage is recognised by its own number: far longer than anyone sends again.
-const ARRIVED_KEPT: i64 = 400 * DAY;
+const ARRIVAL_RETENTION: i64 = 400 * DAY;
 
 /// Where an account stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -202,7 +202,7 @@ impl Transfers {
 
     /// Forgets arrivals that nobody sends usage of again.
     pub fn prune(&mut self, stamp: Timestamp) {
-        let is_old = |own: &&Transfer| matches!(own.state, TransferState::Arrived { until } if until.0.saturating_add(ARRIVED_KEPT) < stamp.0);
+        let is_old = |own: &&Transfer| matches!(own.state, TransferState::Arrived { until } if until.0.saturating_add(ARRIVAL_RETENTION) < stamp.0);
         if !self.iter().any(|own| is_old(&own)) {
             return;
         }

@@ -17,7 +17,7 @@ use crate::base::refusal::{Reason, Refusal};
 pub const PRODUCERS_MAX: usize = 1 << 20;
 
 /// So many producers stay, however old their usage is: a resend is recognised as long as there is room.
-const PRODUCERS_KEPT: usize = 4_096;
+const RETAINED_PRODUCERS: usize = 4_096;
 
 /// Names of producers that left: 16 bytes each. Beyond, the older half of their months is forgotten for everybody.
 const DEPARTED_MAX: usize = 1 << 20;
@@ -138,7 +138,7 @@ impl Deduplication {
     /// Lets producers go whose usage lies before `cycle`, where there are many. Called with each month that leaves
     /// memory.
     pub fn forget_before(&mut self, index: &mut DeduplicationIndex, cycle: u32) {
-        if self.producers.len() <= PRODUCERS_KEPT || self.departed.looked_at >= cycle {
+        if self.producers.len() <= RETAINED_PRODUCERS || self.departed.looked_at >= cycle {
             return;
         }
         let departed = Arc::make_mut(&mut self.departed);

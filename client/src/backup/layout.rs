@@ -133,7 +133,7 @@ pub fn failed(path: &Path, error: &io::Error) -> Error {
 }
 
 impl Manifest {
-    /// The text as it is written, sealed.
+    /// The text as it is written, with its checksum.
     pub fn text(&self) -> String {
         let open = Manifest { checksum: String::new(), ..self.clone() }.plain();
         Manifest { checksum: blake3::hash(open.as_bytes()).to_hex().to_string(), ..self.clone() }.plain()
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn every_byte_of_a_manifest_is_under_its_seal() {
+    fn every_byte_of_a_manifest_is_under_its_checksum() {
         let folder = tempfile::tempdir().unwrap();
         let text = manifest().text().into_bytes();
         let write = |bytes: &[u8]| std::fs::write(folder.path().join(MANIFEST), bytes).unwrap();

@@ -39,7 +39,7 @@ use tokio::time::Instant;
 
 use super::driver::Driver;
 use super::gather::{BatchSettings, BatcherShared, CachedSeries, Counts, Message, NotTaken, Open, Sink, Totals};
-use super::records::{Extra, PendingRecord, Series};
+use super::records::{OptionalFields, PendingRecord, Series};
 use crate::client::Client;
 use crate::directory::HOME_RETENTION;
 use crate::error::Error;
@@ -241,7 +241,7 @@ impl Batcher {
         &self,
         key: &SeriesKey,
         record: &UsageRecord,
-    ) -> Result<Result<(Series, Option<Extra>), Refusal>, Error> {
+    ) -> Result<Result<(Series, Option<OptionalFields>), Refusal>, Error> {
         if let Err(refusal) = record.check() {
             return Ok(Err(refusal));
         }
@@ -250,11 +250,12 @@ impl Batcher {
             return Ok(Err(Refusal::new(Reason::InvalidValue, detail)));
         }
         let (series, _) = self.resolve(key, record.start).await?;
-        let extra = (record.end.is_some() || record.amount.is_some() || record.corrects.is_some()).then(|| Extra {
-            end: record.end,
-            amount: record.amount.map(|amount| amount.0),
-            corrects: record.corrects.clone().unwrap_or_default(),
-        });
+        let extra =
+            (record.end.is_some() || record.amount.is_some() || record.corrects.is_some()).then(|| OptionalFields {
+                end: record.end,
+                amount: record.amount.map(|amount| amount.0),
+                corrects: record.corrects.clone().unwrap_or_default(),
+            });
         Ok(Ok((series, extra)))
     }
 
@@ -284,7 +285,7 @@ impl Batcher {
         number: u64,
         quantity: i128,
         start: i64,
-        extra: Option<Extra>,
+        extra: Option<OptionalFields>,
     ) -> Result<(), NotTaken> {
         if number <= open.last_number {
             return Err(NotTaken::NotRising(open.last_number));
@@ -308,7 +309,7 @@ impl Batcher {
         id: &str,
         quantity: i128,
         start: i64,
-        extra: Option<Extra>,
+        extra: Option<OptionalFields>,
     ) -> Result<(), NotTaken> {
         let gathering = self.shared.gathering(open, series)?;
         let number = gathering.body.ids.push(id);

@@ -35,7 +35,7 @@ impl Series {
 
 /// What few records have.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Extra {
+pub struct OptionalFields {
     /// Not before the start.
     pub end: Option<Timestamp>,
     /// At 12 decimals.
@@ -84,7 +84,7 @@ impl Ids {
 pub(super) struct Body {
     pub records: Vec<PendingRecord>,
     pub ids: Ids,
-    pub extras: HashMap<u64, Extra>,
+    pub extras: HashMap<u64, OptionalFields>,
     /// The last number before them that was refused before it was sent.
     pub skipped: Option<u64>,
     /// Room that the records take, given back with the last run.
@@ -167,7 +167,7 @@ pub(super) struct ReroutedRecord {
     pub scale: u8,
     /// Empty for numbers.
     pub id: String,
-    pub extra: Option<Extra>,
+    pub extra: Option<OptionalFields>,
     /// Where it was refused, and how.
     pub slot: Slot,
     pub refusal: Refusal,

@@ -21,7 +21,7 @@ use crate::tables::command::{Command, NodeRow, NodeState, ReplicasRow, SetNode, 
 use crate::tables::plan;
 use crate::tables::state::{MetaState, REPLICAS_MAX};
 
-/// Sets what is wanted of a node, or tells what would come of it.
+/// Sets the desired state of a node, or tells what would come of it.
 pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result<PlanReply, ApiError> {
     // A node that was started just now knows of none of the others.
     calls::latest_map(context).await?;
@@ -30,7 +30,7 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
         return Err(ApiError::unavailable("this node has not heard of its cluster yet; try again"));
     }
 
-    let wanted = match request.state.as_str() {
+    let desired = match request.state.as_str() {
         "active" => NodeState::Active,
         "draining" => NodeState::Draining,
         "removed" => NodeState::Removed,
@@ -42,7 +42,7 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
 
     // A live node must be drained before its removal, and a replacement must be another active node.
     let mut risks = Vec::new();
-    if wanted == NodeState::Removed {
+    if desired == NodeState::Removed {
         let held = holds(&state, node.id);
         let answers = held > 0 && calls::hello(context, node).await.is_some();
         if answers {
@@ -58,7 +58,7 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
         }
     }
 
-    let command = Command::SetNode(SetNode { node: node.id, state: wanted as i32 });
+    let command = Command::SetNode(SetNode { node: node.id, state: desired as i32 });
     // The same command on a copy of the map: what it says, and where replicas go then.
     let mut after = MetaState::clone(&state);
     let outcome = after.apply(&encode(command.clone())).map_err(ApiError::invalid)?;
@@ -77,7 +77,7 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
     }
     let majority_lost = state.replicas().iter().filter(|row| {
         let left = row.current.iter().filter(|held| **held != node.id).count();
-        wanted == NodeState::Removed && row.current.contains(&node.id) && left * 2 <= row.current.len()
+        desired == NodeState::Removed && row.current.contains(&node.id) && left * 2 <= row.current.len()
     });
     for row in majority_lost {
         risks.push(format!("shard {} has no majority without node {}; it must come back first", row.shard, node.id));

@@ -129,12 +129,12 @@ impl Rebalancer {
         match self.drive(state, shard.group(), &status, &desired, &desired).await {
             // Only a leader that has its vote confirmed by others may say who the members are.
             Ok(true) if !row.is_settled() && shard.group().read_barrier(CHANGE_TIMEOUT).await.is_ok() => {
-                let held = Command::ConfirmVoters(ConfirmVoters {
+                let confirm = Command::ConfirmVoters(ConfirmVoters {
                     shard: row.shard,
                     nodes: row.nodes.clone(),
                     changes: row.changes,
                 });
-                if let Err(error) = propose(&self.context, held).await {
+                if let Err(error) = propose(&self.context, confirm).await {
                     tracing::debug!(shard = row.shard, error = %error.status(), "where replicas are is not recorded yet");
                 }
             }

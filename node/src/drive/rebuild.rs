@@ -19,13 +19,13 @@ const RETRY: Duration = Duration::from_millis(500);
 
 /// Rebuilds a replica whose group is closed. Wrong snapshots go first, so that a node that ends here never
 /// opens it from them; a damaged log goes last, once a peer has sent what was in it. Goes on until then, or until the
-/// replica is not wanted here any more.
+/// replica is not desired here any more.
 pub async fn run(context: Arc<Context>, corrupt: CorruptReplica) {
     let (shard, group) = (corrupt.shard, GroupId(corrupt.shard.0));
     if corrupt.wrong == Corruption::State && !forget(&context, shard, corrupt.wrong).await {
         return;
     }
-    'peers: while is_wanted(&context, shard) {
+    'peers: while is_desired(&context, shard) {
         for (node, address) in sources(&context, &corrupt) {
             match context.host.fetch_state(group, NodeId(node), &address, &context.address).await {
                 Ok(()) => {
@@ -69,7 +69,7 @@ pub async fn check_again(context: Arc<Context>, shard: ShardId) {
     }
 }
 
-fn is_wanted(context: &Context, shard: ShardId) -> bool {
+fn is_desired(context: &Context, shard: ShardId) -> bool {
     let state = context.meta.state();
     let row = state.replicas().iter().find(|row| row.shard == shard.0);
     row.is_some_and(|row| row.is_on(context.node))
@@ -83,7 +83,7 @@ fn sources(context: &Context, corrupt: &CorruptReplica) -> Vec<(u64, String)> {
         return known;
     }
     let row = state.replicas().iter().find(|row| row.shard == corrupt.shard.0);
-    let held = row.map(|row| row.current.clone()).unwrap_or_default();
-    let others = held.into_iter().filter(|node| *node != context.node);
+    let current = row.map(|row| row.current.clone()).unwrap_or_default();
+    let others = current.into_iter().filter(|node| *node != context.node);
     others.filter_map(|node| Some((node, state.address(node)?.to_owned()))).collect()
 }

@@ -125,7 +125,7 @@ pub async fn in_place(client: &Client, nodes: usize) -> Result<()> {
 
 /// The same, and every follower of a leader is close behind it: what a node missed while it was gone is sent within
 /// moments.
-pub async fn settled(client: &Client, nodes: usize) -> Result<()> {
+pub async fn until_stable(client: &Client, nodes: usize) -> Result<()> {
     in_place(client, nodes).await?;
     tokio::time::sleep(Duration::from_millis(1_500)).await;
     Ok(())

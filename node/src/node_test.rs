@@ -9,7 +9,7 @@ use futures::StreamExt as _;
 use futures::future::join_all;
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::SettledRecords;
+use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::Client;
 use reckoner_client::error::Error;
 use reckoner_client::proto::usage_client::UsageClient;
@@ -261,7 +261,7 @@ async fn three_nodes_lose_a_leader_and_count_once() {
     let epoch = client.open_producer(&producer, None, None).await.unwrap().epoch;
     let batching = BatchSettings { records_max: 500, ..BatchSettings::default() };
     let batcher =
-        Batcher::sequenced(client.clone(), producer, epoch, batching, |_: SettledRecords<'_>| {}).await.unwrap();
+        Batcher::sequenced(client.clone(), producer, epoch, batching, |_: AnsweredRecords<'_>| {}).await.unwrap();
     let start = at("2024-09-18T22:00:00Z");
     let key = SeriesKey::new(account("acme-web"), "transfer", "out", "", "", vec![]);
     let (series, _) = batcher.resolve(&key, start).await.unwrap();

@@ -321,7 +321,7 @@ impl Host {
         }
         let current = usable(id, &log, found.good, &found.bad)?;
         if let Some(position) = current.as_ref().and_then(|current| current.manifest().position.as_ref()) {
-            log.settle(wire::position_in(position)).await.map_err(Error::storage)?;
+            log.truncate_to_snapshot(wire::position_in(position)).await.map_err(Error::storage)?;
         }
 
         // An empty log may be a lost one, so it does not prove that the replica is new.

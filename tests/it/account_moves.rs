@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::SettledRecords;
+use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::Client;
 use reckoner_client::proto;
 use reckoner_node::local::{LocalCluster, LocalConfig};
@@ -59,8 +59,8 @@ async fn producer(client: &Client) -> anyhow::Result<(Batcher, Arc<Mutex<Vec<Str
     let epoch = client.open_producer(&producer, None, None).await?.epoch;
     let refused: Arc<Mutex<Vec<String>>> = Arc::default();
     let told = refused.clone();
-    let sink = move |settled: SettledRecords<'_>| {
-        if let Verdict::Refused(refusal) = settled.verdict {
+    let sink = move |answered: AnsweredRecords<'_>| {
+        if let Verdict::Refused(refusal) = answered.verdict {
             told.lock().push(refusal.to_string());
         }
     };
@@ -212,7 +212,7 @@ async fn accounts_move_under_load() -> anyhow::Result<()> {
         cluster.client(),
         ProducerId::new("simple")?,
         BatchSettings::default(),
-        |_: SettledRecords<'_>| {},
+        |_: AnsweredRecords<'_>| {},
     )
     .await?;
     let record: UsageRecord = serde_json::from_value(json!({
@@ -286,7 +286,7 @@ async fn a_level_goes_along_with_its_account() -> anyhow::Result<()> {
         let record: UsageRecord = serde_json::from_value(json!({
             "id": id, "account": account(0), "service": "disks", "usage_type": "disk", "quantity": quantity, "start": start,
         }))?;
-        let sink = |_: SettledRecords<'_>| {};
+        let sink = |_: AnsweredRecords<'_>| {};
         let batcher = Batcher::by_id(client.clone(), ProducerId::new("disks")?, BatchSettings::default(), sink).await?;
         batcher.push_record(None, &record).await?;
         ensure!(batcher.flush().await?.accepted == 1, "the record counts");

@@ -37,7 +37,7 @@ async fn node(data_dir: &Path, listen: &str, join: &[String]) -> anyhow::Result<
     Ok((node, client))
 }
 
-async fn nodes_settled(client: &Client, nodes: usize) -> anyhow::Result<()> {
+async fn nodes_stable(client: &Client, nodes: usize) -> anyhow::Result<()> {
     let begin = Instant::now();
     loop {
         let status = client.status().await?;
@@ -133,7 +133,7 @@ async fn a_cluster_comes_back_from_its_backup() -> anyhow::Result<()> {
     );
     // Others join, and the books go on.
     let (two, _) = node(&at("second"), ANYWHERE, &[one.address().to_owned()]).await?;
-    nodes_settled(&client, 2).await?;
+    nodes_stable(&client, 2).await?;
     assert_eq!(two.id(), 5, "no id of the old cluster is used again");
     close(&client, "2024-09").await?;
     let september = bills(&client, "2024-09").await?;

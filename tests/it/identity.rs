@@ -107,7 +107,7 @@ async fn nobody_comes_back_under_an_identity_that_is_not_its_own() -> anyhow::Re
     let first_node = cluster.node(1).context("it runs")?.context().clone();
     let begin = Instant::now();
     let counts = |id: u64| first_node.meta.group().status().voters.contains(&NodeId(id));
-    let in_place = || first_node.meta.state().replicas().iter().all(|row| row.nodes.len() == 3 && row.is_settled());
+    let in_place = || first_node.meta.state().replicas().iter().all(|row| row.nodes.len() == 3 && row.is_stable());
     while !(counts(fresh.id()) && !counts(2) && in_place()) {
         ensure!(begin.elapsed() < PATIENCE, "the new node does not take the place of the lost one");
         tokio::time::sleep(Duration::from_millis(50)).await;

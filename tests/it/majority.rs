@@ -25,7 +25,7 @@ async fn node(data_dir: &Path, listen: &str, join: &[String]) -> anyhow::Result<
     Ok(node)
 }
 
-async fn settled(client: &Client, nodes: usize) -> anyhow::Result<()> {
+async fn until_stable(client: &Client, nodes: usize) -> anyhow::Result<()> {
     let begin = Instant::now();
     loop {
         let status = client.status().await?;
@@ -113,7 +113,7 @@ async fn one_of_three_goes_on_when_the_others_are_lost() -> anyhow::Result<()> {
     let four = node(&at("four"), "127.0.0.1:0", &seeds).await?;
     let five = node(&at("five"), "127.0.0.1:0", &seeds).await?;
     assert_eq!((four.id(), five.id()), (4, 5), "ids of lost nodes are not used again");
-    settled(&fresh, 3).await?;
+    until_stable(&fresh, 3).await?;
     fresh.refresh_routes().await?;
     let lost = Config { data_dir: two, listen: "127.0.0.1:0".into(), ..Config::default() };
     let refused = Node::open(lost).await.err().map(|error| error.to_string()).unwrap_or_default();

@@ -24,7 +24,7 @@ fn scale(count: u32, plan: bool) -> SetLayoutRequest {
 }
 
 /// Waits until slots are evenly in so many shards.
-async fn settled(client: &Client, shards: usize) -> anyhow::Result<()> {
+async fn until_stable(client: &Client, shards: usize) -> anyhow::Result<()> {
     let begin = Instant::now();
     loop {
         let status = client.status().await?;
@@ -73,7 +73,7 @@ async fn slots_move_under_load() -> anyhow::Result<()> {
     client.set_layout(scale(12, false)).await?;
     // A new hierarchy finds its turn between moves.
     apply(&client, "between", vec![hierarchy("late")]).await?;
-    settled(&client, 12).await?;
+    until_stable(&client, 12).await?;
     assert!(!client.set_layout(scale(12, true)).await?.changes, "nothing is left to move");
     assert_eq!(bills(&client, "2024-08").await?, billed);
 
@@ -84,7 +84,7 @@ async fn slots_move_under_load() -> anyhow::Result<()> {
     cluster.kill(lost).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     cluster.restart(lost).await?;
-    settled(&client, 3).await?;
+    until_stable(&client, 3).await?;
 
     stop.store(true, Ordering::SeqCst);
     let last = pushing.await??;
@@ -132,7 +132,7 @@ async fn slots_move_and_backups_are_taken_although_bills_are_lost_on_every_node(
     assert_eq!(listed.iter().map(|bill| (&*bill.cycle, &*bill.status)).collect::<Vec<_>>(), [("2024-08", "lost")]);
 
     client.set_layout(scale(1, false)).await?;
-    settled(&client, 1).await?;
+    until_stable(&client, 1).await?;
     pusher.push(401..=800, "2024-09-10T00:00:00Z").await?;
     pusher.flush().await?;
     assert_eq!(counted(&client, "2024-09").await?, expected(401..=800));

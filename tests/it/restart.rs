@@ -103,7 +103,7 @@ async fn a_node_under_another_address_takes_part_again() -> anyhow::Result<()> {
     cluster.join().await?;
     let has_all = |cluster: &LocalCluster| {
         let state = cluster.node(1).map(|node| node.context().meta.state());
-        state.is_some_and(|state| state.replicas().iter().all(|row| row.is_settled() && row.nodes.len() == 3))
+        state.is_some_and(|state| state.replicas().iter().all(|row| row.is_stable() && row.nodes.len() == 3))
     };
     let deadline = tokio::time::Instant::now() + PATIENCE;
     while !has_all(&cluster) && tokio::time::Instant::now() < deadline {

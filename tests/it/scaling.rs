@@ -39,7 +39,7 @@ async fn nodes_come_and_go_under_load() -> anyhow::Result<()> {
 
     assert_eq!(cluster.join().await?, 2);
     assert_eq!(cluster.join().await?, 3);
-    settled(&client, &[1, 2, 3]).await?;
+    until_stable(&client, &[1, 2, 3]).await?;
     producer.progress(200).await?;
     let told = producer.heard.lock().units();
     let (_, sum) = counted(&client).await?;
@@ -55,12 +55,12 @@ async fn nodes_come_and_go_under_load() -> anyhow::Result<()> {
     assert!(planned.changes && planned.moves.len() == SHARDS as usize, "{planned:?}");
     assert!(planned.moves.iter().all(|planned| !planned.to.contains(&1) && planned.to.contains(&4)), "{planned:?}");
     client.set_node(request("1", "removed", "4")).await?;
-    settled(&client, &[2, 3, 4]).await?;
+    until_stable(&client, &[2, 3, 4]).await?;
     producer.progress(200).await?;
 
     // A node is given back.
     client.set_node(request("2", "draining", "")).await?;
-    settled(&client, &[3, 4]).await?;
+    until_stable(&client, &[3, 4]).await?;
     producer.progress(200).await?;
     client.set_node(request("2", "removed", "")).await?;
     cluster.stop_node(2).await;
@@ -163,7 +163,7 @@ async fn a_new_replica_folds_a_months_end_together() -> anyhow::Result<()> {
 
     // The new node must catch up with far fewer flushes than hierarchies.
     assert_eq!(cluster.join().await?, 2);
-    settled(&client, &[1, 2]).await?;
+    until_stable(&client, &[1, 2]).await?;
     for shard in 1..=SHARDS {
         replicas_agree(&cluster, ShardId(shard), 2).await?;
     }
@@ -178,7 +178,7 @@ fn request(name: &str, state: &str, replacement: &str) -> SetNodeRequest {
 }
 
 /// Waits until every shard has its replicas on exactly these nodes.
-async fn settled(client: &Client, nodes: &[u64]) -> anyhow::Result<()> {
+async fn until_stable(client: &Client, nodes: &[u64]) -> anyhow::Result<()> {
     let begin = Instant::now();
     loop {
         let status = client.status().await?;

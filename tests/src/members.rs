@@ -102,7 +102,7 @@ impl Operator {
                 Change::Lose(number, successor) => {
                     // Whoever joined has to have its replicas first: with it on its way two losses would be one too
                     // many.
-                    self.settled(&active).await;
+                    self.until_stable(&active).await;
                     self.take_away(number);
                     self.pause(1_000).await;
                     self.set(number, "removed", Some(successor)).await;
@@ -115,7 +115,7 @@ impl Operator {
         }
 
         // Rebalancing must finish after the last change.
-        self.settled(&active).await;
+        self.until_stable(&active).await;
         self.world.heard("every replica is where it should be");
         Ok(())
     }
@@ -182,7 +182,7 @@ impl Operator {
 
     /// Waits until every shard has its replicas on machines that are `active`, as many as there are machines for. Nodes
     /// that have not heard of the latest change yet give answers too: they count for nothing.
-    async fn settled(&mut self, active: &BTreeSet<u64>) {
+    async fn until_stable(&mut self, active: &BTreeSet<u64>) {
         let expected = active.iter().map(|number| address(*number)).collect::<BTreeSet<_>>();
         let replicas = REPLICAS.min(active.len() as u64);
         loop {

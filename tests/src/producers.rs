@@ -10,7 +10,7 @@ use rand::Rng as _;
 use rand::rngs::SmallRng;
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::SettledRecords;
+use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::Client;
 use reckoner_client::proto;
 use reckoner_shard::base::id::{AccountId, ProducerId};
@@ -140,20 +140,20 @@ impl Producer {
     }
 
     /// Hears verdicts.
-    fn sink(&self) -> impl Fn(SettledRecords<'_>) + Send + 'static + use<> {
+    fn sink(&self) -> impl Fn(AnsweredRecords<'_>) + Send + 'static + use<> {
         let (world, name, answered, shift) = (self.world.clone(), self.name.clone(), self.answered.clone(), self.shift);
         let end: Timestamp = CYCLE_END.parse().expect("an instant");
         let not_late_before = Timestamp(end.0 - SKEW_MAX.as_nanos() as i64);
         let heals = self.going.as_ref().is_some_and(|going| going.by_files);
-        move |settled| {
+        move |records| {
             // The oracle has its own verdicts and knows all records by number.
-            let verdict = match settled.verdict {
+            let verdict = match records.verdict {
                 command::Verdict::Accepted { late } => Verdict::Accepted { late: *late },
                 command::Verdict::Duplicate => Verdict::Duplicate,
                 command::Verdict::Refused(refusal) => Verdict::Refused(refusal.reason.code()),
             };
-            let by_id = settled.ids().filter_map(|id| id.rsplit('-').next()?.parse().ok());
-            let numbers: Vec<u64> = settled.numbers().chain(by_id).map(|number: u64| number - shift).collect();
+            let by_id = records.ids().filter_map(|id| id.rsplit('-').next()?.parse().ok());
+            let numbers: Vec<u64> = records.numbers().chain(by_id).map(|number: u64| number - shift).collect();
             world.heard(&format!("{name} {verdict:?} {numbers:?}"));
 
             // Nobody had the account: sent again, it counts.
@@ -172,7 +172,7 @@ impl Producer {
             for number in numbers {
                 answered.lock().insert(number);
                 let named = Name { producer: name.clone(), number };
-                match settled.verdict {
+                match records.verdict {
                     command::Verdict::Refused(refusal) if !shared.bad.contains(&named) => {
                         shared.run.violated(format!("{name} {number} refused: {refusal}"));
                     }
@@ -189,7 +189,7 @@ impl Producer {
     }
 
     /// The highest number up to which everything has a verdict.
-    fn settled(&self) -> u64 {
+    fn answered(&self) -> u64 {
         let answered = self.answered.lock();
         (1..=self.records.len() as u64).take_while(|number| answered.contains(number)).last().unwrap_or(0)
     }
@@ -207,7 +207,7 @@ impl Producer {
         };
         let producer = ProducerId::new(&self.name).expect("a name");
         // A process that starts again goes on where it knows that everything has a verdict, or simply begins again.
-        let from = if self.random.random_bool(0.7) { self.settled() } else { 0 };
+        let from = if self.random.random_bool(0.7) { self.answered() } else { 0 };
         if self.world.settings.bug == Some(ClusterBug::FreshNumbers) {
             self.shift += self.records.len() as u64;
         }
@@ -294,18 +294,18 @@ impl Producer {
                 whole &= self.heard_of(flushed).is_some();
                 self.read_back(&batcher).await;
             }
-            whole &= self.settled() == self.records.len() as u64;
+            whole &= self.answered() == self.records.len() as u64;
             after += u64::from(!stormy && whole);
         }
 
         // Every record must have its verdict by now.
         let count = self.records.len() as u64;
         self.world.shared.lock().run.checked += count;
-        if self.settled() != count {
+        if self.answered() != count {
             self.world.violated(format!(
                 "producer {} has {} of {count} verdicts after the end",
                 self.number,
-                self.settled()
+                self.answered()
             ));
         }
         Ok(())

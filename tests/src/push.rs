@@ -8,7 +8,7 @@ use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::SettledRecords;
+use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::Client;
 use reckoner_client::proto;
 use reckoner_node::base::clock::ManualClock;
@@ -89,7 +89,7 @@ pub async fn counted(client: &Client) -> anyhow::Result<(u64, i128)> {
 #[derive(Debug, Default)]
 pub struct HeardVerdicts {
     /// Numbers with a verdict.
-    pub settled: BTreeSet<u64>,
+    pub answered: BTreeSet<u64>,
     /// How many of them had been counted before.
     pub duplicates: u64,
     /// How many were counted after their cycle was cut.
@@ -101,7 +101,7 @@ pub struct HeardVerdicts {
 impl HeardVerdicts {
     /// Units that were acknowledged.
     pub fn units(&self) -> i128 {
-        self.settled.iter().map(|number| units(*number)).sum()
+        self.answered.iter().map(|number| units(*number)).sum()
     }
 }
 
@@ -119,14 +119,14 @@ impl Producer {
         let epoch = client.open_producer(&producer, None, None).await?.epoch;
         let heard: Arc<Mutex<HeardVerdicts>> = Arc::default();
         let told = heard.clone();
-        let sink = move |settled: SettledRecords<'_>| {
+        let sink = move |answered: AnsweredRecords<'_>| {
             let mut heard = told.lock();
-            match settled.verdict {
-                Verdict::Accepted { late } => heard.late += if *late { settled.count() } else { 0 },
-                Verdict::Duplicate => heard.duplicates += settled.count(),
+            match answered.verdict {
+                Verdict::Accepted { late } => heard.late += if *late { answered.count() } else { 0 },
+                Verdict::Duplicate => heard.duplicates += answered.count(),
                 Verdict::Refused(refusal) => heard.refused.push(refusal.to_string()),
             }
-            heard.settled.extend(settled.numbers());
+            heard.answered.extend(answered.numbers());
         };
         let batching = BatchSettings { records_max: 50, give_up_after: PATIENCE, ..BatchSettings::default() };
         let batcher = Batcher::sequenced(client.clone(), producer, epoch, batching, sink).await?;
@@ -171,9 +171,9 @@ impl Producer {
 
     /// Waits until `more` records have a verdict beyond those that have one now.
     pub async fn progress(&self, more: usize) -> anyhow::Result<()> {
-        let wanted = self.heard.lock().settled.len() + more;
+        let wanted = self.heard.lock().answered.len() + more;
         let begin = tokio::time::Instant::now();
-        while self.heard.lock().settled.len() < wanted {
+        while self.heard.lock().answered.len() < wanted {
             ensure!(begin.elapsed() < PATIENCE, "nothing is acknowledged any more");
             tokio::time::sleep(Duration::from_millis(1)).await;
         }

@@ -10,7 +10,7 @@ use anyhow::ensure;
 use parking_lot::Mutex;
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::SettledRecords;
+use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::Client;
 use reckoner_client::proto;
 use reckoner_shard::base::id::{AccountId, ProducerId};
@@ -88,11 +88,11 @@ impl Pusher {
         let epoch = client.open_producer(&producer, None, None).await?.epoch;
         let told: Arc<Mutex<ToldVerdicts>> = Arc::default();
         let hears = told.clone();
-        let sink = move |settled: SettledRecords<'_>| {
+        let sink = move |answered: AnsweredRecords<'_>| {
             let mut told = hears.lock();
-            match settled.verdict {
-                Verdict::Accepted { .. } => told.accepted += settled.count(),
-                Verdict::Duplicate => told.duplicates += settled.count(),
+            match answered.verdict {
+                Verdict::Accepted { .. } => told.accepted += answered.count(),
+                Verdict::Duplicate => told.duplicates += answered.count(),
                 Verdict::Refused(refusal) => told.refused.push(refusal.to_string()),
             }
         };

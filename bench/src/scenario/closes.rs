@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::SettledRecords;
+use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::Client;
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::time::CycleId;
@@ -48,7 +48,7 @@ async fn fill(client: &Client, shape: &Shape, counters: u32, cycle: CycleId) -> 
     let producer = ProducerId::new(&format!("fill-{cycle}"))?;
     let epoch = client.open_producer(&producer, None, None).await?.epoch;
     let batcher =
-        Batcher::sequenced(client.clone(), producer, epoch, BatchSettings::default(), |_: SettledRecords<'_>| {})
+        Batcher::sequenced(client.clone(), producer, epoch, BatchSettings::default(), |_: AnsweredRecords<'_>| {})
             .await?;
     for series in define(&batcher, shape, 0..counters)? {
         batcher.push(series, 1_000, cycle.start()).await?;

@@ -11,7 +11,7 @@ use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::SettledRecords;
+use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::proto::GetUsageRequest;
 use reckoner_shard::base::id::{AccountId, ProducerId};
@@ -21,7 +21,7 @@ use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::series::SeriesKey;
 
 use super::ingest::apply;
-use crate::nodes::{Process, RETURN_MAX, settled};
+use crate::nodes::{Process, RETURN_MAX, until_stable};
 use crate::process;
 use crate::report::{self, FailoverRun};
 
@@ -61,7 +61,7 @@ pub struct Options {
 #[derive(Default)]
 struct ProducerLog {
     last: u64,
-    settled: u64,
+    answered: u64,
     refused: Option<String>,
     /// The first verdict for a record above a number.
     waits_for: Option<(u64, Option<Instant>)>,
@@ -79,7 +79,7 @@ pub async fn run(options: &Options) -> Result<FailoverRun> {
     let endpoints: Vec<String> = nodes.iter().map(|node| node.address.clone()).collect();
     let config = ClientConfig { deadline: RETURN_MAX, ..ClientConfig::default() };
     let client = Client::connect(&endpoints, config).await?;
-    settled(&client, NODES).await?;
+    until_stable(&client, NODES).await?;
     apply(&client, "failover", DOCUMENTS.to_owned()).await?;
 
     // The sink notes when the first record pushed in the current turn is acknowledged.
@@ -89,13 +89,13 @@ pub async fn run(options: &Options) -> Result<FailoverRun> {
     let batching =
         BatchSettings { age_max: Duration::from_millis(1), give_up_after: PAUSE_MAX, ..BatchSettings::default() };
     let told = heard.clone();
-    let sink = move |settled: SettledRecords<'_>| {
+    let sink = move |answered: AnsweredRecords<'_>| {
         let mut heard = told.lock();
-        if let Verdict::Refused(refusal) = settled.verdict {
+        if let Verdict::Refused(refusal) = answered.verdict {
             heard.refused = Some(refusal.to_string());
         }
-        heard.settled += settled.count();
-        let last = settled.numbers().max().unwrap_or(0);
+        heard.answered += answered.count();
+        let last = answered.numbers().max().unwrap_or(0);
         heard.last = heard.last.max(last);
         if let Some((above, when @ None)) = &mut heard.waits_for
             && last > *above
@@ -127,7 +127,7 @@ pub async fn run(options: &Options) -> Result<FailoverRun> {
     let machine_before = process::machine_seconds();
     let (mut kills, mut stops) = (Histogram::<u64>::new(3)?, Histogram::<u64>::new(3)?);
     for turn in 0..options.kills + options.stops {
-        settled(&client, NODES).await?;
+        until_stable(&client, NODES).await?;
         let leader = leader(&client).await?;
         let node = nodes.iter_mut().find(|node| node.address == leader).context("the leader is one of the nodes")?;
         let is_kill = turn < options.kills;
@@ -153,7 +153,7 @@ pub async fn run(options: &Options) -> Result<FailoverRun> {
     pushing.await??;
     ensure!(heard.lock().refused.is_none(), "a record was refused: {:?}", heard.lock().refused);
     let sent = pushed.lock().0;
-    let counted_once = heard.lock().settled == sent && counted(&client).await? == sent;
+    let counted_once = heard.lock().answered == sent && counted(&client).await? == sent;
 
     let machine_after = process::machine_seconds();
     let busy = match (machine_before, machine_after) {

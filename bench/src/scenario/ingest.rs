@@ -12,7 +12,7 @@ use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::{BatchSettings, NotTaken, Sink};
-use reckoner_client::batch::records::{Series, SettledRecords};
+use reckoner_client::batch::records::{AnsweredRecords, Series};
 use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::files::documents::read_source;
 use reckoner_client::files::finding::Source;
@@ -206,7 +206,7 @@ pub(super) struct Producer {
 pub(super) struct Latencies(pub(super) Arc<Mutex<Histogram<u64>>>);
 
 impl Sink for Latencies {
-    fn settled(&mut self, _: SettledRecords<'_>) {}
+    fn answered(&mut self, _: AnsweredRecords<'_>) {}
 
     fn batch(&mut self, took: Duration) {
         // The histogram grows with what it is given; only a count beyond 64 bits could fail.
@@ -350,7 +350,7 @@ pub(super) async fn check(client: &Client, options: &Options, producers: &mut [P
             producer.name.clone(),
             producer.epoch,
             batching(options),
-            |_: SettledRecords<'_>| {},
+            |_: AnsweredRecords<'_>| {},
         )
         .await?;
         let series = define(&again, shape, 0..shape.counters())?;

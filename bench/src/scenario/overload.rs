@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 use hdrhistogram::Histogram;
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::{Series, SettledRecords};
+use reckoner_client::batch::records::{AnsweredRecords, Series};
 use reckoner_client::client::{Client, ClientConfig};
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::time::{CycleId, Timestamp};
@@ -180,7 +180,7 @@ impl Quiet {
         let name = ProducerId::new("bench-quiet")?;
         let epoch = client.open_producer(&name, None, None).await?.epoch;
         let batching = BatchSettings { records_max: 1, ..BatchSettings::default() };
-        let batcher = Batcher::sequenced(client.clone(), name, epoch, batching, |_: SettledRecords<'_>| {}).await?;
+        let batcher = Batcher::sequenced(client.clone(), name, epoch, batching, |_: AnsweredRecords<'_>| {}).await?;
         let key = SeriesKey::new(AccountId::new("quiet")?, "bench", shape.usage_type(0), "", "", vec![]);
         let series = batcher.define(&key, slot_of("quiet"), 3);
         Ok(Quiet { batcher, series })

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use hdrhistogram::Histogram;
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::SettledRecords;
+use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::proto::BillForm;
 use reckoner_client::wire::bills::body_of;
@@ -195,7 +195,7 @@ async fn push(client: &Client, accounts: u32) -> Result<()> {
     let name = ProducerId::new(&root_name(accounts))?;
     let epoch = client.open_producer(&name, None, None).await?.epoch;
     let batcher =
-        Batcher::sequenced(client.clone(), name, epoch, BatchSettings::default(), |_: SettledRecords<'_>| {}).await?;
+        Batcher::sequenced(client.clone(), name, epoch, BatchSettings::default(), |_: AnsweredRecords<'_>| {}).await?;
     let slot = slot_of(&root_name(accounts));
     for account in 0..accounts {
         let id = AccountId::new(&account_name(accounts, account))?;

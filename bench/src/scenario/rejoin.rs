@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::SettledRecords;
+use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::proto::{GetUsageRequest, SetNodeRequest};
 use reckoner_shard::base::id::ProducerId;
@@ -19,7 +19,7 @@ use reckoner_shard::placement::slot_of;
 
 use super::ingest::{define, set_up};
 use super::steady::SteadyProducer;
-use crate::nodes::{Process, RETURN_MAX, in_place, settled};
+use crate::nodes::{Process, RETURN_MAX, in_place, until_stable};
 use crate::process;
 use crate::report::{self, RejoinRun};
 use crate::workload::Shape;
@@ -101,7 +101,7 @@ pub(super) async fn fill(client: &Client, shape: &Shape) -> Result<()> {
         let next = filled..filled.saturating_add(FILLED_AT_ONCE).min(counters);
         let batching = BatchSettings { resume_after: Some(u64::from(filled)), ..BatchSettings::default() };
         let batcher =
-            Batcher::sequenced(client.clone(), producer.clone(), epoch, batching, |_: SettledRecords<'_>| {}).await?;
+            Batcher::sequenced(client.clone(), producer.clone(), epoch, batching, |_: AnsweredRecords<'_>| {}).await?;
         for series in define(&batcher, shape, next.clone())? {
             batcher.push(series, 1_000, start()).await?;
         }
@@ -175,9 +175,9 @@ async fn join(shape: &Shape, compete: bool) -> Result<JoinTimes> {
     }
     let mut endpoints: Vec<String> = nodes.iter().map(|node| node.address.clone()).collect();
     let client = Client::connect(&endpoints, config()).await?;
-    settled(&client, NODES).await?;
+    until_stable(&client, NODES).await?;
     fill(&client, shape).await?;
-    settled(&client, NODES).await?;
+    until_stable(&client, NODES).await?;
 
     // A part of the counters, so that the client takes little from those that are measured.
     let part = Shape { roots: shape.roots.min(100), meters: shape.meters.min(10), ..*shape };

@@ -12,7 +12,7 @@ use reckoner_client::proto::set_layout_request::Change;
 
 use super::rejoin::{config, fill, records, start};
 use super::steady::{SteadyProducer, WaitTimes};
-use crate::nodes::{Process, RETURN_MAX, in_place, settled};
+use crate::nodes::{Process, RETURN_MAX, in_place, until_stable};
 use crate::process;
 use crate::report::{self, ReshardRun};
 use crate::workload::Shape;
@@ -48,7 +48,7 @@ pub async fn run(options: &Options) -> Result<ReshardRun> {
     }
     let endpoints: Vec<String> = nodes.iter().map(|node| node.address.clone()).collect();
     let client = Client::connect(&endpoints, config()).await?;
-    settled(&client, NODES).await?;
+    until_stable(&client, NODES).await?;
     fill(&client, &shape).await?;
 
     // A steady producer measures the baseline latency; its warm-up is discarded.

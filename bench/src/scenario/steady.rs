@@ -10,7 +10,7 @@ use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::{BatchSettings, Sink, Totals};
-use reckoner_client::batch::records::SettledRecords;
+use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::Client;
 use reckoner_shard::base::id::ProducerId;
 use reckoner_shard::base::time::Timestamp;
@@ -31,9 +31,9 @@ struct Waits {
 }
 
 impl Sink for Waits {
-    fn settled(&mut self, settled: SettledRecords<'_>) {
+    fn answered(&mut self, answered: AnsweredRecords<'_>) {
         let (pushed, mut waits) = (self.pushed.lock(), self.waits.lock());
-        for number in settled.numbers() {
+        for number in answered.numbers() {
             let Some(at) = pushed.get(number as usize - 1) else { continue };
             // The histogram grows with what it is given; only a count beyond 64 bits could fail.
             let _ = waits.record(at.elapsed().as_micros() as u64);

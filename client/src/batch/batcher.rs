@@ -5,14 +5,14 @@
 //! # async fn example(client: reckoner_client::client::Client) -> Result<(), reckoner_client::error::Error> {
 //! use reckoner_client::batch::batcher::Batcher;
 //! use reckoner_client::batch::gather::BatchSettings;
-//! use reckoner_client::batch::records::SettledRecords;
+//! use reckoner_client::batch::records::AnsweredRecords;
 //! use reckoner_shard::base::{id::{AccountId, ProducerId}, time::Timestamp};
 //! use reckoner_shard::usage::series::SeriesKey;
 //!
 //! let producer = ProducerId::new("meter-7").unwrap();
 //! let epoch = client.open_producer(&producer, None, None).await?.epoch;
-//! let settled = |_: SettledRecords<'_>| {};
-//! let batcher = Batcher::sequenced(client, producer, epoch, BatchSettings::default(), settled).await?;
+//! let answered = |_: AnsweredRecords<'_>| {};
+//! let batcher = Batcher::sequenced(client, producer, epoch, BatchSettings::default(), answered).await?;
 //! let account = AccountId::new("acme").unwrap();
 //! let key = SeriesKey::new(account, "s3", "storage", "", "eu-west-1", vec![]);
 //! let start: Timestamp = "2024-09-18T22:00:00Z".parse().unwrap();
@@ -172,7 +172,7 @@ impl Batcher {
         let mut open = self.shared.open.lock();
         let number = open.last_number + 1;
         let taken = self.take(&mut open, series, number, quantity, start.0, None);
-        taken.map(|()| number).inspect_err(|_| self.shared.settle(1))
+        taken.map(|()| number).inspect_err(|_| self.shared.acknowledge(1))
     }
 
     /// Takes many records under the next numbers, under one lock; answers how many were taken before it was full.
@@ -183,7 +183,7 @@ impl Batcher {
             let number = open.last_number + 1;
             if let Err(why) = self.take(&mut open, *series, number, *quantity, start.0, None) {
                 drop(open);
-                self.shared.settle((records.len() - taken) as u64);
+                self.shared.acknowledge((records.len() - taken) as u64);
                 return if why == NotTaken::Full { Ok(taken) } else { Err(why) };
             }
         }
@@ -225,7 +225,7 @@ impl Batcher {
                 }
             };
             let Err(why) = taken else { return Ok(()) };
-            self.shared.settle(1);
+            self.shared.acknowledge(1);
             self.wait(why).await?;
         }
     }
@@ -234,7 +234,7 @@ impl Batcher {
     pub fn try_push_id(&self, series: Series, id: &str, quantity: i128, start: Timestamp) -> Result<(), NotTaken> {
         self.shared.expect(1);
         let taken = self.take_id(&mut self.shared.open.lock(), series, id, quantity, start.0, None);
-        taken.inspect_err(|_| self.shared.settle(1))
+        taken.inspect_err(|_| self.shared.acknowledge(1))
     }
 
     async fn prepare(
@@ -347,12 +347,12 @@ impl Batcher {
             tokio::pin!(done);
             done.as_mut().enable();
             self.shared.dispatch_all();
-            let settled = self.shared.outstanding.load(Ordering::Acquire) == 0;
-            // After the count: a failure is told before the last of its records is settled.
+            let answered = self.shared.outstanding.load(Ordering::Acquire) == 0;
+            // After the count: a failure is told before the last of its records is answered.
             if self.shared.failed.get().is_some() {
                 return Err(self.failure());
             }
-            if settled {
+            if answered {
                 return Ok(self.totals());
             }
             // Dispatching may have found no room: the verdicts that make room also wake this loop, by time at the
@@ -372,7 +372,7 @@ impl Batcher {
         }
     }
 
-    /// Records pushed and not settled.
+    /// Records pushed and not answered.
     pub fn outstanding(&self) -> u64 {
         self.shared.outstanding.load(Ordering::Acquire)
     }
@@ -382,7 +382,7 @@ impl Batcher {
         self.shared.open.lock().last_number
     }
 
-    /// Positions of the latest acknowledgements, one a shard: a read *at least* there sees all that is settled.
+    /// Positions of the latest acknowledgements, one a shard: a read *at least* there sees all that is answered.
     pub fn positions(&self) -> Vec<proto::Position> {
         self.shared.positions.lock().values().copied().collect()
     }

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use super::gather::{BatchSettings, BatcherShared, Message, Sink};
 use super::lane::{Event, InFlight, Lane, LaneEvent};
 use super::numbers::Numbers;
-use super::records::{Records, ReroutedRecord, Run, SettledRecords};
+use super::records::{AnsweredRecords, Records, ReroutedRecord, Run};
 use crate::error::Error;
 use crate::proto;
 use crate::retry::Waits;
@@ -45,10 +45,10 @@ const MAP_DEADLINE: Duration = Duration::from_secs(2);
 struct SlotState {
     /// Of the slot's table; 0: not learnt.
     generation: u32,
-    /// Last number sent in order; falls back to `settled` when something has to be sent again.
+    /// Last number sent in order; falls back to `answered` when something has to be sent again.
     sent: Option<u64>,
     /// Last number that has a verdict.
-    settled: Option<u64>,
+    answered: Option<u64>,
     /// Segments under way.
     in_flight: u32,
     /// Something has to be sent again: what is in `held` waits until nothing is under way, so that order is kept.
@@ -69,9 +69,9 @@ impl SlotState {
 /// The number before a run that went to its slot, or nowhere: refused before it was sent, it can still count. Nothing
 /// is said where later ones have their verdict already, as after a slot moved.
 fn previous(slot: &SlotState, run: &Run) -> Option<u64> {
-    match slot.settled {
-        Some(settled) if settled >= run.first() => None,
-        settled => slot.sent.max(settled).max(run.body.skipped),
+    match slot.answered {
+        Some(answered) if answered >= run.first() => None,
+        answered => slot.sent.max(answered).max(run.body.skipped),
     }
 }
 
@@ -168,8 +168,8 @@ impl Driver {
                     None => Records::Id(&id),
                 };
                 self.shared.count(&Verdict::Refused(refusal.clone()), 1);
-                self.sink.settled(SettledRecords { verdict: &Verdict::Refused(refusal), records });
-                self.shared.settle(1);
+                self.sink.answered(AnsweredRecords { verdict: &Verdict::Refused(refusal), records });
+                self.shared.acknowledge(1);
             }
             Message::Dispatched(body) => body.into_runs(false).into_iter().for_each(|run| self.route(run)),
             Message::Found(body) => body.into_runs(true).into_iter().for_each(|run| self.route(run)),

@@ -16,7 +16,7 @@ use reckoner_shard::usage::series::SeriesKey;
 use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::time::Instant;
 
-use super::records::{Body, PendingRecord, ReroutedRecord, Series, SettledRecords};
+use super::records::{AnsweredRecords, Body, PendingRecord, ReroutedRecord, Series};
 use crate::client::Client;
 use crate::directory::Home;
 use crate::error::Error;
@@ -33,7 +33,7 @@ pub struct BatchSettings {
     pub age_max: Duration,
     /// Batches of one shard under way at once; 1 to 64. More hide a longer way, and cost more when one is lost.
     pub in_flight_max: usize,
-    /// Records handed over and not settled, over all shards; full means that `push` waits.
+    /// Records handed over and not answered, over all shards; full means that `push` waits.
     pub records_in_flight_max: usize,
     /// How long a slot waits after MOVING, SLOT_MOVING, WRONG_SHARD or RESOURCE_EXHAUSTED.
     pub pause: Duration,
@@ -66,15 +66,15 @@ impl Default for BatchSettings {
 /// Told of every verdict, in order within a slot. Called on the sending task: it must not block.
 pub trait Sink: Send + 'static {
     /// Records have their verdict.
-    fn settled(&mut self, settled: SettledRecords<'_>);
+    fn answered(&mut self, answered: AnsweredRecords<'_>);
 
     /// A batch got its verdict so long after it was sent.
     fn batch(&mut self, _took: Duration) {}
 }
 
-impl<F: FnMut(SettledRecords<'_>) + Send + 'static> Sink for F {
-    fn settled(&mut self, settled: SettledRecords<'_>) {
-        self(settled);
+impl<F: FnMut(AnsweredRecords<'_>) + Send + 'static> Sink for F {
+    fn answered(&mut self, answered: AnsweredRecords<'_>) {
+        self(answered);
     }
 }
 
@@ -107,7 +107,7 @@ pub(super) struct BatcherShared {
     /// `None`: by id.
     pub epoch: Option<u64>,
     pub room: Arc<Semaphore>,
-    /// Records pushed and not settled.
+    /// Records pushed and not answered.
     pub outstanding: AtomicU64,
     /// There is something to do after idleness.
     pub work: Notify,
@@ -341,7 +341,7 @@ impl BatcherShared {
     }
 
     /// As many records less are outstanding.
-    pub fn settle(&self, count: u64) {
+    pub fn acknowledge(&self, count: u64) {
         if self.outstanding.fetch_sub(count, Ordering::AcqRel) == count {
             self.done.notify_waiters();
         }

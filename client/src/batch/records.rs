@@ -175,7 +175,7 @@ pub(super) struct ReroutedRecord {
 
 /// Records that have their verdict.
 #[derive(Clone, Copy, Debug)]
-pub struct SettledRecords<'r> {
+pub struct AnsweredRecords<'r> {
     /// The same for all of them.
     pub verdict: &'r Verdict,
     pub(super) records: Records<'r>,
@@ -193,7 +193,7 @@ pub(super) enum Records<'r> {
     Id(&'r str),
 }
 
-impl<'r> SettledRecords<'r> {
+impl<'r> AnsweredRecords<'r> {
     /// How many records.
     pub fn count(&self) -> u64 {
         match self.records {

@@ -77,11 +77,11 @@ async fn status(wait: Option<usize>, globals: &Globals, out: &Out) -> Result<Exi
     let client = if wait.is_some() { globals.client()? } else { globals.connect().await? };
     let deadline = Instant::now() + Duration::from_secs(globals.timeout);
     let mut reply = client.status().await?;
-    while !wait.is_none_or(|nodes| is_settled(&reply, nodes)) && Instant::now() < deadline {
+    while !wait.is_none_or(|nodes| is_stable(&reply, nodes)) && Instant::now() < deadline {
         tokio::time::sleep(LOOK_INTERVAL).await;
         reply = client.status().await?;
     }
-    if let Some(nodes) = wait.filter(|nodes| !is_settled(&reply, *nodes)) {
+    if let Some(nodes) = wait.filter(|nodes| !is_stable(&reply, *nodes)) {
         out.warn(&format!("not {nodes} nodes with every replica in place within {} s", globals.timeout));
     }
     let exit = match reply.health.as_str() {
@@ -105,7 +105,7 @@ async fn status(wait: Option<usize>, globals: &Globals, out: &Out) -> Result<Exi
 }
 
 /// Whether so many nodes are there, all answer, and as many of them as can hold a replica of every shard.
-fn is_settled(reply: &proto::StatusReply, nodes: usize) -> bool {
+fn is_stable(reply: &proto::StatusReply, nodes: usize) -> bool {
     let in_place = |shard: &proto::ShardStatus| !shard.moving && shard.replicas.len() >= nodes.min(REPLICAS_MAX);
     reply.complete && reply.nodes.len() >= nodes && reply.shards.iter().all(in_place)
 }

@@ -19,7 +19,7 @@ use super::survey::{KnownBy, Survey, survey};
 use super::{Exit, Globals};
 use crate::batch::batcher::Batcher;
 use crate::batch::gather::{BatchSettings, Totals};
-use crate::batch::records::SettledRecords;
+use crate::batch::records::AnsweredRecords;
 use crate::client::Client;
 use crate::error::Error;
 use crate::files::input::{Input, OpenInput};
@@ -64,19 +64,19 @@ struct LineEvent {
 }
 
 impl LineEvent {
-    fn settled(&mut self, settled: SettledRecords<'_>) {
-        let refusal = match settled.verdict {
+    fn answered(&mut self, answered: AnsweredRecords<'_>) {
+        let refusal = match answered.verdict {
             Verdict::Refused(refusal) => Some((refusal.reason.code(), &refusal.detail)),
             _ => None,
         };
-        for id in settled.ids() {
+        for id in answered.ids() {
             let line = self.lines.take(id);
             if let (Some((reason, detail)), Some(line)) = (&refusal, line) {
                 self.problems.add(line, reason, detail);
             }
         }
         if let Some((reason, detail)) = &refusal {
-            settled.numbers().for_each(|line| self.problems.add(line, reason, detail));
+            answered.numbers().for_each(|line| self.problems.add(line, reason, detail));
         }
     }
 }
@@ -146,9 +146,9 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
     let bar = out.progress(survey.records, "records");
     let sink = {
         let (told, bar) = (told.clone(), bar.clone());
-        move |settled: SettledRecords<'_>| {
-            bar.inc(settled.count());
-            told.lock().settled(settled);
+        move |answered: AnsweredRecords<'_>| {
+            bar.inc(answered.count());
+            told.lock().answered(answered);
         }
     };
     let batching = BatchSettings { give_up_after: Duration::from_secs(globals.timeout), ..BatchSettings::default() };
@@ -164,7 +164,7 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
     let reader = UsageReader::new(&input, arguments.format, &arguments.columns)?;
     let mut read = Feed::default();
     let fed = feed(&batcher, reader, sender.epoch.is_some(), &told, &mut read).await;
-    // What came before a cut-off end, or before a failure, is settled before that is told.
+    // What came before a cut-off end, or before a failure, is answered before that is told.
     let flushed = batcher.flush().await.map(drop);
     bar.finish_and_clear();
 

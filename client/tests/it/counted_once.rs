@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use proptest::prelude::*;
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::{BatchSettings, NotTaken, Totals};
-use reckoner_client::batch::records::{Series, SettledRecords};
+use reckoner_client::batch::records::{AnsweredRecords, Series};
 use reckoner_client::client::{Client, ClientConfig};
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::refusal::Reason;
@@ -66,9 +66,9 @@ async fn push(fake: &Fake, count: u64, batching: BatchSettings) -> (Totals, BTre
     let seen: Arc<Mutex<BTreeMap<u64, u32>>> = Arc::default();
     let sink = {
         let seen = seen.clone();
-        move |settled: SettledRecords<'_>| {
+        move |answered: AnsweredRecords<'_>| {
             let mut seen = seen.lock();
-            for number in settled.numbers() {
+            for number in answered.numbers() {
                 *seen.entry(number).or_default() += 1;
             }
         }
@@ -167,7 +167,7 @@ async fn full_means_that_the_caller_waits() {
     let client = client(&fake).await;
     let epoch = client.open_producer(&producer("p"), None, None).await.unwrap().epoch;
     let config = BatchSettings { records_in_flight_max: 100, age_max: Duration::from_secs(60), ..batching(100) };
-    let batcher = Batcher::sequenced(client, producer("p"), epoch, config, |_: SettledRecords<'_>| {}).await.unwrap();
+    let batcher = Batcher::sequenced(client, producer("p"), epoch, config, |_: AnsweredRecords<'_>| {}).await.unwrap();
     let series = series(&batcher).await;
     let locked = fake.world.lock();
     let mut taken = 0;
@@ -194,7 +194,7 @@ async fn an_older_epoch_is_fenced_off() {
     let second = client.open_producer(&producer("p"), None, None).await.unwrap().epoch;
     assert!(second > first);
     let make =
-        |epoch| Batcher::sequenced(client.clone(), producer("p"), epoch, batching(10), |_: SettledRecords<'_>| {});
+        |epoch| Batcher::sequenced(client.clone(), producer("p"), epoch, batching(10), |_: AnsweredRecords<'_>| {});
     let new = make(second).await.unwrap();
     let all = series(&new).await;
     new.push(all[0], 1, start()).await.unwrap();
@@ -216,7 +216,7 @@ async fn a_producer_resumes_where_everything_has_a_verdict() {
     let epoch = client.open_producer(&producer("p"), None, None).await.unwrap().epoch;
     let resume = BatchSettings { resume_after: Some(100), ..batching(10) };
     let batcher =
-        Batcher::sequenced(client.clone(), producer("p"), epoch, resume, |_: SettledRecords<'_>| {}).await.unwrap();
+        Batcher::sequenced(client.clone(), producer("p"), epoch, resume, |_: AnsweredRecords<'_>| {}).await.unwrap();
     let all = series(&batcher).await;
     assert_eq!(batcher.push(all[3], 1, start()).await.unwrap(), 101);
     assert_eq!(batcher.flush().await.unwrap().accepted, 1);
@@ -241,13 +241,13 @@ async fn bad_records_get_their_own_verdict_and_the_rest_goes_on() {
         let seen: Arc<Mutex<BTreeMap<u64, String>>> = Arc::default();
         let sink = {
             let seen = seen.clone();
-            move |settled: SettledRecords<'_>| {
-                let word = match settled.verdict {
+            move |answered: AnsweredRecords<'_>| {
+                let word = match answered.verdict {
                     Verdict::Accepted { .. } => "ACCEPTED".to_owned(),
                     Verdict::Duplicate => "DUPLICATE".to_owned(),
                     Verdict::Refused(refusal) => refusal.reason.code(),
                 };
-                seen.lock().extend(settled.numbers().map(|number| (number, word.clone())));
+                seen.lock().extend(answered.numbers().map(|number| (number, word.clone())));
             }
         };
         let batcher = Batcher::sequenced(client, producer("p"), epoch, batching(10), sink).await.unwrap();
@@ -286,7 +286,7 @@ async fn ids_are_counted_once_too() {
     let faults = Faults { lost_reply: 10, dropped: 10, stale_series: 10, new_leader: 3, ..Faults::default() };
     let fake = Fake::start(&ROOTS, faults, 10).await;
     let client = client(&fake).await;
-    let batcher = Batcher::by_id(client, producer("ids"), batching(20), |_: SettledRecords<'_>| {}).await.unwrap();
+    let batcher = Batcher::by_id(client, producer("ids"), batching(20), |_: AnsweredRecords<'_>| {}).await.unwrap();
     for round in 0..2 {
         for at in 0..300 {
             let record = record(ROOTS[at % ROOTS.len()], "0.001", &format!("r-{at}"));
@@ -304,7 +304,7 @@ async fn a_cluster_that_is_gone_is_told_in_time() {
     let client = client(&fake).await;
     let epoch = client.open_producer(&producer("p"), None, None).await.unwrap().epoch;
     let config = BatchSettings { give_up_after: Duration::from_millis(300), ..batching(10) };
-    let batcher = Batcher::sequenced(client, producer("p"), epoch, config, |_: SettledRecords<'_>| {}).await.unwrap();
+    let batcher = Batcher::sequenced(client, producer("p"), epoch, config, |_: AnsweredRecords<'_>| {}).await.unwrap();
     let series = series(&batcher).await;
     fake.world.lock().set_dropped(100);
     batcher.push(series[0], 1, start()).await.unwrap();

@@ -70,7 +70,7 @@ fn shard_in_map(context: &Context, row: &ReplicasRow) -> ShardStatus {
         id: row.shard,
         slots: ranges.iter().map(|range| range.count() as u32).sum(),
         desired: row.nodes.clone(),
-        moving: !row.current.is_empty() && !row.is_settled(),
+        moving: !row.current.is_empty() && !row.is_stable(),
         ..ShardStatus::default()
     }
 }

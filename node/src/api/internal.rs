@@ -77,8 +77,8 @@ fn tasks_in(asked: &[FoldId]) -> Result<Vec<FoldTask>, ApiError> {
 
 /// What nodes that do not lead the meta group have to tell it. All else follows from what its leader knows.
 fn is_for_any_node(command: &MetaCommand) -> bool {
-    use MetaCommand::{ConfirmVoters, Decide, Join, PutNode, SetLayout, SetNode, Settled};
-    matches!(command, Join(_) | PutNode(_) | SetNode(_) | SetLayout(_) | ConfirmVoters(_) | Decide(_) | Settled(_))
+    use MetaCommand::{ConfirmVoters, Decide, Finished, Join, PutNode, SetLayout, SetNode};
+    matches!(command, Join(_) | PutNode(_) | SetNode(_) | SetLayout(_) | ConfirmVoters(_) | Decide(_) | Finished(_))
 }
 
 #[async_trait]

@@ -203,7 +203,7 @@ fn node(context: &Context) {
     gauge!(DISK_TOTAL).set(total as f64);
     gauge!(EPOCH).set(state.epoch() as f64);
     gauge!(NODES).set(state.nodes().count() as f64);
-    let moving = state.replicas().iter().filter(|row| !row.current.is_empty() && !row.is_settled());
+    let moving = state.replicas().iter().filter(|row| !row.current.is_empty() && !row.is_stable());
     gauge!(MOVING).set(moving.count() as f64);
 }
 

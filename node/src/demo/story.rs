@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::{BatchSettings, Totals};
-use reckoner_client::batch::records::SettledRecords;
+use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::Client;
 use reckoner_client::files::documents::{PlacedDocument, read_source};
 use reckoner_client::files::finding::Source;
@@ -201,7 +201,7 @@ fn read_usage(path: &Path) -> Result<Vec<UsageRecord>> {
 
 async fn open(client: &Client, producer: &ProducerId) -> Result<Batcher> {
     let epoch = client.open_producer(producer, None, None).await?.epoch;
-    let sink = |_: SettledRecords<'_>| {};
+    let sink = |_: AnsweredRecords<'_>| {};
     Ok(Batcher::sequenced(client.clone(), producer.clone(), epoch, BatchSettings::default(), sink).await?)
 }
 

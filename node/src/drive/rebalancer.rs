@@ -128,7 +128,7 @@ impl Rebalancer {
         let desired: BTreeSet<NodeId> = row.nodes.iter().copied().map(NodeId).collect();
         match self.drive(state, shard.group(), &status, &desired, &desired).await {
             // Only a leader that has its vote confirmed by others may say who the members are.
-            Ok(true) if !row.is_settled() && shard.group().read_barrier(CHANGE_TIMEOUT).await.is_ok() => {
+            Ok(true) if !row.is_stable() && shard.group().read_barrier(CHANGE_TIMEOUT).await.is_ok() => {
                 let confirm = Command::ConfirmVoters(ConfirmVoters {
                     shard: row.shard,
                     nodes: row.nodes.clone(),
@@ -138,7 +138,7 @@ impl Rebalancer {
                     tracing::debug!(shard = row.shard, error = %error.status(), "where replicas are is not recorded yet");
                 }
             }
-            Ok(true) if row.is_settled() => self.balance(row, shard.group(), &status).await,
+            Ok(true) if row.is_stable() => self.balance(row, shard.group(), &status).await,
             Ok(_) => (),
             Err(error) => tracing::info!(shard = row.shard, %error, "the members of a shard change later"),
         }

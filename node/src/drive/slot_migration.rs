@@ -24,7 +24,7 @@ use crate::peers::clock_sync;
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
 use crate::routing::shard_client::{self, Freshness};
-use crate::tables::command::{self as meta, Decide, MoveRow, MoveSettled, MoveState, Retire};
+use crate::tables::command::{self as meta, Decide, MoveFinished, MoveRow, MoveState, Retire};
 use crate::tables::layout;
 use crate::tables::state::MetaState;
 
@@ -73,8 +73,8 @@ impl SlotMigrator {
             match row.state() {
                 MoveState::Carrying => self.carry(row),
                 MoveState::Committed | MoveState::Cancelled => {
-                    for shard in [row.from, row.to].into_iter().filter(|shard| !row.settled.contains(shard)) {
-                        self.settle(row, shard);
+                    for shard in [row.from, row.to].into_iter().filter(|shard| !row.finished.contains(shard)) {
+                        self.finish(row, shard);
                     }
                 }
             }
@@ -119,18 +119,18 @@ impl SlotMigrator {
         });
     }
 
-    fn settle(&self, row: &MoveRow, id: u32) {
+    fn finish(&self, row: &MoveRow, id: u32) {
         let Some(shard) = self.led(row.id, id) else { return };
         let (context, row) = (self.context.clone(), row.clone());
         self.spawn(row.id, id, async move {
             let is_owner = (id == row.to) == (row.state() == MoveState::Committed);
             let epoch = is_owner.then_some(row.epoch);
-            let settle = Command::FinishMigration { id: row.id, slots: slots_of(&row), epoch };
-            let applied = shard.command(&[settle]).await;
+            let finish = Command::FinishMigration { id: row.id, slots: slots_of(&row), epoch };
+            let applied = shard.command(&[finish]).await;
             let (outcomes, _) = applied.map_err(|error| ApiError::of_group(error, id, row.epoch))?;
             refused(outcomes)?;
-            let settled = meta::Command::Settled(MoveSettled { id: row.id, shard: id });
-            rebalancer::propose(&context, settled).await.map(|_| ())
+            let finished = meta::Command::Finished(MoveFinished { id: row.id, shard: id });
+            rebalancer::propose(&context, finished).await.map(|_| ())
         });
     }
 

@@ -214,7 +214,7 @@ impl ConsistencyCheck {
                 match verdict {
                     Verdict::Wrong(agreed) => return self.give_up(check, agreed, &reports, &status.addresses),
                     Verdict::Split => return self.stop(check, &group).await,
-                    Verdict::Equal | Verdict::Open if is_over => return self.settle(check, verdict),
+                    Verdict::Equal | Verdict::Open if is_over => return self.finish(check, verdict),
                     Verdict::Equal | Verdict::Open => {
                         // Those that answer at all have said something by then.
                         if verdict == Verdict::Open || begun.elapsed() < HASTE {
@@ -281,7 +281,7 @@ impl ConsistencyCheck {
         }
     }
 
-    fn settle(&self, mut check: Check, verdict: Verdict) {
+    fn finish(&self, mut check: Check, verdict: Verdict) {
         let (shard, index) = (self.shard, check.index);
         if verdict == Verdict::Open {
             check.end = End::Untold;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::BatchSettings;
-use reckoner_client::batch::records::SettledRecords;
+use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::error::Error;
 use reckoner_client::proto::{PushRowsReply, PushRowsRequest, UsageRow};
 use reckoner_client::wire::usage::{RowVerdicts, record};
@@ -37,10 +37,10 @@ pub async fn push(context: &Arc<Context>, request: PushRowsRequest) -> Result<Pu
     // The sink collects the verdicts by sequence number or by id.
     let verdicts: Verdicts = Arc::default();
     let told = verdicts.clone();
-    let sink = move |settled: SettledRecords<'_>| {
+    let sink = move |answered: AnsweredRecords<'_>| {
         let mut verdicts = told.lock();
-        verdicts.extend(settled.numbers().map(|number| (Name::Number(number), settled.verdict.clone())));
-        verdicts.extend(settled.ids().map(|id| (Name::Id(id.to_owned()), settled.verdict.clone())));
+        verdicts.extend(answered.numbers().map(|number| (Name::Number(number), answered.verdict.clone())));
+        verdicts.extend(answered.ids().map(|id| (Name::Id(id.to_owned()), answered.verdict.clone())));
     };
 
     // With an epoch the shards detect duplicates by number, without one by id.

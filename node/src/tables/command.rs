@@ -70,7 +70,7 @@ pub struct ReplicasRow {
 
 impl ReplicasRow {
     /// Whether the replicas are where they should be.
-    pub fn is_settled(&self) -> bool {
+    pub fn is_stable(&self) -> bool {
         self.current == sorted(self.nodes.clone())
     }
 
@@ -128,7 +128,7 @@ pub struct MoveRow {
     pub state: i32,
     /// The shards that know the decision.
     #[prost(uint32, repeated, tag = "7")]
-    pub settled: Vec<u32>,
+    pub finished: Vec<u32>,
     /// Epoch of the map that the decision made.
     #[prost(uint64, tag = "8")]
     pub epoch: u64,
@@ -435,7 +435,7 @@ pub struct Decide {
 
 /// A shard knows the decision of a move.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct MoveSettled {
+pub struct MoveFinished {
     #[prost(uint64, tag = "1")]
     pub id: u64,
     #[prost(uint32, tag = "2")]
@@ -518,7 +518,7 @@ pub enum Command {
     #[prost(message, tag = "13")]
     Decide(Decide),
     #[prost(message, tag = "14")]
-    Settled(MoveSettled),
+    Finished(MoveFinished),
     #[prost(message, tag = "15")]
     Retire(Retire),
     #[prost(message, tag = "16")]

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 
 use super::command::{
-    Decide, MoveRow, MoveSettled, MoveState, Outcome, RangeRow, ReplicasRow, Retire, SetLayout, StartMove,
+    Decide, MoveFinished, MoveRow, MoveState, Outcome, RangeRow, ReplicasRow, Retire, SetLayout, StartMove,
 };
 use super::plan;
 use super::state::{MetaState, SLOTS, unchanged};
@@ -149,7 +149,7 @@ impl MetaState {
         }
         self.tables.last_move += 1;
         let (id, state) = (self.tables.last_move, MoveState::Carrying as i32);
-        self.tables.moves.push(MoveRow { id, first, last, from, to, state, settled: Vec::new(), epoch: 0 });
+        self.tables.moves.push(MoveRow { id, first, last, from, to, state, finished: Vec::new(), epoch: 0 });
         Ok(Outcome::default())
     }
 
@@ -190,14 +190,14 @@ impl MetaState {
         then
     }
 
-    pub(super) fn settled(&mut self, settled: &MoveSettled) -> Result<Outcome, Refusal> {
-        let Some(row) = self.tables.moves.iter_mut().find(|row| row.id == settled.id) else { return Ok(unchanged()) };
-        let is_of = settled.shard == row.from || settled.shard == row.to;
-        if row.state() == MoveState::Carrying || !is_of || row.settled.contains(&settled.shard) {
+    pub(super) fn finished(&mut self, finished: &MoveFinished) -> Result<Outcome, Refusal> {
+        let Some(row) = self.tables.moves.iter_mut().find(|row| row.id == finished.id) else { return Ok(unchanged()) };
+        let is_of = finished.shard == row.from || finished.shard == row.to;
+        if row.state() == MoveState::Carrying || !is_of || row.finished.contains(&finished.shard) {
             return Ok(unchanged());
         }
-        row.settled.push(settled.shard);
-        self.tables.moves.retain(|row| row.settled.len() < 2);
+        row.finished.push(finished.shard);
+        self.tables.moves.retain(|row| row.finished.len() < 2);
         Ok(Outcome::default())
     }
 

@@ -9,11 +9,11 @@ fn founded_with(shards: u32) -> MetaState {
     let row = |id| NodeRow { id, address: format!("h:{id}"), ..NodeRow::default() };
     let mut state = MetaState::default();
     state.apply(&encode(founding(9, (1..=3).map(row).collect(), shards))).unwrap();
-    settle_replicas(&mut state);
+    confirm_replicas(&mut state);
     state
 }
 
-fn settle_replicas(state: &mut MetaState) {
+fn confirm_replicas(state: &mut MetaState) {
     for row in state.replicas().to_vec() {
         state
             .apply(&encode(Command::ConfirmVoters(ConfirmVoters {
@@ -33,7 +33,7 @@ fn change(state: &mut MetaState, change: LayoutChange) {
     let layout = layout(state, change).unwrap();
     let outcome = apply(state, Command::SetLayout(layout));
     assert_eq!(outcome.refusal, 0, "{outcome:?}");
-    settle_replicas(state);
+    confirm_replicas(state);
 }
 
 fn sizes(state: &MetaState) -> BTreeMap<u32, usize> {
@@ -64,7 +64,7 @@ fn follow(state: &mut MetaState) -> usize {
             moved += (row.last - row.first) as usize + 1;
             apply(state, Command::Decide(Decide { id: row.id, commit: true, halt: String::new() }));
             for shard in [row.from, row.to] {
-                apply(state, Command::Settled(MoveSettled { id: row.id, shard }));
+                apply(state, Command::Finished(MoveFinished { id: row.id, shard }));
             }
         }
     }
@@ -179,18 +179,18 @@ fn one_entry_decides() {
 
     // The commit changes the slot's owner and the epoch in one entry.
     let (epoch, decide) = (state.epoch(), |commit| Command::Decide(Decide { id: 1, commit, halt: String::new() }));
-    let settled = |shard| Command::Settled(MoveSettled { id: 1, shard });
-    assert!(apply(&mut state, settled(1)).unchanged, "nothing is decided");
+    let finished = |shard| Command::Finished(MoveFinished { id: 1, shard });
+    assert!(apply(&mut state, finished(1)).unchanged, "nothing is decided");
     assert!(!apply(&mut state, decide(true)).unchanged);
     assert_eq!((owners(state.ranges())[0], state.epoch()), (2, epoch + 1));
     assert!(apply(&mut state, decide(false)).unchanged, "the first decision stands");
     assert_eq!(owners(state.ranges())[0], 2);
 
     // The migration ends once both of its shards have confirmed the decision.
-    assert!(!apply(&mut state, settled(2)).unchanged);
-    assert!(apply(&mut state, settled(2)).unchanged && apply(&mut state, settled(7)).unchanged);
+    assert!(!apply(&mut state, finished(2)).unchanged);
+    assert!(apply(&mut state, finished(2)).unchanged && apply(&mut state, finished(7)).unchanged);
     assert_eq!(state.moves().len(), 1);
-    apply(&mut state, settled(1));
+    apply(&mut state, finished(1));
     assert!(state.moves().is_empty());
     assert_eq!(apply(&mut state, open("j")).refusal, 0);
 
@@ -201,7 +201,7 @@ fn one_entry_decides() {
         apply(&mut state, Command::StartMove(start));
         apply(&mut state, Command::Decide(Decide { id, commit: false, halt: halt.into() }));
         for shard in [1, 2] {
-            apply(&mut state, Command::Settled(MoveSettled { id, shard }));
+            apply(&mut state, Command::Finished(MoveFinished { id, shard }));
         }
     }
     assert!(next_moves(&state).is_empty());
@@ -224,7 +224,7 @@ fn a_later_change_holds_whatever_is_under_way() {
     change(&mut state, there(1));
     apply(&mut state, decide(1, true));
     for shard in [1, 2] {
-        apply(&mut state, Command::Settled(MoveSettled { id: 1, shard }));
+        apply(&mut state, Command::Finished(MoveFinished { id: 1, shard }));
     }
     assert_eq!(follow(&mut state), 1);
     assert_eq!(owners(state.ranges())[0], 1);
@@ -236,7 +236,7 @@ fn a_later_change_holds_whatever_is_under_way() {
     change(&mut state, LayoutChange::Stop);
     apply(&mut state, decide(3, true));
     for shard in [1, 2] {
-        apply(&mut state, Command::Settled(MoveSettled { id: 3, shard }));
+        apply(&mut state, Command::Finished(MoveFinished { id: 3, shard }));
     }
     assert_eq!((follow(&mut state), sizes(&state)[&1]), (0, 2048 + count));
 }

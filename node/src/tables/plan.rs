@@ -78,7 +78,7 @@ fn level_leaders(rows: &mut [ReplicasRow], active: &[u64]) {
 
 /// The rows of `plan` that differ from what is desired now, as many as may move now.
 pub fn next_rows(state: &MetaState, plan: &[ReplicasRow]) -> Vec<ReplicasRow> {
-    let moving = state.replicas().iter().filter(|row| !row.is_settled()).count();
+    let moving = state.replicas().iter().filter(|row| !row.is_stable()).count();
     let mut room = MOVES_MAX.saturating_sub(moving);
     let mut next = Vec::new();
     for (own, desired) in state.replicas().iter().zip(plan) {
@@ -91,7 +91,7 @@ pub fn next_rows(state: &MetaState, plan: &[ReplicasRow]) -> Vec<ReplicasRow> {
             nodes
         };
         // Another order is no move, and a row that moves already may change its mind.
-        if sorted(&own.nodes) == sorted(&desired.nodes) || !own.is_settled() {
+        if sorted(&own.nodes) == sorted(&desired.nodes) || !own.is_stable() {
             next.push(desired.clone());
         } else if room > 0 {
             room -= 1;
@@ -129,11 +129,11 @@ mod tests {
         let row = |id| NodeRow { id, address: format!("h:{id}"), ..NodeRow::default() };
         let mut state = MetaState::default();
         state.apply(&encode(founding(9, (1..=nodes).map(row).collect(), shards))).unwrap();
-        settle(&mut state);
+        confirm_all(&mut state);
         state
     }
 
-    fn settle(state: &mut MetaState) {
+    fn confirm_all(state: &mut MetaState) {
         for row in state.replicas().to_vec() {
             state
                 .apply(&encode(Command::ConfirmVoters(ConfirmVoters {
@@ -159,9 +159,9 @@ mod tests {
                 let old = &state.replicas().iter().find(|own| own.shard == row.shard).unwrap().nodes;
                 made += row.nodes.iter().filter(|node| !old.contains(node)).count();
             }
-            assert!(next.iter().filter(|row| !row.is_settled()).count() <= MOVES_MAX);
+            assert!(next.iter().filter(|row| !row.is_stable()).count() <= MOVES_MAX);
             state.apply(&encode(Command::Place(PlaceReplicas { rows: next }))).unwrap();
-            settle(state);
+            confirm_all(state);
         }
     }
 

@@ -75,7 +75,7 @@ impl MetaState {
             Command::SetLayout(layout) => self.set_layout(layout),
             Command::StartMove(start) => self.start_move(&start),
             Command::Decide(decide) => self.decide(decide),
-            Command::Settled(settled) => self.settled(&settled),
+            Command::Finished(finished) => self.finished(&finished),
             Command::Retire(retire) => self.retire(&retire),
             Command::Recover(recover) => self.recover(recover),
             Command::Seen(seen) => self.see(seen),
@@ -436,7 +436,7 @@ mod tests {
         };
         let confirm = |state: &mut MetaState, nodes: &[u64], changes: u64| {
             apply(state, Command::ConfirmVoters(ConfirmVoters { shard: 1, nodes: nodes.to_vec(), changes }));
-            (state.replicas()[0].current.clone(), state.replicas()[0].is_settled())
+            (state.replicas()[0].current.clone(), state.replicas()[0].is_stable())
         };
         assert_eq!(confirm(&mut state, &[1, 2, 3], 0), (vec![1, 2, 3], true));
         let first = place(&mut state, &[4, 2, 3]);

@@ -106,7 +106,7 @@ mod tests {
         assert!(!unchanged);
         assert_eq!((after.cluster(), after.former(7), after.former(8)), (Some(8), Some(Former::Recovered), None));
         assert_eq!(after.nodes().map(|row| row.id).collect::<Vec<_>>(), [2]);
-        assert!(after.replicas().iter().all(|row| row.nodes == [2] && row.is_settled()));
+        assert!(after.replicas().iter().all(|row| row.nodes == [2] && row.is_stable()));
         assert!(apply(recover(2)).1, "twice is once");
         assert!(apply(Command::Found(FoundCluster::default())).1, "it stays founded");
     }
@@ -126,7 +126,7 @@ mod tests {
         let (state, node) = MetaState::restored(2, &backup, 1, "h:1");
         assert_eq!((node, state.epoch(), state.last_ids()), (5, 6, (5, 6, 9)));
         assert_eq!((state.cluster(), state.former(1)), (Some(2), Some(Former::Restored)));
-        assert_eq!((&state.replicas()[0].nodes, state.replicas()[0].is_settled()), (&vec![5], true));
+        assert_eq!((&state.replicas()[0].nodes, state.replicas()[0].is_stable()), (&vec![5], true));
         assert_eq!(MetaState::decode(&state.encode()).unwrap(), state);
     }
 }

@@ -291,7 +291,7 @@ impl SnapshotWriter for Writer {
         self.database()?.flush()?;
         drop(self.database.take());
         let built = self.path.take().ok_or_else(|| io::Error::other("the snapshot is finished"))?;
-        let moved = self.store.settle(self.group, &built, &position);
+        let moved = self.store.publish(self.group, &built, &position);
         if moved.is_err() {
             // Given back, so that dropping this removes it.
             self.path = Some(built);
@@ -308,7 +308,7 @@ impl SnapshotWriter for Writer {
 
 impl Inner {
     /// Makes a finished database durable and gives it its name.
-    fn settle(
+    fn publish(
         &self,
         group: GroupId,
         built: &Path,

@@ -262,7 +262,7 @@ impl GroupLog {
 
     /// Submits changes and waits for their flush. Drops the entries that a snapshot contradicts: what it holds is
     /// committed, so they never were, nor what follows them.
-    pub(crate) async fn settle(&self, snapshot: LogId) -> io::Result<()> {
+    pub(crate) async fn truncate_to_snapshot(&self, snapshot: LogId) -> io::Result<()> {
         let found = self.read(snapshot.index..snapshot.index + 1, 0).await?;
         match found.first().filter(|entry| entry.log_id != snapshot) {
             None => Ok(()),

@@ -62,7 +62,7 @@ fn freeze(id: u64) -> Command {
     Command::FreezeSlots { id, slots: slots() }
 }
 
-fn settle(id: u64, epoch: Option<u64>) -> Command {
+fn finish(id: u64, epoch: Option<u64>) -> Command {
     Command::FinishMigration { id, slots: slots(), epoch }
 }
 
@@ -124,11 +124,11 @@ fn what_was_counted_moves_with_its_slot() {
     assert_eq!(numbered(&mut to, None, 1, &[5]), "whole: WRONG_SHARD", "it serves nothing before the decision");
     assert_eq!(to.activate(catalogue("2025-01", "0.02", &[]), 2), Err(Reason::SlotMoving));
 
-    to.ok(settle(3, Some(2)));
-    from.ok(settle(3, None));
+    to.ok(finish(3, Some(2)));
+    from.ok(finish(3, None));
     restore(&mut from);
     restore(&mut to);
-    assert_eq!((to.ok(settle(3, Some(2))), from.ok(settle(3, None))), (Done::Unchanged, Done::Unchanged));
+    assert_eq!((to.ok(finish(3, Some(2))), from.ok(finish(3, None))), (Done::Unchanged, Done::Unchanged));
     // Once, wherever it is sent.
     assert_eq!(numbered(&mut from, None, 1, &[5]), "whole: WRONG_SHARD");
     assert_eq!(numbered(&mut to, None, 1, &[5, 6]), "2 duplicate");
@@ -163,8 +163,8 @@ fn a_cancelled_move_leaves_everything_as_it_was() {
     let before = from.state.view();
     from.ok(freeze(3));
     carry(&mut from, &mut to, 3).unwrap();
-    from.ok(settle(3, Some(1)));
-    to.ok(settle(3, None));
+    from.ok(finish(3, Some(1)));
+    to.ok(finish(3, None));
     restore(&mut from);
     restore(&mut to);
     assert!(to.state.arrived(3).is_none() && to.state.view().slots.is_empty());
@@ -176,12 +176,12 @@ fn a_cancelled_move_leaves_everything_as_it_was() {
     assert_eq!(by_id(&mut from, 4, &[1]), "1 accepted");
     from.ok(freeze(5));
     carry(&mut from, &mut to, 5).unwrap();
-    to.ok(settle(5, Some(2)));
-    from.ok(settle(5, None));
+    to.ok(finish(5, Some(2)));
+    from.ok(finish(5, None));
     let late = Command::ImportSlots { id: 3, slots: slots(), at: 0, chunk: vec![1] };
     assert_eq!(to.command(late.clone()), Err(Reason::VersionConflict));
-    assert_eq!(to.ok(settle(3, None)), Done::Unchanged, "an older move's end takes nothing away");
-    assert_eq!(from.ok(settle(3, Some(1))), Done::Unchanged, "nor gives it back");
+    assert_eq!(to.ok(finish(3, None)), Done::Unchanged, "an older move's end takes nothing away");
+    assert_eq!(from.ok(finish(3, Some(1))), Done::Unchanged, "nor gives it back");
     assert_eq!(from.command(late), Err(Reason::VersionConflict));
     assert_eq!(by_id(&mut to, 1, &[7, 8, 9]), "3 duplicate");
 }
@@ -193,8 +193,8 @@ fn a_slot_comes_back() {
     for (id, number) in [(3, 2), (4, 3), (9, 4)] {
         one.ok(freeze(id));
         carry(&mut one, &mut two, id).unwrap();
-        two.ok(settle(id, Some(id)));
-        one.ok(settle(id, None));
+        two.ok(finish(id, Some(id)));
+        one.ok(finish(id, None));
         assert_eq!(numbered(&mut two, Some(number - 1), number, &[10]), "1 accepted");
         restore(&mut two);
         std::mem::swap(&mut one, &mut two);
@@ -224,7 +224,7 @@ fn only_what_left_is_taken_in() {
     to.ok(stage(0, &spoilt));
     let own = MigrationManifest { hash: *blake3::hash(&spoilt).as_bytes(), ..manifest.clone() };
     assert_eq!(to.command(verified(&own)), Err(Reason::OutOfOrder), "a damaged part");
-    assert_eq!(to.command(settle(3, Some(2))), Err(Reason::VersionConflict), "not verified");
+    assert_eq!(to.command(finish(3, Some(2))), Err(Reason::VersionConflict), "not verified");
     to.ok(stage(0, &chunks[0]));
     let mut newer = manifest.clone();
     newer.catalogues[0].1[0].version = 2;
@@ -234,7 +234,7 @@ fn only_what_left_is_taken_in() {
     assert_eq!(from.command(verified(&manifest)), Err(Reason::VersionConflict), "it is there already");
     assert_eq!(from.command(stage(0, &chunks[0])), Err(Reason::VersionConflict), "it is there already");
     // A source that was never asked to freeze lets nothing go.
-    assert_eq!(from.command(settle(4, None)), Err(Reason::VersionConflict));
+    assert_eq!(from.command(finish(4, None)), Err(Reason::VersionConflict));
     let beyond = SlotRange { first: 5, last: SLOTS };
     let nowhere = Command::FreezeSlots { id: 9, slots: beyond };
     assert_eq!(from.command(nowhere), Err(Reason::InvalidValue));
@@ -251,7 +251,7 @@ fn ids_keep_their_bound_where_they_go() {
     from.ok(freeze(1));
     assert_eq!(from.state.id_memory.count(), 0, "what leaves is not counted");
     carry(&mut from, &mut to, 1).unwrap();
-    to.ok(settle(1, Some(2)));
+    to.ok(finish(1, Some(2)));
     assert_eq!(to.state.id_memory.count(), 2);
     restore(&mut to);
     assert_eq!(by_id(&mut to, 4, &[3, 4]), "2 duplicate");
@@ -267,7 +267,7 @@ fn bills_that_are_being_made_move_too() {
     numbered(&mut from, Some(1), 2, &[50]);
     from.ok(freeze(1));
     carry(&mut from, &mut to, 1).unwrap();
-    to.ok(settle(1, Some(2)));
+    to.ok(finish(1, Some(2)));
     let start_run = |shard: &mut TestShard| shard.state.view().cycles(&account("acme")).unwrap().run.clone();
     assert_eq!(start_run(&mut from), start_run(&mut to));
     assert!(to.state.due(to.stamp, usize::MAX).len() == 1, "its bills are due there");
@@ -289,8 +289,8 @@ fn commands_of_a_move_are_bytes() {
         freeze(7),
         Command::ImportSlots { id: 7, slots: slots(), at: 3, chunk: vec![1, 2, 3] },
         Command::VerifySlots { id: 7, slots: slots(), manifest: manifest(&mut from) },
-        settle(7, Some(4)),
-        settle(7, None),
+        finish(7, Some(4)),
+        finish(7, None),
     ];
     let bytes = encode_commands(from.stamp, 1, &commands);
     let entry = decode_entry(&bytes).unwrap();

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::Driver;
 use crate::batch::gather::{BatcherShared, Message, Open};
-use crate::batch::records::{Body, PendingRecord, Records, ReroutedRecord, Run, Series, SettledRecords};
+use crate::batch::records::{AnsweredRecords, Body, PendingRecord, Records, ReroutedRecord, Run, Series};
 use crate::directory::Home;
 
 /// Between two questions to a directory that cannot be reached.
@@ -60,8 +60,8 @@ impl Driver {
         };
         let verdict = Verdict::Refused(to_reroute.refusal.clone());
         self.shared.count(&verdict, 1);
-        self.sink.settled(SettledRecords { verdict: &verdict, records });
-        self.shared.settle(1);
+        self.sink.answered(AnsweredRecords { verdict: &verdict, records });
+        self.shared.acknowledge(1);
     }
 }
 

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::Driver;
 use crate::batch::lane::{InFlight, RunInFlight};
-use crate::batch::records::{Records, Run, SettledRecords};
+use crate::batch::records::{AnsweredRecords, Records, Run};
 use crate::error::Error;
 use crate::proto;
 use crate::proto::push_reply::Result as PushResult;
@@ -86,7 +86,7 @@ impl Driver {
         for (at, sent) in batch.sent.into_iter().enumerate() {
             self.come_back(&sent.run);
             match verdict.segment(at as u32) {
-                None => self.settle(&sent.run, 0, sent.run.len() as u32, &Verdict::Accepted { late: false }),
+                None => self.acknowledge(&sent.run, 0, sent.run.len() as u32, &Verdict::Accepted { late: false }),
                 Some(segment) => self.on_segment(sent, segment),
             }
         }
@@ -100,7 +100,7 @@ impl Driver {
                 if matches!(refusal.reason, Reason::StaleEpoch | Reason::UnknownEpoch | Reason::ProducerKind) {
                     self.shared.fail(refusal.clone().into());
                 }
-                self.settle(&sent.run, 0, sent.run.len() as u32, &Verdict::Refused(refusal.clone()));
+                self.acknowledge(&sent.run, 0, sent.run.len() as u32, &Verdict::Refused(refusal.clone()));
                 return;
             }
             match refusal.reason {
@@ -115,7 +115,7 @@ impl Driver {
         slot.generation = verdict.generation;
         self.numbers.learn(&sent.definitions, &verdict.series, verdict.generation);
         for range in &verdict.ranges {
-            self.settle(&sent.run, range.first, range.count, &range.verdict);
+            self.acknowledge(&sent.run, range.first, range.count, &range.verdict);
         }
     }
 
@@ -126,14 +126,14 @@ impl Driver {
     }
 
     /// Records have their verdict.
-    fn settle(&mut self, run: &Run, first: u32, count: u32, verdict: &Verdict) {
+    fn acknowledge(&mut self, run: &Run, first: u32, count: u32, verdict: &Verdict) {
         let from = (first as usize).min(run.len());
         let to = from.saturating_add(count as usize).min(run.len());
         let records = &run.records()[from..to];
         let slot = &mut self.slots[usize::from(run.slot.0)];
         self.progress = Instant::now();
         if let (true, Some(last)) = (self.shared.epoch.is_some() && !run.rerouted, records.last()) {
-            slot.settled = slot.settled.max(Some(last.number));
+            slot.answered = slot.answered.max(Some(last.number));
         }
         if self.may_have_moved(run, records, verdict) {
             return;
@@ -141,15 +141,15 @@ impl Driver {
         let count = records.len() as u64;
         self.shared.count(verdict, count);
         let records = Records::Sent { records, ids: &run.body.ids, by_id: self.shared.epoch.is_none() };
-        self.sink.settled(SettledRecords { verdict, records });
-        self.shared.settle(count);
+        self.sink.answered(AnsweredRecords { verdict, records });
+        self.shared.acknowledge(count);
     }
 
     /// A whole batch is refused for good.
     fn refuse(&mut self, batch: InFlight, refusal: &Refusal) {
         for sent in batch.sent {
             self.come_back(&sent.run);
-            self.settle(&sent.run, 0, sent.run.len() as u32, &Verdict::Refused(refusal.clone()));
+            self.acknowledge(&sent.run, 0, sent.run.len() as u32, &Verdict::Refused(refusal.clone()));
         }
     }
 }

@@ -239,7 +239,7 @@ impl Meters {
         let mut entries = BTreeMap::new();
         for (id, items) in by_usage {
             let apart = tell_apart(&items.iter().collect::<Vec<_>>());
-            let out = settle(&items, &apart.clashes, alias, notes);
+            let out = drop_ambiguous(&items, &apart.clashes, alias, notes);
             if out.len() == items.len() {
                 continue;
             }
@@ -296,7 +296,7 @@ impl Meters {
 }
 
 /// What is left out of items that cannot be told apart: the later of two alike, both of two that differ in price.
-fn settle(
+fn drop_ambiguous(
     items: &[Item],
     clashes: &[(usize, usize)],
     alias: &mut BTreeMap<String, String>,

@@ -91,7 +91,7 @@ impl Directory {
 
     /// Whether an account belongs somewhere at that time, as last learnt, however long ago; true where that is
     /// forgotten.
-    pub(crate) fn places(&self, account: &AccountId, at: Timestamp) -> bool {
+    pub(crate) fn has_home(&self, account: &AccountId, at: Timestamp) -> bool {
         let accounts = self.accounts.lock();
         accounts.get(account).is_none_or(|cached| cached.members.iter().any(|member| member.holds(at)))
     }

@@ -122,7 +122,7 @@ impl Node {
         let data = Arc::new(data);
         match data.may_be_old() {
             true => drop(tokio::spawn(become_original(node.context.clone(), Arc::downgrade(&data)))),
-            false => data.write_place()?,
+            false => data.write_fingerprint()?,
         }
         tokio::spawn(upgrade::watch(Arc::downgrade(&node.context), Arc::downgrade(&data)));
         node.data = Some(data);
@@ -262,7 +262,7 @@ async fn become_original(context: Arc<Context>, data: Weak<DataDir>) {
         () = context.stopping.cancelled() => return,
         () = context.host.until_groups_known() => (),
     }
-    if let Some(Err(error)) = data.upgrade().map(|data| data.write_place()) {
+    if let Some(Err(error)) = data.upgrade().map(|data| data.write_fingerprint()) {
         tracing::warn!(%error, "the directory is still taken for an older copy, and is so at the next start");
     }
 }

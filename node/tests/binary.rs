@@ -287,16 +287,16 @@ fn a_log_that_was_cut_short_stops_a_lone_node_until_somebody_says_so() {
     let bytes = std::fs::read(&log).expect("read");
     std::fs::write(&log, &bytes[..bytes.len() - 1_500]).expect("written");
 
-    let place = data.display().to_string();
+    let location = data.display().to_string();
     let refused = || {
-        let came = run(&["serve", "--data-dir", &place, "--listen", "127.0.0.1:0"]);
+        let came = run(&["serve", "--data-dir", &location, "--listen", "127.0.0.1:0"]);
         assert!(came.code != 0 && came.stderr.contains("reckoner node recover"), "{}", came.stderr);
     };
     refused();
-    let told = run(&["node", "recover", "--data-dir", &place]);
+    let told = run(&["node", "recover", "--data-dir", &location]);
     assert!(told.code == 2 && told.stderr.contains("cut short"), "{} {}", told.code, told.stderr);
     refused();
-    assert_eq!(run(&["node", "recover", "--data-dir", &place, "--apply", "--accept-loss"]).code, 0);
+    assert_eq!(run(&["node", "recover", "--data-dir", &location, "--apply", "--accept-loss"]).code, 0);
     let server = Server::start(&data);
     server.good(&["cluster", "status", "--wait", "1"]);
     assert_eq!(server.stop(), Some(0));

@@ -207,9 +207,9 @@ async fn a_backup_that_is_not_as_it_was_is_refused_by_the_name_of_the_file() -> 
     for name in &names {
         let (good, bad): (PathBuf, PathBuf) = (at("whole").join(name), at("bad").join(name));
         let bytes = std::fs::read(&good)?;
-        for place in [0, bytes.len() / 2, bytes.len() - 1] {
+        for index in [0, bytes.len() / 2, bytes.len() - 1] {
             let mut flipped = bytes.clone();
-            flipped[place] ^= 0x20;
+            flipped[index] ^= 0x20;
             std::fs::write(&bad, flipped)?;
             refused(&at("bad"), &at("new"), &[name, "damaged"]);
         }

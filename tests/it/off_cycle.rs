@@ -102,7 +102,7 @@ async fn bills_outside_the_close_come_to_the_one_bill() -> anyhow::Result<()> {
     set_clocks(&clock, "2024-11-02T00:00:00Z").await?;
     assert_eq!(reckoner(&cluster, &format!("cycles close --customer {ROOT} --cycle 2024-10")).await, Exit::Ok);
     let all = bills_once(&client, 5).await?;
-    let of = |place: u64, kind: &str, from, until| (format!("{ROOT}-000{place}"), kind.to_owned(), price(from, until));
+    let of = |index: u64, kind: &str, from, until| (format!("{ROOT}-000{index}"), kind.to_owned(), price(from, until));
     let expected = [
         of(1, "interim", 0, 100),
         of(2, "interim", 100, 250),
@@ -133,8 +133,8 @@ async fn bills_outside_the_close_come_to_the_one_bill() -> anyhow::Result<()> {
 }
 
 /// A bill of the payer by its count, its kind, and what is to be paid.
-fn row(place: u64, kind: &str, payable: &str) -> (String, String, Money) {
-    (format!("{ROOT}-000{place}"), kind.to_owned(), payable.parse().expect("an amount"))
+fn row(index: u64, kind: &str, payable: &str) -> (String, String, Money) {
+    (format!("{ROOT}-000{index}"), kind.to_owned(), payable.parse().expect("an amount"))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -83,7 +83,7 @@ impl FaultyJournal {
     /// Writes appends twice: first with what was in the last record's place before, then as they should be.
     fn submit_torn(&self, group: GroupId, changes: Vec<Change>, done: Done) {
         let mut spoilt = changes.clone();
-        let mut places = Vec::new();
+        let mut indexes = Vec::new();
         for change in &mut spoilt {
             let Change::Append(records) = change else { continue };
             let Some(last) = records.last_mut() else { continue };
@@ -91,12 +91,12 @@ impl FaultyJournal {
             let known = before.get(&group).cloned();
             before.insert(group, last.payload.clone());
             if let Some(payload) = known.filter(|_| last.kind == NORMAL) {
-                places.push((group, last.index));
+                indexes.push((group, last.index));
                 self.true_records.lock().insert((group, last.index), last.clone());
                 last.payload = payload;
             }
         }
-        if places.is_empty() {
+        if indexes.is_empty() {
             return self.inner.submit(group, changes, done);
         }
         let (inner, true_records) = (self.inner.clone(), self.true_records.clone());
@@ -106,7 +106,7 @@ impl FaultyJournal {
             }
             let settled = Box::new(move |written: io::Result<()>| {
                 let mut true_records = true_records.lock();
-                places.iter().for_each(|place| drop(true_records.remove(place)));
+                indexes.iter().for_each(|index| drop(true_records.remove(index)));
                 drop(true_records);
                 done(written);
             });

@@ -13,7 +13,7 @@ use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::placement::slot_of;
 use tokio::time::timeout;
 
-use crate::oracle::{RecordPlace, thousandths};
+use crate::oracle::{RecordTarget, thousandths};
 use crate::world::{CYCLE, NEXT, ROOTS, World, root};
 
 /// Price of a request, and of a unit of transfer, in thousandths of a dollar.
@@ -34,7 +34,7 @@ const LOOKS: u32 = LOOKS_SOON + 350;
 const SNAPSHOTS_MAX: Duration = Duration::from_secs(30);
 
 /// Quantities on the bills of a cycle, in thousandths.
-type BilledQuantities = BTreeMap<RecordPlace, i128>;
+type BilledQuantities = BTreeMap<RecordTarget, i128>;
 
 /// After the end: what every node says against what clients were told.
 pub async fn verify(world: World) -> turmoil::Result {
@@ -76,7 +76,7 @@ pub async fn verify(world: World) -> turmoil::Result {
 /// What a cycle holds. Of a closed one the node keeps in its archive what came in time, and shows it as `billed`.
 async fn verify_usage(world: &World, client: &Client, root: &str, cycle: &str, billed: Option<&BilledQuantities>) {
     // Small pages exercise paging; late usage is summed separately.
-    let mut found: BTreeMap<RecordPlace, (i128, i128)> = BTreeMap::new();
+    let mut found: BTreeMap<RecordTarget, (i128, i128)> = BTreeMap::new();
     let mut page_token = String::new();
     loop {
         let request = proto::GetUsageRequest {
@@ -88,7 +88,7 @@ async fn verify_usage(world: &World, client: &Client, root: &str, cycle: &str, b
         };
         let Some(reply) = world.insist("usage", || client.usage(request.clone())).await else { return };
         for counter in reply.counters {
-            let place = RecordPlace {
+            let target = RecordTarget {
                 root: root.to_owned(),
                 cycle: cycle.to_owned(),
                 account: counter.account,
@@ -98,7 +98,7 @@ async fn verify_usage(world: &World, client: &Client, root: &str, cycle: &str, b
                 Ok(amount) => amount,
                 Err(words) => return world.violated(words),
             };
-            let sums = found.entry(place).or_default();
+            let sums = found.entry(target).or_default();
             if counter.late { sums.1 += amount } else { sums.0 += amount }
         }
         page_token = reply.next_page_token;
@@ -108,10 +108,10 @@ async fn verify_usage(world: &World, client: &Client, root: &str, cycle: &str, b
     }
 
     // The billed quantities stand in for archived counters, and must match any that remain.
-    for (place, quantity) in billed.into_iter().flatten() {
-        let in_time = &mut found.entry(place.clone()).or_default().0;
+    for (target, quantity) in billed.into_iter().flatten() {
+        let in_time = &mut found.entry(target.clone()).or_default().0;
         if *in_time != 0 && in_time != quantity {
-            world.violated(format!("{place:?} holds {in_time} after its bill charged {quantity}"));
+            world.violated(format!("{target:?} holds {in_time} after its bill charged {quantity}"));
         }
         *in_time = *quantity;
     }
@@ -170,21 +170,21 @@ async fn verify_bills(world: &World, client: &Client, root: &str) -> (Vec<(Strin
 
         // Its total must equal its quantities at the known rates.
         for line in detail.lines.iter().filter(|line| line.kind == "usage") {
-            let place = RecordPlace {
+            let target = RecordTarget {
                 root: root.to_owned(),
                 cycle: CYCLE.to_owned(),
                 account: line.account.clone(),
                 usage_type: line.usage_type.clone(),
             };
             match thousandths(line.quantity.as_deref().unwrap_or("0")) {
-                Ok(quantity) => *billed.entry(place).or_default() += quantity,
+                Ok(quantity) => *billed.entry(target).or_default() += quantity,
                 Err(words) => world.violated(words),
             }
         }
         let expected: i128 = billed
             .iter()
-            .map(|(place, quantity)| {
-                quantity * if place.usage_type == "requests" { RATE_REQUESTS } else { RATE_TRANSFER }
+            .map(|(target, quantity)| {
+                quantity * if target.usage_type == "requests" { RATE_REQUESTS } else { RATE_TRANSFER }
             })
             .sum();
         total += expected;

@@ -19,7 +19,7 @@ pub const NODES: usize = 3;
 const SMALL_DISK: &str = "size=384m";
 
 /// Where the nodes are.
-pub enum Places {
+pub enum NodeNetwork {
     /// On ports of this machine.
     Loopback { ports: Vec<u16> },
     /// In networks of their own.
@@ -58,17 +58,17 @@ pub fn enter() -> Option<io::Result<std::process::ExitStatus>> {
     Some(command.status())
 }
 
-impl Places {
+impl NodeNetwork {
     /// Makes them.
     ///
     /// # Errors
     /// When a port or a network cannot be had.
-    pub fn make() -> anyhow::Result<Places> {
+    pub fn make() -> anyhow::Result<NodeNetwork> {
         if !is_inside() {
             let held: Result<Vec<_>, _> = (0..NODES).map(|_| TcpListener::bind(("127.0.0.1", 0))).collect();
             let ports: Result<Vec<u16>, _> =
                 held?.iter().map(|listener| listener.local_addr().map(|at| at.port())).collect();
-            return Ok(Places::Loopback { ports: ports? });
+            return Ok(NodeNetwork::Loopback { ports: ports? });
         }
         // `ip netns` keeps its names here.
         run("mount", "-t tmpfs tmpfs /run")?;
@@ -86,27 +86,27 @@ impl Places {
             run("ip", &format!("-n space{node} link set inner{node} up"))?;
             run("ip", &format!("-n space{node} link set lo up"))?;
         }
-        Ok(Places::Spaces)
+        Ok(NodeNetwork::Spaces)
     }
 
     /// Whether links can be cut and a disk filled.
     pub fn has_spaces(&self) -> bool {
-        matches!(self, Places::Spaces)
+        matches!(self, NodeNetwork::Spaces)
     }
 
     /// Where a node listens, from 1 on.
     pub fn address(&self, node: usize) -> String {
         match self {
-            Places::Loopback { ports } => format!("127.0.0.1:{}", ports[node - 1]),
-            Places::Spaces => format!("10.77.0.{node}:7400"),
+            NodeNetwork::Loopback { ports } => format!("127.0.0.1:{}", ports[node - 1]),
+            NodeNetwork::Spaces => format!("10.77.0.{node}:7400"),
         }
     }
 
     /// A command that runs `program` where the node is; it becomes that program, under the same id.
     pub fn command(&self, node: usize, program: &Path) -> Command {
         match self {
-            Places::Loopback { .. } => Command::new(program),
-            Places::Spaces => {
+            NodeNetwork::Loopback { .. } => Command::new(program),
+            NodeNetwork::Spaces => {
                 let mut command = Command::new("nsenter");
                 command.arg(format!("--net=/run/netns/space{node}")).arg(program);
                 command

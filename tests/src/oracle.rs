@@ -19,7 +19,7 @@ pub struct Name {
 
 /// Where a record counts.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RecordPlace {
+pub struct RecordTarget {
     /// The customer: the root account of its hierarchy.
     pub root: String,
     /// `2024-09`.
@@ -43,7 +43,7 @@ enum RecordOutcome {
 
 #[derive(Debug, Clone)]
 struct SentRecord {
-    place: RecordPlace,
+    target: RecordTarget,
     thousandths: i128,
     told: RecordOutcome,
 }
@@ -85,17 +85,17 @@ pub struct Oracle {
 
 impl Oracle {
     /// A record is about to be sent, for the first time or again.
-    pub fn sent(&mut self, name: Name, mut place: RecordPlace, thousandths: i128) {
-        if let Some(root) = self.homes.get(&(place.account.clone(), place.cycle.clone())) {
-            place.root.clone_from(root);
+    pub fn sent(&mut self, name: Name, mut target: RecordTarget, thousandths: i128) {
+        if let Some(root) = self.homes.get(&(target.account.clone(), target.cycle.clone())) {
+            target.root.clone_from(root);
         }
-        self.sent.entry(name).or_insert(SentRecord { place, thousandths, told: RecordOutcome::Nothing });
+        self.sent.entry(name).or_insert(SentRecord { target, thousandths, told: RecordOutcome::Nothing });
     }
 
     /// Usage of an account in a cycle is another hierarchy's, whenever it was sent.
     pub fn reroute(&mut self, account: &str, cycle: &str, root: &str) {
-        let of = |sent: &&mut SentRecord| sent.place.account == account && sent.place.cycle == cycle;
-        self.sent.values_mut().filter(of).for_each(|sent| sent.place.root = root.to_owned());
+        let of = |sent: &&mut SentRecord| sent.target.account == account && sent.target.cycle == cycle;
+        self.sent.values_mut().filter(of).for_each(|sent| sent.target.root = root.to_owned());
         self.homes.insert((account.to_owned(), cycle.to_owned()), root.to_owned());
     }
 
@@ -168,10 +168,10 @@ impl Oracle {
         refused
     }
 
-    fn sums(&self, root: &str, cycle: &str) -> BTreeMap<RecordPlace, Sum> {
-        let mut sums: BTreeMap<RecordPlace, Sum> = BTreeMap::new();
-        for sent in self.sent.values().filter(|sent| sent.place.root == root && sent.place.cycle == cycle) {
-            let sum = sums.entry(sent.place.clone()).or_default();
+    fn sums(&self, root: &str, cycle: &str) -> BTreeMap<RecordTarget, Sum> {
+        let mut sums: BTreeMap<RecordTarget, Sum> = BTreeMap::new();
+        for sent in self.sent.values().filter(|sent| sent.target.root == root && sent.target.cycle == cycle) {
+            let sum = sums.entry(sent.target.clone()).or_default();
             match sent.told {
                 RecordOutcome::Counted => sum.counted += sent.thousandths,
                 RecordOutcome::Late => sum.late += sent.thousandths,
@@ -191,20 +191,20 @@ impl Oracle {
         &self,
         root: &str,
         cycle: &str,
-        found: &BTreeMap<RecordPlace, (i128, i128)>,
+        found: &BTreeMap<RecordTarget, (i128, i128)>,
     ) -> Result<(), String> {
         let mut sums = self.sums(root, cycle);
-        for place in found.keys() {
-            sums.entry(place.clone()).or_default();
+        for target in found.keys() {
+            sums.entry(target.clone()).or_default();
         }
-        for (place, sum) in sums {
-            let (in_time, late) = found.get(&place).copied().unwrap_or_default();
+        for (target, sum) in sums {
+            let (in_time, late) = found.get(&target).copied().unwrap_or_default();
             let told = sum.counted + sum.late + sum.either;
             if in_time + late != told {
-                return Err(format!("{place:?} holds {in_time} in time and {late} late, answered were {sum:?}"));
+                return Err(format!("{target:?} holds {in_time} in time and {late} late, answered were {sum:?}"));
             }
             if in_time < sum.counted || late < sum.late {
-                return Err(format!("{place:?} holds {in_time} in time and {late} late, but {sum:?} were answered"));
+                return Err(format!("{target:?} holds {in_time} in time and {late} late, but {sum:?} were answered"));
             }
         }
         Ok(())
@@ -215,15 +215,15 @@ impl Oracle {
     ///
     /// # Errors
     /// The first difference.
-    pub fn check_billed(&self, root: &str, cycle: &str, billed: &BTreeMap<RecordPlace, i128>) -> Result<(), String> {
+    pub fn check_billed(&self, root: &str, cycle: &str, billed: &BTreeMap<RecordTarget, i128>) -> Result<(), String> {
         let mut sums = self.sums(root, cycle);
-        for place in billed.keys() {
-            sums.entry(place.clone()).or_default();
+        for target in billed.keys() {
+            sums.entry(target.clone()).or_default();
         }
-        for (place, sum) in sums {
-            let charged = billed.get(&place).copied().unwrap_or(0);
+        for (target, sum) in sums {
+            let charged = billed.get(&target).copied().unwrap_or(0);
             if !(sum.counted..=sum.counted + sum.either).contains(&charged) {
-                return Err(format!("{place:?} is charged {charged}, answered were {sum:?}"));
+                return Err(format!("{target:?} is charged {charged}, answered were {sum:?}"));
             }
         }
         Ok(())
@@ -268,8 +268,8 @@ mod tests {
         Name { producer: "p".into(), number }
     }
 
-    fn place() -> RecordPlace {
-        RecordPlace { root: "r".into(), cycle: "2024-09".into(), account: "a".into(), usage_type: "u".into() }
+    fn target() -> RecordTarget {
+        RecordTarget { root: "r".into(), cycle: "2024-09".into(), account: "a".into(), usage_type: "u".into() }
     }
 
     #[test]
@@ -296,7 +296,7 @@ mod tests {
             (Verdict::Refused("X".into()), accepted, false),
         ] {
             let mut oracle = Oracle::default();
-            oracle.sent(name(1), place(), 5);
+            oracle.sent(name(1), target(), 5);
             oracle.told(&name(1), &first).unwrap();
             assert_eq!(oracle.told(&name(1), &second).is_ok(), fine, "{first:?} then {second:?}");
         }
@@ -309,10 +309,10 @@ mod tests {
         for (number, verdict) in
             [(1, Verdict::Accepted { late: false }), (2, Verdict::Duplicate), (3, Verdict::Accepted { late: true })]
         {
-            oracle.sent(name(number), place(), 10);
+            oracle.sent(name(number), target(), 10);
             oracle.told(&name(number), &verdict).unwrap();
         }
-        let held = |in_time, late| BTreeMap::from([(place(), (in_time, late))]);
+        let held = |in_time, late| BTreeMap::from([(target(), (in_time, late))]);
         for (in_time, late, fine) in
             [(10, 20, true), (20, 10, true), (30, 0, false), (0, 30, false), (20, 20, false), (10, 10, false)]
         {

@@ -24,7 +24,7 @@ use reckoner_shard::base::time::Timestamp;
 use serde_json::json;
 
 use crate::history::{self, Event};
-use crate::network_namespaces::{NODES, Places};
+use crate::network_namespaces::{NODES, NodeNetwork};
 use crate::push::{CYCLE, Producer, ROOT, counted, set_up_closed, units_through};
 use crate::soak::SoakResult;
 use crate::wrong_machine::WrongMachine;
@@ -101,7 +101,7 @@ impl Drop for Process {
 impl Drop for Cluster {
     fn drop(&mut self) {
         self.nodes.clear();
-        self.places.leave_disk(&self.folder.join(format!("node-{SMALL}")));
+        self.network.leave_disk(&self.folder.join(format!("node-{SMALL}")));
     }
 }
 
@@ -109,7 +109,7 @@ impl Drop for Cluster {
 struct Cluster {
     binary: PathBuf,
     folder: PathBuf,
-    places: Places,
+    network: NodeNetwork,
     /// Where they can be wrong.
     machines: Option<Vec<WrongMachine>>,
     /// How far clocks are ahead that are right, nanoseconds: they say [`NOON`] in the beginning.
@@ -119,20 +119,20 @@ struct Cluster {
 
 impl Cluster {
     fn start(binary: &Path, folder: &Path) -> anyhow::Result<Cluster> {
-        let places = Places::make()?;
-        let members: Vec<_> = (1..=NODES).map(|id| json!({ "id": id, "address": places.address(id) })).collect();
+        let network = NodeNetwork::make()?;
+        let members: Vec<_> = (1..=NODES).map(|id| json!({ "id": id, "address": network.address(id) })).collect();
         for id in 1..=NODES {
             let data = folder.join(format!("node-{id}"));
             if id == SMALL {
-                places.small_disk(&data)?;
+                network.small_disk(&data)?;
             }
             let members: Vec<String> =
                 members.iter().map(|own| format!("{{ id = {}, address = {} }}", own["id"], own["address"])).collect();
             let text = format!(
                 "data_dir = {:?}\nlisten = {:?}\nshards = 2\nnode_id = {id}\ninsecure = {}\nmembers = [{}]\n",
                 data.display().to_string(),
-                places.address(id),
-                places.has_spaces(),
+                network.address(id),
+                network.has_spaces(),
                 members.join(", ")
             );
             fs::write(folder.join(format!("node-{id}.toml")), text)?;
@@ -142,7 +142,7 @@ impl Cluster {
         machines.iter().flatten().try_for_each(|machine| machine.set_ahead(ahead))?;
         let nodes = (0..NODES).map(|_| None).collect();
         let (binary, folder) = (binary.to_owned(), folder.to_owned());
-        let mut cluster = Cluster { binary, folder, places, machines, ahead, nodes };
+        let mut cluster = Cluster { binary, folder, network, machines, ahead, nodes };
         (1..=NODES).try_for_each(|id| cluster.begin(id))?;
         Ok(cluster)
     }
@@ -150,7 +150,7 @@ impl Cluster {
     /// Starts a node's process. It is ready later; the producer's patience is what waits for it.
     fn begin(&mut self, id: usize) -> anyhow::Result<()> {
         let said = fs::File::create(self.folder.join(format!("node-{id}.err")))?;
-        let mut command = self.places.command(id, &self.binary);
+        let mut command = self.network.command(id, &self.binary);
         command.arg("serve").arg("--config").arg(self.folder.join(format!("node-{id}.toml")));
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(said);
         if let Some(machines) = &self.machines {
@@ -178,7 +178,7 @@ impl Cluster {
     }
 
     fn client(&self) -> anyhow::Result<Client> {
-        let endpoints: Vec<String> = (1..=NODES).map(|id| self.places.address(id)).collect();
+        let endpoints: Vec<String> = (1..=NODES).map(|id| self.network.address(id)).collect();
         let config = ClientConfig { deadline: PATIENCE, attempt: Duration::from_secs(2), ..ClientConfig::default() };
         Ok(Client::lazy(&endpoints, config)?)
     }
@@ -210,24 +210,24 @@ impl Cluster {
 
             // These faults hit the network.
             Fault::Cut => {
-                self.places.cut(id, other, true)?;
+                self.network.cut(id, other, true)?;
                 a_while(random, 500, 3_000).await;
-                self.places.cut(id, other, false)?;
+                self.network.cut(id, other, false)?;
             }
             Fault::Isolate => {
                 let others = (1..=NODES).filter(|other| *other != id);
                 for (from, to) in others.clone().flat_map(|other| [(id, other), (other, id)]) {
-                    self.places.cut(from, to, true)?;
+                    self.network.cut(from, to, true)?;
                 }
                 a_while(random, 500, 3_000).await;
                 for (from, to) in others.flat_map(|other| [(id, other), (other, id)]) {
-                    self.places.cut(from, to, false)?;
+                    self.network.cut(from, to, false)?;
                 }
             }
             Fault::Slow => {
-                self.places.slow(id, true)?;
+                self.network.slow(id, true)?;
                 a_while(random, 500, 3_000).await;
-                self.places.slow(id, false)?;
+                self.network.slow(id, false)?;
             }
 
             // These faults hit a node's disk or clock.
@@ -276,7 +276,7 @@ impl Cluster {
 
     /// What can be done here.
     fn faults(&self) -> Vec<Fault> {
-        let in_spaces = if self.places.has_spaces() { IN_SPACES } else { &[] };
+        let in_spaces = if self.network.has_spaces() { IN_SPACES } else { &[] };
         let on_wrong = if self.machines.is_some() { ON_WRONG_MACHINES } else { &[] };
         [ANYWHERE, in_spaces, on_wrong].concat()
     }

@@ -20,7 +20,7 @@ use reckoner_shard::usage::record::UsageRecord;
 
 use crate::account_transfers::{self, TransferProgress};
 use crate::cluster_bugs::ClusterBug;
-use crate::oracle::{Name, RecordPlace, Verdict};
+use crate::oracle::{Name, RecordTarget, Verdict};
 use crate::world::{CYCLE, CYCLE_END, NEXT, ROOTS, World, root};
 
 /// Usage before the first cycle: refused.
@@ -30,7 +30,7 @@ const TOO_EARLY: &str = "2024-08";
 const SKEW_MAX: Duration = Duration::from_secs(2);
 
 /// Usage of one record, from its producer's generator: of an account that stays where it is.
-fn draw(random: &mut SmallRng, id: String) -> (UsageRecord, RecordPlace, i128) {
+fn draw(random: &mut SmallRng, id: String) -> (UsageRecord, RecordTarget, i128) {
     let root = root(random.random_range(1..=ROOTS));
     let account = match random.random_range(0..3) {
         0 => root.clone(),
@@ -46,17 +46,17 @@ fn draw(random: &mut SmallRng, id: String) -> (UsageRecord, RecordPlace, i128) {
     record(
         random,
         id,
-        RecordPlace { root, cycle: cycle.to_owned(), account, usage_type: usage_type.to_owned() },
+        RecordTarget { root, cycle: cycle.to_owned(), account, usage_type: usage_type.to_owned() },
         amount,
     )
 }
 
 /// The same of the account that moves.
-fn draw_transferred(random: &mut SmallRng, going: &TransferProgress) -> (UsageRecord, RecordPlace, i128) {
+fn draw_transferred(random: &mut SmallRng, going: &TransferProgress) -> (UsageRecord, RecordTarget, i128) {
     let (usage_type, amount) = draw_amount(random);
     let cycle = going.cycle(random, CYCLE, NEXT).to_owned();
     let (root, account) = (root(1), account_transfers::account());
-    record(random, String::new(), RecordPlace { root, cycle, account, usage_type: usage_type.to_owned() }, amount)
+    record(random, String::new(), RecordTarget { root, cycle, account, usage_type: usage_type.to_owned() }, amount)
 }
 
 fn draw_amount(random: &mut SmallRng) -> (&'static str, i128) {
@@ -67,7 +67,7 @@ fn draw_amount(random: &mut SmallRng) -> (&'static str, i128) {
 }
 
 /// Usage of the caller of rows.
-pub fn draw_row(random: &mut SmallRng) -> (UsageRecord, RecordPlace, i128) {
+pub fn draw_row(random: &mut SmallRng) -> (UsageRecord, RecordTarget, i128) {
     loop {
         let drawn = draw(random, String::new());
         if drawn.1.cycle != TOO_EARLY {
@@ -76,15 +76,15 @@ pub fn draw_row(random: &mut SmallRng) -> (UsageRecord, RecordPlace, i128) {
     }
 }
 
-fn record(random: &mut SmallRng, id: String, place: RecordPlace, amount: i128) -> (UsageRecord, RecordPlace, i128) {
-    let cycle = &place.cycle;
+fn record(random: &mut SmallRng, id: String, target: RecordTarget, amount: i128) -> (UsageRecord, RecordTarget, i128) {
+    let cycle = &target.cycle;
     let start = format!("{cycle}-{:02}T{:02}:00:00Z", random.random_range(1..=30), random.random_range(0..24));
     let quantity = format!("{}.{:03}", amount / 1_000, amount % 1_000);
     let record = UsageRecord {
         id,
-        account: AccountId::new(&place.account).expect("a name"),
+        account: AccountId::new(&target.account).expect("a name"),
         service: "gateway".to_owned(),
-        usage_type: place.usage_type.clone(),
+        usage_type: target.usage_type.clone(),
         operation: String::new(),
         region: ["north", "south"][random.random_range(0..2)].to_owned(),
         quantity: quantity.parse().expect("a decimal"),
@@ -94,7 +94,7 @@ fn record(random: &mut SmallRng, id: String, place: RecordPlace, amount: i128) -
         amount: None,
         corrects: None,
     };
-    (record, place, amount)
+    (record, target, amount)
 }
 
 /// A producer: its records in order, and which of them have a verdict. It outlives its batchers.
@@ -239,16 +239,16 @@ impl Producer {
         while self.records.len() < number as usize {
             let next = self.records.len() as u64 + 1;
             let id = if self.by_id { format!("{}-{next}", self.name) } else { String::new() };
-            let (record, place, amount) = match &self.going {
+            let (record, target, amount) = match &self.going {
                 Some(going) => draw_transferred(&mut self.random, going),
                 None => draw(&mut self.random, id),
             };
             let name = Name { producer: self.name.clone(), number: next };
             let mut shared = self.world.shared.lock();
-            if place.cycle == TOO_EARLY {
+            if target.cycle == TOO_EARLY {
                 shared.bad.insert(name.clone());
             }
-            shared.oracle.sent(name, place, amount);
+            shared.oracle.sent(name, target, amount);
             drop(shared);
             self.records.push(record);
         }

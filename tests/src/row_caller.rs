@@ -67,10 +67,10 @@ impl RowCaller {
     /// New rows, to be sent now or later.
     fn draw(&mut self) {
         for _ in 0..self.random.random_range(0..ROWS_MAX) {
-            let (record, place, amount) = draw_row(&mut self.random);
+            let (record, target, amount) = draw_row(&mut self.random);
             let number = self.records.len() as u64 + 1;
             let name = Name { producer: self.name.clone(), number };
-            self.world.shared.lock().oracle.sent(name, place, amount);
+            self.world.shared.lock().oracle.sent(name, target, amount);
             self.records.push(record);
             self.open.push(number);
         }

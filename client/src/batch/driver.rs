@@ -61,8 +61,8 @@ struct SlotState {
 impl SlotState {
     /// Adds a run to what waits, by number.
     fn keep(&mut self, run: Run) {
-        let place = self.held.iter().rposition(|held| held.first() < run.first()).map_or(0, |before| before + 1);
-        self.held.insert(place, run);
+        let index = self.held.iter().rposition(|held| held.first() < run.first()).map_or(0, |before| before + 1);
+        self.held.insert(index, run);
     }
 }
 

@@ -296,8 +296,8 @@ impl BatcherShared {
         shards.sort_unstable();
         shards.dedup();
         for (slot, body) in open.body_of.iter_mut().enumerate() {
-            let place = map.get(slot).and_then(|shard| shards.binary_search(shard).ok());
-            *body = place.unwrap_or(0) as u16;
+            let index = map.get(slot).and_then(|shard| shards.binary_search(shard).ok());
+            *body = index.unwrap_or(0) as u16;
         }
         open.bodies = (0..shards.len().max(1)).map(|_| OpenBatch::of(self.config.records_max, open.skipped)).collect();
         open.map_epoch = epoch;

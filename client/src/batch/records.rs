@@ -72,10 +72,10 @@ impl Ids {
         self.ends.len() as u64 - 1
     }
 
-    pub fn get(&self, place: u64) -> &[u8] {
-        let place = place as usize;
-        let start = if place == 0 { 0 } else { self.ends[place - 1] as usize };
-        &self.bytes[start..self.ends[place] as usize]
+    pub fn get(&self, index: u64) -> &[u8] {
+        let index = index as usize;
+        let start = if index == 0 { 0 } else { self.ends[index - 1] as usize };
+        &self.bytes[start..self.ends[index] as usize]
     }
 }
 

@@ -19,7 +19,7 @@ use super::output::Out;
 use super::{Exit, Globals};
 use crate::error::Error;
 use crate::files::bundle::{BundledBill, Documents};
-use crate::files::documents::{Document, PlacedDocument, expand, read_files};
+use crate::files::documents::{Document, SourceDocument, expand, read_files};
 use crate::proto;
 use crate::wire::bills::body_of;
 
@@ -143,7 +143,7 @@ struct Own {
     contract: Option<reckoner_shard::contract::document::ContractDocument>,
 }
 
-fn choose(placed: &[PlacedDocument], customer: &AccountId, cycle: CycleId, out: &Out) -> Result<Own, Error> {
+fn choose(placed: &[SourceDocument], customer: &AccountId, cycle: CycleId, out: &Out) -> Result<Own, Error> {
     let mut own = Own::default();
     let second = |kind: &str| Error::invalid(format!("the files hold two documents of kind {kind}; name one of them"));
     let other = |kind: &str, name: &AccountId| {

@@ -12,11 +12,11 @@ use reckoner_shard::pricing::document::CatalogueDocument;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::files::documents::{Document, PlacedDocument};
+use crate::files::documents::{Document, SourceDocument};
 use crate::files::finding::Finding;
 
 /// Warnings alone: what is refused is for the cluster to say.
-pub(super) async fn warnings(documents: &[PlacedDocument], client: &Client) -> Result<Vec<Finding>, Error> {
+pub(super) async fn warnings(documents: &[SourceDocument], client: &Client) -> Result<Vec<Finding>, Error> {
     let (mut hierarchies, mut catalogues, mut findings) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
     for placed in documents {
         match &placed.document {

@@ -12,7 +12,7 @@ use super::{Exit, Globals};
 use crate::client::Client;
 use crate::error::Error;
 use crate::files::compare::{Change, changes};
-use crate::files::documents::{Document, PlacedDocument, expand, read_files};
+use crate::files::documents::{Document, SourceDocument, expand, read_files};
 use crate::proto;
 
 /// What `diff -o json` prints.
@@ -92,7 +92,7 @@ pub async fn run(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Er
     Ok(exit)
 }
 
-async fn row(placed: &PlacedDocument, client: &Client) -> Result<Row, Error> {
+async fn row(placed: &SourceDocument, client: &Client) -> Result<Row, Error> {
     let (known, own) = match &placed.document {
         Document::Catalogue(document) => {
             let known = catalogue(client, document.name.as_str(), document.effective).await?;

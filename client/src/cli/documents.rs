@@ -11,7 +11,7 @@ use super::output::Out;
 use super::{Exit, Globals, counterparts};
 use crate::client::Client;
 use crate::error::Error;
-use crate::files::documents::{Document, JOB_DOCUMENTS_MAX, PlacedDocument, expand, read_files};
+use crate::files::documents::{Document, JOB_DOCUMENTS_MAX, SourceDocument, expand, read_files};
 use crate::files::finding::{Finding, FindingRow};
 use crate::proto;
 
@@ -42,7 +42,7 @@ struct DocumentRow {
 }
 
 impl DocumentRow {
-    fn of(placed: &PlacedDocument) -> DocumentRow {
+    fn of(placed: &SourceDocument) -> DocumentRow {
         let (kind, name) = (placed.document.kind(), placed.document.name().to_owned());
         DocumentRow { kind, name, file: placed.source.name.clone() }
     }
@@ -118,7 +118,7 @@ pub async fn apply(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, 
 
 /// Applies checked documents and waits until they are: as one job, or where they are many as one after the other, until
 /// one is not done.
-pub(super) async fn submit(documents: &[PlacedDocument], globals: &Globals) -> Result<ApplyReport, Error> {
+pub(super) async fn submit(documents: &[SourceDocument], globals: &Globals) -> Result<ApplyReport, Error> {
     let client = globals.connect().await?;
     let mut all: Option<ApplyReport> = None;
     for some in documents.chunks(JOB_DOCUMENTS_MAX) {
@@ -133,7 +133,7 @@ pub(super) async fn submit(documents: &[PlacedDocument], globals: &Globals) -> R
     all.ok_or_else(|| Error::invalid("the files have no documents; nothing was applied"))
 }
 
-async fn submit_job(documents: &[PlacedDocument], client: &Client, globals: &Globals) -> Result<ApplyReport, Error> {
+async fn submit_job(documents: &[SourceDocument], client: &Client, globals: &Globals) -> Result<ApplyReport, Error> {
     let job = uuid::Uuid::now_v7().to_string();
     let wire = documents.iter().map(|placed| placed.document.wire(&placed.source.name)).collect();
     let job = client.apply(&job, wire).await?.job;
@@ -154,7 +154,7 @@ pub(super) async fn wait(client: &Client, job: &str, patience: Duration) -> Resu
 }
 
 impl ApplyReport {
-    fn new(job: String, reply: &proto::JobReply, documents: &[PlacedDocument]) -> ApplyReport {
+    fn new(job: String, reply: &proto::JobReply, documents: &[SourceDocument]) -> ApplyReport {
         let steps = reply.steps.iter().map(|step| StepRow {
             step: step.name.clone(),
             state: step.state.clone(),

@@ -174,10 +174,10 @@ fn show(built: &ImportedCatalogue, out: &Out) {
     };
     let notes = built.notes.iter().take(NOTES_SHOWN);
     let notes: Vec<Vec<String>> = notes
-        .map(|note| vec![word(note.what).to_owned(), note.file.clone(), note.place.clone(), note.message.clone()])
+        .map(|note| vec![word(note.what).to_owned(), note.file.clone(), note.location.clone(), note.message.clone()])
         .collect();
     if !notes.is_empty() {
-        out.table(&["what", "file", "place", "why"], &[], notes);
+        out.table(&["what", "file", "location", "why"], &[], notes);
     }
     if built.notes.len() > NOTES_SHOWN {
         out.say(&format!("and {} more; -o json tells all", built.notes.len() - NOTES_SHOWN));

@@ -19,7 +19,7 @@ use super::printed::read_billed;
 use super::problems::{Problem, Problems, UNREADABLE};
 use super::{Exit, Globals, against};
 use crate::error::Error;
-use crate::files::documents::{Document, PlacedDocument, expand, read_files};
+use crate::files::documents::{Document, SourceDocument, expand, read_files};
 use crate::files::usage::UsageReader;
 
 /// Arguments of `simulate`.
@@ -117,8 +117,8 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: &Path, out: &Out) -> Re
     let simulated = simulate(&simulation).map_err(said)?;
 
     // Refused and unreadable records fail the command, but the bills are still shown.
-    for (place, refusal) in &simulated.rows.refused {
-        let line = lines.get(*place).copied().unwrap_or_default();
+    for (index, refusal) in &simulated.rows.refused {
+        let line = lines.get(*index).copied().unwrap_or_default();
         refused.add(line, &refusal.reason.code(), &refusal.detail);
     }
     refused.tell(out);
@@ -159,7 +159,7 @@ struct ChosenDocuments<'d> {
 }
 
 /// The hierarchy, the newest version of its catalogue that the cycle is under, and its contract in force.
-fn choose(documents: &[PlacedDocument], cycle: CycleId) -> Result<ChosenDocuments<'_>, Error> {
+fn choose(documents: &[SourceDocument], cycle: CycleId) -> Result<ChosenDocuments<'_>, Error> {
     let mut hierarchies = documents.iter().filter_map(|placed| match &placed.document {
         Document::Hierarchy(document) => Some(document),
         Document::Catalogue(_) | Document::Contract(_) => None,

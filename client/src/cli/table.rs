@@ -44,9 +44,9 @@ fn draw(header: &[String], right: &[usize], rows: &[Vec<String>], padding: usize
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
     table.set_header(header).add_rows(rows);
-    for (place, column) in table.column_iter_mut().enumerate() {
+    for (index, column) in table.column_iter_mut().enumerate() {
         column.set_padding((1, padding as u16 - 1));
-        if right.contains(&place) {
+        if right.contains(&index) {
             column.set_cell_alignment(CellAlignment::Right);
         }
     }

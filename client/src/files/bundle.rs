@@ -288,9 +288,9 @@ impl Bundle {
 
         // Only the last bill of each payer is computed from the counters.
         let bodies = self.bills.iter().map(BundledBill::body).collect::<Result<Vec<_>, _>>()?;
-        let is_refund = |place: usize| bodies[place].refund.is_some();
-        let bills: Vec<usize> = (0..bodies.len()).filter(|place| !is_refund(*place)).collect();
-        let last: BTreeMap<&AccountId, usize> = bills.iter().map(|place| (&bodies[*place].payer, *place)).collect();
+        let is_refund = |index: usize| bodies[index].refund.is_some();
+        let bills: Vec<usize> = (0..bodies.len()).filter(|index| !is_refund(*index)).collect();
+        let last: BTreeMap<&AccountId, usize> = bills.iter().map(|index| (&bodies[*index].payer, *index)).collect();
         let mut made = self.made(&bodies, &last)?;
 
         // A payer whose last bill is older than another's of the cycle had it under other balances. Then nothing more
@@ -300,22 +300,22 @@ impl Bundle {
         let mut verdicts = Vec::with_capacity(self.bills.len());
 
         // The last of each payer first: it decides about those before it.
-        for (place, (bill, body)) in self.bills.iter().zip(&bodies).enumerate().rev() {
+        for (index, (bill, body)) in self.bills.iter().zip(&bodies).enumerate().rev() {
             let (payer, number) = (body.payer.clone(), bill.number.clone());
-            if let Some(equal) = equals.get(&body.payer).filter(|_| !is_refund(place)) {
+            if let Some(equal) = equals.get(&body.payer).filter(|_| !is_refund(index)) {
                 verdicts.push(Verdict { payer, number, equal: *equal, changes: Vec::new() });
                 continue;
             }
 
             let again = match &body.refund {
-                Some(refunded) => refunded_again((body, &bill.posted), refunded, &self.before(place, &bodies)),
+                Some(refunded) => refunded_again((body, &bill.posted), refunded, &self.before(index, &bodies)),
                 None => made.remove(&body.payer),
             };
             let before = serde_json::to_value(BillView::new(body)).expect("a bill is always JSON");
             let after = again.as_ref().map(|body| serde_json::to_value(BillView::new(body)).expect("as before"));
             // The bytes decide; the fields say where they differ.
             let mut equal = again.as_ref().is_some_and(|again| codec::encode(again) == codec::encode(body));
-            if !equal && !is_refund(place) && bodies.iter().any(|own| own.payer != body.payer) {
+            if !equal && !is_refund(index) && bodies.iter().any(|own| own.payer != body.payer) {
                 if further.is_none() {
                     further = Some(self.further(&bodies)?);
                 }
@@ -323,7 +323,7 @@ impl Bundle {
             }
 
             let changes = if equal { Vec::new() } else { changes(&before, &after.unwrap_or_default()) };
-            if !is_refund(place) {
+            if !is_refund(index) {
                 equals.insert(&body.payer, equal);
             }
             verdicts.push(Verdict { payer, number, equal, changes });
@@ -344,11 +344,11 @@ impl Bundle {
 impl Bundle {
     /// Payers to whom the counters would bill something beside all bills that the cycle has.
     fn further(&self, bodies: &[BillBody]) -> Result<BTreeSet<AccountId>, Error> {
-        let places = (0..bodies.len()).filter(|place| bodies[*place].refund.is_none());
-        let latest = places.max_by_key(|place| self.issued_at(*place));
+        let indexes = (0..bodies.len()).filter(|index| bodies[*index].refund.is_none());
+        let latest = indexes.max_by_key(|index| self.issued_at(*index));
         let is_closed = self.bills.iter().any(|bill| Kind::named(&bill.kind).is_some_and(|kind| !kind.is_early()));
         let (kind, until) = match latest.filter(|_| !is_closed) {
-            Some(place) => self.known_by(place, &bodies[place]),
+            Some(index) => self.known_by(index, &bodies[index]),
             None => (Kind::Correction, Timestamp(i64::MAX)),
         };
         let further = self.bills(self.documents(), bodies, kind, until)?;
@@ -356,27 +356,27 @@ impl Bundle {
     }
 
     /// When a bill was issued; an estimate comes after all others, and that of a shortfall last.
-    fn issued_at(&self, place: usize) -> i64 {
-        let bill = &self.bills[place];
+    fn issued_at(&self, index: usize) -> i64 {
+        let bill = &self.bills[index];
         bill.issued_at_ns.unwrap_or(if bill.kind == Kind::Shortfall.name() { i64::MAX } else { i64::MAX - 1 })
     }
 
     /// What kind of bill it is, and up to when fees and levels count for it.
-    fn known_by(&self, place: usize, body: &BillBody) -> (Kind, Timestamp) {
-        let kind = Kind::named(&self.bills[place].kind).unwrap_or(Kind::Anniversary);
+    fn known_by(&self, index: usize, body: &BillBody) -> (Kind, Timestamp) {
+        let kind = Kind::named(&self.bills[index].kind).unwrap_or(Kind::Anniversary);
         (kind, body.until.unwrap_or(Timestamp(i64::MAX)))
     }
 
     /// The bills that the payer of one had before it: their numbers rise.
-    fn before(&self, place: usize, bodies: &[BillBody]) -> Vec<BillBody> {
-        let payer = &bodies[place].payer;
-        let earlier = (0..bodies.len()).filter(|own| bodies[*own].payer == *payer && self.is_before(*own, place));
+    fn before(&self, index: usize, bodies: &[BillBody]) -> Vec<BillBody> {
+        let payer = &bodies[index].payer;
+        let earlier = (0..bodies.len()).filter(|own| bodies[*own].payer == *payer && self.is_before(*own, index));
         earlier.map(|own| bodies[own].clone()).collect()
     }
 
     /// Whether one of a payer's bills was issued before another; an estimate comes after all of them.
     fn is_before(&self, one: usize, other: usize) -> bool {
-        let number = |place: usize| self.bills[place].number.rsplit_once('-')?.1.parse::<u64>().ok();
+        let number = |index: usize| self.bills[index].number.rsplit_once('-')?.1.parse::<u64>().ok();
         let (one, other) = (number(one).unwrap_or(u64::MAX), number(other).unwrap_or(u64::MAX));
         one < other
     }
@@ -388,8 +388,8 @@ impl Bundle {
         bodies: &[BillBody],
         last: &BTreeMap<&AccountId, usize>,
     ) -> Result<BTreeMap<AccountId, BillBody>, Error> {
-        let run_of = |place: usize| (self.issued_at(place), self.known_by(place, &bodies[place]));
-        let mut wanted: BTreeSet<(i64, (Kind, Timestamp))> = last.values().map(|place| run_of(*place)).collect();
+        let run_of = |index: usize| (self.issued_at(index), self.known_by(index, &bodies[index]));
+        let mut wanted: BTreeSet<(i64, (Kind, Timestamp))> = last.values().map(|index| run_of(*index)).collect();
         if last.is_empty() {
             wanted.insert((i64::MAX, (Kind::Anniversary, Timestamp(i64::MAX))));
         }
@@ -397,11 +397,11 @@ impl Bundle {
         let mut made: BTreeMap<AccountId, BillBody> = BTreeMap::new();
         for run in wanted {
             let (at, (kind, until)) = run;
-            let earlier = (0..bodies.len()).filter(|place| self.issued_at(*place) < at);
-            let earlier: Vec<BillBody> = earlier.map(|place| bodies[place].clone()).collect();
+            let earlier = (0..bodies.len()).filter(|index| self.issued_at(*index) < at);
+            let earlier: Vec<BillBody> = earlier.map(|index| bodies[index].clone()).collect();
             for body in self.bills(self.documents(), &earlier, kind, until)? {
                 let is_wanted = match last.get(&body.payer) {
-                    Some(place) => run_of(*place) == run,
+                    Some(index) => run_of(*index) == run,
                     None => is_of_all && !kind.is_early(),
                 };
                 if is_wanted && self.payer.as_ref().is_none_or(|payer| *payer == body.payer) {

@@ -104,9 +104,9 @@ mod tests {
 
     #[test]
     fn a_mistake_is_shown_where_it_is() {
-        fn check(clause: &str, place: &str, part: &str) {
+        fn check(clause: &str, location: &str, part: &str) {
             let finding = contract(clause).unwrap_err().to_string();
-            assert!(finding.starts_with(&format!("c.yaml:5:{place}: ")) && finding.contains(part), "{finding}");
+            assert!(finding.starts_with(&format!("c.yaml:5:{location}: ")) && finding.contains(part), "{finding}");
         }
         check("{id: c, mechanism: percent, shade: 1}", "33", "unknown field 'shade'");
         check("{id: c, mechanism: credits, amount: 1}", "24", "did you mean 'credit'?");

@@ -36,7 +36,7 @@ impl std::str::FromStr for ColumnName {
 #[derive(Debug, Default)]
 pub struct Columns {
     /// In the order of [`FIELDS`].
-    places: [Option<usize>; FIELDS.len()],
+    positions: [Option<usize>; FIELDS.len()],
     attributes: Vec<(usize, String)>,
     /// Columns without a name, as a separator at the end of every line leaves one: they have to be empty.
     unnamed: Vec<usize>,
@@ -69,7 +69,7 @@ impl Columns {
             };
             columns.add(at, name, &field, !renamed.is_empty())?;
         }
-        let missing = NEEDED.iter().find(|field| columns.place(field).is_none());
+        let missing = NEEDED.iter().find(|field| columns.position(field).is_none());
         match missing {
             None => Ok(columns),
             Some(field) => Err(format!(
@@ -80,8 +80,8 @@ impl Columns {
     }
 
     fn add(&mut self, at: usize, name: &str, field: &str, may_leave_out: bool) -> Result<(), String> {
-        if let Some(place) = FIELDS.iter().position(|known| *known == field) {
-            return match self.places[place].replace(at) {
+        if let Some(position) = FIELDS.iter().position(|known| *known == field) {
+            return match self.positions[position].replace(at) {
                 None => Ok(()),
                 Some(_) => Err(format!("column '{field}' is there twice; take one out")),
             };
@@ -107,13 +107,13 @@ impl Columns {
         Ok(())
     }
 
-    fn place(&self, field: &str) -> Option<usize> {
-        FIELDS.iter().position(|known| *known == field).and_then(|place| self.places[place])
+    fn position(&self, field: &str) -> Option<usize> {
+        FIELDS.iter().position(|known| *known == field).and_then(|position| self.positions[position])
     }
 
     /// The fields of a row; an empty cell is an absent field.
     pub fn written<'r>(&'r self, row: &'r StringRecord) -> RecordTexts<'r> {
-        let cell = |place: usize| self.places[place].and_then(|at| row.get(at)).unwrap_or_default();
+        let cell = |position: usize| self.positions[position].and_then(|at| row.get(at)).unwrap_or_default();
         let attributes = self.attributes.iter().filter_map(|(at, name)| {
             let value = row.get(*at).filter(|value| !value.is_empty())?;
             Some((name.as_str(), value))
@@ -140,7 +140,7 @@ impl Columns {
             return Err(format!("'{cell}' stands in a column without a name; name it in the header"));
         }
         // Digits of it are gone, and two ids may look the same.
-        let mut cells = self.places.iter().flatten().filter_map(|at| row.get(*at));
+        let mut cells = self.positions.iter().flatten().filter_map(|at| row.get(*at));
         match cells.find(|cell| is_shortened(cell)) {
             None => Ok(()),
             Some(cell) => Err(format!(

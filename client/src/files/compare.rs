@@ -73,11 +73,11 @@ fn either_changed(path: String, before: Option<&Value>, after: Option<&Value>, f
 
 fn lists(path: &str, before: &[Value], after: &[Value], found: &mut Vec<Change>) {
     if let (Some(old), Some(new)) = (by_id(before), by_id(after)) {
-        for (id, place) in &old {
-            either(format!("{path}[{id}]"), Some(&before[*place]), new.get(id).map(|place| &after[*place]), found);
+        for (id, index) in &old {
+            either(format!("{path}[{id}]"), Some(&before[*index]), new.get(id).map(|index| &after[*index]), found);
         }
-        for (id, place) in new.iter().filter(|(id, _)| !old.contains_key(*id)) {
-            either(format!("{path}[{id}]"), None, Some(&after[*place]), found);
+        for (id, index) in new.iter().filter(|(id, _)| !old.contains_key(*id)) {
+            either(format!("{path}[{id}]"), None, Some(&after[*index]), found);
         }
         let order = |list: &[Value], other: &BTreeMap<String, usize>| -> Vec<Value> {
             list.iter().filter_map(id_of).filter(|id| other.contains_key(id)).map(Value::String).collect()
@@ -100,20 +100,20 @@ fn lists(path: &str, before: &[Value], after: &[Value], found: &mut Vec<Change>)
         }
         return;
     }
-    for place in 0..before.len().max(after.len()) {
-        either(format!("{path}[{place}]"), before.get(place), after.get(place), found);
+    for index in 0..before.len().max(after.len()) {
+        either(format!("{path}[{index}]"), before.get(index), after.get(index), found);
     }
 }
 
 /// Places by id, where every entry has one of its own.
 fn by_id(list: &[Value]) -> Option<BTreeMap<String, usize>> {
-    let mut places = BTreeMap::new();
-    for (place, entry) in list.iter().enumerate() {
-        if places.insert(id_of(entry)?, place).is_some() {
+    let mut indexes = BTreeMap::new();
+    for (index, entry) in list.iter().enumerate() {
+        if indexes.insert(id_of(entry)?, index).is_some() {
             return None;
         }
     }
-    Some(places)
+    Some(indexes)
 }
 
 fn id_of(entry: &Value) -> Option<String> {

@@ -77,16 +77,16 @@ impl Document {
 
 /// A document with the place it was read from.
 #[derive(Clone, Debug)]
-pub struct PlacedDocument {
+pub struct SourceDocument {
     pub document: Document,
     pub source: Arc<Source>,
     node: Node,
 }
 
-impl PlacedDocument {
+impl SourceDocument {
     /// A problem of the domain at its place in the file.
     pub fn finding(&self, problem: &Problem) -> Finding {
-        Finding::of_problem(&self.source, Some(self.node.place(&problem.path)), problem)
+        Finding::of_problem(&self.source, Some(self.node.span_of(&problem.path)), problem)
     }
 
     fn check_size(&self) -> Option<Finding> {
@@ -159,7 +159,7 @@ pub fn load(path: &Path) -> Result<Arc<Source>, Error> {
 }
 
 /// Reads all documents of a file; what cannot be read is among the findings.
-pub fn read_source(source: &Arc<Source>) -> (Vec<PlacedDocument>, Vec<Finding>) {
+pub fn read_source(source: &Arc<Source>) -> (Vec<SourceDocument>, Vec<Finding>) {
     let nodes = match parse(source) {
         Ok(nodes) => nodes,
         Err(finding) => return (Vec::new(), vec![finding]),
@@ -171,7 +171,7 @@ pub fn read_source(source: &Arc<Source>) -> (Vec<PlacedDocument>, Vec<Finding>) 
     let (mut placed, mut findings) = (Vec::new(), Vec::new());
     for node in nodes {
         match read_node(source, &node) {
-            Ok(document) => placed.push(PlacedDocument { document, source: source.clone(), node }),
+            Ok(document) => placed.push(SourceDocument { document, source: source.clone(), node }),
             Err(finding) => findings.push(finding),
         }
     }
@@ -198,7 +198,7 @@ fn read_node(source: &Arc<Source>, node: &Node) -> Result<Document, Finding> {
 
 /// Reads files and checks what was read: each document by itself, and a contract against the catalogue of its hierarchy
 /// where both are among the files.
-pub fn read_files(files: &[PathBuf]) -> Result<(Vec<PlacedDocument>, Vec<Finding>), Error> {
+pub fn read_files(files: &[PathBuf]) -> Result<(Vec<SourceDocument>, Vec<Finding>), Error> {
     let (mut placed, mut findings) = (Vec::new(), Vec::new());
     for file in files {
         let (documents, wrong) = read_source(&load(file)?);
@@ -210,7 +210,7 @@ pub fn read_files(files: &[PathBuf]) -> Result<(Vec<PlacedDocument>, Vec<Finding
 }
 
 /// All that is wrong or doubtful with documents that were read.
-pub fn check(documents: &[PlacedDocument]) -> Vec<Finding> {
+pub fn check(documents: &[SourceDocument]) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut catalogues: BTreeMap<&CatalogueName, Catalogue> = BTreeMap::new();
     let mut hierarchies: BTreeMap<&AccountId, Hierarchy> = BTreeMap::new();
@@ -300,11 +300,11 @@ skus:
     fn a_problem_of_the_domain_stands_at_its_place() {
         let text = CATALOGUE.replace("usage_type: storage}", "usage_type: storage, region: [x]}");
         let (_, findings) = read_source(&source(&text));
-        assert_eq!(findings[0].place(), Some((11, 55)), "{}", findings[0]);
+        assert_eq!(findings[0].line_and_column(), Some((11, 55)), "{}", findings[0]);
         let text = CATALOGUE.replace("rate: 0.10", "rate: 0.1O");
         let (documents, _) = read_source(&source(&text));
         let findings = check(&documents);
-        assert_eq!(findings[0].place(), Some((13, 11)), "{}", findings[0].plain());
+        assert_eq!(findings[0].line_and_column(), Some((13, 11)), "{}", findings[0].plain());
     }
 
     #[test]

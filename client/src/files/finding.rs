@@ -80,7 +80,7 @@ impl Finding {
     }
 
     /// Line and column, both from 1, the column in characters.
-    pub fn place(&self) -> Option<(usize, usize)> {
+    pub fn line_and_column(&self) -> Option<(usize, usize)> {
         let at = self.span.as_ref()?.start.min(self.source.text.len());
         let before = &self.source.text[..floor(&self.source.text, at)];
         let line = before.matches('\n').count() + 1;
@@ -90,7 +90,7 @@ impl Finding {
 
     /// As data.
     pub fn row(&self) -> FindingRow {
-        let (line, column) = self.place().unzip();
+        let (line, column) = self.line_and_column().unzip();
         FindingRow {
             file: self.source.name.clone(),
             line,
@@ -121,7 +121,7 @@ impl Finding {
 
     fn render(&self, style: Style) -> String {
         let mut out = format!("{style}{}:{style:#} {}\n", self.word(), self.message);
-        match self.place() {
+        match self.line_and_column() {
             None => {
                 let _ = writeln!(out, " --> {}", self.source.name);
             }
@@ -150,7 +150,7 @@ impl Finding {
 /// `examples/catalogue.yaml:3:5: unknown field 'nmae'`: one line, for logs and errors.
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.place() {
+        match self.line_and_column() {
             Some((line, column)) => write!(f, "{}:{line}:{column}: {}", self.source.name, self.message)?,
             None => write!(f, "{}: {}", self.source.name, self.message)?,
         }
@@ -204,7 +204,7 @@ error: not a number
     #[test]
     fn a_place_beyond_the_text_is_its_end() {
         let source = source("a: 1\n");
-        assert_eq!(Finding::error(&source, Some(99..100), "cut off").place(), Some((2, 1)));
+        assert_eq!(Finding::error(&source, Some(99..100), "cut off").line_and_column(), Some((2, 1)));
         assert_eq!(Finding::error(&source, None, "empty").plain(), "error: empty\n --> c.yaml\n");
     }
 }

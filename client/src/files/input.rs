@@ -181,10 +181,10 @@ impl Input {
         Error::invalid(format!("{} cannot be read: {error}", self.name))
     }
 
-    fn reader_at(&self, place: u64) -> Result<BufReader<File>, Error> {
+    fn reader_at(&self, index: u64) -> Result<BufReader<File>, Error> {
         let begin = || {
             let mut file = self.file.try_clone()?;
-            file.seek(SeekFrom::Start(place))?;
+            file.seek(SeekFrom::Start(index))?;
             Ok(BufReader::with_capacity(BUFFER_BYTES, file))
         };
         begin().map_err(|error: std::io::Error| self.failed(&error))

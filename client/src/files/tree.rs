@@ -60,24 +60,24 @@ impl Node {
     }
 
     /// The place of the deepest node on a path: of the value, or of the key where the value has no width.
-    pub fn place(&self, path: &[PathPart]) -> Range<usize> {
-        let (mut node, mut place) = (self, self.start());
+    pub fn span_of(&self, path: &[PathPart]) -> Range<usize> {
+        let (mut node, mut location) = (self, self.start());
         for part in path {
             match (part, &node.kind) {
                 (PathPart::Key(key), Kind::Map(_)) => {
-                    let Some((name, value)) = node.entry(key) else { return place };
+                    let Some((name, value)) = node.entry(key) else { return location };
                     node = value;
-                    place = if value.text().is_some() { value.span.clone() } else { name.span.clone() };
+                    location = if value.text().is_some() { value.span.clone() } else { name.span.clone() };
                 }
                 (PathPart::Index(index), Kind::List(items)) => {
-                    let Some(item) = items.get(*index) else { return place };
+                    let Some(item) = items.get(*index) else { return location };
                     node = item;
-                    place = item.start();
+                    location = item.start();
                 }
-                _ => return place,
+                _ => return location,
             }
         }
-        place
+        location
     }
 
     /// Where a node begins to be visible: a map at its first key, a list at its first item.
@@ -272,9 +272,9 @@ mod tests {
 
     #[test]
     fn broken_files_say_where() {
-        fn check(text: &str, place: Option<(usize, usize)>, part: &str) {
+        fn check(text: &str, location: Option<(usize, usize)>, part: &str) {
             let finding = parse(&source(text)).unwrap_err();
-            assert_eq!(finding.place(), place, "{text:?}: {finding}");
+            assert_eq!(finding.line_and_column(), location, "{text:?}: {finding}");
             assert!(finding.message.contains(part) && !finding.message.contains(" at line "), "{finding}");
         }
         check("ü: [1,\nb: 2", Some((1, 4)), "bracket");
@@ -287,8 +287,8 @@ mod tests {
         let text = "skus:\n  - id: a\n    price: p\n  - id: b\n    price: q\n";
         let nodes = parse(&source(text)).unwrap();
         let check = |path: &[PathPart], expected: &str| {
-            let place = nodes[0].place(path);
-            assert_eq!(&text[place.clone()], expected, "{path:?} at {place:?}");
+            let location = nodes[0].span_of(path);
+            assert_eq!(&text[location.clone()], expected, "{path:?} at {location:?}");
         };
         let (skus, price) = (PathPart::Key("skus".into()), PathPart::Key("price".into()));
         check(&[skus.clone(), PathPart::Index(1), price], "q");

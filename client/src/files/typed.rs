@@ -221,8 +221,8 @@ impl<'de> MapAccess<'de> for Entries<'_> {
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, ReadError> {
         let (key, value) =
             self.value.take().ok_or_else(|| de::Error::custom("a value was asked for before its key"))?;
-        let place = if value.text().is_some() { &value.span } else { &key.span };
-        seed.deserialize(Reader { node: value }).map_err(|error| error.at(place))
+        let location = if value.text().is_some() { &value.span } else { &key.span };
+        seed.deserialize(Reader { node: value }).map_err(|error| error.at(location))
     }
 }
 

@@ -116,7 +116,7 @@ impl DocumentsService {
                     detail: if step.state() == StepState::Waiting { waiting } else { step.detail.clone() },
                     refusal: refused.map(|reason| refusal_out(&Refusal::new(reason, step.detail.clone()))),
                     shard: step.shard,
-                    document: job.documents.get(step.document as usize).map(|document| document.place),
+                    document: job.documents.get(step.document as usize).map(|document| document.position),
                 }
             })
             .collect();

@@ -114,7 +114,7 @@ impl Internal for InternalService {
     }
 
     async fn digest(&self, request: Request<DigestRequest>) -> Result<Response<DigestReply>, Status> {
-        let DigestRequest { shard, index, places } = request.into_inner();
+        let DigestRequest { shard, index, by_slot } = request.into_inner();
         let (id, checks) = (ShardId(shard), &self.0.checks);
         // In this order: what was coming a moment ago may be here now.
         let applied = self.0.shards.get(id).and_then(|shard| shard.group().status().applied);
@@ -125,8 +125,8 @@ impl Internal for InternalService {
         };
         let bytes = |hash: &Hash| bytes::Bytes::copy_from_slice(hash);
         let slot = |(slot, hash): (&u16, &Hash)| SlotHash { slot: (*slot).into(), hash: bytes(hash) };
-        let slots = if places { digest.slots.iter().map(slot).collect() } else { Vec::new() };
-        let rest = if places { bytes(&digest.rest) } else { bytes::Bytes::new() };
+        let slots = if by_slot { digest.slots.iter().map(slot).collect() } else { Vec::new() };
+        let rest = if by_slot { bytes(&digest.rest) } else { bytes::Bytes::new() };
         Ok(Response::new(DigestReply { whole: bytes(&digest.whole()), passed: false, rest, slots }))
     }
 

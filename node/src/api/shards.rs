@@ -141,10 +141,10 @@ pub async fn check(context: &Arc<Context>, shards: &[u32]) -> Result<CheckShards
 
 /// A comparison of replicas as clients see it.
 pub fn check_out(shard: ShardId, check: &Check) -> ShardCheck {
-    let differ = check.differ.iter().map(|(node, places)| CheckDifference {
+    let differ = check.differ.iter().map(|(node, difference)| CheckDifference {
         node: *node,
-        slots: places.slots.iter().map(|slot| slot.0.into()).collect(),
-        rest: places.rest,
+        slots: difference.slots.iter().map(|slot| slot.0.into()).collect(),
+        rest: difference.rest,
     });
     let result = match check.end {
         End::Running => "running",

@@ -52,7 +52,7 @@ pub enum Content {
 /// A document that was read.
 pub struct ParsedDocument {
     /// Its place in the request.
-    pub place: usize,
+    pub position: usize,
     /// What the caller calls it.
     pub source: String,
     pub content: Content,
@@ -113,8 +113,8 @@ pub fn parse(documents: Vec<proto::Document>) -> Result<Vec<ParsedDocument>, Ref
         return Err(Refusal::new(Reason::LimitReached, detail));
     }
     let mut parsed = Vec::with_capacity(documents.len());
-    for (place, document) in documents.into_iter().enumerate() {
-        let source = if document.source.is_empty() { format!("document {place}") } else { document.source };
+    for (position, document) in documents.into_iter().enumerate() {
+        let source = if document.source.is_empty() { format!("document {position}") } else { document.source };
         let invalid = |why: String| Refusal::new(Reason::InvalidDocument, format!("{source}: {why}"));
         let content = content_of(&document.kind, &document.json).map_err(invalid)?;
         let canonical = match &content {
@@ -129,9 +129,9 @@ pub fn parse(documents: Vec<proto::Document>) -> Result<Vec<ParsedDocument>, Ref
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         let hash = *blake3::hash(&bytes).as_bytes();
-        parsed.push(ParsedDocument { place, source, content, bytes, hash });
+        parsed.push(ParsedDocument { position, source, content, bytes, hash });
     }
-    parsed.sort_by_key(|document| (document.rank(), document.place));
+    parsed.sort_by_key(|document| (document.rank(), document.position));
     Ok(parsed)
 }
 
@@ -351,7 +351,7 @@ pub fn plan(id: &str, documents: &[ParsedDocument], map: &ShardMap) -> JobRow {
     let rows = documents.iter().map(|document| DocumentRow {
         kind: document.kind().to_owned(),
         hash: Bytes::copy_from_slice(&document.hash),
-        place: document.place as u32,
+        position: document.position as u32,
     });
 
     // Every document is staged first; its kind decides which steps follow, and on which shards.

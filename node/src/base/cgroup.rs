@@ -55,14 +55,14 @@ fn hierarchy(line: &str, mounts: &str) -> Option<Hierarchy> {
 /// What part of a hierarchy a mount shows, and where. A line is
 /// `id parent device root point options - kind source options`.
 fn mounted<'a>(mount: &'a str, kind: &str) -> Option<(&'a str, PathBuf)> {
-    let (place, file_system) = mount.split_once(" - ")?;
+    let (location, file_system) = mount.split_once(" - ")?;
     let mut about = file_system.split(' ');
     let is_memory = |options: &str| options.split(',').any(|name| name == "memory");
     if about.next()? != kind || kind == "cgroup" && !about.nth(1).is_some_and(is_memory) {
         return None;
     }
-    let mut place = place.split(' ').skip(3);
-    Some((place.next()?, PathBuf::from(place.next()?)))
+    let mut location = location.split(' ').skip(3);
+    Some((location.next()?, PathBuf::from(location.next()?)))
 }
 
 #[cfg(test)]

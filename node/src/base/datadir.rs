@@ -17,7 +17,7 @@ use super::config::Member;
 const UNFINISHED: &str = "unfinished";
 
 /// Says which file `LOCK` is.
-const PLACE: &str = "place";
+const FINGERPRINT: &str = "place";
 
 /// Names the nodes of the cluster, as far as this one knew.
 const PEERS: &str = "peers.json";
@@ -59,7 +59,7 @@ impl Identity {
 
 /// Whether two places are one. Files are born once. Some file systems do not say when; there the number has to do,
 /// which is one of this file system alone.
-fn is_same_place(one: &str, other: &str) -> bool {
+fn is_same_fingerprint(one: &str, other: &str) -> bool {
     let is_same = |one: &str, other: &str| {
         let (one, other): (Vec<&str>, Vec<&str>) = (one.split(' ').collect(), other.split(' ').collect());
         match (&one[..], &other[..]) {
@@ -278,28 +278,30 @@ impl DataDir {
     /// Whether the logs in the directory may lack what the node acknowledged: it was copied since a node last served
     /// from it, or its log is a new one. False where the file system cannot tell.
     pub fn may_be_old(&self) -> bool {
-        let written = std::fs::read_to_string(self.path.join(PLACE)).ok();
-        written.is_some_and(|written| self.place().is_some_and(|place| !is_same_place(&written, &place)))
+        let written = std::fs::read_to_string(self.path.join(FINGERPRINT)).ok();
+        written.is_some_and(|written| {
+            self.fingerprint().is_some_and(|fingerprint| !is_same_fingerprint(&written, &fingerprint))
+        })
     }
 
     /// Whether a node served from the directory before.
     pub fn has_served(&self) -> bool {
-        self.path.join(PLACE).exists()
+        self.path.join(FINGERPRINT).exists()
     }
 
-    /// From now on, until [`DataDir::write_place`], the logs in the directory may lack what the node acknowledged.
+    /// Until [`DataDir::write_fingerprint`], the logs in the directory may lack what the node acknowledged.
     pub fn doubt(&self) -> Result<(), DataDirError> {
-        self.replace(PLACE, b"elsewhere")
+        self.replace(FINGERPRINT, b"elsewhere")
     }
 
     /// From now on the directory is an original.
-    pub fn write_place(&self) -> Result<(), DataDirError> {
-        self.place().map_or(Ok(()), |place| self.replace(PLACE, place.as_bytes()))
+    pub fn write_fingerprint(&self) -> Result<(), DataDirError> {
+        self.fingerprint().map_or(Ok(()), |fingerprint| self.replace(FINGERPRINT, fingerprint.as_bytes()))
     }
 
     /// What a copy does not share with the directory, be it beside it, in its place, over its files, or of the log
     /// alone.
-    fn place(&self) -> Option<String> {
+    fn fingerprint(&self) -> Option<String> {
         #[cfg(unix)]
         {
             let lock = mark(&self._lock.metadata().ok()?, true);
@@ -380,7 +382,7 @@ mod tests {
         assert_eq!(held.identity().unwrap(), None);
         let identity = Identity::new(7, 1, 8, vec![Member { id: 1, address: "127.0.0.1:1".into() }]);
         held.write_identity(&identity).unwrap();
-        held.write_place().unwrap();
+        held.write_fingerprint().unwrap();
         drop(held);
         let held = DataDir::open(&path).unwrap();
         assert_eq!(held.identity().unwrap(), Some(identity.clone()));
@@ -398,16 +400,16 @@ mod tests {
     fn a_copy_is_told_from_its_original_until_it_is_one() {
         let folder = tempfile::tempdir().unwrap();
         let (path, copied) = (folder.path().join("data"), folder.path().join("copy"));
-        DataDir::open(&path).unwrap().write_place().unwrap();
+        DataDir::open(&path).unwrap().write_fingerprint().unwrap();
         std::fs::create_dir(&copied).unwrap();
         // Births are told by a clock that ticks every few milliseconds.
         std::thread::sleep(std::time::Duration::from_millis(50));
-        for name in ["LOCK", PLACE] {
+        for name in ["LOCK", FINGERPRINT] {
             std::fs::copy(path.join(name), copied.join(name)).unwrap();
         }
         let copy = DataDir::open(&copied).unwrap();
         assert!(copy.may_be_old());
-        copy.write_place().unwrap();
+        copy.write_fingerprint().unwrap();
         assert!(!copy.may_be_old());
         copy.doubt().unwrap();
         assert!(copy.may_be_old());
@@ -420,13 +422,13 @@ mod tests {
         // The log alone is another one.
         std::fs::create_dir(moved.join("log")).unwrap();
         assert!(original.may_be_old());
-        original.write_place().unwrap();
+        original.write_fingerprint().unwrap();
         assert!(!original.may_be_old());
 
         // The files are overwritten where they are.
-        let older: Vec<Vec<u8>> = ["LOCK", PLACE].map(|name| std::fs::read(moved.join(name)).unwrap()).into();
+        let older: Vec<Vec<u8>> = ["LOCK", FINGERPRINT].map(|name| std::fs::read(moved.join(name)).unwrap()).into();
         std::thread::sleep(std::time::Duration::from_millis(50));
-        for (name, bytes) in ["LOCK", PLACE].iter().zip(older) {
+        for (name, bytes) in ["LOCK", FINGERPRINT].iter().zip(older) {
             std::fs::write(moved.join(name), bytes).unwrap();
         }
         assert!(original.may_be_old());
@@ -435,12 +437,12 @@ mod tests {
     #[test]
     fn files_are_the_same_by_birth_or_else_by_number() {
         for same in [["7 100 5", "7 100 5"], ["7 100 5", "8 100 5"], ["7 - 5", "7 - 5"]] {
-            assert!(is_same_place(same[0], same[1]), "{same:?}");
+            assert!(is_same_fingerprint(same[0], same[1]), "{same:?}");
         }
         for other in
             [["7 100 5", "7 200 5"], ["7 - 5", "8 - 5"], ["7 100 5", "8 - 5"], ["7 100 5", "7 100 6"], ["7", "7"]]
         {
-            assert!(!is_same_place(other[0], other[1]), "{other:?}");
+            assert!(!is_same_fingerprint(other[0], other[1]), "{other:?}");
         }
     }
 }

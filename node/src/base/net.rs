@@ -108,15 +108,15 @@ impl Listener {
     pub async fn bind(address: SocketAddr) -> io::Result<Listener> {
         let listener = TcpListener::bind(address).await?;
         let address = listener.local_addr()?;
-        let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-        let incoming = futures::stream::unfold((listener, places), |(listener, places)| async move {
+        let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let incoming = futures::stream::unfold((listener, permits), |(listener, permits)| async move {
             // The semaphore is never closed.
-            let place = places.clone().acquire_owned().await.ok();
+            let permit = permits.clone().acquire_owned().await.ok();
             let accepted = listener.accept().await.and_then(|(stream, _)| {
                 stream.set_nodelay(true)?;
-                Ok(AcceptedConnection { _place: place, ..AcceptedConnection::new(stream) })
+                Ok(AcceptedConnection { _place: permit, ..AcceptedConnection::new(stream) })
             });
-            Some((accepted, (listener, places)))
+            Some((accepted, (listener, permits)))
         });
         Ok(Listener { address, incoming: incoming.boxed() })
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result};
 use ethnum::I256;
-use reckoner_client::files::documents::{Document, PlacedDocument};
+use reckoner_client::files::documents::{Document, SourceDocument};
 use reckoner_shard::base::money::{RATE_SCALE, Rate, SCALE, parse_scaled, print_scaled};
 use reckoner_shard::base::wide::{Rounding, divide, power_of_ten};
 use reckoner_shard::billing::bill::{BillBody, LineKind};
@@ -30,7 +30,7 @@ fn listed(text: &str) -> Result<BTreeMap<String, SourceRow>> {
 }
 
 /// Unit price by usage type.
-fn rates(placed: &[PlacedDocument]) -> Result<BTreeMap<String, Rate>> {
+fn rates(placed: &[SourceDocument]) -> Result<BTreeMap<String, Rate>> {
     let mut rates = BTreeMap::new();
     for placed in placed {
         if let Document::Catalogue(catalogue) = &placed.document {
@@ -44,7 +44,7 @@ fn rates(placed: &[PlacedDocument]) -> Result<BTreeMap<String, Rate>> {
 }
 
 /// Rows whose quantity times unit price, rounded half up at ten decimals, is exactly the file's list cost; of how many.
-pub fn rows_rated_alone(records: &[UsageRecord], placed: &[PlacedDocument], expected: &str) -> Result<(usize, usize)> {
+pub fn rows_rated_alone(records: &[UsageRecord], placed: &[SourceDocument], expected: &str) -> Result<(usize, usize)> {
     let (listed, rates) = (listed(expected)?, rates(placed)?);
     let mut equal = 0;
     for record in records {

@@ -11,7 +11,7 @@ use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::{BatchSettings, Totals};
 use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::Client;
-use reckoner_client::files::documents::{PlacedDocument, read_source};
+use reckoner_client::files::documents::{SourceDocument, read_source};
 use reckoner_client::files::finding::Source;
 use reckoner_client::files::usage::UsageReader;
 use reckoner_client::proto;
@@ -169,7 +169,7 @@ async fn tell(
     Ok(())
 }
 
-async fn apply(screen: &Screen, client: &Client, example: &Example) -> Result<Vec<PlacedDocument>> {
+async fn apply(screen: &Screen, client: &Client, example: &Example) -> Result<Vec<SourceDocument>> {
     screen.step(&format!("Apply prices and accounts of {}", example.title));
     screen.say(example.source);
     let mut placed = Vec::new();

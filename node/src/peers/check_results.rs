@@ -49,34 +49,34 @@ pub struct Check {
 impl Check {
     /// What is wrong, as a sentence; `None` where nothing is.
     pub fn difference(&self, shard: ShardId) -> Option<String> {
-        let places: Vec<String> =
-            self.differ.iter().map(|(node, places)| format!("on node {node} in {}", words(places))).collect();
-        if places.is_empty() {
+        let locations: Vec<String> =
+            self.differ.iter().map(|(node, own)| format!("on node {node} in {}", words(own))).collect();
+        if locations.is_empty() {
             return None;
         }
-        let (places, index) = (places.join(", "), self.index);
+        let (locations, index) = (locations.join(", "), self.index);
         Some(match self.end {
             End::Split => format!(
-                "no majority of the replicas of shard {shard} is equal at entry {index}, they differ {places}; each has \
+                "no majority of the replicas of shard {shard} is equal at entry {index}, they differ {locations}; each has \
                  stopped: keep their data directories and restore the shard from a backup"
             ),
             // It is not said what may be otherwise in a moment.
             End::Running => return None,
             End::Untold => format!(
-                "replicas of shard {shard} differ at entry {index}, {places}, and too few have answered to say which is \
+                "replicas of shard {shard} differ at entry {index}, {locations}, and too few have answered to say which is \
                  right; start the nodes that are missing"
             ),
             End::Equal | End::Wrong => format!(
-                "the replica of shard {shard} {places} differed from the others at entry {index}; it is rebuilt from them"
+                "the replica of shard {shard} {locations} differed from the others at entry {index}; it is rebuilt from them"
             ),
         })
     }
 }
 
 /// Where replicas differ, in words.
-pub fn words(places: &Difference) -> String {
-    let named: Vec<String> = places.slots.iter().take(NAMED_MAX).map(Slot::to_string).collect();
-    let more = places.slots.len().saturating_sub(NAMED_MAX);
+pub fn words(difference: &Difference) -> String {
+    let named: Vec<String> = difference.slots.iter().take(NAMED_MAX).map(Slot::to_string).collect();
+    let more = difference.slots.len().saturating_sub(NAMED_MAX);
     let mut parts = Vec::new();
     match (named.len(), more) {
         (0, _) => (),
@@ -84,7 +84,7 @@ pub fn words(places: &Difference) -> String {
         (_, 0) => parts.push(format!("slots {}", named.join(", "))),
         (_, more) => parts.push(format!("slots {} and {more} more", named.join(", "))),
     }
-    if places.rest {
+    if difference.rest {
         parts.push("what belongs to the whole shard".to_owned());
     }
     if parts.is_empty() { "places that nobody told".to_owned() } else { parts.join(" and ") }
@@ -143,7 +143,8 @@ mod tests {
 
     #[test]
     fn troubles_name_node_slot_and_remedy() {
-        let places = |slots: &[u16], rest| Difference { rest, slots: slots.iter().map(|slot| Slot(*slot)).collect() };
+        let difference =
+            |slots: &[u16], rest| Difference { rest, slots: slots.iter().map(|slot| Slot(*slot)).collect() };
         let check = |end, differ: Vec<(u64, Difference)>| Check {
             index: 77,
             at: Timestamp(0),
@@ -153,16 +154,18 @@ mod tests {
             silent: Vec::new(),
         };
         assert_eq!(check(End::Equal, Vec::new()).difference(ShardId(4)), None);
-        let one = check(End::Equal, vec![(2, places(&[9], false))]).difference(ShardId(4)).unwrap();
+        let one = check(End::Equal, vec![(2, difference(&[9], false))]).difference(ShardId(4)).unwrap();
         assert_eq!(
             one,
             "the replica of shard 4 on node 2 in slot 9 differed from the others at entry 77; it is rebuilt from them"
         );
         let many: Vec<u16> = (1..=10).collect();
         assert_eq!(
-            words(&places(&many, true)),
+            words(&difference(&many, true)),
             "slots 1, 2, 3, 4, 5, 6, 7, 8 and 2 more and what belongs to the whole shard"
         );
-        assert!(check(End::Split, vec![(2, places(&[9], false))]).difference(ShardId(4)).unwrap().contains("backup"));
+        assert!(
+            check(End::Split, vec![(2, difference(&[9], false))]).difference(ShardId(4)).unwrap().contains("backup")
+        );
     }
 }

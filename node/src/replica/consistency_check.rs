@@ -175,7 +175,7 @@ impl ConsistencyCheck {
     async fn compare(self, own: Arc<Digest>, mut check: Check) {
         let (index, node, begun, checks) = (check.index, self.resources.node, Instant::now(), &self);
         let mut reports: BTreeMap<u64, Option<Hash>> = BTreeMap::from([(node, Some(own.whole()))]);
-        let mut places: BTreeMap<u64, Difference> = BTreeMap::new();
+        let mut differences: BTreeMap<u64, Difference> = BTreeMap::new();
         let mut pause = ASK_INTERVAL;
 
         loop {
@@ -200,17 +200,17 @@ impl ConsistencyCheck {
                 // A replica with another hash is asked once for its full digest, to locate the difference.
                 let verdict = verdict_of((node, own.whole()), &voters, &reports);
                 for (other, hash) in reports.iter().filter_map(|(other, hash)| Some((*other, (*hash)?))) {
-                    if hash != own.whole() && !places.contains_key(&other) {
+                    if hash != own.whole() && !differences.contains_key(&other) {
                         let address = status.addresses.get(&NodeId(other)).cloned();
                         let told = self.ask(&address.unwrap_or_default(), index, true).await.and_then(digest_in);
-                        places.insert(other, told.map(|other| own.difference(&other)).unwrap_or_default());
+                        differences.insert(other, told.map(|other| own.difference(&other)).unwrap_or_default());
                     }
                 }
 
                 // A wrong replica or a split ends the check at once; other verdicts wait a while for silent voters.
                 let silent = voters.difference(&reports.keys().copied().collect()).copied().collect::<Vec<u64>>();
                 let is_over = silent.is_empty() || begun.elapsed() >= PATIENCE || self.is_overtaken(index);
-                check = self.told(&check, verdict, &reports, &places, silent);
+                check = self.told(&check, verdict, &reports, &differences, silent);
                 match verdict {
                     Verdict::Wrong(agreed) => return self.give_up(check, agreed, &reports, &status.addresses),
                     Verdict::Split => return self.stop(check, &group).await,
@@ -241,7 +241,7 @@ impl ConsistencyCheck {
         check: &Check,
         verdict: Verdict,
         reports: &BTreeMap<u64, Option<Hash>>,
-        places: &BTreeMap<u64, Difference>,
+        differences: &BTreeMap<u64, Difference>,
         silent: Vec<u64>,
     ) -> Check {
         let node = self.resources.node;
@@ -250,8 +250,9 @@ impl ConsistencyCheck {
         let said = reports.iter().filter_map(|(node, hash)| Some((*node, (*hash)?)));
         let differ = said.clone().filter(|(_, hash)| Some(*hash) != agreed).map(|(other, _)| {
             // This replica differs from the others where one that is right differs from it.
-            let right = || reports.iter().find(|(_, hash)| **hash == agreed).and_then(|(right, _)| places.get(right));
-            let where_to = if other == node { right() } else { places.get(&other) };
+            let right =
+                || reports.iter().find(|(_, hash)| **hash == agreed).and_then(|(right, _)| differences.get(right));
+            let where_to = if other == node { right() } else { differences.get(&other) };
             (other, where_to.cloned().unwrap_or_default())
         });
         Check {
@@ -327,9 +328,9 @@ impl ConsistencyCheck {
         group.halt(&reason).await;
     }
 
-    async fn ask(&self, address: &str, index: u64, places: bool) -> Option<DigestReply> {
+    async fn ask(&self, address: &str, index: u64, by_slot: bool) -> Option<DigestReply> {
         let mut client = InternalClient::new(calls::channel(&self.resources, address).ok()?);
-        let request = DigestRequest { shard: self.shard.0, index, places };
+        let request = DigestRequest { shard: self.shard.0, index, by_slot };
         Some(timeout(ASK_TIMEOUT, client.digest(request)).await.ok()?.ok()?.into_inner())
     }
 

@@ -28,14 +28,14 @@ pub async fn memberships(
         by_shard.entry(shard_client::shard_of(context, slot_of(account.as_str()))?).or_default().push(at);
     }
     let mut all = vec![Vec::new(); accounts.len()];
-    for (shard, places) in by_shard {
-        for places in places.chunks(ASKED_MAX) {
-            let own: Vec<AccountId> = places.iter().map(|at| accounts[*at].clone()).collect();
+    for (shard, indexes) in by_shard {
+        for indexes in indexes.chunks(ASKED_MAX) {
+            let own: Vec<AccountId> = indexes.iter().map(|at| accounts[*at].clone()).collect();
             let found = match context.shards.get(shard) {
                 Some(_) => here(context, shard, &own, fresh).await?,
                 None => elsewhere(context, shard, &own, fresh).await?,
             };
-            places.iter().zip(found).for_each(|(at, memberships)| all[*at] = memberships);
+            indexes.iter().zip(found).for_each(|(at, memberships)| all[*at] = memberships);
         }
     }
     Ok(all)

@@ -104,9 +104,9 @@ impl Environment {
             ("the store of bills", "bills"),
             ("the store of documents", "blobs"),
         ];
-        let small_reads = stores.map(|(name, place)| {
-            let place = open(place);
-            (name, Arc::new(move || read_folder(&place)) as SmallRead)
+        let small_reads = stores.map(|(name, location)| {
+            let location = open(location);
+            (name, Arc::new(move || read_folder(&location)) as SmallRead)
         });
 
         let snapshots = SledSnapshots::open_with(open(SNAPSHOTS), room.clone(), formats).map_err(failed(SNAPSHOTS))?;

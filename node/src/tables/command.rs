@@ -159,7 +159,7 @@ pub struct DocumentRow {
     pub hash: Bytes,
     /// Place in the request.
     #[prost(uint32, tag = "3")]
-    pub place: u32,
+    pub position: u32,
 }
 
 /// What a step does.

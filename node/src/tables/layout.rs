@@ -316,7 +316,7 @@ fn spread(now: &[u32], shards: &[u32]) -> Vec<u32> {
     let mut by_size: Vec<u32> = shards.to_vec();
     by_size.sort_by_key(|shard| (std::cmp::Reverse(count(shard)), *shard));
     let mut room: BTreeMap<u32, usize> =
-        by_size.iter().enumerate().map(|(place, shard)| (*shard, each + usize::from(place < more))).collect();
+        by_size.iter().enumerate().map(|(index, shard)| (*shard, each + usize::from(index < more))).collect();
     let mut then: Vec<Option<u32>> = Vec::with_capacity(now.len());
     for shard in now {
         let keeps = room.get_mut(shard).filter(|room| **room > 0);

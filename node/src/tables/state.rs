@@ -70,7 +70,7 @@ impl MetaState {
             Command::Register(register) => self.register(&register),
             Command::Join(join) => self.join(join),
             Command::SetNode(set) => self.set_node(&set),
-            Command::Place(place) => self.place(&place),
+            Command::Place(placement) => self.place_replicas(&placement),
             Command::ConfirmVoters(current) => self.confirm_voters(current),
             Command::SetLayout(layout) => self.set_layout(layout),
             Command::StartMove(start) => self.start_move(&start),
@@ -254,9 +254,9 @@ impl MetaState {
 
     /// Takes rows whose nodes all can hold replicas; a row that names another node is passed over: the plan was made
     /// before that node left, and the next one will do without it.
-    fn place(&mut self, place: &PlaceReplicas) -> Result<Outcome, Refusal> {
+    fn place_replicas(&mut self, placement: &PlaceReplicas) -> Result<Outcome, Refusal> {
         let mut outcome = unchanged();
-        for desired in &place.rows {
+        for desired in &placement.rows {
             let is_active = |id: &u64| self.node(*id).is_some_and(|node| node.state() == NodeState::Active);
             if desired.nodes.is_empty() || !desired.nodes.iter().all(is_active) {
                 continue;
@@ -429,7 +429,7 @@ mod tests {
         apply(&mut state, founding(9, (1..=3).map(node).collect(), 1));
         let ticket = |address: &str| Join { address: address.into(), ticket: vec![7; 16].into() };
         apply(&mut state, Command::Join(ticket("d:1")));
-        let place = |state: &mut MetaState, nodes: &[u64]| {
+        let placement = |state: &mut MetaState, nodes: &[u64]| {
             let row = ReplicasRow { shard: 1, nodes: nodes.to_vec(), ..ReplicasRow::default() };
             apply(state, Command::Place(PlaceReplicas { rows: vec![row] }));
             state.replicas()[0].changes
@@ -439,14 +439,14 @@ mod tests {
             (state.replicas()[0].current.clone(), state.replicas()[0].is_stable())
         };
         assert_eq!(confirm(&mut state, &[1, 2, 3], 0), (vec![1, 2, 3], true));
-        let first = place(&mut state, &[4, 2, 3]);
+        let first = placement(&mut state, &[4, 2, 3]);
         assert_eq!(confirm(&mut state, &[4, 2, 3], first), (vec![2, 3, 4], true));
-        let second = place(&mut state, &[4, 3, 1]);
+        let second = placement(&mut state, &[4, 3, 1]);
         // Node 1 may be a member again by the time that it is desired no more.
-        let third = place(&mut state, &[4, 3, 2]);
+        let third = placement(&mut state, &[4, 3, 2]);
         assert_eq!(confirm(&mut state, &[4, 3, 2], first), (vec![1, 2, 3, 4], false), "found before both changes");
         assert_eq!(confirm(&mut state, &[4, 3, 1], second), (vec![1, 2, 3, 4], false), "found before the last one");
-        assert_eq!(place(&mut state, &[2, 3, 4]), third, "another order is no change");
+        assert_eq!(placement(&mut state, &[2, 3, 4]), third, "another order is no change");
         assert_eq!(confirm(&mut state, &[4, 3, 2], third), (vec![2, 3, 4], true));
     }
 
@@ -503,7 +503,7 @@ mod tests {
     fn a_job_goes_step_by_step_and_stops_at_a_refusal() {
         let mut state = MetaState::default();
         let step = |name: &str| StepRow { kind: StepKind::Stage as i32, name: name.into(), ..StepRow::default() };
-        let document = DocumentRow { kind: "Catalogue".into(), hash: Bytes::from_static(b"h"), place: 0 };
+        let document = DocumentRow { kind: "Catalogue".into(), hash: Bytes::from_static(b"h"), position: 0 };
         let job = JobRow { id: "j".into(), documents: vec![document], steps: vec![step("a"), step("b"), step("c")] };
         let open = |job: &JobRow| Command::OpenJob(OpenJob { job: Some(job.clone()) });
         assert!(!apply(&mut state, open(&job)).unchanged);

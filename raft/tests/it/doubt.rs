@@ -120,9 +120,9 @@ async fn disks_that_were_all_copied_do_not_wait_for_a_replica_that_waits_for_the
         node.host.stop().await;
         copies.push(memory_node(node.id.0, &wires, node.disk.copy()));
     }
-    for (place, copy) in copies.iter_mut().enumerate() {
+    for (index, copy) in copies.iter_mut().enumerate() {
         copy.host.doubt_all().await.expect("doubted");
-        if place > 0 {
+        if index > 0 {
             again.push(copy.open(1, None).await.expect("opened"));
         }
     }

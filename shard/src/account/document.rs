@@ -249,25 +249,25 @@ impl HierarchyDocument {
         problems.into_vec().pop()
     }
 
-    fn check_interim(&self, place: &DocumentPath, problems: &mut Problems) {
+    fn check_interim(&self, path: &DocumentPath, problems: &mut Problems) {
         let Interim { days, spend } = &self.cycles.interim;
         for (index, day) in days.iter().enumerate() {
             if !INTERIM_DAYS.contains(day) {
                 let (first, last) = (INTERIM_DAYS.start(), INTERIM_DAYS.end());
                 let message = format!("interim bills are made on days {first} to {last}, not on {day}");
                 problems.error(
-                    &place.key("days").index(index),
+                    &path.key("days").index(index),
                     message,
                     "every month has days up to 28; on day 1 nothing is there",
                 );
             }
         }
         if !days.is_sorted_by(|one, next| one < next) {
-            problems.error(&place.key("days"), "days are not in order, once each", "sort them");
+            problems.error(&path.key("days"), "days are not in order, once each", "sort them");
         }
         if let Some(spend) = spend.filter(|spend| *spend <= Money::ZERO) {
             let message = format!("interim bills of {spend} would never end");
-            problems.error(&place.key("spend"), message, "give an amount above zero");
+            problems.error(&path.key("spend"), message, "give an amount above zero");
         }
     }
 
@@ -303,33 +303,33 @@ impl HierarchyDocument {
         let spelling = SpellChecker::default();
         let mut seen: BTreeMap<&AccountId, Vec<&AccountDocument>> = BTreeMap::new();
         for (index, account) in self.accounts.iter().enumerate() {
-            let place = rows.index(index);
+            let path = rows.index(index);
 
             // A row may name only declared payers and groups.
             if let Some(payer) = account.payer.as_ref().filter(|payer| !payers.contains(payer)) {
                 let message = format!("payer '{payer}' of account '{}' is not a payer here", account.id);
                 let known = payers.iter().map(AccountId::as_str);
-                problems.error(&place.key("payer"), message, spelling.help(payer.as_str(), known, "add it to payers"));
+                problems.error(&path.key("payer"), message, spelling.help(payer.as_str(), known, "add it to payers"));
             }
             if payers.contains(&account.id) && account.payer.as_ref().is_some_and(|payer| *payer != account.id) {
                 let message = format!("account '{}' is a payer and pays for itself", account.id);
-                problems.error(&place.key("payer"), message, "leave payer out or remove it from payers");
+                problems.error(&path.key("payer"), message, "leave payer out or remove it from payers");
             }
             if let Some(group) = account.group.as_ref().filter(|group| !groups.contains(group)) {
                 let message = format!("group '{group}' of account '{}' is not declared", account.id);
                 let known = groups.iter().map(|group| group.as_str());
-                problems.error(&place.key("group"), message, spelling.help(group.as_str(), known, "add it to groups"));
+                problems.error(&path.key("group"), message, spelling.help(group.as_str(), known, "add it to groups"));
             }
 
             // Its dates must be in order, and a change cannot precede the first cycle.
             let period = account.period();
             if period.from >= period.until {
                 let message = format!("membership of account '{}' ends before it begins", account.id);
-                problems.error(&place.key("until"), message, "make until later than from");
+                problems.error(&path.key("until"), message, "make until later than from");
             }
             if account.since.is_some_and(|since| since < self.cycles.first) {
                 let message = format!("cycle is before the hierarchy's first, {}", self.cycles.first);
-                problems.error(&place.key("since"), message, "name that cycle or a later one");
+                problems.error(&path.key("since"), message, "name that cycle or a later one");
             }
 
             // The rows of one account must agree with each other.
@@ -340,12 +340,12 @@ impl HierarchyDocument {
             }
             if earlier.iter().any(|row| row.period().overlaps(&period)) {
                 let message = format!("account '{}' has two rows whose times overlap", account.id);
-                problems.error(&place, message, "remove one, or give from and until so that they follow each other");
+                problems.error(&path, message, "remove one, or give from and until so that they follow each other");
             }
             if earlier.first().is_some_and(|row| (&row.payer, &row.group) != (&account.payer, &account.group)) {
                 let message = format!("account '{}' has rows with different payers or groups", account.id);
                 problems.error(
-                    &place,
+                    &path,
                     message,
                     "write the same in each; a change counts from a cycle's start, see since",
                 );
@@ -353,15 +353,15 @@ impl HierarchyDocument {
             earlier.push(account);
             if earlier.len() == PERIODS_PER_ACCOUNT_MAX + 1 {
                 let message = format!("account '{}' has more than {PERIODS_PER_ACCOUNT_MAX} periods", account.id);
-                problems.error(&place, message, "join periods");
+                problems.error(&path, message, "join periods");
             }
         }
     }
 }
 
-fn check_count(problems: &mut Problems, place: &DocumentPath, what: &str, count: usize, max: usize) {
+fn check_count(problems: &mut Problems, path: &DocumentPath, what: &str, count: usize, max: usize) {
     if count > max {
-        problems.error(place, format!("{count} {what}, at most {max} fit a hierarchy"), "split the hierarchy");
+        problems.error(path, format!("{count} {what}, at most {max} fit a hierarchy"), "split the hierarchy");
     }
 }
 
@@ -404,9 +404,9 @@ mod tests {
             let document: HierarchyDocument = serde_json::from_str(&text).unwrap();
             assert_eq!(document.canonical(), serde_json::to_vec(&document).unwrap());
             let found = document.check();
-            let places: Vec<String> =
+            let indexes: Vec<String> =
                 found.iter().map(|problem| problem.to_string().split(": ").next().unwrap().to_owned()).collect();
-            assert_eq!(places, expected, "{interim}");
+            assert_eq!(indexes, expected, "{interim}");
         }
         check(r#"{"days":[10,20],"spend":"1000"}"#, &[]);
         check(r#"{"days":[2,28]}"#, &[]);

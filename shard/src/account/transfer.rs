@@ -41,8 +41,8 @@ impl Hierarchy {
             let detail = format!("account '{id}' is the root or a payer of '{root}', which cannot leave it");
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
-        let place = self.place(id)?;
-        let mut periods = self.accounts[place].periods().map_or_else(|| vec![ALWAYS], <[Period]>::to_vec);
+        let index = self.index_of(id)?;
+        let mut periods = self.accounts[index].periods().map_or_else(|| vec![ALWAYS], <[Period]>::to_vec);
         let Some(last) = periods.last_mut().filter(|last| last.until == OPEN && last.from < at) else {
             let detail = format!("account '{id}' does not belong to '{root}' from before {at} on without an end");
             return Err(Refusal::new(Reason::VersionConflict, format!("{detail}; see 'accounts show {id}'")));
@@ -54,19 +54,19 @@ impl Hierarchy {
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         }
         last.until = at;
-        self.accounts[place].periods = Some(periods.into());
+        self.accounts[index].periods = Some(periods.into());
         Ok(())
     }
 
     /// The inverse of [`Hierarchy::let_go`]; nothing where no membership ends at `at`.
     pub fn take_back(&mut self, id: &AccountId, at: Timestamp) {
-        let Ok(place) = self.place(id) else { return };
-        let Some(periods) = &mut self.accounts[place].periods else { return };
+        let Ok(index) = self.index_of(id) else { return };
+        let Some(periods) = &mut self.accounts[index].periods else { return };
         if let Some(last) = periods.last_mut().filter(|last| last.until == at) {
             last.until = OPEN;
         }
         if **periods == [ALWAYS] {
-            self.accounts[place].periods = None;
+            self.accounts[index].periods = None;
         }
     }
 
@@ -111,17 +111,17 @@ impl Hierarchy {
         let begun = Period { from: at, until: OPEN };
 
         // A new account has no history to conflict with.
-        let place = match self.accounts.binary_search_by(|account| account.id.cmp(id)) {
-            Err(place) => {
+        let index = match self.accounts.binary_search_by(|account| account.id.cmp(id)) {
+            Err(index) => {
                 let account = Account { id: id.clone(), periods: Some([begun].into()), terms: Terms::One(term) };
-                self.accounts.insert(place, account);
+                self.accounts.insert(index, account);
                 return Ok(());
             }
-            Ok(place) => place,
+            Ok(index) => index,
         };
 
         // A returning account must have ended its last membership.
-        let account = &self.accounts[place];
+        let account = &self.accounts[index];
         let mut periods = account.periods().map_or_else(|| vec![ALWAYS], <[Period]>::to_vec);
         if let Some(last) = periods.last().filter(|last| at < last.until) {
             let detail = format!("account '{id}' belongs to '{root}' from {} to {} already", last.from, last.until);
@@ -142,15 +142,15 @@ impl Hierarchy {
             let mut terms = account.terms.as_slice().to_vec();
             terms.retain(|term| term.since != since);
             terms.push(term);
-            self.accounts[place].terms = Terms::Many(terms.into());
+            self.accounts[index].terms = Terms::Many(terms.into());
         }
 
         periods.push(begun);
-        self.accounts[place].periods = Some(periods.into());
+        self.accounts[index].periods = Some(periods.into());
         Ok(())
     }
 
-    fn place(&self, id: &AccountId) -> Result<usize, Refusal> {
+    fn index_of(&self, id: &AccountId) -> Result<usize, Refusal> {
         let found = self.accounts.binary_search_by(|account| account.id.cmp(id));
         found.map_err(|_| {
             let detail = format!("hierarchy '{}' has no account '{id}'", self.root);

@@ -117,9 +117,9 @@ impl Hierarchy {
             accounts: Vec::new(),
         };
         let first = document.cycles.first;
-        let (rows, places) = (hierarchy.rows_of(document), hierarchy.places());
-        let accounts = rows.into_iter().map(|row| places.account_of(row, first)).collect();
-        drop(places);
+        let (rows, indexes) = (hierarchy.rows_of(document), hierarchy.indexes());
+        let accounts = rows.into_iter().map(|row| indexes.account_of(row, first)).collect();
+        drop(indexes);
         hierarchy.accounts = accounts;
         hierarchy
     }
@@ -131,9 +131,9 @@ impl Hierarchy {
         let mut next = self.clone();
         (next.close, next.grace) = (document.cycles.close, document.cycles.grace);
         next.interim = document.cycles.interim.clone();
-        let places = self.places();
-        next.payers.extend(document.payers().into_iter().filter(|payer| !places.payers.contains_key(payer)));
-        next.groups.extend(document.groups.iter().filter(|group| !places.groups.contains_key(group)).cloned());
+        let indexes = self.indexes();
+        next.payers.extend(document.payers().into_iter().filter(|payer| !indexes.payers.contains_key(payer)));
+        next.groups.extend(document.groups.iter().filter(|group| !indexes.groups.contains_key(group)).cloned());
         for (what, count) in [("payers", next.payers.len()), ("groups", next.groups.len())] {
             if count > NAMES_EVER_MAX {
                 let detail = format!(
@@ -143,7 +143,7 @@ impl Hierarchy {
                 return Err(Refusal::new(Reason::LimitReached, detail));
             }
         }
-        let (rows, places) = (next.rows_of(document), next.places());
+        let (rows, indexes) = (next.rows_of(document), next.indexes());
         let mut accounts = Vec::with_capacity(rows.len());
         let mut old = self.accounts.iter().peekable();
         for row in rows {
@@ -152,14 +152,14 @@ impl Hierarchy {
             }
             let since = row.since.unwrap_or(counted.running);
             match old.next_if(|account| account.id == *row.id) {
-                Some(account) => accounts.push(places.amended(account, row, since, counted)?),
-                None => accounts.push(places.account_of(row, since)),
+                Some(account) => accounts.push(indexes.amended(account, row, since, counted)?),
+                None => accounts.push(indexes.account_of(row, since)),
             }
         }
         for gone in old {
             check_removed(gone, counted)?;
         }
-        drop(places);
+        drop(indexes);
         next.accounts = accounts;
         Ok(next)
     }
@@ -208,18 +208,21 @@ impl Hierarchy {
     }
 
     /// Where payers and groups are in their lists, to be found by each of millions of accounts.
-    fn places(&self) -> Places<'_> {
-        Places { payers: self.payers.iter().zip(0..).collect(), groups: self.groups.iter().zip(0..).collect() }
+    fn indexes(&self) -> PayerAndGroupIndexes<'_> {
+        PayerAndGroupIndexes {
+            payers: self.payers.iter().zip(0..).collect(),
+            groups: self.groups.iter().zip(0..).collect(),
+        }
     }
 }
 
 /// The places of payers and groups in the lists of a hierarchy.
-struct Places<'a> {
+struct PayerAndGroupIndexes<'a> {
     payers: BTreeMap<&'a AccountId, u16>,
     groups: BTreeMap<&'a GroupName, u16>,
 }
 
-impl Places<'_> {
+impl PayerAndGroupIndexes<'_> {
     fn term_of(&self, row: &Row<'_>, since: CycleId) -> Term {
         let payer = row.pays.as_ref().and_then(|payer| self.payers.get(payer));
         let group = row.group.and_then(|group| self.groups.get(group));

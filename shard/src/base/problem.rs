@@ -46,9 +46,9 @@ impl Problem {
 /// `skus[3].price: unknown price 's3-tiers'; declare it under prices`.
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (place, part) in self.path.iter().enumerate() {
+        for (depth, part) in self.path.iter().enumerate() {
             match part {
-                PathPart::Key(key) if place == 0 => write!(f, "{key}")?,
+                PathPart::Key(key) if depth == 0 => write!(f, "{key}")?,
                 PathPart::Key(key) => write!(f, ".{key}")?,
                 PathPart::Index(index) => write!(f, "[{index}]")?,
             }
@@ -100,30 +100,30 @@ pub struct Problems {
 
 impl Problems {
     /// Adds an error.
-    pub fn error(&mut self, place: &DocumentPath, message: impl Into<String>, help: impl Into<String>) {
-        self.push(place, message.into(), help.into(), Severity::Error);
+    pub fn error(&mut self, path: &DocumentPath, message: impl Into<String>, help: impl Into<String>) {
+        self.push(path, message.into(), help.into(), Severity::Error);
     }
 
     /// Adds a warning.
-    pub fn warning(&mut self, place: &DocumentPath, message: impl Into<String>, help: impl Into<String>) {
-        self.push(place, message.into(), help.into(), Severity::Warning);
+    pub fn warning(&mut self, path: &DocumentPath, message: impl Into<String>, help: impl Into<String>) {
+        self.push(path, message.into(), help.into(), Severity::Warning);
     }
 
     /// Adds an error whose sentence already says what to do, as those of ids and numbers do.
-    pub fn refuse(&mut self, place: &DocumentPath, error: impl fmt::Display) {
-        self.push(place, error.to_string(), String::new(), Severity::Error);
+    pub fn refuse(&mut self, path: &DocumentPath, error: impl fmt::Display) {
+        self.push(path, error.to_string(), String::new(), Severity::Error);
     }
 
-    fn push(&mut self, place: &DocumentPath, message: String, help: String, severity: Severity) {
+    fn push(&mut self, path: &DocumentPath, message: String, help: String, severity: Severity) {
         let count = if severity == Severity::Error { &mut self.errors } else { &mut self.warnings };
         *count += 1;
-        let (place, message) = match *count {
-            ..PROBLEMS_MAX => (place.0.clone(), message),
+        let (path, message) = match *count {
+            ..PROBLEMS_MAX => (path.0.clone(), message),
             PROBLEMS_MAX => (Vec::new(), format!("there is more beside the first {}", PROBLEMS_MAX - 1)),
             _ => return,
         };
         let help = (!help.is_empty() && *count < PROBLEMS_MAX).then_some(help);
-        self.kept.push(Problem { path: place, message, help, severity });
+        self.kept.push(Problem { path, message, help, severity });
     }
 
     /// True where another error would not be kept: looking for more is in vain.
@@ -148,10 +148,10 @@ mod tests {
     #[test]
     fn a_problem_reads_as_a_sentence_with_its_place() {
         let mut problems = Problems::default();
-        let place = DocumentPath::top().key("skus").index(3).key("price");
+        let path = DocumentPath::top().key("skus").index(3).key("price");
         problems.warning(&DocumentPath::top(), "nothing is priced", "");
         assert!(!problems.has_errors());
-        problems.error(&place, "unknown price 's3'", "declare it under prices");
+        problems.error(&path, "unknown price 's3'", "declare it under prices");
         assert!(problems.has_errors());
         let read: Vec<String> = problems.into_vec().iter().map(Problem::to_string).collect();
         assert_eq!(read, ["nothing is priced", "skus[3].price: unknown price 's3'; declare it under prices"]);

@@ -37,8 +37,8 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
     }
 
     pub fn get(&self, key: &K) -> Option<&V> {
-        let (chunk, Ok(place)) = self.find(key) else { return None };
-        Some(&self.chunks[chunk][place].1)
+        let (chunk, Ok(index)) = self.find(key) else { return None };
+        Some(&self.chunks[chunk][index].1)
     }
 
     /// The entries in order of their keys.
@@ -48,27 +48,27 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
 
     /// The entries after a key, which need not be there, in order of their keys.
     pub fn after(&self, key: &K) -> impl Iterator<Item = (&K, &V)> {
-        let (at, place) = self.find(key);
-        let first = place.map_or_else(|place| place, |place| place + 1);
+        let (at, index) = self.find(key);
+        let first = index.map_or_else(|index| index, |index| index + 1);
         let entries = self.chunks[at.min(self.chunks.len())..].iter().flat_map(|chunk| chunk.iter()).skip(first);
         entries.map(|(key, value)| (key, value))
     }
 
     /// Puts a value under a key, in place of the one that was there.
     pub fn insert(&mut self, key: K, value: V) {
-        let (at, place) = self.find(&key);
+        let (at, index) = self.find(&key);
         let chunks = Arc::make_mut(&mut self.chunks);
         if chunks.is_empty() {
             chunks.push(Arc::default());
         }
         let chunk = Arc::make_mut(&mut chunks[at]);
-        match place {
-            Ok(place) => chunk[place].1 = value,
-            Err(place) => chunk.insert(place, (key, value)),
+        match index {
+            Ok(index) => chunk[index].1 = value,
+            Err(index) => chunk.insert(index, (key, value)),
         }
         if chunk.len() > CHUNK_MAX {
             // Keys that come in order leave full chunks behind.
-            let is_last = matches!(place, Err(place) if place == CHUNK_MAX);
+            let is_last = matches!(index, Err(index) if index == CHUNK_MAX);
             let rest = chunk.split_off(if is_last { CHUNK_MAX } else { CHUNK_MAX / 2 });
             chunks.insert(at + 1, Arc::new(rest));
         }
@@ -76,12 +76,12 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
 
     /// Removes what is under a key.
     pub fn remove(&mut self, key: &K) {
-        let (at, Ok(place)) = self.find(key) else { return };
+        let (at, Ok(index)) = self.find(key) else { return };
         let chunks = Arc::make_mut(&mut self.chunks);
         if chunks[at].len() == 1 {
             chunks.remove(at);
         } else {
-            Arc::make_mut(&mut chunks[at]).remove(place);
+            Arc::make_mut(&mut chunks[at]).remove(index);
         }
     }
 

@@ -372,12 +372,12 @@ impl<'a> UsageStage<'a> {
             for selector in self.selectors {
                 let mut keys = Vec::new();
                 self.owner_keys(selector.account, selector.payer, selector.group, &owner, &mut keys);
-                for (place, _) in
+                for (position, _) in
                     price.reached_by.iter().enumerate().filter(|(_, by)| by.meter == selector.measured.meter)
                 {
                     let of_owner =
                         by_owner.entry(keys.clone()).or_insert_with(|| vec![Vec::new(); price.reached_by.len()]);
-                    of_owner[place].push(&selector.measured);
+                    of_owner[position].push(&selector.measured);
                 }
             }
             let tier = |series: Vec<Vec<&MeasuredSeries>>| {

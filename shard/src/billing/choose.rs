@@ -62,11 +62,11 @@ fn of_line(line: &Line) -> Option<&str> {
 /// A bill of these lines of another. `None` on overflow.
 fn only(input: &FoldInput<'_>, body: &BillBody, lines: &[&Line]) -> Option<BillBody> {
     let mut items = Vec::new();
-    let mut places: BTreeMap<u32, u32> = BTreeMap::new();
+    let mut indexes: BTreeMap<u32, u32> = BTreeMap::new();
     let mut own = Vec::with_capacity(lines.len() + 1);
     for line in lines {
         let item = line.item.map(|item| {
-            *places.entry(item).or_insert_with(|| {
+            *indexes.entry(item).or_insert_with(|| {
                 items.push(body.items[item as usize].clone());
                 items.len() as u32 - 1
             })

@@ -62,17 +62,17 @@ pub(super) fn narrow(wide: &wire::Wide) -> i128 {
 }
 
 /// Values to their numbers: looked up, never iterated, so its order cannot reach the bytes.
-type Places<K> = HashMap<K, u32, FixedState>;
+type Numbering<K> = HashMap<K, u32, FixedState>;
 
 /// Gives each distinct value a number, in order of first use.
 #[derive(Default)]
 struct Writer<'a> {
     strings: Vec<String>,
-    string_places: Places<&'a str>,
+    string_places: Numbering<&'a str>,
     dimensions: Vec<wire::Dimensions>,
-    dimension_places: Places<&'a Dimensions>,
+    dimension_numbers: Numbering<&'a Dimensions>,
     sources: Vec<wire::Source>,
-    source_places: Places<(SourceKey<'a>, Option<Rate>)>,
+    source_numbers: Numbering<(SourceKey<'a>, Option<Rate>)>,
 }
 
 /// A source without what differs from line to line.
@@ -156,8 +156,8 @@ impl<'a> Writer<'a> {
     }
 
     fn dimensions(&mut self, dimensions: &'a Dimensions) -> u32 {
-        if let Some(place) = self.dimension_places.get(dimensions) {
-            return *place;
+        if let Some(index) = self.dimension_numbers.get(dimensions) {
+            return *index;
         }
         let mut attributes = Vec::with_capacity(2 * dimensions.attributes.len());
         for (name, value) in &dimensions.attributes {
@@ -171,10 +171,10 @@ impl<'a> Writer<'a> {
             region: self.string(&dimensions.region),
             attributes,
         };
-        let place = self.dimensions.len() as u32;
+        let index = self.dimensions.len() as u32;
         self.dimensions.push(wire);
-        self.dimension_places.insert(dimensions, place);
-        place
+        self.dimension_numbers.insert(dimensions, index);
+        index
     }
 
     fn item(&mut self, item: &'a Item) -> wire::Item {
@@ -229,8 +229,8 @@ impl<'a> Writer<'a> {
             whole => SourceKey::Whole(whole),
         };
         let key = (key, rate);
-        if let Some(place) = self.source_places.get(&key) {
-            return *place;
+        if let Some(index) = self.source_numbers.get(&key) {
+            return *index;
         }
         let mut wire = wire::Source { rate: rate.map(|rate| wide(rate.0)), ..Default::default() };
         match source {
@@ -265,10 +265,10 @@ impl<'a> Writer<'a> {
             Source::Rounding => wire.kind = 5,
             Source::Refund { number } => (wire.kind, wire.number) = (24, *number),
         }
-        let place = self.sources.len() as u32;
+        let index = self.sources.len() as u32;
         self.sources.push(wire);
-        self.source_places.insert(key, place);
-        place
+        self.source_numbers.insert(key, index);
+        index
     }
 
     fn line(&mut self, line: &'a Line) -> wire::Line {
@@ -331,13 +331,13 @@ fn malformed(what: &str) -> CodecError {
 }
 
 impl Reader<'_> {
-    fn string(&self, place: u32) -> Result<&str, CodecError> {
-        let text = self.wire.strings.get(place as usize);
+    fn string(&self, index: u32) -> Result<&str, CodecError> {
+        let text = self.wire.strings.get(index as usize);
         text.map(String::as_str).ok_or_else(|| malformed("a name is missing"))
     }
 
-    fn id<T>(&self, place: u32, read: impl Fn(&str) -> Result<T, BadId>) -> Result<T, CodecError> {
-        read(self.string(place)?).map_err(|error| CodecError::Malformed(error.to_string()))
+    fn id<T>(&self, index: u32, read: impl Fn(&str) -> Result<T, BadId>) -> Result<T, CodecError> {
+        read(self.string(index)?).map_err(|error| CodecError::Malformed(error.to_string()))
     }
 
     fn body(&self) -> Result<BillBody, CodecError> {
@@ -430,8 +430,8 @@ impl Reader<'_> {
         }))
     }
 
-    fn series(&self, account: u32, place: u32, all: &[Arc<Dimensions>]) -> Result<SeriesKey, CodecError> {
-        let dimensions = all.get(place as usize).ok_or_else(|| malformed("dimensions are missing"))?.clone();
+    fn series(&self, account: u32, index: u32, all: &[Arc<Dimensions>]) -> Result<SeriesKey, CodecError> {
+        let dimensions = all.get(index as usize).ok_or_else(|| malformed("dimensions are missing"))?.clone();
         Ok(SeriesKey { account: self.id(account, AccountId::new)?, dimensions })
     }
 
@@ -523,7 +523,7 @@ impl Reader<'_> {
         };
 
         // References must stay inside the body, and a slice must name an earlier line.
-        let inside = |place: Option<u32>, count: usize| place.is_none_or(|place| (place as usize) < count);
+        let inside = |index: Option<u32>, count: usize| index.is_none_or(|index| (index as usize) < count);
         let good = inside(wire.item, self.wire.items.len())
             && inside(wire.pool, self.wire.pools.len())
             && wire.slice.is_none_or(|slice| (1..id).contains(&slice))

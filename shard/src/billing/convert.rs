@@ -131,7 +131,7 @@ impl UsageStage<'_> {
 
         // Group the members that can be added up before they are converted.
         let mut kinds: BTreeMap<(Convert, u32, Aggregation, Option<Bucket>), Vec<usize>> = BTreeMap::new();
-        for (place, index) in members.iter().enumerate() {
+        for (position, index) in members.iter().enumerate() {
             let used = &self.used[*index];
             let meter = self.catalogue.meter(used.measured.meter);
             // Sums and counts are added up alike, so they are divided together.
@@ -142,14 +142,14 @@ impl UsageStage<'_> {
             let by_bucket = matches!(aggregation, Aggregation::Maximum | Aggregation::Percentile95);
             let bucket = Some(meter.bucket).filter(|_| by_bucket);
             let kind = (self.catalogue.sku(used.sku).convert, meter.scale, aggregation, bucket);
-            kinds.entry(kind).or_default().push(place);
+            kinds.entry(kind).or_default().push(position);
         }
 
         // Plain sums only change scale. Any other group is converted as a whole and then shared out.
         let mut units = vec![0; members.len()];
-        for ((convert, scale, aggregation, _), places) in &kinds {
-            let series: Vec<_> = places.iter().map(|place| &self.used[members[*place]].measured).collect();
-            let alone: Vec<i128> = places.iter().map(|place| value_of(members[*place])).collect();
+        for ((convert, scale, aggregation, _), indexes) in &kinds {
+            let series: Vec<_> = indexes.iter().map(|position| &self.used[members[*position]].measured).collect();
+            let alone: Vec<i128> = indexes.iter().map(|position| value_of(members[*position])).collect();
             let parts =
                 if *aggregation == Aggregation::Sum && convert.divide == Quantity::ONE && !convert.by_hours_of_cycle {
                     let step = power_of_ten(SCALE - scale);
@@ -164,8 +164,8 @@ impl UsageStage<'_> {
                     let total = divide(scaled, divisor, Rounding::HalfUp);
                     self.shares(i128::try_from(total).map_err(|_| overflow())?, &series, alone)
                 };
-            for (place, part) in places.iter().zip(parts) {
-                units[*place] = part;
+            for (position, part) in indexes.iter().zip(parts) {
+                units[*position] = part;
             }
         }
 

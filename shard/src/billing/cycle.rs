@@ -398,9 +398,9 @@ impl Cycles {
             next.inputs = last.inputs.clone();
         }
         self.cut.reserve_exact(1);
-        let place = self.cut.len();
+        let index = self.cut.len();
         self.cut.push(next);
-        &self.cut[place]
+        &self.cut[index]
     }
 
     /// A payer's name, shared by all its bills.

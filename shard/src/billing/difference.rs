@@ -186,7 +186,7 @@ pub fn difference(now: &BillBody, earlier: &[&BillBody], interim: bool) -> Resul
         used.dedup();
         used
     };
-    let places: BTreeMap<&(SeriesKey, SkuId), u32> =
+    let indexes: BTreeMap<&(SeriesKey, SkuId), u32> =
         used.iter().enumerate().map(|(at, key)| (*key, at as u32)).collect();
     let ids: BTreeMap<&Charge, u32> = order.iter().enumerate().map(|(at, charge)| (charge, at as u32 + 1)).collect();
     let lines = order.iter().enumerate().map(|(at, charge)| {
@@ -195,7 +195,7 @@ pub fn difference(now: &BillBody, earlier: &[&BillBody], interim: bool) -> Resul
         Line {
             id,
             stage: charge.stage,
-            item: charge.item.as_ref().map(|item| places[item]),
+            item: charge.item.as_ref().map(|item| indexes[item]),
             source: match &charge.source {
                 Source::Clause { clause, text, tier, drawn, .. } => Source::Clause {
                     clause: clause.clone(),

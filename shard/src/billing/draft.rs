@@ -113,12 +113,12 @@ impl<'a> Draft<'a> {
     }
 
     /// The place of a payer's draft, made where the payer has none.
-    pub fn place_of(payer: &'a AccountId, drafts: &mut Vec<Draft<'a>>) -> usize {
+    pub fn index_of(payer: &'a AccountId, drafts: &mut Vec<Draft<'a>>) -> usize {
         match drafts.binary_search_by(|draft| draft.payer.cmp(payer)) {
-            Ok(place) => place,
-            Err(place) => {
-                drafts.insert(place, Draft::new(payer));
-                place
+            Ok(index) => index,
+            Err(index) => {
+                drafts.insert(index, Draft::new(payer));
+                index
             }
         }
     }
@@ -126,7 +126,7 @@ impl<'a> Draft<'a> {
     /// The place of a draft for a note that any bill can carry: nobody needs a bill that charges nothing. Where there
     /// is none, the payer gets one.
     pub fn any(payer: &'a AccountId, drafts: &mut Vec<Draft<'a>>) -> usize {
-        drafts.iter().position(|draft| !draft.is_empty()).unwrap_or_else(|| Draft::place_of(payer, drafts))
+        drafts.iter().position(|draft| !draft.is_empty()).unwrap_or_else(|| Draft::index_of(payer, drafts))
     }
 
     /// Whether a bill of it would say nothing.
@@ -219,15 +219,15 @@ impl<'a> Draft<'a> {
         line: Line,
     ) -> Result<usize, FoldError> {
         let key = (account.clone(), service.into(), clause.clone());
-        let place = *self.charge_places.entry(key).or_insert_with(|| {
+        let index = *self.charge_places.entry(key).or_insert_with(|| {
             let series = SeriesKey::new(account.clone(), service, clause.as_str(), "", "", Vec::new());
             self.charges.push(Charge { series, clause: clause.clone(), stage: line.stage });
             self.charges.len() - 1
         });
-        if self.items.len() + place == self.net.len() {
+        if self.items.len() + index == self.net.len() {
             self.begin_item();
         }
-        let item = self.items.len() + place;
+        let item = self.items.len() + index;
         self.add(item, line)?;
         Ok(item)
     }
@@ -264,7 +264,7 @@ impl<'a> Draft<'a> {
 }
 
 /// An item of a draft, both by their places.
-pub type ItemPlace = (usize, usize);
+pub type ItemIndex = (usize, usize);
 
 /// What all drafts of a hierarchy share.
 pub struct Terms<'a> {
@@ -372,22 +372,22 @@ impl<'a> Terms<'a> {
         drafts: &[Draft<'_>],
         group: &[usize],
         choose: impl Fn(&Draft<'_>) -> Vec<usize>,
-    ) -> Vec<ItemPlace> {
-        let mut places = Vec::new();
-        for place in group {
-            let draft = &drafts[*place];
+    ) -> Vec<ItemIndex> {
+        let mut indexes = Vec::new();
+        for index in group {
+            let draft = &drafts[*index];
             let items = choose(draft).into_iter().filter(|item| draft.net[*item] > Money::ZERO);
-            places.extend(items.map(|item| (*place, item)));
+            indexes.extend(items.map(|item| (*index, item)));
         }
-        let has_charges = |place: &usize| !drafts[*place].charges.is_empty();
+        let has_charges = |index: &usize| !drafts[*index].charges.is_empty();
         if group.len() > 1 || group.iter().any(has_charges) {
-            let account = |(draft, item): &ItemPlace| self.account(&drafts[*draft], *item);
-            let sku = |(draft, item): &ItemPlace| self.subject(&drafts[*draft], *item).sku;
-            places.sort_by(|one, other| {
+            let account = |(draft, item): &ItemIndex| self.account(&drafts[*draft], *item);
+            let sku = |(draft, item): &ItemIndex| self.subject(&drafts[*draft], *item).sku;
+            indexes.sort_by(|one, other| {
                 account(one).cmp(account(other)).then_with(|| sku(one).cmp(sku(other))).then(one.cmp(other))
             });
         }
-        places
+        indexes
     }
 
     /// The rule where every derived amount is rounded.
@@ -452,12 +452,12 @@ impl<'a> Terms<'a> {
         clause: &Clause,
         drawn: bool,
         amount: Money,
-        places: &[ItemPlace],
+        indexes: &[ItemIndex],
         drafts: &mut [Draft<'_>],
     ) -> Result<Vec<Money>, FoldError> {
-        let nets: Vec<i128> = places.iter().map(|(draft, item)| drafts[*draft].net[*item].0).collect();
+        let nets: Vec<i128> = indexes.iter().map(|(draft, item)| drafts[*draft].net[*item].0).collect();
         let parts: Vec<Money> = self.divided(amount, &nets).into_iter().map(Money).collect();
-        for ((draft, item), part) in places.iter().zip(&parts).filter(|(_, part)| !part.is_zero()) {
+        for ((draft, item), part) in indexes.iter().zip(&parts).filter(|(_, part)| !part.is_zero()) {
             let draft = &mut drafts[*draft];
             let base = draft.net[*item];
             draft.add(*item, derived(clause, DerivedLine { base, drawn, amount: -*part, ..DerivedLine::default() }))?;

@@ -93,21 +93,21 @@ impl Chain<'_> {
             return;
         }
         let used = &item.series.dimensions;
-        let mut place = format!("{} {}", used.service, used.usage_type);
+        let mut location = format!("{} {}", used.service, used.usage_type);
         for (word, value) in [("operation", &used.operation), ("region", &used.region)] {
             if !value.is_empty() {
-                place += &format!(", {word} {value}");
+                location += &format!(", {word} {value}");
             }
         }
         for (name, value) in &used.attributes {
-            place += &format!(", {name} {value}");
+            location += &format!(", {name} {value}");
         }
         let records = match item.counted.records {
             1 => "1 record".to_owned(),
             count => format!("{count} records"),
         };
         let text = format!(
-            "account {} used {place}: meter {} counted {} in {records}, which is {} {}",
+            "account {} used {location}: meter {} counted {} in {records}, which is {} {}",
             item.series.account, meter, item.counted, item.quantity, item.unit
         );
         self.say(None, depth, text);

@@ -111,7 +111,7 @@ pub(super) fn idle_series<'a>(input: &FoldInput<'a>, contract: &'a Contract) -> 
     let mut idle_series: Vec<IdleSeries<'a>> = Vec::new();
     let mut known: BTreeSet<(ChargeReason, SkuIndex, &AccountId, Option<&GroupName>, &AccountId)> = BTreeSet::new();
     // Where a SKU's series are is looked for once.
-    let mut places: BTreeMap<SkuIndex, Option<(MeterIndex, SeriesKey)>> = BTreeMap::new();
+    let mut indexes: BTreeMap<SkuIndex, Option<(MeterIndex, SeriesKey)>> = BTreeMap::new();
     for subscription in &contract.subscriptions {
         let Some(taker) = taker(input, subscription) else { continue };
         let account = &taker.entry.id;
@@ -132,7 +132,7 @@ pub(super) fn idle_series<'a>(input: &FoldInput<'a>, contract: &'a Contract) -> 
                 (sku, ChargeReason::Subscribed, Vec::new())
             }
         };
-        let Some((meter, place)) = places.entry(sku).or_insert_with(|| catalogue.series_of(sku, account)) else {
+        let Some((meter, index)) = indexes.entry(sku).or_insert_with(|| catalogue.series_of(sku, account)) else {
             continue;
         };
 
@@ -149,7 +149,7 @@ pub(super) fn idle_series<'a>(input: &FoldInput<'a>, contract: &'a Contract) -> 
         // Several subscriptions to the same item share one series.
         for (reason, payer) in std::iter::once((reason, taker.payer)).chain(back) {
             if known.insert((reason, sku, account, taker.group, payer)) {
-                let series = SeriesKey { account: account.clone(), dimensions: place.dimensions.clone() };
+                let series = SeriesKey { account: account.clone(), dimensions: index.dimensions.clone() };
                 idle_series.push(IdleSeries { series, sku, meter: *meter, payer, group: taker.group, reason });
             }
         }

@@ -119,8 +119,8 @@ pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
 /// Hands each payer's draft the tallies that come back to it, and posts that they did. `None` on overflow.
 fn take_back<'a>(input: &FoldInput<'_>, tallies: Vec<ReturnedTally<'a>>, drafts: &mut Vec<Draft<'a>>) -> Option<()> {
     for own in tallies {
-        let place = Draft::place_of(own.payer, drafts);
-        let draft = &mut drafts[place];
+        let index = Draft::index_of(own.payer, drafts);
+        let draft = &mut drafts[index];
         draft.draw(&own.balance, input.balances.get(&own.balance).copied().unwrap_or_default(), -own.amount)?;
         draft.returned_tallies.push(own);
     }
@@ -223,10 +223,10 @@ impl BillBuilder<'_> {
 
         // The bill lists only the pools of its own lines, numbered in order of first use.
         let mut pools = Vec::new();
-        let mut places = BTreeMap::new();
+        let mut indexes = BTreeMap::new();
         for line in &mut lines {
             line.pool = line.pool.map(|pool| {
-                *places.entry(pool).or_insert_with(|| {
+                *indexes.entry(pool).or_insert_with(|| {
                     pools.push(self.charged.pools[pool as usize].clone());
                     pools.len() as u32 - 1
                 })

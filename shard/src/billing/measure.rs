@@ -53,16 +53,16 @@ impl MeasuredSeries {
         MeasuredSeries { meter, value: 0, shown: 0, sum: 0, counters: 0..0, active: Box::default() }
     }
 
-    /// What the counters of a series, sorted by bucket, come to; a level counts while it is `active`, `place` is the
+    /// What the counters of a series, sorted by bucket, come to; a level counts while it is `active`, `position` is the
     /// sum of their values and where the first of them is. The error has a measure to be shown.
     pub fn of(
         meter: &Meter,
         (index, active): (MeterIndex, &[ActivePeriod]),
         cycle: CycleId,
         counters: &[Counter<'_>],
-        place: (i128, usize),
+        position: (i128, usize),
     ) -> Result<MeasuredSeries, (MeasuredSeries, UnpricedReason)> {
-        let (sum, first) = place;
+        let (sum, first) = position;
         let whole = |value, shown, sum| {
             let counters = first..first + counters.len();
             MeasuredSeries { meter: index, value, shown, sum, counters, active: active.into() }
@@ -227,9 +227,9 @@ impl<'a> Measure<'a> {
     /// What several series keep, as (instant, id, place of the series, value), in order.
     pub fn observed_records(&self, members: &[&MeasuredSeries]) -> Vec<(i128, &'a [u8], usize, i128)> {
         let mut records = Vec::new();
-        for (place, series) in members.iter().enumerate() {
+        for (position, series) in members.iter().enumerate() {
             let observations = self.of(series).iter().flat_map(|counter| counter.observations);
-            records.extend(observations.map(|entry| (entry.at, &*entry.id, place, entry.value)));
+            records.extend(observations.map(|entry| (entry.at, &*entry.id, position, entry.value)));
         }
         records.sort();
         records

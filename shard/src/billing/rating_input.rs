@@ -149,11 +149,11 @@ fn by_hours(
     // Stable: the hours of each stay in order.
     counters.sort_by_key(sku_at);
     let mut parts: Vec<(Option<SkuIndex>, Range<usize>)> = Vec::new();
-    for (place, counter) in counters.iter().enumerate() {
+    for (position, counter) in counters.iter().enumerate() {
         let sku = sku_at(counter);
         match parts.last_mut().filter(|(own, _)| *own == sku) {
-            Some((_, part)) => part.end = place + 1,
-            None => parts.push((sku, place..place + 1)),
+            Some((_, part)) => part.end = position + 1,
+            None => parts.push((sku, position..position + 1)),
         }
     }
     parts
@@ -161,10 +161,10 @@ fn by_hours(
 
 /// Where each series is: a payer and its billing groups, which stand on its account, are apart, and so is what comes
 /// back.
-fn places<'u>(used: &[PricedSeries<'u>]) -> BTreeMap<(SeriesKey, SkuIndex, Option<&'u GroupName>), usize> {
-    let place = |(index, used): (usize, &PricedSeries<'u>)| ((used.series.clone(), used.sku, used.group), index);
+fn indexes<'u>(used: &[PricedSeries<'u>]) -> BTreeMap<(SeriesKey, SkuIndex, Option<&'u GroupName>), usize> {
+    let position = |(index, used): (usize, &PricedSeries<'u>)| ((used.series.clone(), used.sku, used.group), index);
     let is_here = |(_, used): &(usize, &PricedSeries<'u>)| used.reason != ChargeReason::Returned;
-    used.iter().enumerate().filter(is_here).map(place).collect()
+    used.iter().enumerate().filter(is_here).map(position).collect()
 }
 
 /// A series that nothing was counted in, but that something is due for.
@@ -211,7 +211,7 @@ impl<'a> RatingInput<'a> {
         let RatingInput { used, selectors, unpriced } = self;
         let mut used: Vec<PricedSeries<'b>> = used;
         let subscribes = idle_series.iter().any(|extra| extra.reason == ChargeReason::Subscribed);
-        let mut known = if subscribes { places(&used) } else { BTreeMap::new() };
+        let mut known = if subscribes { indexes(&used) } else { BTreeMap::new() };
         for IdleSeries { series, sku, meter, payer, group, reason } in idle_series {
             let (sku, group, reason) = (*sku, *group, *reason);
             if subscribes && reason != ChargeReason::Returned {
@@ -231,11 +231,11 @@ impl<'a> RatingInput<'a> {
             by_sku.then_with(|| a.series.dimensions.cmp(&b.series.dimensions)).then_with(|| a.group.cmp(&b.group))
         });
         if used.iter().any(|used| used.can_be_zero(catalogue)) {
-            let places = places(&used);
+            let indexes = indexes(&used);
             for (index, own) in used.iter_mut().enumerate() {
                 let series = SeriesKey { account: own.payer.clone(), dimensions: own.series.dimensions.clone() };
                 let group = hierarchy.account(own.payer).and_then(|entry| hierarchy.group_at(entry, cycle));
-                own.home = places.get(&(series, own.sku, group)).copied().unwrap_or(index);
+                own.home = indexes.get(&(series, own.sku, group)).copied().unwrap_or(index);
             }
         }
         RatingInput { used, selectors, unpriced }

@@ -62,10 +62,10 @@ impl UsageStage<'_> {
         let mut sums = vec![Sum::default(); members.len()];
         // An amount in steps of 10^-12, in those of a product with a rate.
         let exact = |amount: Money| I256::from(amount.0) * I256::from(power_of_ten(RATE_SCALE));
-        for (_, _, place, value) in self.measure.observed_records(&series) {
-            let size = value.checked_mul(steps[place]).ok_or_else(overflow)?;
+        for (_, _, position, value) in self.measure.observed_records(&series) {
+            let size = value.checked_mul(steps[position]).ok_or_else(overflow)?;
             let free = left.take(size);
-            let own = &mut sums[place];
+            let own = &mut sums[position];
             own.free += free.unwrap_or(0);
             if free == Some(size) {
                 continue;

@@ -117,9 +117,9 @@ impl<'a> Terms<'a> {
 
     fn percent(&self, clause: &Clause, percent: &Percent, drafts: &mut [Draft<'_>]) -> Result<(), FoldError> {
         let reached = self.triggered(percent.trigger.as_ref(), drafts)?;
-        for place in (0..drafts.len()).filter(|place| reached[*place]) {
-            let items = self.usage_items(clause, &drafts[place]);
-            self.share_off(clause, (percent.share, percent.base), items, place, drafts)?;
+        for index in (0..drafts.len()).filter(|index| reached[*index]) {
+            let items = self.usage_items(clause, &drafts[index]);
+            self.share_off(clause, (percent.share, percent.base), items, index, drafts)?;
         }
         Ok(())
     }
@@ -131,10 +131,10 @@ impl<'a> Terms<'a> {
         clause: &Clause,
         (share, of): (Rate, PercentBase),
         items: Vec<usize>,
-        place: usize,
+        index: usize,
         drafts: &mut [Draft<'_>],
     ) -> Result<(), FoldError> {
-        let (overflow, draft) = (|| overflow(clause), &mut drafts[place]);
+        let (overflow, draft) = (|| overflow(clause), &mut drafts[index]);
         let mut bases: Vec<(usize, Money)> = Vec::with_capacity(items.len());
         for item in items {
             let base = match of {

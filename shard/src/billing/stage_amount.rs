@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::attribute::prorata;
-use super::draft::{DerivedLine, Draft, ItemPlace, Terms, derived, overflow, tier_of};
+use super::draft::{DerivedLine, Draft, ItemIndex, Terms, derived, overflow, tier_of};
 use super::input::FoldError;
 use crate::base::id::AccountId;
 use crate::base::ladder_span::LadderSpan;
@@ -33,33 +33,33 @@ impl<'a> Terms<'a> {
             let quantities: Vec<(usize, i128)> = self.quantities(clause, &group, drafts).collect();
             let quantity = quantities.iter().try_fold(Quantity::ZERO, |sum, (_, own)| sum.checked_add(Quantity(*own)));
             let quantity = quantity.ok_or_else(overflow)?;
-            let places = self.owing(drafts, &group, |draft| self.usage_items(clause, draft));
-            let nets: Vec<i128> = places.iter().map(|(draft, item)| drafts[*draft].net[*item].0).collect();
+            let indexes = self.owing(drafts, &group, |draft| self.usage_items(clause, draft));
+            let nets: Vec<i128> = indexes.iter().map(|(draft, item)| drafts[*draft].net[*item].0).collect();
             let total = checked_sum(nets.iter().map(|net| Money(*net))).ok_or_else(overflow)?;
             let progress = self.progress(clause, volume.yearly.as_ref(), volume.per, &group, drafts);
             let whole = if volume.measure == Measure::Spend { total.0 } else { quantity.0 };
             let span = progress.as_ref().map_or_else(|| LadderSpan::up_to(whole), |own| own.span(whole));
             if let Some(progress) = &progress {
                 let brought: Vec<(usize, i128)> = match volume.measure {
-                    Measure::Spend => places.iter().zip(&nets).map(|((draft, _), net)| (*draft, *net)).collect(),
+                    Measure::Spend => indexes.iter().zip(&nets).map(|((draft, _), net)| (*draft, *net)).collect(),
                     Measure::Quantity => quantities,
                 };
                 progress.post(brought, drafts).ok_or_else(overflow)?;
             }
-            let spend = places.iter().zip(&nets).map(|(place, net)| (*place, Money(*net)));
+            let spend = indexes.iter().zip(&nets).map(|(index, net)| (*index, Money(*net)));
             self.tally_ladder(clause, BalanceKind::Spend, spend, drafts)?;
 
             // Each band takes its part of every item.
             let mut left = nets;
             // What of each is left to be paid: rounding in the bands before may have taken more than their bases.
             let mut owed = left.clone();
-            let mut lines: Vec<(ItemPlace, DerivedLine)> = Vec::new();
+            let mut lines: Vec<(ItemIndex, DerivedLine)> = Vec::new();
             for BandDiscount { band, share, base, off } in volume.off(&span, whole, total).ok_or_else(overflow)? {
                 let bases = prorata(base.0, &left);
                 let off = self.round_off(off).ok_or_else(overflow)?.min(self.round_down(base));
                 let parts = self.divided(off, &bases);
                 let rests = left.iter_mut().zip(&mut owed);
-                for (((place, base), part), (left, owed)) in places.iter().zip(bases).zip(parts).zip(rests) {
+                for (((index, base), part), (left, owed)) in indexes.iter().zip(bases).zip(parts).zip(rests) {
                     *left -= base;
                     let part = part.min(*owed);
                     *owed -= part;
@@ -71,11 +71,11 @@ impl<'a> Terms<'a> {
                             amount: Money(-part),
                             ..DerivedLine::default()
                         };
-                        lines.push((*place, line));
+                        lines.push((*index, line));
                     }
                 }
             }
-            let off = lines.iter().map(|(place, line)| (*place, -line.amount));
+            let off = lines.iter().map(|(index, line)| (*index, -line.amount));
             self.tally_ladder(clause, BalanceKind::YearToDate, off, drafts)?;
             add_in_order(clause, lines, drafts)?;
 
@@ -94,9 +94,9 @@ impl<'a> Terms<'a> {
         group: &[usize],
         drafts: &[Draft<'_>],
     ) -> impl Iterator<Item = (usize, i128)> {
-        group.iter().flat_map(move |place| {
-            let draft = &drafts[*place];
-            self.usage_items(clause, draft).into_iter().map(move |item| (*place, self.quantities[draft.items[item]]))
+        group.iter().flat_map(move |index| {
+            let draft = &drafts[*index];
+            self.usage_items(clause, draft).into_iter().map(move |item| (*index, self.quantities[draft.items[item]]))
         })
     }
 
@@ -108,11 +108,11 @@ impl<'a> Terms<'a> {
     ) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
         for group in self.together(fixed.per, drafts) {
-            let payer = group.first().map(|place| drafts[*place].payer).filter(|_| fixed.per == Per::Payer);
+            let payer = group.first().map(|index| drafts[*index].payer).filter(|_| fixed.per == Per::Payer);
             let balance = BalanceKey::new(BalanceKind::Discount, clause.id.as_str()).of_payer(payer);
             let before = if fixed.lasting { self.used_of(&balance) } else { Money::ZERO };
-            let places = self.owing(drafts, &group, |draft| self.usage_items(clause, draft));
-            let nets = places.iter().map(|(draft, item)| drafts[*draft].net[*item]);
+            let indexes = self.owing(drafts, &group, |draft| self.usage_items(clause, draft));
+            let nets = indexes.iter().map(|(draft, item)| drafts[*draft].net[*item]);
             let total = checked_sum(nets).ok_or_else(overflow)?;
             let whole = self.topped_up(&balance, fixed.amount);
             let left = if fixed.lasting { self.left_of(&balance, whole, drafts) } else { Some(fixed.amount) };
@@ -122,8 +122,8 @@ impl<'a> Terms<'a> {
             if off <= Money::ZERO {
                 continue;
             }
-            let parts = self.take_off(clause, fixed.lasting, off, &places, drafts)?;
-            for ((draft, _), part) in places.iter().zip(parts).filter(|_| fixed.lasting) {
+            let parts = self.take_off(clause, fixed.lasting, off, &indexes, drafts)?;
+            for ((draft, _), part) in indexes.iter().zip(parts).filter(|_| fixed.lasting) {
                 drafts[*draft].draw(&balance, before, part).ok_or_else(overflow)?;
             }
         }
@@ -156,17 +156,18 @@ impl<'a> Terms<'a> {
         // The credit pays only its owner's bill and, unless it is shared, only its owner's charges.
         let payer = credit.owner.as_ref().map(|owner| self.payer_of(Some(owner)));
         let may_use = |account: &AccountId| credit.sharing || credit.owner.as_ref() == Some(account);
-        let mut places: Vec<ItemPlace> = Vec::new();
-        for (place, draft) in drafts.iter().enumerate().filter(|(_, draft)| payer.is_none_or(|own| own == draft.payer))
+        let mut indexes: Vec<ItemIndex> = Vec::new();
+        for (position, draft) in
+            drafts.iter().enumerate().filter(|(_, draft)| payer.is_none_or(|own| own == draft.payer))
         {
             let items = self.all_items(clause, draft).into_iter();
             let items = items.filter(|item| draft.net[*item] > Money::ZERO && may_use(self.account(draft, *item)));
-            places.extend(items.map(|item| (place, item)));
+            indexes.extend(items.map(|item| (position, item)));
         }
-        let eligible: Vec<Eligible<'_>> = places
+        let eligible: Vec<Eligible<'_>> = indexes
             .iter()
-            .map(|(place, item)| {
-                let draft = &drafts[*place];
+            .map(|(position, item)| {
+                let draft = &drafts[*position];
                 let service = self.subject(draft, *item).dimensions.service.as_str();
                 Eligible { account: self.account(draft, *item), service, net: draft.net[*item] }
             })
@@ -174,22 +175,22 @@ impl<'a> Terms<'a> {
 
         // Pay the charges in the credit's order until it runs out.
         let order = credit.order(&eligible).ok_or_else(overflow)?;
-        let mut lines: Vec<(ItemPlace, DerivedLine)> = Vec::new();
+        let mut lines: Vec<(ItemIndex, DerivedLine)> = Vec::new();
         for index in order {
-            let (place, net) = (places[index], eligible[index].net);
+            let (position, net) = (indexes[index], eligible[index].net);
             let part = net.min(left);
             if part.is_zero() {
                 break;
             }
             left = left.checked_sub(part).ok_or_else(overflow)?;
-            lines.push((place, DerivedLine { base: net, drawn: true, amount: -part, ..DerivedLine::default() }));
+            lines.push((position, DerivedLine { base: net, drawn: true, amount: -part, ..DerivedLine::default() }));
         }
 
         // Post the draws to the balance; the lines follow the order of the bill.
         for ((draft, _), line) in &lines {
             drafts[*draft].draw(&balance, before, -line.amount).ok_or_else(overflow)?;
         }
-        lines.sort_by_key(|(place, _)| *place);
+        lines.sort_by_key(|(position, _)| *position);
         add_in_order(clause, lines, drafts)?;
         self.charge_missing(clause, (&balance, whole), credit.owner.as_ref(), drafts)
     }
@@ -219,8 +220,8 @@ impl<'a> Terms<'a> {
         }
         let line = DerivedLine { base: missing, amount, text: Some(USED_SINCE.into()), ..DerivedLine::default() };
         self.charge_one(clause, owner, clause.id.as_str(), derived(clause, line), drafts)?;
-        let place = Draft::place_of(self.payer_of(owner), drafts);
-        drafts[place].draw(balance, self.used_of(balance), -amount).ok_or_else(overflow)
+        let index = Draft::index_of(self.payer_of(owner), drafts);
+        drafts[index].draw(balance, self.used_of(balance), -amount).ok_or_else(overflow)
     }
 
     /// Settles charges from what was paid in advance: a line of the discount and a line of what was drawn for each
@@ -243,8 +244,8 @@ impl<'a> Terms<'a> {
 
         // One settlement covers the open charges of all bills.
         let group: Vec<usize> = (0..drafts.len()).collect();
-        let places = self.owing(drafts, &group, |draft| self.all_items(clause, draft));
-        let nets: Vec<i128> = places.iter().map(|(draft, item)| drafts[*draft].net[*item].0).collect();
+        let indexes = self.owing(drafts, &group, |draft| self.all_items(clause, draft));
+        let nets: Vec<i128> = indexes.iter().map(|(draft, item)| drafts[*draft].net[*item].0).collect();
         let total = checked_sum(nets.iter().map(|net| Money(*net))).ok_or_else(overflow)?;
         let (settled, drawn) =
             prepayment.settle(total, left, self.step(), |drawn| self.round_off(drawn)).ok_or_else(overflow)?;
@@ -252,8 +253,8 @@ impl<'a> Terms<'a> {
         let forfeited = self.forfeited(&purchase, &balance, drawn).ok_or_else(overflow)?;
         if !forfeited.is_zero() {
             let key = purchase.forfeited();
-            let place = places.first().map_or_else(|| Draft::any(self.payer_of(buyer), drafts), |place| place.0);
-            drafts[place].draw(&key, self.used_of(&key), forfeited).ok_or_else(overflow)?;
+            let index = indexes.first().map_or_else(|| Draft::any(self.payer_of(buyer), drafts), |index| index.0);
+            drafts[index].draw(&key, self.used_of(&key), forfeited).ok_or_else(overflow)?;
         }
         if settled.is_zero() {
             return self.charge_missing(clause, (&balance, bought), buyer, drafts);
@@ -262,14 +263,14 @@ impl<'a> Terms<'a> {
         // The items share the settlement in proportion to their charges.
         let charges = self.divided(settled, &nets);
         let paid = self.divided(drawn, &charges);
-        for ((place, charge), paid) in places.iter().zip(charges).zip(paid) {
-            let draft = &mut drafts[place.0];
+        for ((index, charge), paid) in indexes.iter().zip(charges).zip(paid) {
+            let draft = &mut drafts[index.0];
             let base = Money(charge);
             for (amount, rate, drawn) in [(charge - paid, Some(prepayment.share), false), (paid, None, true)] {
                 if amount != 0 {
                     let amount = Money(-amount);
                     let line = derived(clause, DerivedLine { base, rate, drawn, amount, ..DerivedLine::default() });
-                    draft.add(place.1, line)?;
+                    draft.add(index.1, line)?;
                 }
             }
             draft.draw(&balance, before, Money(paid)).ok_or_else(overflow)?;
@@ -311,11 +312,11 @@ impl<'a> Terms<'a> {
         if commitment.year_of(self.cycle).is_none() {
             return Ok(());
         }
-        for place in 0..drafts.len() {
-            let draft = &drafts[place];
+        for index in 0..drafts.len() {
+            let draft = &drafts[index];
             let is_market = |item: &usize| self.is_market(commitment, draft, *item);
             let items = self.usage_items(clause, draft).into_iter().filter(|item| !is_market(item)).collect();
-            self.share_off(clause, (commitment.share, commitment.base), items, place, drafts)?;
+            self.share_off(clause, (commitment.share, commitment.base), items, index, drafts)?;
         }
         Ok(())
     }
@@ -329,12 +330,12 @@ impl<'a> Terms<'a> {
 /// Adds lines to their items: by draft and item, then in the order given.
 pub(super) fn add_in_order(
     clause: &Clause,
-    lines: Vec<(ItemPlace, DerivedLine)>,
+    lines: Vec<(ItemIndex, DerivedLine)>,
     drafts: &mut [Draft<'_>],
 ) -> Result<(), FoldError> {
-    let mut by_place: BTreeMap<ItemPlace, Vec<DerivedLine>> = BTreeMap::new();
-    for (place, line) in lines {
-        by_place.entry(place).or_default().push(line);
+    let mut by_place: BTreeMap<ItemIndex, Vec<DerivedLine>> = BTreeMap::new();
+    for (index, line) in lines {
+        by_place.entry(index).or_default().push(line);
     }
     for ((draft, item), lines) in by_place {
         for line in lines {

@@ -153,8 +153,8 @@ impl<'a> Terms<'a> {
             let line = derived(clause, DerivedLine { base: exact, quantity, rate, amount, ..DerivedLine::default() });
             self.charge_one(clause, fee.account.as_ref(), &fee.service, line, drafts)?;
             if fee.once {
-                let place = Draft::place_of(self.payer_of(fee.account.as_ref()), drafts);
-                drafts[place].draw(&balance, Money::ZERO, amount).ok_or_else(overflow)?;
+                let index = Draft::index_of(self.payer_of(fee.account.as_ref()), drafts);
+                drafts[index].draw(&balance, Money::ZERO, amount).ok_or_else(overflow)?;
             }
         }
         Ok(())
@@ -169,9 +169,9 @@ impl<'a> Terms<'a> {
         line: Line,
         drafts: &mut Vec<Draft<'a>>,
     ) -> Result<(), FoldError> {
-        let place = Draft::place_of(self.payer_of(account), drafts);
-        let bearer = self.bearer(account, &drafts[place]);
-        drafts[place].charge(&bearer, service, &clause.id, line)?;
+        let index = Draft::index_of(self.payer_of(account), drafts);
+        let bearer = self.bearer(account, &drafts[index]);
+        drafts[index].charge(&bearer, service, &clause.id, line)?;
         Ok(())
     }
 
@@ -235,7 +235,7 @@ impl<'a> Terms<'a> {
     /// What a scope came to, credits that come before added back. `None` on overflow.
     fn before_credits(&self, clause: &Clause, group: &[usize], drafts: &[Draft<'_>]) -> Option<Money> {
         let mut base = Money::ZERO;
-        for draft in group.iter().map(|place| &drafts[*place]) {
+        for draft in group.iter().map(|index| &drafts[*index]) {
             for item in self.usage_items(clause, draft).into_iter().filter(|item| self.is_of_now(draft, *item)) {
                 base = base.checked_add(self.sum(draft, item, |stage| stage != Stage::CreditsBefore)?)?;
             }
@@ -253,7 +253,7 @@ impl<'a> Terms<'a> {
             (Per::Customer, named) => vec![(self.payer_of(named.as_ref()), (0..drafts.len()).collect())],
             (Per::Payer, Some(named)) => {
                 let payer = self.payer_of(Some(named));
-                let own = (0..drafts.len()).filter(|place| drafts[*place].payer == payer);
+                let own = (0..drafts.len()).filter(|index| drafts[*index].payer == payer);
                 vec![(payer, own.collect())]
             }
             (Per::Payer, None) => {
@@ -262,7 +262,7 @@ impl<'a> Terms<'a> {
                     self.usage_items(clause, draft).into_iter().any(|item| self.is_of_now(draft, item))
                 };
                 let own = drafts.filter(|(_, draft)| has_own(draft));
-                own.map(|(place, draft)| (draft.payer, vec![place])).collect()
+                own.map(|(index, draft)| (draft.payer, vec![index])).collect()
             }
         };
         for (payer, group) in groups {
@@ -270,8 +270,8 @@ impl<'a> Terms<'a> {
             let missing = amount.checked_sub(base).and_then(|missing| self.round(missing)).ok_or_else(overflow)?;
             if missing > Money::ZERO {
                 let line = derived(clause, DerivedLine { base, amount: missing, ..DerivedLine::default() });
-                let place = Draft::place_of(payer, drafts);
-                drafts[place].charge(payer, &limit.service, &clause.id, line)?;
+                let index = Draft::index_of(payer, drafts);
+                drafts[index].charge(payer, &limit.service, &clause.id, line)?;
             }
         }
         Ok(())
@@ -282,13 +282,13 @@ impl<'a> Terms<'a> {
         let Some(amount) = limit.prorating.of(limit.amount, &self.cycle.period()) else { return Ok(()) };
         for group in self.together(limit.per, drafts) {
             let base = self.before_credits(clause, &group, drafts).ok_or_else(overflow)?;
-            let places = self.owing(drafts, &group, |draft| self.usage_items(clause, draft));
-            let nets = places.iter().map(|(draft, item)| drafts[*draft].net[*item]);
+            let indexes = self.owing(drafts, &group, |draft| self.usage_items(clause, draft));
+            let nets = indexes.iter().map(|(draft, item)| drafts[*draft].net[*item]);
             let owed = checked_sum(nets).ok_or_else(overflow)?;
             let beyond = base.checked_sub(amount).and_then(|beyond| self.round_off(beyond)).ok_or_else(overflow)?;
             let beyond = beyond.min(owed);
             if beyond > Money::ZERO {
-                self.take_off(clause, false, beyond, &places, drafts)?;
+                self.take_off(clause, false, beyond, &indexes, drafts)?;
             }
         }
         Ok(())
@@ -311,9 +311,9 @@ impl<'a> Terms<'a> {
             let amount = self.round(new).ok_or_else(overflow)?;
             let (stage, base) = (Some(Stage::Fees), prepayment.amount);
             let line = derived(clause, DerivedLine { base, amount, stage, ..DerivedLine::default() });
-            let place = Draft::place_of(payer, drafts);
-            drafts[place].charge(payer, &purchase.service, &clause.id, line)?;
-            drafts[place].draw(&name, before, new).ok_or_else(overflow)?;
+            let index = Draft::index_of(payer, drafts);
+            drafts[index].charge(payer, &purchase.service, &clause.id, line)?;
+            drafts[index].draw(&name, before, new).ok_or_else(overflow)?;
         }
         Ok(())
     }
@@ -374,16 +374,16 @@ impl<'a> Terms<'a> {
         let amount = self.round(missing).and_then(|due| due.checked_sub(charged)).ok_or_else(overflow)?;
         let payer = self.payer_of(commitment.payer.as_ref());
         if settles_here.is_some() {
-            let place = Draft::any(payer, drafts);
-            drafts[place].draw(&of_part(BalanceKind::Committed), Money::ZERO, committed).ok_or_else(overflow)?;
+            let index = Draft::any(payer, drafts);
+            drafts[index].draw(&of_part(BalanceKind::Committed), Money::ZERO, committed).ok_or_else(overflow)?;
         }
         if !amount.is_zero() {
             let base = committed.checked_sub(missing).ok_or_else(overflow)?;
             let stage = Some(Stage::Shortfall);
             let line = derived(clause, DerivedLine { base, amount, stage, ..DerivedLine::default() });
-            let place = Draft::place_of(payer, drafts);
-            drafts[place].charge(payer, clause.id.as_str(), &clause.id, line)?;
-            drafts[place].draw(&shortfall, self.used_of(&shortfall), amount).ok_or_else(overflow)?;
+            let index = Draft::index_of(payer, drafts);
+            drafts[index].charge(payer, clause.id.as_str(), &clause.id, line)?;
+            drafts[index].draw(&shortfall, self.used_of(&shortfall), amount).ok_or_else(overflow)?;
 
             // The cycle that charged it first notes its taxes and its rate; all others change it on those terms.
             let has_terms = |all: &&BTreeMap<BalanceKey, Money>| {
@@ -391,7 +391,7 @@ impl<'a> Terms<'a> {
             };
             let elsewhere = [self.balances, self.drawn_later].into_iter().find(has_terms);
             if elsewhere.is_none() && (charged.is_zero() || has_terms(&self.drawn)) {
-                let draft = &mut drafts[place];
+                let draft = &mut drafts[index];
                 let is_own = |charge: &Charge| charge.clause == clause.id && charge.stage == Stage::Shortfall;
                 let item = draft.items.len() + draft.charges.iter().position(is_own).unwrap_or_default();
                 self.note_terms(draft, &[item], &shortfall).ok_or_else(overflow)?;
@@ -407,16 +407,16 @@ impl<'a> Terms<'a> {
                     clause,
                     DerivedLine { base: amount, amount: refunded, stage, text, ..DerivedLine::default() },
                 );
-                drafts[place].charge(payer, clause.id.as_str(), &clause.id, line)?;
+                drafts[index].charge(payer, clause.id.as_str(), &clause.id, line)?;
                 let key = shortfall.refunded();
-                drafts[place].draw(&key, self.used_of(&key), -refunded).ok_or_else(overflow)?;
+                drafts[index].draw(&key, self.used_of(&key), -refunded).ok_or_else(overflow)?;
             }
             let rest = -amount.checked_add(refunded).ok_or_else(overflow)?;
             if rest > Money::ZERO || rest < Money::ZERO && elsewhere.is_some() {
-                self.return_shortfall(clause, (&shortfall, elsewhere.unwrap_or(self.drawn)), rest, &mut drafts[place])?;
+                self.return_shortfall(clause, (&shortfall, elsewhere.unwrap_or(self.drawn)), rest, &mut drafts[index])?;
             }
             if counts {
-                drafts[place].draw(&own, self.used_of(&own), amount).ok_or_else(overflow)?;
+                drafts[index].draw(&own, self.used_of(&own), amount).ok_or_else(overflow)?;
             }
         }
         Ok(())
@@ -461,10 +461,10 @@ impl<'a> Terms<'a> {
         (own, market): (&BalanceKey, &BalanceKey),
         drafts: &mut [Draft<'_>],
     ) -> Option<(Money, Money)> {
-        let place_of = |stage: Stage| self.stages.iter().position(|own| *own == stage);
-        let last = place_of(Stage::CrossServicePercent);
+        let index_of = |stage: Stage| self.stages.iter().position(|own| *own == stage);
+        let last = index_of(Stage::CrossServicePercent);
         let counts =
-            |stage: Stage| place_of(stage) <= last && (stage != Stage::CreditsBefore || commitment.credits_reduce);
+            |stage: Stage| index_of(stage) <= last && (stage != Stage::CreditsBefore || commitment.credits_reduce);
         let before = (self.used_of(own), self.used_of(market));
         let mut retired = before.0.checked_add(self.used_later(own))?;
         let mut marketplace = before.1.checked_add(self.used_later(market))?;
@@ -505,7 +505,7 @@ impl<'a> Terms<'a> {
             let mut bases: BTreeMap<(usize, &str), Money> = BTreeMap::new();
             let own: &Draft<'_> = draft;
             for item in 0..own.net.len() {
-                let charge = item.checked_sub(own.items.len()).map(|place| &own.charges[place]);
+                let charge = item.checked_sub(own.items.len()).map(|index| &own.charges[index]);
                 let is_returned = match charge {
                     Some(charge) => {
                         let is_it = |other: &ReturnedCharge<'_>| {

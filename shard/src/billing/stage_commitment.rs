@@ -3,7 +3,7 @@
 
 use super::attribute::prorata;
 use super::bill::Source;
-use super::draft::{DerivedLine, Draft, ItemPlace, Terms, derived, overflow, tier_of};
+use super::draft::{DerivedLine, Draft, ItemIndex, Terms, derived, overflow, tier_of};
 use super::input::FoldError;
 use super::stage_rate::{Cuts, Ladder, PaidSlice, cut};
 use crate::base::money::{Money, Quantity, checked_sum};
@@ -34,7 +34,7 @@ impl<'a> Terms<'a> {
         // What lies beyond costs more.
         let progress = self.progress(clause, own.yearly.as_ref(), Per::Customer, &group, drafts);
         let Cuts { runs, unseen } = cut(&own.steps, progress, &mut paid, &ladders, drafts).ok_or_else(overflow)?;
-        self.tally_ladder(clause, BalanceKind::Spend, paid.iter().map(|paid| (paid.place, paid.current)), drafts)?;
+        self.tally_ladder(clause, BalanceKind::Spend, paid.iter().map(|paid| (paid.position, paid.current)), drafts)?;
         self.charge_overage(clause, own, &runs, &paid, drafts)?;
         self.year_to_date(clause, Per::Customer, &group, unseen, drafts)?;
 
@@ -50,8 +50,8 @@ impl<'a> Terms<'a> {
                 }
             };
             let payer = self.payer_of(true_up.payer.as_ref());
-            let place = Draft::place_of(payer, drafts);
-            drafts[place].charge(
+            let position = Draft::index_of(payer, drafts);
+            drafts[position].charge(
                 payer,
                 clause.id.as_str(),
                 &clause.id,
@@ -71,32 +71,32 @@ impl<'a> Terms<'a> {
         paid: &mut Vec<PaidSlice>,
         ladders: &mut Vec<Ladder>,
     ) -> Option<()> {
-        let charge = |(draft, item): ItemPlace| {
+        let charge = |(draft, item): ItemIndex| {
             let charge = self.sum(&drafts[draft], item, |stage| stage != Stage::UsageCommitment)?;
             Some(charge.max(Money::ZERO))
         };
         // Several commitments add up: none looks at what another one added.
         for own in paid.iter_mut() {
-            let draft = &drafts[own.place.0];
+            let draft = &drafts[own.position.0];
             own.current = draft.priced(&draft.lines[own.line as usize - 1])?;
         }
-        for own in paid.chunk_by_mut(|one, other| one.place == other.place) {
+        for own in paid.chunk_by_mut(|one, other| one.position == other.position) {
             let costs: Vec<i128> = own.iter().map(|paid| paid.current.0).collect();
             let units: Vec<i128> = own.iter().map(|paid| paid.quantity.0).collect();
             let weights = if costs.iter().any(|cost| *cost != 0) { costs } else { units };
-            let parts = prorata(charge(own[0].place)?.0, &weights);
+            let parts = prorata(charge(own[0].position)?.0, &weights);
             own.iter_mut().zip(parts).for_each(|(paid, part)| paid.current = Money(part));
         }
 
-        for (place, draft) in drafts.iter().enumerate() {
+        for (position, draft) in drafts.iter().enumerate() {
             for item in self.usage_items(clause, draft) {
                 let part = draft.charged(item).find(|line| matches!(line.source, Source::PricePart { .. }));
                 if let Some(part) = part.filter(|_| draft.paid_slices(item).next().is_none()) {
-                    let (place, quantity) = ((place, item), Quantity::ZERO);
-                    let current = charge(place)?;
+                    let (position, quantity) = ((position, item), Quantity::ZERO);
+                    let current = charge(position)?;
                     ladders.push(Ladder::from([(0, vec![paid.len()])]));
                     paid.push(PaidSlice {
-                        place,
+                        position,
                         line: part.id,
                         rate: None,
                         quantity,
@@ -121,7 +121,7 @@ impl<'a> Terms<'a> {
     ) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
         let (rate, tier) = (Some(own.added()), Some(tier_of(&own.steps, OVERAGE)));
-        let mut lines: Vec<(ItemPlace, DerivedLine)> = Vec::new();
+        let mut lines: Vec<(ItemIndex, DerivedLine)> = Vec::new();
         for paid in paid {
             let weights: Vec<i128> = paid.parts.iter().map(|(_, part)| *part).collect();
             let parts = prorata(paid.current.0, &weights).into_iter().zip(prorata(paid.quantity.0, &weights));
@@ -130,7 +130,7 @@ impl<'a> Terms<'a> {
                     let (base, slice) = (Money(base), Some(paid.line));
                     let quantity = Some(Quantity(units)).filter(|units| !units.is_zero());
                     lines.push((
-                        paid.place,
+                        paid.position,
                         DerivedLine { base, quantity, rate, tier, slice, ..DerivedLine::default() },
                     ));
                 }

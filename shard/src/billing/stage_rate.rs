@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::attribute::prorata;
 use super::bill::Source;
-use super::draft::{DerivedLine, Draft, ItemPlace, Terms, derived, overflow, tier_of};
+use super::draft::{DerivedLine, Draft, ItemIndex, Terms, derived, overflow, tier_of};
 use super::input::FoldError;
 use crate::base::ladder_span::LadderSpan;
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
@@ -18,7 +18,7 @@ use crate::pricing::order::Stage;
 
 /// A paid usage line in a contract's pool.
 pub(super) struct PaidSlice {
-    pub place: ItemPlace,
+    pub position: ItemIndex,
     pub line: u32,
     /// Of the public ladder.
     pub rate: Option<Rate>,
@@ -111,7 +111,7 @@ pub(super) fn cut(
     let whole = sizes.iter().flatten().sum();
     let span = progress.as_ref().map_or_else(|| LadderSpan::up_to(whole), |progress| progress.span(whole));
     if let Some(progress) = &progress {
-        progress.post(paid.iter().map(|paid| (paid.place.0, paid.left)), drafts)?;
+        progress.post(paid.iter().map(|paid| (paid.position.0, paid.left)), drafts)?;
     }
 
     let slices: Vec<Vec<&Vec<usize>>> = ladders.iter().map(|ladder| ladder.values().collect()).collect();
@@ -148,8 +148,8 @@ impl<'a> Terms<'a> {
 
         // What was counted in another year leaves this one as it is.
         let year = balance.period.filter(|_| balance.kind == BalanceKind::Spend);
-        let returned_of = |place: usize, kind| {
-            let all = drafts[place].returned_of(&clause.id, kind);
+        let returned_of = |position: usize, kind| {
+            let all = drafts[position].returned_of(&clause.id, kind);
             let of_year =
                 all.filter(|own| year.zip(own.balance.period).is_some_and(|(year, own)| year.contains(own.from)));
             of_year.fold(0i128, |sum, own| sum.saturating_add(own.amount.0))
@@ -161,9 +161,10 @@ impl<'a> Terms<'a> {
             let items = self.year_to_date_items(clause, draft).into_iter().filter(|_| year.is_some());
             items.filter_map(|item| self.sum(draft, item, counts)).fold(0i128, |sum, own| sum.saturating_add(own.0))
         };
-        let returned = |place: usize| returned_of(place, BalanceKind::Spend).saturating_sub(changed(&drafts[place]));
-        let returned = group.iter().map(|place| (*place, returned(*place))).collect();
-        let of_steps = group.iter().map(|place| returned_of(*place, BalanceKind::YearToDate));
+        let returned =
+            |position: usize| returned_of(position, BalanceKind::Spend).saturating_sub(changed(&drafts[position]));
+        let returned = group.iter().map(|position| (*position, returned(*position))).collect();
+        let of_steps = group.iter().map(|position| returned_of(*position, BalanceKind::YearToDate));
         let returned_steps = Money(of_steps.fold(0, i128::saturating_add));
         Some(AnnualProgress { before: self.used_of(&balance).0, balance, returned, returned_steps })
     }
@@ -173,7 +174,7 @@ impl<'a> Terms<'a> {
         &self,
         clause: &Clause,
         kind: BalanceKind,
-        amounts: impl IntoIterator<Item = (ItemPlace, Money)>,
+        amounts: impl IntoIterator<Item = (ItemIndex, Money)>,
         drafts: &mut [Draft<'_>],
     ) -> Result<(), FoldError> {
         if clause.mechanism.yearly().is_some_and(|yearly| yearly.of == AnnualMeasure::Spend) {
@@ -209,21 +210,21 @@ impl<'a> Terms<'a> {
     ) -> Result<(Vec<PaidSlice>, Vec<Ladder>), FoldError> {
         let (mut paid, mut ladders) = (Vec::new(), Vec::<Ladder>::new());
         let mut known = BTreeMap::new();
-        for place in group {
-            let draft = &drafts[*place];
+        for position in group {
+            let draft = &drafts[*position];
             for item in self.usage_items(clause, draft) {
                 for (line, quantity) in draft.paid_slices(item) {
                     let Source::Price { price, tier, .. } = &line.source else { continue };
                     // A ladder that nobody shares is the item's own.
-                    let alone = if line.pool.is_none() { Some((*place, item)) } else { None };
+                    let alone = if line.pool.is_none() { Some((*position, item)) } else { None };
                     let ladder = *known.entry((price, line.pool, alone)).or_insert_with(|| {
                         ladders.push(Ladder::new());
                         ladders.len() - 1
                     });
                     ladders[ladder].entry(tier.index).or_default().push(paid.len());
                     let current = draft.current(line).ok_or_else(|| overflow(clause))?;
-                    let (place, left, rate) = ((*place, item), quantity.0, line.rate);
-                    paid.push(PaidSlice { place, line: line.id, rate, quantity, current, left, parts: Vec::new() });
+                    let (position, left, rate) = ((*position, item), quantity.0, line.rate);
+                    paid.push(PaidSlice { position, line: line.id, rate, quantity, current, left, parts: Vec::new() });
                 }
             }
         }
@@ -283,9 +284,9 @@ impl<'a> Terms<'a> {
         }
         // What is raised first can be taken off then.
         changes.sort_by_key(|(paid, change, line)| {
-            (paid.place, *change < Money::ZERO, paid.line, line.tier.map(|tier| tier.index))
+            (paid.position, *change < Money::ZERO, paid.line, line.tier.map(|tier| tier.index))
         });
-        for (PaidSlice { place: (draft, item), .. }, change, line) in changes {
+        for (PaidSlice { position: (draft, item), .. }, change, line) in changes {
             let (draft, item) = (&mut drafts[*draft], *item);
             let amount = change.max(-draft.net[item].max(Money::ZERO));
             if !amount.is_zero() {

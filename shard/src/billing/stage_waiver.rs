@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::attribute::{netted, prorata};
-use super::draft::{DerivedLine, Draft, ItemPlace, Terms, derived, overflow};
+use super::draft::{DerivedLine, Draft, ItemIndex, Terms, derived, overflow};
 use super::input::FoldError;
 use super::usage_stage::PricedSeries;
 use crate::base::id::AccountId;
@@ -15,7 +15,7 @@ use crate::pricing::document::Bucket;
 
 /// A paid slice of a target.
 struct Slice {
-    place: ItemPlace,
+    position: ItemIndex,
     line: u32,
     /// What no waiver has taken yet.
     units: i128,
@@ -33,17 +33,17 @@ impl Terms<'_> {
             // Source usage earns the waiver and target usage receives it; both share one numbering of accounts.
             let sources = self.sources(waiver, &group, drafts).ok_or_else(overflow)?;
             let slices = self.targets(clause, &group, drafts).ok_or_else(overflow)?;
-            let owners = slices.iter().map(|slice| self.account(&drafts[slice.place.0], slice.place.1).clone());
+            let owners = slices.iter().map(|slice| self.account(&drafts[slice.position.0], slice.position.1).clone());
             let accounts: BTreeSet<AccountId> =
                 sources.keys().map(|(_, account)| account.clone()).chain(owners).collect();
-            let places: BTreeMap<&AccountId, usize> =
-                accounts.iter().enumerate().map(|(place, account)| (account, place)).collect();
+            let positions: BTreeMap<&AccountId, usize> =
+                accounts.iter().enumerate().map(|(position, account)| (account, position)).collect();
 
             // Split the target usage by time.
             let mut lots: Vec<Lot> = Vec::new();
             for (index, slice) in slices.iter().enumerate() {
-                let account = places[self.account(&drafts[slice.place.0], slice.place.1)];
-                let cut = self.lots(&drafts[slice.place.0], slice);
+                let account = positions[self.account(&drafts[slice.position.0], slice.position.1)];
+                let cut = self.lots(&drafts[slice.position.0], slice);
                 lots.extend(cut.into_iter().map(|(begins, units)| Lot {
                     slice: index,
                     account,
@@ -58,7 +58,7 @@ impl Terms<'_> {
             let mut periods: BTreeMap<u32, Vec<(usize, i128)>> = BTreeMap::new();
             for ((hour, account), quantity) in &sources {
                 let entitled = waiver.entitled(*quantity).ok_or_else(overflow)?;
-                periods.entry(*hour).or_default().push((places[account], entitled));
+                periods.entry(*hour).or_default().push((positions[account], entitled));
             }
             let mut by_period: BTreeMap<u32, Vec<Lot>> = BTreeMap::new();
             for lot in lots {
@@ -81,7 +81,7 @@ impl Terms<'_> {
     /// What each account used of the source, by hour where the waiver is used so, else all at 0.
     fn sources(&self, waiver: &Waiver, group: &[usize], drafts: &[Draft<'_>]) -> Option<Sources> {
         let mut sources = Sources::new();
-        for draft in group.iter().map(|place| &drafts[*place]) {
+        for draft in group.iter().map(|position| &drafts[*position]) {
             for (item, index) in draft.items.iter().enumerate() {
                 if self.is_in(&waiver.source, draft, item) {
                     let (used, units) = (&self.used[*index], self.quantities[*index]);
@@ -100,13 +100,13 @@ impl Terms<'_> {
     /// The paid slices of the target with units that no waiver has taken, by account, SKU, dimensions and tier.
     fn targets(&self, clause: &Clause, group: &[usize], drafts: &[Draft<'_>]) -> Option<Vec<Slice>> {
         let mut slices = Vec::new();
-        for place in self.owing(drafts, group, |draft| self.usage_items(clause, draft)) {
-            let draft = &drafts[place.0];
-            for (line, quantity) in draft.paid_slices(place.1) {
+        for position in self.owing(drafts, group, |draft| self.usage_items(clause, draft)) {
+            let draft = &drafts[position.0];
+            for (line, quantity) in draft.paid_slices(position.1) {
                 let waived = draft.waived.get(&line.id).copied().unwrap_or(0);
                 let (units, current) = (quantity.0 - waived, draft.current(line)?);
                 if units > 0 && current > Money::ZERO {
-                    slices.push(Slice { place, line: line.id, units, price: (current, quantity) });
+                    slices.push(Slice { position, line: line.id, units, price: (current, quantity) });
                 }
             }
         }
@@ -115,7 +115,7 @@ impl Terms<'_> {
 
     /// A slice's units by the minute of the cycle in which their bucket begins, in proportion to what was counted.
     fn lots(&self, draft: &Draft<'_>, slice: &Slice) -> Vec<(u32, i128)> {
-        self.by_bucket(&self.used[draft.items[slice.place.1]], slice.units)
+        self.by_bucket(&self.used[draft.items[slice.position.1]], slice.units)
     }
 
     /// Units of a series by the minute of the cycle in which their bucket begins.
@@ -148,7 +148,7 @@ impl Terms<'_> {
     ) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
         for (index, units) in taken {
-            let Slice { place: (draft, item), line, price: (current, quantity), .. } = slices[*index];
+            let Slice { position: (draft, item), line, price: (current, quantity), .. } = slices[*index];
             let draft = &mut drafts[draft];
             // Kept even where the amount comes to nothing that can be paid: a unit is waived once.
             *draft.waived.entry(line).or_default() += units;

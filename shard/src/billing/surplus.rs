@@ -99,9 +99,9 @@ fn adjust<'a>(
     let (text, base) = if drawn { (NEVER_PAID, -amount) } else { (USED_SINCE, amount) };
     let source = Source::Clause { clause: clause.clone(), text: text.into(), base, tier: None, drawn };
     let line = Line { id: 0, stage, item: None, source, quantity: None, rate: None, amount, pool: None, slice: None };
-    let place = Draft::place_of(payer, drafts);
-    drafts[place].charge(payer, clause.as_str(), &clause, line)?;
+    let index = Draft::index_of(payer, drafts);
+    drafts[index].charge(payer, clause.as_str(), &clause, line)?;
     let before = input.balances.get(balance).copied().unwrap_or_default();
-    let posted = drafts[place].draw(balance, before, -amount);
+    let posted = drafts[index].draw(balance, before, -amount);
     posted.ok_or_else(|| FoldError::Overflow { what: format!("balance {balance}") })
 }

@@ -242,15 +242,15 @@ impl<'a> UsageStage<'a> {
     ) -> Vec<(I, Vec<&'a str>, Members)> {
         let mut groups: Vec<(I, Vec<&'a str>, Members)> = Vec::new();
         // Looked up, never iterated: the groups are sorted at the end.
-        let mut places: HashMap<I, HashMap<Vec<&'a str>, usize, FixedState>, FixedState> = HashMap::default();
+        let mut indexes: HashMap<I, HashMap<Vec<&'a str>, usize, FixedState>, FixedState> = HashMap::default();
         let mut keys = Vec::new();
         for (index, used) in self.used.iter().enumerate().filter(|(_, used)| used.reason.is_in_pools()) {
             for id in of(used) {
                 keys.clear();
                 self.keys(used, split_by(id), &mut keys);
-                let of_id = places.entry(id).or_default();
+                let of_id = indexes.entry(id).or_default();
                 match of_id.get(keys.as_slice()) {
-                    Some(place) => groups[*place].2.push(index),
+                    Some(position) => groups[*position].2.push(index),
                     None => {
                         of_id.insert(keys.clone(), groups.len());
                         groups.push((id, keys.clone(), vec![index]));
@@ -412,20 +412,20 @@ impl<'a> UsageStage<'a> {
     /// operation and region. Parts are by member.
     pub(super) fn take(&mut self, amount: i128, members: &Members, window: Option<&Window>) -> Vec<i128> {
         let mut order = Vec::new();
-        for (place, index) in members.iter().enumerate() {
+        for (position, index) in members.iter().enumerate() {
             let series = self.used[*index].series;
             let who = (&series.account, &series.usage_type, &series.operation, &series.region);
             let Some(lots) = self.lots.get(index) else { continue };
             let inside = within(lots, |lot| lot.0, window);
-            order.extend(inside.map(|lot| (lots[lot].0, who, place, lot, lots[lot].1)));
+            order.extend(inside.map(|lot| (lots[lot].0, who, position, lot, lots[lot].1)));
         }
         order.sort();
         let mut sizes: Vec<i128> = order.iter().map(|(.., size)| *size).collect();
         let taken = take_in_sequence(&mut sizes, amount);
         let mut parts = vec![0; members.len()];
-        for ((_, _, place, lot, _), part) in order.into_iter().zip(taken) {
-            parts[place] += part;
-            let lots = self.lots.get_mut(&members[place]).expect("a member by sequence has lots");
+        for ((_, _, position, lot, _), part) in order.into_iter().zip(taken) {
+            parts[position] += part;
+            let lots = self.lots.get_mut(&members[position]).expect("a member by sequence has lots");
             lots[lot].1 -= part;
         }
         parts

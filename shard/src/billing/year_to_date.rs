@@ -24,10 +24,10 @@ impl<'a> Terms<'a> {
         if amount.is_zero() {
             return Ok(());
         }
-        let own = group.first().filter(|_| per == Per::Payer).map(|place| drafts[*place].payer);
+        let own = group.first().filter(|_| per == Per::Payer).map(|index| drafts[*index].payer);
         let payer = own.unwrap_or_else(|| self.payer_of(None));
-        let place = Draft::place_of(payer, drafts);
-        let draft = &mut drafts[place];
+        let index = Draft::index_of(payer, drafts);
+        let draft = &mut drafts[index];
         let line = derived(clause, DerivedLine { amount, text: Some(YEAR_TO_DATE.into()), ..DerivedLine::default() });
         let item = draft.charge(payer, clause.id.as_str(), &clause.id, line)?;
 

@@ -16,23 +16,23 @@ impl Compiler<'_> {
         let (document, Some(hierarchy)) = (self.document, self.hierarchy) else { return };
         for (index, clause) in document.clauses.iter().enumerate() {
             let Some((field, account)) = named_by(clause) else { continue };
-            let place = DocumentPath::top().key("clauses").index(index);
-            self.check_account(format_args!("clause {}", clause.id()), (field, account), hierarchy, &place);
+            let path = DocumentPath::top().key("clauses").index(index);
+            self.check_account(format_args!("clause {}", clause.id()), (field, account), hierarchy, &path);
         }
         for (index, own) in document.pro_forma.iter().enumerate() {
-            let (whom, place) = (format!("group {}", own.group), DocumentPath::top().key("pro_forma").index(index));
+            let (whom, path) = (format!("group {}", own.group), DocumentPath::top().key("pro_forma").index(index));
             if !hierarchy.groups().contains(&own.group) {
                 let help = "declare it under groups of the hierarchy and name it on its accounts";
                 let help =
                     self.spelling.help(own.group.as_str(), hierarchy.groups().iter().map(GroupName::as_str), help);
                 let message = format!("hierarchy '{}' has no billing group '{}'", hierarchy.root, own.group);
-                self.problems.error(&place.key("group"), message, help);
+                self.problems.error(&path.key("group"), message, help);
             }
-            self.check_account(format_args!("{whom}"), ("account", &own.account), hierarchy, &place);
+            self.check_account(format_args!("{whom}"), ("account", &own.account), hierarchy, &path);
             for (index, line) in own.lines.iter().enumerate() {
                 let Some(account) = &line.account else { continue };
-                let place = place.key("lines").index(index);
-                self.check_account(format_args!("{whom}"), ("account", account), hierarchy, &place);
+                let path = path.key("lines").index(index);
+                self.check_account(format_args!("{whom}"), ("account", account), hierarchy, &path);
             }
         }
         for (index, own) in document.subscriptions.iter().enumerate() {
@@ -40,10 +40,10 @@ impl Compiler<'_> {
         }
     }
 
-    fn check_subscriber(&mut self, own: &SubscriptionDocument, hierarchy: &Hierarchy, place: &DocumentPath) {
+    fn check_subscriber(&mut self, own: &SubscriptionDocument, hierarchy: &Hierarchy, path: &DocumentPath) {
         for (field, account) in [("account", &own.account), ("payer", &own.payer)] {
             if let Some(account) = account {
-                self.check_account(format_args!("subscription {}", own.id), (field, account), hierarchy, place);
+                self.check_account(format_args!("subscription {}", own.id), (field, account), hierarchy, path);
             }
         }
         if let Some(group) = own.group.as_ref().filter(|group| !hierarchy.groups().contains(group)) {
@@ -54,7 +54,7 @@ impl Compiler<'_> {
             let help =
                 "declare it under groups of the hierarchy; until then the fee stands on the payer's account alone";
             let help = self.spelling.help(group.as_str(), hierarchy.groups().iter().map(GroupName::as_str), help);
-            self.problems.warning(&place.key("group"), message, help);
+            self.problems.warning(&path.key("group"), message, help);
         }
     }
 
@@ -63,18 +63,18 @@ impl Compiler<'_> {
         whom: fmt::Arguments<'_>,
         (field, account): (&str, &AccountId),
         hierarchy: &Hierarchy,
-        place: &DocumentPath,
+        path: &DocumentPath,
     ) {
         let Some(payer) = hierarchy.payer_of(account, self.document.effective) else {
             let message = format!("{whom}: account '{account}' does not belong to hierarchy '{}'", hierarchy.root);
             let known = hierarchy.accounts().iter().map(|own| own.id.as_str());
             let help = "add it to the hierarchy first, or name one that belongs to it";
             let help = self.spelling.help(account.as_str(), known, help);
-            return self.problems.error(&place.key(field), message, help);
+            return self.problems.error(&path.key(field), message, help);
         };
         if field == "payer" && payer != account {
             let message = format!("{whom}: account '{account}' has no bill of its own, '{payer}' pays for it");
-            self.problems.warning(&place.key(field), message, format!("name '{payer}'"));
+            self.problems.warning(&path.key(field), message, format!("name '{payer}'"));
         }
     }
 }

@@ -452,8 +452,8 @@ mod tests {
 
     #[test]
     fn every_kind_has_its_own_name() {
-        for (place, (kind, name)) in KINDS.iter().enumerate() {
-            assert_eq!(*kind as usize, place);
+        for (index, (kind, name)) in KINDS.iter().enumerate() {
+            assert_eq!(*kind as usize, index);
             assert!(KINDS.iter().filter(|(_, other)| other == name).count() == 1);
         }
     }

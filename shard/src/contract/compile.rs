@@ -124,16 +124,16 @@ impl Compiler<'_> {
         let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
         let mut clauses = Vec::with_capacity(document.clauses.len());
         for (index, clause) in document.clauses.iter().enumerate() {
-            let place = top.key("clauses").index(index);
+            let path = top.key("clauses").index(index);
             if let Some(first) = seen.get(clause.id()) {
                 self.problems.error(
-                    &place.key("id"),
+                    &path.key("id"),
                     format!("clause {} is declared twice, first at clauses[{first}]", clause.id()),
                     "give each its own id",
                 );
             }
             seen.entry(clause.id()).or_insert(index);
-            clauses.push(self.clause(clause, &place));
+            clauses.push(self.clause(clause, &path));
         }
         self.check_accounts();
         self.warn_of_unused();
@@ -159,13 +159,13 @@ impl Compiler<'_> {
         })
     }
 
-    fn credit_order(&mut self, place: &DocumentPath) -> Vec<CreditKey> {
+    fn credit_order(&mut self, path: &DocumentPath) -> Vec<CreditKey> {
         let Some(order) = &self.document.credit_order else {
             return vec![CreditKey::Priority, CreditKey::Expiry, CreditKey::Services, CreditKey::Age];
         };
         for (index, key) in order.iter().enumerate() {
             if order[..index].contains(key) {
-                self.problems.error(&place.index(index), "a key of the order is listed twice", "list each once");
+                self.problems.error(&path.index(index), "a key of the order is listed twice", "list each once");
                 // There are only four.
                 break;
             }
@@ -173,23 +173,23 @@ impl Compiler<'_> {
         order.clone()
     }
 
-    pub(super) fn check_span(&mut self, from: CycleId, until: Option<CycleId>, what: &str, place: &DocumentPath) {
+    pub(super) fn check_span(&mut self, from: CycleId, until: Option<CycleId>, what: &str, path: &DocumentPath) {
         if let Some(until) = until.filter(|until| *until <= from) {
             self.problems.error(
-                place,
+                path,
                 format!("{what} is effective from {from} and ends before {until}: it governs no cycle"),
                 "until names the first cycle that is no longer governed",
             );
         }
     }
 
-    fn clause(&mut self, document: &ClauseDocument, place: &DocumentPath) -> Option<Clause> {
+    fn clause(&mut self, document: &ClauseDocument, path: &DocumentPath) -> Option<Clause> {
         let heading = document.heading();
         let id = heading.id;
-        let read_id = ClauseId::new(id).map_err(|error| self.problems.refuse(&place.key("id"), error)).ok();
+        let read_id = ClauseId::new(id).map_err(|error| self.problems.refuse(&path.key("id"), error)).ok();
         let (effective, until) =
             (heading.effective.unwrap_or(self.document.effective), heading.until.or(self.document.until));
-        self.check_span(effective, until, &format!("clause {id}"), &place.key("until"));
+        self.check_span(effective, until, &format!("clause {id}"), &path.key("until"));
 
         // The scope is compiled first, because several mechanisms are checked against it.
         let (scope, excluded, group) = match document {
@@ -209,31 +209,31 @@ impl Compiler<'_> {
             ClauseDocument::Fee(_) | ClauseDocument::Tax(_) | ClauseDocument::Currency(_) => (None, &[][..], &None),
         };
         let field = if matches!(document, ClauseDocument::Waiver(_)) { "target" } else { "scope" };
-        let scope = scope.map_or_else(Scope::default, |scope| self.scope(id, scope, &place.key(field)));
-        let exclude = self.exclude(id, excluded, place);
+        let scope = scope.map_or_else(Scope::default, |scope| self.scope(id, scope, &path.key(field)));
+        let exclude = self.exclude(id, excluded, path);
 
         let mechanism = match document {
-            ClauseDocument::PrivateRate(own) => self.private_rate(id, own, &scope, effective, place),
-            ClauseDocument::UsageCommitment(own) => self.usage_commitment(id, own, &scope, effective, place),
-            ClauseDocument::Percent(own) => self.percent(id, own, &scope, place),
-            ClauseDocument::Waiver(own) => self.waiver(id, own, &scope, place),
-            ClauseDocument::Volume(own) => self.volume(id, own, &scope, effective, place),
-            ClauseDocument::FixedDiscount(own) => self.fixed_discount(id, own, &scope, place),
-            ClauseDocument::Credit(own) => self.credit(id, own, place),
-            ClauseDocument::Commitment(own) => self.commitment(id, own, effective, place),
-            ClauseDocument::Prepayment(own) => self.prepayment(id, own, place),
-            ClauseDocument::PercentFee(own) => self.percent_fee(id, own, (effective, until), place),
-            ClauseDocument::Fee(own) => self.fee(own, place),
-            ClauseDocument::CustomLine(own) => self.custom_line(id, own, place),
-            ClauseDocument::Minimum(own) => self.minimum(own, (effective, until), place),
-            ClauseDocument::Maximum(own) => self.maximum(own, (effective, until), place),
-            ClauseDocument::Tax(own) => self.tax(id, own, place),
-            ClauseDocument::Currency(own) => self.currency(own, effective, place),
+            ClauseDocument::PrivateRate(own) => self.private_rate(id, own, &scope, effective, path),
+            ClauseDocument::UsageCommitment(own) => self.usage_commitment(id, own, &scope, effective, path),
+            ClauseDocument::Percent(own) => self.percent(id, own, &scope, path),
+            ClauseDocument::Waiver(own) => self.waiver(id, own, &scope, path),
+            ClauseDocument::Volume(own) => self.volume(id, own, &scope, effective, path),
+            ClauseDocument::FixedDiscount(own) => self.fixed_discount(id, own, &scope, path),
+            ClauseDocument::Credit(own) => self.credit(id, own, path),
+            ClauseDocument::Commitment(own) => self.commitment(id, own, effective, path),
+            ClauseDocument::Prepayment(own) => self.prepayment(id, own, path),
+            ClauseDocument::PercentFee(own) => self.percent_fee(id, own, (effective, until), path),
+            ClauseDocument::Fee(own) => self.fee(own, path),
+            ClauseDocument::CustomLine(own) => self.custom_line(id, own, path),
+            ClauseDocument::Minimum(own) => self.minimum(own, (effective, until), path),
+            ClauseDocument::Maximum(own) => self.maximum(own, (effective, until), path),
+            ClauseDocument::Tax(own) => self.tax(id, own, path),
+            ClauseDocument::Currency(own) => self.currency(own, effective, path),
         };
-        let until = self.last_year(id, &mechanism, until, place);
+        let until = self.last_year(id, &mechanism, until, path);
         let (text, exclusive_group) = (heading.text.unwrap_or(id).into(), group.as_deref().map(Arc::from));
         let clause = Clause { text, id: read_id?, effective, until, scope, exclude, exclusive_group, mechanism };
-        self.check_stages(&clause, place);
+        self.check_stages(&clause, path);
         Some(clause)
     }
 
@@ -243,12 +243,12 @@ impl Compiler<'_> {
         id: &str,
         mechanism: &Mechanism,
         until: Option<CycleId>,
-        place: &DocumentPath,
+        path: &DocumentPath,
     ) -> Option<CycleId> {
         let Some(end) = mechanism.yearly().and_then(|yearly| yearly.end()) else { return until };
         if let Some(until) = until.filter(|until| *until > end) {
             self.problems.error(
-                &place.key("until"),
+                &path.key("until"),
                 format!(
                     "clause {id} has more than {YEARS_MAX} contract years: the last ends before {end}, not {until}"
                 ),
@@ -266,22 +266,22 @@ impl Compiler<'_> {
         starts: Option<CycleId>,
         of: AnnualMeasure,
         effective: CycleId,
-        place: &DocumentPath,
+        path: &DocumentPath,
     ) -> Option<Yearly> {
         if let Some(starts) = starts {
-            let place = place.key("starts");
+            let path = path.key("starts");
             if period == LadderPeriod::Cycle {
                 let message = format!("clause {id} says where its years start, but its ladder is of the cycle");
-                self.problems.error(&place, message, "state period: contract_year, or drop starts");
+                self.problems.error(&path, message, "state period: contract_year, or drop starts");
             } else if starts > effective {
                 let message = format!("clause {id} counts years from {starts}, but is effective from {effective} on");
-                self.problems.error(&place, message, "let the clause begin with its first contract year");
+                self.problems.error(&path, message, "let the clause begin with its first contract year");
             }
         }
         (period == LadderPeriod::ContractYear).then(|| Yearly { starts: starts.unwrap_or(effective), of })
     }
 
-    fn check_stages(&mut self, clause: &Clause, place: &DocumentPath) {
+    fn check_stages(&mut self, clause: &Clause, path: &DocumentPath) {
         let (stages, whose) = match &self.document.stages {
             Some(stages) => (Some(stages), "contract"),
             None => (self.catalogue.map(|catalogue| &catalogue.stages), "catalogue"),
@@ -290,7 +290,7 @@ impl Compiler<'_> {
         for stage in clause.stages().iter().filter(missing) {
             let (id, stage) = (&clause.id, stage.name());
             self.problems.error(
-                place,
+                path,
                 format!("clause {id} belongs to stage {stage}, which the {whose}'s stages leave out"),
                 "add the stage to the contract's stages, or drop the clause",
             );
@@ -298,35 +298,35 @@ impl Compiler<'_> {
     }
 
     /// Percent to a share of one: at most 16 decimals are kept.
-    pub(super) fn share(&mut self, text: &str, place: &DocumentPath) -> Rate {
-        let share = self.signed_share(text, place);
+    pub(super) fn share(&mut self, text: &str, path: &DocumentPath) -> Rate {
+        let share = self.signed_share(text, path);
         if share < Rate::ZERO {
             let help = "a discount takes off; write 0 to 100";
-            self.problems.error(place, format!("percent {text} is below zero"), help);
+            self.problems.error(path, format!("percent {text} is below zero"), help);
             return Rate::ZERO;
         }
         share
     }
 
     /// The same from -100 on.
-    pub(super) fn signed_share(&mut self, text: &str, place: &DocumentPath) -> Rate {
+    pub(super) fn signed_share(&mut self, text: &str, path: &DocumentPath) -> Rate {
         let read: Result<i128, BadNumber> = parse_scaled(text, RATE_SCALE - 2);
         match read {
-            Err(error) => self.problems.refuse(place, error),
+            Err(error) => self.problems.refuse(path, error),
             Ok(share) if share > Rate::ONE.0 => {
                 let help = "write 0 to 100; a discount never takes a line below zero";
-                self.problems.error(place, format!("percent {text} is above 100"), help);
+                self.problems.error(path, format!("percent {text} is above 100"), help);
             }
             Ok(share) if share < -Rate::ONE.0 => {
-                self.problems.error(place, format!("percent {text} is below -100"), "write -100 to 100");
+                self.problems.error(path, format!("percent {text} is below -100"), "write -100 to 100");
             }
             Ok(share) => return Rate(share),
         }
         Rate::ZERO
     }
 
-    pub(super) fn amount(&mut self, text: &str, field: &'static str, place: &DocumentPath) -> Money {
-        number(text, field, AMOUNT_MAX, &place.key(field), &mut self.problems)
+    pub(super) fn amount(&mut self, text: &str, field: &'static str, path: &DocumentPath) -> Money {
+        number(text, field, AMOUNT_MAX, &path.key(field), &mut self.problems)
     }
 
     fn private_rate(
@@ -335,7 +335,7 @@ impl Compiler<'_> {
         own: &PrivateRateDocument,
         scope: &Scope,
         effective: CycleId,
-        place: &DocumentPath,
+        path: &DocumentPath,
     ) -> Mechanism {
         let may_raise = own.may_raise;
         match (&own.rate, own.tiers.is_empty()) {
@@ -349,29 +349,29 @@ impl Compiler<'_> {
                 ] {
                     if given {
                         let message = format!("clause {id} has one rate, which has no {field}");
-                        self.problems.error(&place.key(field), message, format!("drop {field}, or list tiers"));
+                        self.problems.error(&path.key(field), message, format!("drop {field}, or list tiers"));
                     }
                 }
-                let place = place.key("rate");
-                let rate = rate(text, &place, &mut self.problems);
-                self.check_ceilings(id, rate, may_raise, scope, &place);
+                let path = path.key("rate");
+                let rate = rate(text, &path, &mut self.problems);
+                self.check_ceilings(id, rate, may_raise, scope, &path);
                 Mechanism::PrivateRate(PrivateRate { rate, may_raise })
             }
 
             // Tiers add up quantities, so the whole scope must have one unit.
             (None, false) => {
-                let (place_of_clause, place) = (place, place.key("tiers"));
-                self.one_unit(id, scope, &place);
+                let (place_of_clause, path) = (path, path.key("tiers"));
+                self.one_unit(id, scope, &path);
                 let mut rows = Vec::with_capacity(own.tiers.len());
                 for (index, tier) in own.tiers.iter().enumerate() {
-                    let place = place.index(index);
+                    let path = path.index(index);
                     let end = tier.up_to.as_ref();
-                    let end = end.map(|text| units(text, "up_to", &place.key("up_to"), &mut self.problems).0);
-                    rows.push((end, rate(&tier.rate, &place.key("rate"), &mut self.problems)));
+                    let end = end.map(|text| units(text, "up_to", &path.key("up_to"), &mut self.problems).0);
+                    rows.push((end, rate(&tier.rate, &path.key("rate"), &mut self.problems)));
                 }
-                let steps = self.steps(id, "tier", rows, &place);
+                let steps = self.steps(id, "tier", rows, &path);
                 let highest = steps.iter().map(|step| step.rate).max().unwrap_or_default();
-                self.check_ceilings(id, highest, may_raise, scope, &place);
+                self.check_ceilings(id, highest, may_raise, scope, &path);
                 let (model, bound) = (own.model.unwrap_or(TierModel::Graduated), own.bound.unwrap_or_default());
                 let (tiers, period) = (Steps { model, bound, steps }, own.period.unwrap_or_default());
                 let yearly = self.yearly(id, period, own.starts, AnnualMeasure::Units, effective, place_of_clause);
@@ -379,7 +379,7 @@ impl Compiler<'_> {
             }
             (rate, _) => {
                 let what = if rate.is_some() { "both rate and tiers" } else { "neither rate nor tiers" };
-                self.problems.error(place, format!("clause {id} has {what}"), "state one of them");
+                self.problems.error(path, format!("clause {id} has {what}"), "state one of them");
                 Mechanism::PrivateRate(PrivateRate { rate: Rate::ZERO, may_raise })
             }
         }
@@ -391,34 +391,34 @@ impl Compiler<'_> {
         id: &str,
         what: &str,
         rows: Vec<(Option<i128>, Rate)>,
-        place: &DocumentPath,
+        path: &DocumentPath,
     ) -> Vec<Step> {
         let count = rows.len();
         if count == 0 || count > TIERS_MAX {
             let help = format!("list 1 to {TIERS_MAX}, lowest first; the last without up_to");
-            self.problems.error(place, format!("clause {id} has {count} {what}s"), help);
+            self.problems.error(path, format!("clause {id} has {count} {what}s"), help);
             return Steps::one(Rate::ZERO).steps;
         }
 
         // Each step begins where the one before ends, and only the last is open.
         let (mut begin, mut steps) = (0, Vec::with_capacity(count));
         for (index, (end, rate)) in rows.into_iter().enumerate() {
-            let (last, place) = (index + 1 == count, place.index(index).key("up_to"));
+            let (last, path) = (index + 1 == count, path.index(index).key("up_to"));
             match end {
                 Some(_) if last => self.problems.error(
-                    &place,
+                    &path,
                     format!("the last {what} of clause {id} ends: what lies beyond would have none"),
                     format!("drop up_to from the last {what}"),
                 ),
                 None if !last => self.problems.error(
-                    &place,
+                    &path,
                     format!("{what} {} of clause {id} has no up_to, but more follow", index + 1),
                     format!("state where it ends; only the last {what} is open"),
                 ),
                 Some(end) if end <= begin => {
                     let (end, begin) = (Quantity(end), Quantity(begin));
                     self.problems.error(
-                        &place,
+                        &path,
                         format!("{what} {} of clause {id} ends at {end}, not above {begin} where it begins", index + 1),
                         format!("sort the {what}s, lowest first; each begins where the one before ends"),
                     );
@@ -439,53 +439,53 @@ impl Compiler<'_> {
         what: &str,
         bands: &[BandDocument],
         max: i128,
-        place: &DocumentPath,
+        path: &DocumentPath,
     ) -> Vec<Step> {
         let mut rows = Vec::with_capacity(bands.len());
         for (index, band) in bands.iter().enumerate() {
-            let place = place.index(index);
+            let path = path.index(index);
             let end = band.up_to.as_ref();
-            let end = end.map(|text| number(text, "up_to", Quantity(max), &place.key("up_to"), &mut self.problems).0);
-            rows.push((end, self.share(&band.percent, &place.key("percent"))));
+            let end = end.map(|text| number(text, "up_to", Quantity(max), &path.key("up_to"), &mut self.problems).0);
+            rows.push((end, self.share(&band.percent, &path.key("percent"))));
         }
-        self.steps(id, what, rows, place)
+        self.steps(id, what, rows, path)
     }
 
-    fn percent(&mut self, id: &str, own: &PercentDocument, scope: &Scope, place: &DocumentPath) -> Mechanism {
-        self.check_kind(id, own.kind, scope, place);
-        let trigger = own.trigger.as_ref().map(|trigger| self.trigger(id, trigger, &place.key("trigger")));
-        let share = self.share(&own.percent, &place.key("percent"));
+    fn percent(&mut self, id: &str, own: &PercentDocument, scope: &Scope, path: &DocumentPath) -> Mechanism {
+        self.check_kind(id, own.kind, scope, path);
+        let trigger = own.trigger.as_ref().map(|trigger| self.trigger(id, trigger, &path.key("trigger")));
+        let share = self.share(&own.percent, &path.key("percent"));
         Mechanism::Percent(Box::new(Percent { stage: own.kind.stage(), share, base: own.base, trigger }))
     }
 
-    fn waiver(&mut self, id: &str, own: &WaiverDocument, target: &Scope, place: &DocumentPath) -> Mechanism {
-        let source = self.scope(id, &own.source, &place.key("source"));
-        self.one_unit(id, &source, &place.key("source"));
-        self.one_unit(id, target, &place.key("target"));
+    fn waiver(&mut self, id: &str, own: &WaiverDocument, target: &Scope, path: &DocumentPath) -> Mechanism {
+        let source = self.scope(id, &own.source, &path.key("source"));
+        self.one_unit(id, &source, &path.key("source"));
+        self.one_unit(id, target, &path.key("target"));
         if let Some(catalogue) = self.catalogue
             && source.can_meet(target, catalogue, self.work)
         {
             self.problems.error(
-                &place.key("target"),
+                &path.key("target"),
                 format!("clause {id} waives itself: the same usage can be its source and its target"),
                 "narrow the scopes until nothing is in both",
             );
         }
         let mut positive = |text: &str, field: &'static str| {
-            let place = place.key(field);
-            let read = units(text, field, &place, &mut self.problems);
+            let path = path.key(field);
+            let read = units(text, field, &path, &mut self.problems);
             if read.is_zero() && !self.problems.has_errors() {
-                self.problems.error(&place, format!("clause {id} has {field} of zero"), "write more than zero");
+                self.problems.error(&path, format!("clause {id} has {field} of zero"), "write more than zero");
             }
             read.max(Quantity(1))
         };
         let source_units = positive(&own.source_units, "source_units");
         let target_units = positive(&own.target_units, "target_units");
-        let share = self.share(&own.percent, &place.key("percent"));
+        let share = self.share(&own.percent, &path.key("percent"));
         let hourly = own.period == WaiverPeriod::Hour;
         if hourly {
-            self.keeps_hours(id, &source, &place.key("source"));
-            self.keeps_hours(id, target, &place.key("target"));
+            self.keeps_hours(id, &source, &path.key("source"));
+            self.keeps_hours(id, target, &path.key("target"));
         }
         Mechanism::Waiver(Box::new(Waiver { source, source_units, target_units, share, per: own.per, hourly }))
     }
@@ -496,26 +496,26 @@ impl Compiler<'_> {
         own: &VolumeDocument,
         scope: &Scope,
         effective: CycleId,
-        place: &DocumentPath,
+        path: &DocumentPath,
     ) -> Mechanism {
         let max = match own.measure {
             Measure::Spend => AMOUNT_MAX.0,
             Measure::Quantity => {
-                self.one_unit(id, scope, &place.key("scope"));
+                self.one_unit(id, scope, &path.key("scope"));
                 BOUND_MAX.0
             }
         };
-        let steps = self.bands(id, "band", &own.bands, max, &place.key("bands"));
+        let steps = self.bands(id, "band", &own.bands, max, &path.key("bands"));
         let bands = Steps { model: own.model, bound: own.bound, steps };
         let of = match own.measure {
             Measure::Spend => AnnualMeasure::Spend,
             Measure::Quantity => AnnualMeasure::Units,
         };
-        let yearly = self.yearly(id, own.period, own.starts, of, effective, place);
+        let yearly = self.yearly(id, own.period, own.starts, of, effective, path);
         Mechanism::Volume(Volume { measure: own.measure, bands, per: own.per, yearly })
     }
 
-    pub(super) fn check_kind(&mut self, id: &str, kind: PercentKind, scope: &Scope, place: &DocumentPath) {
+    pub(super) fn check_kind(&mut self, id: &str, kind: PercentKind, scope: &Scope, path: &DocumentPath) {
         let (wrong, what, help) = match kind {
             PercentKind::Attribute => {
                 let help =
@@ -526,21 +526,21 @@ impl Compiler<'_> {
             PercentKind::CrossService => return,
         };
         if wrong {
-            self.problems.error(&place.key("scope"), format!("clause {id} is of kind {what} and names none"), help);
+            self.problems.error(&path.key("scope"), format!("clause {id} is of kind {what} and names none"), help);
         }
     }
 
-    fn trigger(&mut self, id: &str, document: &TriggerDocument, place: &DocumentPath) -> Trigger {
-        let scope = self.scope(id, &document.scope, &place.key("scope"));
+    fn trigger(&mut self, id: &str, document: &TriggerDocument, path: &DocumentPath) -> Trigger {
+        let scope = self.scope(id, &document.scope, &path.key("scope"));
         let threshold = match (&document.spend, &document.quantity) {
-            (Some(text), None) => Threshold::Spend(self.amount(text, "spend", place)),
+            (Some(text), None) => Threshold::Spend(self.amount(text, "spend", path)),
             (None, Some(text)) => {
-                self.one_unit(id, &scope, &place.key("quantity"));
-                Threshold::Quantity(units(text, "quantity", &place.key("quantity"), &mut self.problems))
+                self.one_unit(id, &scope, &path.key("quantity"));
+                Threshold::Quantity(units(text, "quantity", &path.key("quantity"), &mut self.problems))
             }
             (spend, _) => {
                 let what = if spend.is_some() { "both spend and quantity" } else { "neither spend nor quantity" };
-                self.problems.error(place, format!("the trigger of clause {id} has {what}"), "state one of them");
+                self.problems.error(path, format!("the trigger of clause {id} has {what}"), "state one of them");
                 Threshold::Quantity(Quantity::ZERO)
             }
         };
@@ -548,7 +548,7 @@ impl Compiler<'_> {
     }
 
     /// What is used hour by hour must be counted so.
-    fn keeps_hours(&mut self, id: &str, scope: &Scope, place: &DocumentPath) {
+    fn keeps_hours(&mut self, id: &str, scope: &Scope, path: &DocumentPath) {
         let Some(catalogue) = self.catalogue else { return };
         let is_coarse = |meter: &Meter| {
             let sums = meter.aggregation.rules().is_additive;
@@ -556,7 +556,7 @@ impl Compiler<'_> {
         };
         if let Some((meter, _)) = scope.reach(catalogue, self.work).find(|(meter, _)| is_coarse(meter)) {
             self.problems.error(
-                place,
+                path,
                 format!("clause {id} is used hour by hour, but meter {} does not count a sum by the hour", meter.id),
                 "let the meter keep hours, narrow the scope, or drop period",
             );
@@ -564,14 +564,14 @@ impl Compiler<'_> {
     }
 
     /// A quantity over several units has no meaning.
-    pub(super) fn one_unit(&mut self, id: &str, scope: &Scope, place: &DocumentPath) {
+    pub(super) fn one_unit(&mut self, id: &str, scope: &Scope, path: &DocumentPath) {
         let Some(catalogue) = self.catalogue else { return };
         let reach = scope.reach(catalogue, self.work);
         let units: BTreeMap<&str, &str> = reach.map(|(_, sku)| (&*sku.unit, sku.id.as_str())).collect();
         if units.len() > 1 {
             let listed: Vec<String> = units.iter().map(|(unit, sku)| format!("{unit} ({sku})")).collect();
             self.problems.error(
-                place,
+                path,
                 format!("clause {id} adds up different units here: {}", listed.join(", ")),
                 "narrow the scope to one unit",
             );
@@ -579,12 +579,12 @@ impl Compiler<'_> {
     }
 
     /// A rate that may raise can cost more than any public one, so a full counter must still fit.
-    fn check_ceilings(&mut self, id: &str, private: Rate, may_raise: bool, scope: &Scope, place: &DocumentPath) {
+    fn check_ceilings(&mut self, id: &str, private: Rate, may_raise: bool, scope: &Scope, path: &DocumentPath) {
         let Some(catalogue) = self.catalogue.filter(|_| may_raise) else { return };
         let over = |(meter, sku): &(&Meter, &Sku)| meter.ceiling_at(&sku.convert, private) < meter.ceiling;
         if let Some((meter, sku)) = scope.reach(catalogue, self.work).find(over) {
             self.problems.error(
-                place,
+                path,
                 format!(
                     "clause {id} may raise sku {} to {private}: a full counter of meter {} would then cost more than a bill holds",
                     sku.id, meter.id

@@ -45,24 +45,24 @@ impl Compiler<'_> {
         id: &str,
         own: &FixedDiscountDocument,
         scope: &Scope,
-        place: &DocumentPath,
+        path: &DocumentPath,
     ) -> Mechanism {
-        self.check_kind(id, own.kind, scope, place);
-        let amount = self.amount(&own.amount, "amount", place);
+        self.check_kind(id, own.kind, scope, path);
+        let amount = self.amount(&own.amount, "amount", path);
         Mechanism::FixedDiscount(FixedDiscount { stage: own.kind.stage(), amount, lasting: own.lasting, per: own.per })
     }
 
-    pub(super) fn credit(&mut self, id: &str, own: &CreditDocument, place: &DocumentPath) -> Mechanism {
+    pub(super) fn credit(&mut self, id: &str, own: &CreditDocument, path: &DocumentPath) -> Mechanism {
         if !own.sharing && own.account.is_none() {
             let message = format!("clause {id} is not shared and has no account: nobody could use it");
-            self.problems.error(&place.key("sharing"), message, "name its account, or drop sharing");
+            self.problems.error(&path.key("sharing"), message, "name its account, or drop sharing");
         }
         Mechanism::Credit(Credit {
             stage: match own.stage {
                 CreditStage::Before => Stage::CreditsBefore,
                 CreditStage::After => Stage::CreditsAfter,
             },
-            amount: self.amount(&own.amount, "amount", place),
+            amount: self.amount(&own.amount, "amount", path),
             owner: own.account.clone(),
             sharing: own.sharing,
             priority: own.priority,
@@ -74,16 +74,16 @@ impl Compiler<'_> {
         id: &str,
         own: &CommitmentDocument,
         effective: CycleId,
-        place: &DocumentPath,
+        path: &DocumentPath,
     ) -> Mechanism {
         let starts = own.starts.unwrap_or(effective);
         if starts > effective {
             let message = format!("clause {id} counts years from {starts}, but is effective from {effective} on");
-            self.problems.error(&place.key("starts"), message, "let the clause begin with its first contract year");
+            self.problems.error(&path.key("starts"), message, "let the clause begin with its first contract year");
         }
 
         // Each contract year has its own committed amount.
-        let years_place = place.key("years");
+        let years_place = path.key("years");
         if own.years.is_empty() || own.years.len() > YEARS_MAX {
             let message = format!("clause {id} has {} years", own.years.len());
             self.problems.error(&years_place, message, format!("list the amounts of 1 to {YEARS_MAX} years"));
@@ -94,17 +94,17 @@ impl Compiler<'_> {
         }
 
         // Marketplace spend counts towards the commitment only up to a share.
-        let marketplace = own.marketplace.as_ref().map(|scope| self.scope(id, scope, &place.key("marketplace")));
+        let marketplace = own.marketplace.as_ref().map(|scope| self.scope(id, scope, &path.key("marketplace")));
         let marketplace_share = number(
             &own.marketplace_share,
             "marketplace_share",
             Rate::ONE,
-            &place.key("marketplace_share"),
+            &path.key("marketplace_share"),
             &mut self.problems,
         );
 
         Mechanism::Commitment(Box::new(Commitment {
-            share: self.share(&own.percent, &place.key("percent")),
+            share: self.share(&own.percent, &path.key("percent")),
             base: own.base,
             prorate: own.prorate,
             starts,
@@ -123,25 +123,25 @@ impl Compiler<'_> {
         own: &UsageCommitmentDocument,
         scope: &Scope,
         effective: CycleId,
-        place: &DocumentPath,
+        path: &DocumentPath,
     ) -> Mechanism {
         // The customer commits to either spend or quantity.
         let (measure, of, committed) = match (&own.amount, &own.quantity) {
-            (Some(text), None) => (Measure::Spend, AnnualMeasure::Spend, self.amount(text, "amount", place).0),
+            (Some(text), None) => (Measure::Spend, AnnualMeasure::Spend, self.amount(text, "amount", path).0),
             (None, Some(text)) => {
-                let place = place.key("quantity");
-                self.one_unit(id, scope, &place);
-                (Measure::Quantity, AnnualMeasure::Units, units(text, "quantity", &place, &mut self.problems).0)
+                let path = path.key("quantity");
+                self.one_unit(id, scope, &path);
+                (Measure::Quantity, AnnualMeasure::Units, units(text, "quantity", &path, &mut self.problems).0)
             }
             (amount, _) => {
                 let what = if amount.is_some() { "both amount and quantity" } else { "neither amount nor quantity" };
-                self.problems.error(place, format!("clause {id} has {what}"), "state one of them");
+                self.problems.error(path, format!("clause {id} has {what}"), "state one of them");
                 (Measure::Spend, AnnualMeasure::Spend, 0)
             }
         };
 
         // The clause must charge extra for overage, charge for a shortfall, or both.
-        let factor_place = place.key("overage_factor");
+        let factor_place = path.key("overage_factor");
         let factor =
             number(&own.overage_factor, "overage_factor", OVERAGE_FACTOR_MAX, &factor_place, &mut self.problems);
         if factor < Rate::ONE && !self.problems.has_errors() {
@@ -152,11 +152,11 @@ impl Compiler<'_> {
         if factor == Rate::ONE && !own.true_up {
             let message =
                 format!("clause {id} changes nothing: what lies beyond costs its price, what is missing nothing");
-            self.problems.error(place, message, "state overage_factor, true_up or both");
+            self.problems.error(path, message, "state overage_factor, true_up or both");
         }
 
-        let yearly = self.yearly(id, own.period, own.starts, of, effective, place);
-        let true_up = self.true_up(own, measure, committed, place);
+        let yearly = self.yearly(id, own.period, own.starts, of, effective, path);
+        let true_up = self.true_up(own, measure, committed, path);
         let steps = UsageCommitment::steps(committed, Rate((factor.0 - Rate::ONE.0).max(0)));
         Mechanism::UsageCommitment(Box::new(UsageCommitment { measure, steps, yearly, true_up }))
     }
@@ -167,16 +167,16 @@ impl Compiler<'_> {
         own: &UsageCommitmentDocument,
         measure: Measure,
         committed: i128,
-        place: &DocumentPath,
+        path: &DocumentPath,
     ) -> Option<TrueUp> {
         let id = &own.id;
         if own.true_up && own.period == LadderPeriod::ContractYear {
             let message = format!("clause {id} is of a contract year, and is to charge what each cycle is short of");
             let help = "drop true_up or period; a clause commitment charges what a contract year is short of";
-            self.problems.error(&place.key("true_up"), message, help);
+            self.problems.error(&path.key("true_up"), message, help);
         }
         let is_by_unit = own.true_up && measure == Measure::Quantity;
-        let rate_place = place.key("true_up_rate");
+        let rate_place = path.key("true_up_rate");
         let rate = match &own.true_up_rate {
             Some(text) if is_by_unit => rate(text, &rate_place, &mut self.problems),
             Some(_) => {
@@ -197,24 +197,24 @@ impl Compiler<'_> {
         }
         if own.payer.is_some() && !own.true_up {
             let help = "add true_up: true, or drop payer; what lies beyond is on every payer's bill";
-            self.problems.error(&place.key("payer"), format!("clause {id} charges no payer of its own"), help);
+            self.problems.error(&path.key("payer"), format!("clause {id} charges no payer of its own"), help);
         }
         own.true_up.then(|| TrueUp { rate, payer: own.payer.clone() })
     }
 
-    pub(super) fn prepayment(&mut self, id: &str, own: &PrepaymentDocument, place: &DocumentPath) -> Mechanism {
-        let share = self.share(&own.percent, &place.key("percent"));
+    pub(super) fn prepayment(&mut self, id: &str, own: &PrepaymentDocument, path: &DocumentPath) -> Mechanism {
+        let share = self.share(&own.percent, &path.key("percent"));
         if share == Rate::ONE {
             let help = "write less than 100; nothing would ever be drawn from the balance";
-            self.problems.error(&place.key("percent"), "a prepayment at 100 percent settles without end", help);
+            self.problems.error(&path.key("percent"), "a prepayment at 100 percent settles without end", help);
         }
         let share = if share == Rate::ONE { Rate::ZERO } else { share };
         if own.payer.is_some() && !own.purchase {
             let help = "add purchase: true, or drop payer; what is settled is on every payer's bill";
-            self.problems.error(&place.key("payer"), "nothing of the prepayment is charged to a payer", help);
+            self.problems.error(&path.key("payer"), "nothing of the prepayment is charged to a payer", help);
         }
-        let amount = self.amount(&own.amount, "amount", place);
-        let service = self.service(id, own.service.as_deref(), place);
+        let amount = self.amount(&own.amount, "amount", path);
+        let service = self.service(id, own.service.as_deref(), path);
         let purchase = own.purchase.then(|| Purchase { payer: own.payer.clone(), service });
         Mechanism::Prepayment(Prepayment { amount, share, purchase })
     }
@@ -224,7 +224,7 @@ impl Compiler<'_> {
         id: &str,
         own: &PercentFeeDocument,
         span: ClauseSpan,
-        place: &DocumentPath,
+        path: &DocumentPath,
     ) -> Mechanism {
         // A single percentage becomes one open tier.
         let tiered = !own.tiers.is_empty();
@@ -232,17 +232,17 @@ impl Compiler<'_> {
             (Some(text), false) => {
                 if own.model.is_some() {
                     let message = format!("clause {id} has one percentage, which has no model");
-                    self.problems.error(&place.key("model"), message, "drop model, or list tiers");
+                    self.problems.error(&path.key("model"), message, "drop model, or list tiers");
                 }
-                Steps::one(self.share(text, &place.key("percent")))
+                Steps::one(self.share(text, &path.key("percent")))
             }
             (None, true) => {
-                let steps = self.bands(id, "tier", &own.tiers, AMOUNT_MAX.0, &place.key("tiers"));
+                let steps = self.bands(id, "tier", &own.tiers, AMOUNT_MAX.0, &path.key("tiers"));
                 Steps { model: own.model.unwrap_or(TierModel::Graduated), bound: TierBound::Upper, steps }
             }
             (percent, _) => {
                 let what = if percent.is_some() { "both percent and tiers" } else { "neither percent nor tiers" };
-                self.problems.error(place, format!("clause {id} has {what}"), "state one of them");
+                self.problems.error(path, format!("clause {id} has {what}"), "state one of them");
                 Steps::one(Rate::ZERO)
             }
         };
@@ -250,70 +250,70 @@ impl Compiler<'_> {
         // The remaining fields must not contradict each other.
         if own.per == FeePer::Account && own.account.is_some() {
             let message = format!("clause {id} is borne by each account and by one");
-            self.problems.error(&place.key("account"), message, "drop account, or per: account");
+            self.problems.error(&path.key("account"), message, "drop account, or per: account");
         }
-        let minimum = own.minimum.as_ref().map_or(Money::ZERO, |text| self.amount(text, "minimum", place));
-        let service = self.service(id, own.service.as_deref(), place);
-        let prorating = self.prorating(id, own.prorate, (own.from, own.to), span, place);
+        let minimum = own.minimum.as_ref().map_or(Money::ZERO, |text| self.amount(text, "minimum", path));
+        let service = self.service(id, own.service.as_deref(), path);
+        let prorating = self.prorating(id, own.prorate, (own.from, own.to), span, path);
         if own.prorate != Prorate::None && own.minimum.is_none() {
             let message = format!("clause {id} prorates its minimum and has none");
-            self.problems.error(&place.key("prorate"), message, "state a minimum, or drop prorate");
+            self.problems.error(&path.key("prorate"), message, "state a minimum, or drop prorate");
         }
 
         let (base, per, account) = (own.base, own.per, own.account.clone());
         Mechanism::PercentFee(Box::new(PercentFee { base, tiers, tiered, minimum, prorating, per, account, service }))
     }
 
-    pub(super) fn fee(&mut self, own: &FeeDocument, place: &DocumentPath) -> Mechanism {
-        let amount = self.amount(&own.amount, "amount", place);
-        let quantity = units(&own.quantity, "quantity", &place.key("quantity"), &mut self.problems);
+    pub(super) fn fee(&mut self, own: &FeeDocument, path: &DocumentPath) -> Mechanism {
+        let amount = self.amount(&own.amount, "amount", path);
+        let quantity = units(&own.quantity, "quantity", &path.key("quantity"), &mut self.problems);
         if Money::of(quantity, Rate(amount.0 * 1_000_000)).is_none_or(|total| total > AMOUNT_MAX) {
             let message = format!("clause {}: {quantity} at {amount} are more than {AMOUNT_MAX}", own.id);
-            self.problems.error(&place.key("quantity"), message, "the limit keeps every bill exact");
+            self.problems.error(&path.key("quantity"), message, "the limit keeps every bill exact");
         }
-        let service = self.service(&own.id, own.service.as_deref(), place);
+        let service = self.service(&own.id, own.service.as_deref(), path);
         Mechanism::Fee(Fee { amount, quantity, once: own.once, account: own.account.clone(), service })
     }
 
-    pub(super) fn custom_line(&mut self, id: &str, own: &CustomLineDocument, place: &DocumentPath) -> Mechanism {
+    pub(super) fn custom_line(&mut self, id: &str, own: &CustomLineDocument, path: &DocumentPath) -> Mechanism {
         let how = match (&own.amount, &own.percent) {
             (Some(text), None) => {
-                let place = place.key("amount");
+                let path = path.key("amount");
                 let size = text.strip_prefix('-').unwrap_or(text);
-                let size = number(size, "amount", AMOUNT_MAX, &place, &mut self.problems);
+                let size = number(size, "amount", AMOUNT_MAX, &path, &mut self.problems);
                 if own.itemised {
                     let message = format!("clause {id} is a flat amount, which no item has a part of");
-                    self.problems.error(&place, message, "drop itemised, or state percent");
+                    self.problems.error(&path, message, "drop itemised, or state percent");
                 }
                 if own.scope != Default::default() || !own.exclude.is_empty() {
                     let message = format!("clause {id} is a flat amount, which has no scope");
-                    self.problems.error(&place, message, "drop scope and exclude, or state percent");
+                    self.problems.error(&path, message, "drop scope and exclude, or state percent");
                 }
                 Custom::Flat(if text.starts_with('-') { -size } else { size })
             }
             (None, Some(text)) => {
-                Custom::Share { share: self.signed_share(text, &place.key("percent")), itemised: own.itemised }
+                Custom::Share { share: self.signed_share(text, &path.key("percent")), itemised: own.itemised }
             }
             (amount, _) => {
                 let what = if amount.is_some() { "both amount and percent" } else { "neither amount nor percent" };
-                self.problems.error(place, format!("clause {id} has {what}"), "state one of them");
+                self.problems.error(path, format!("clause {id} has {what}"), "state one of them");
                 Custom::Flat(Money::ZERO)
             }
         };
-        let service = self.service(id, own.service.as_deref(), place);
+        let service = self.service(id, own.service.as_deref(), path);
         Mechanism::CustomLine(CustomLine { how, account: own.account.clone(), service })
     }
 
-    pub(super) fn minimum(&mut self, own: &MinimumDocument, span: ClauseSpan, place: &DocumentPath) -> Mechanism {
-        let amount = self.amount(&own.amount, "amount", place);
-        let prorating = self.prorating(&own.id, own.prorate, (own.from, own.to), span, place);
-        let service = self.service(&own.id, own.service.as_deref(), place);
+    pub(super) fn minimum(&mut self, own: &MinimumDocument, span: ClauseSpan, path: &DocumentPath) -> Mechanism {
+        let amount = self.amount(&own.amount, "amount", path);
+        let prorating = self.prorating(&own.id, own.prorate, (own.from, own.to), span, path);
+        let service = self.service(&own.id, own.service.as_deref(), path);
         Mechanism::Minimum(Limit { amount, prorating, per: own.per, payer: own.payer.clone(), service })
     }
 
-    pub(super) fn maximum(&mut self, own: &MaximumDocument, span: ClauseSpan, place: &DocumentPath) -> Mechanism {
-        let amount = self.amount(&own.amount, "amount", place);
-        let prorating = self.prorating(&own.id, own.prorate, (own.from, own.to), span, place);
+    pub(super) fn maximum(&mut self, own: &MaximumDocument, span: ClauseSpan, path: &DocumentPath) -> Mechanism {
+        let amount = self.amount(&own.amount, "amount", path);
+        let prorating = self.prorating(&own.id, own.prorate, (own.from, own.to), span, path);
         Mechanism::Maximum(Limit { amount, prorating, per: own.per, payer: None, service: own.id.as_str().into() })
     }
 
@@ -324,7 +324,7 @@ impl Compiler<'_> {
         prorate: Prorate,
         (from, to): (Option<Timestamp>, Option<Timestamp>),
         (effective, until): ClauseSpan,
-        place: &DocumentPath,
+        path: &DocumentPath,
     ) -> Prorating {
         let begin = from.unwrap_or(effective.start());
         let end = to.or(until.map(CycleId::start));
@@ -332,48 +332,48 @@ impl Compiler<'_> {
             if from.is_some() || to.is_some() {
                 let message = format!("clause {id} has days of its own and is not prorated");
                 let help = "state prorate: days or time, or let effective and until say its cycles";
-                self.problems.error(&place.key("prorate"), message, help);
+                self.problems.error(&path.key("prorate"), message, help);
             }
             return Prorating { prorate, span: Span::ALWAYS };
         }
         if from.is_none() && to.is_none() {
             let message = format!("clause {id} is prorated and has neither from nor to: all its cycles are whole");
-            self.problems.error(&place.key("prorate"), message, "say from when or to when it holds, or drop prorate");
+            self.problems.error(&path.key("prorate"), message, "say from when or to when it holds, or drop prorate");
         }
         let last = until.map(CycleId::start).into_iter().chain(to).min();
         let first = begin.max(effective.start());
         if let Some(last) = last.filter(|last| *last <= first) {
             let message = format!("clause {id} would begin to hold at {first} and end before {last}");
             let help = "from is the first day that counts, to the first that no longer does, both within its cycles";
-            self.problems.error(place, message, help);
+            self.problems.error(path, message, help);
         }
         Prorating { prorate, span: Span { from: begin, to: end } }
     }
 
-    pub(super) fn tax(&mut self, id: &str, own: &TaxDocument, place: &DocumentPath) -> Mechanism {
-        let place = place.key("rates");
+    pub(super) fn tax(&mut self, id: &str, own: &TaxDocument, path: &DocumentPath) -> Mechanism {
+        let path = path.key("rates");
         if own.rates.is_empty() || own.rates.len() > TAX_RATES_MAX {
             let message = format!("clause {id} has {} rates", own.rates.len());
-            self.problems.error(&place, message, format!("list 1 to {TAX_RATES_MAX}; the first that matches counts"));
+            self.problems.error(&path, message, format!("list 1 to {TAX_RATES_MAX}; the first that matches counts"));
         }
         let mut rates = Vec::with_capacity(own.rates.len());
         for (index, row) in own.rates.iter().enumerate() {
-            let place = place.index(index);
+            let path = path.index(index);
             let text = match &row.jurisdiction {
                 Some(jurisdiction) => format!("{} ({jurisdiction})", row.name),
                 None => row.name.clone(),
             };
-            let scope = self.scope(id, &row.scope, &place.key("scope"));
-            let share = self.share(&row.percent, &place.key("percent"));
+            let scope = self.scope(id, &row.scope, &path.key("scope"));
+            let share = self.share(&row.percent, &path.key("percent"));
             rates.push(TaxRate { text: text.into(), scope, share });
         }
         Mechanism::Tax(Tax { rates })
     }
 
     /// The service that a clause's charge is shown under.
-    fn service(&mut self, id: &str, service: Option<&str>, place: &DocumentPath) -> Box<str> {
+    fn service(&mut self, id: &str, service: Option<&str>, path: &DocumentPath) -> Box<str> {
         if let Some(Err(error)) = service.map(|service| check_name("service", service)) {
-            self.problems.refuse(&place.key("service"), error);
+            self.problems.refuse(&path.key("service"), error);
         }
         service.unwrap_or(id).into()
     }

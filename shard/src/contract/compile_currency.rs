@@ -18,7 +18,7 @@ const EXCHANGE_MAX: Rate = Rate(power_of_ten(7 + RATE_SCALE));
 const DECIMALS: std::ops::RangeInclusive<i32> = -6..=12;
 
 impl Compiler<'_> {
-    pub(super) fn currency(&mut self, own: &CurrencyDocument, effective: CycleId, place: &DocumentPath) -> Mechanism {
+    pub(super) fn currency(&mut self, own: &CurrencyDocument, effective: CycleId, path: &DocumentPath) -> Mechanism {
         let id = &own.id;
 
         // The clause must convert from the catalogue's currency into another.
@@ -27,15 +27,15 @@ impl Compiler<'_> {
                 "clause {id} converts from {}, but catalogue {} is in {}",
                 own.from, catalogue.name, catalogue.currency
             );
-            self.problems.error(&place.key("from"), message, format!("write from: {}", catalogue.currency));
+            self.problems.error(&path.key("from"), message, format!("write from: {}", catalogue.currency));
         }
         if own.from == own.to {
             let message = format!("clause {id} converts {} to itself", own.from);
-            self.problems.error(&place.key("to"), message, "drop the clause: bills are in the catalogue's currency");
+            self.problems.error(&path.key("to"), message, "drop the clause: bills are in the catalogue's currency");
         }
 
         // Rates must be positive and listed by date.
-        let rates_place = place.key("rates");
+        let rates_place = path.key("rates");
         if own.rates.is_empty() || own.rates.len() > RATES_MAX {
             let message = format!("clause {id} has {} rates", own.rates.len());
             let help = format!("list 1 to {RATES_MAX}, as {{effective: {effective}-01, rate: \"0.92\"}}");
@@ -43,16 +43,16 @@ impl Compiler<'_> {
         }
         let mut rates: Vec<DatedRate> = Vec::with_capacity(own.rates.len());
         for (index, row) in own.rates.iter().enumerate() {
-            let place = rates_place.index(index);
-            let value = rate(&row.rate, &place.key("rate"), &mut self.problems);
+            let path = rates_place.index(index);
+            let value = rate(&row.rate, &path.key("rate"), &mut self.problems);
             if value.is_zero() || value > EXCHANGE_MAX {
                 let message = format!("clause {id} has an exchange rate of {}", row.rate);
                 let help = format!("write what one {} is in {}: above zero, at most {EXCHANGE_MAX}", own.from, own.to);
-                self.problems.error(&place.key("rate"), message, help);
+                self.problems.error(&path.key("rate"), message, help);
             }
             if rates.last().is_some_and(|last| last.since >= row.effective) {
                 let message = format!("the rate of {} does not follow the one before it", row.effective);
-                self.problems.error(&place.key("effective"), message, "list rates by date, one for each");
+                self.problems.error(&path.key("effective"), message, "list rates by date, one for each");
             }
             rates.push(DatedRate { since: row.effective, rate: value });
         }
@@ -73,7 +73,7 @@ impl Compiler<'_> {
         let decimals = own.decimals.unwrap_or(own.to.minor_unit() as i32);
         if !DECIMALS.contains(&decimals) {
             let message = format!("rounding to {decimals} decimals is outside -6 to 12");
-            self.problems.error(&place.key("decimals"), message, "leave it out for the currency's minor unit");
+            self.problems.error(&path.key("decimals"), message, "leave it out for the currency's minor unit");
         }
 
         // An empty list was reported above; a placeholder lets the other checks go on.

@@ -36,45 +36,45 @@ impl Compiler<'_> {
         let mut groups: BTreeMap<&GroupName, usize> = BTreeMap::new();
         let mut made = Vec::with_capacity(document.pro_forma.len());
         for (index, own) in document.pro_forma.iter().enumerate() {
-            let place = top.index(index);
+            let path = top.index(index);
             if let Some(first) = groups.insert(&own.group, index) {
                 let message = format!("group {} is priced twice, first at pro_forma[{first}]", own.group);
-                self.problems.error(&place.key("group"), message, "put all its rules and lines in one place");
+                self.problems.error(&path.key("group"), message, "put all its rules and lines in one place");
             }
-            made.push(self.group(own, hash, &place));
+            made.push(self.group(own, hash, &path));
         }
         made.into_iter().collect()
     }
 
-    fn group(&mut self, own: &ProFormaDocument, hash: [u8; 32], place: &DocumentPath) -> Option<ProForma> {
+    fn group(&mut self, own: &ProFormaDocument, hash: [u8; 32], path: &DocumentPath) -> Option<ProForma> {
         let count = own.rules.len() + own.lines.len();
         if count > CLAUSES_MAX {
             let message = format!("{count} rules and lines, at most {CLAUSES_MAX}");
-            self.problems.error(place, message, "merge those of one percentage with a wider scope");
+            self.problems.error(path, message, "merge those of one percentage with a wider scope");
         }
 
         // Rules and lines both become clauses, so their ids must differ.
         let mut seen: BTreeMap<String, ()> = BTreeMap::new();
-        let mut unique = |compiler: &mut Self, id: &str, place: &DocumentPath| {
+        let mut unique = |compiler: &mut Self, id: &str, path: &DocumentPath| {
             if seen.insert(id.to_owned(), ()).is_some() {
                 let message = format!("{id} is declared twice in group {}", own.group);
-                compiler.problems.error(&place.key("id"), message, "give each rule and line its own id");
+                compiler.problems.error(&path.key("id"), message, "give each rule and line its own id");
             }
         };
         let mut clauses = Vec::with_capacity(count);
         for (index, rule) in own.rules.iter().enumerate() {
-            let place = place.key("rules").index(index);
-            unique(self, &rule.id, &place);
-            clauses.push(self.rule(rule, &place));
+            let path = path.key("rules").index(index);
+            unique(self, &rule.id, &path);
+            clauses.push(self.rule(rule, &path));
         }
         let rules = clauses.len();
         for (index, line) in own.lines.iter().enumerate() {
-            let place = place.key("lines").index(index);
-            unique(self, &line.id, &place);
-            clauses.push(self.line(line, &place));
+            let path = path.key("lines").index(index);
+            unique(self, &line.id, &path);
+            clauses.push(self.line(line, &path));
         }
         let clauses: Vec<Clause> = clauses.into_iter().collect::<Option<_>>()?;
-        self.check_rules(&own.group, &clauses[..rules], &place.key("rules"));
+        self.check_rules(&own.group, &clauses[..rules], &path.key("rules"));
 
         // The group is priced by a contract of its own, with the dates of the real one.
         Some(ProForma {
@@ -96,18 +96,18 @@ impl Compiler<'_> {
         })
     }
 
-    fn rule(&mut self, own: &ProFormaRuleDocument, place: &DocumentPath) -> Option<Clause> {
-        let id = ClauseId::new(&own.id).map_err(|error| self.problems.refuse(&place.key("id"), error)).ok();
+    fn rule(&mut self, own: &ProFormaRuleDocument, path: &DocumentPath) -> Option<Clause> {
+        let id = ClauseId::new(&own.id).map_err(|error| self.problems.refuse(&path.key("id"), error)).ok();
         let share = match (&own.markup, &own.discount) {
-            (Some(text), None) => Rate(-self.markup(text, &place.key("markup")).0),
-            (None, Some(text)) => self.share(text, &place.key("discount")),
+            (Some(text), None) => Rate(-self.markup(text, &path.key("markup")).0),
+            (None, Some(text)) => self.share(text, &path.key("discount")),
             (markup, _) => {
                 let what = if markup.is_some() { "both markup and discount" } else { "neither markup nor discount" };
-                self.problems.error(place, format!("rule {} has {what}", own.id), "state one of them, in percent");
+                self.problems.error(path, format!("rule {} has {what}", own.id), "state one of them, in percent");
                 Rate::ZERO
             }
         };
-        let scope = self.scope(&own.id, &own.scope, &place.key("scope"));
+        let scope = self.scope(&own.id, &own.scope, &path.key("scope"));
         Some(Clause {
             text: own.text.as_deref().unwrap_or(&own.id).into(),
             id: id?,
@@ -126,31 +126,31 @@ impl Compiler<'_> {
     }
 
     /// A percentage to add, as a share of one.
-    fn markup(&mut self, text: &str, place: &DocumentPath) -> Rate {
+    fn markup(&mut self, text: &str, path: &DocumentPath) -> Rate {
         match parse_scaled(text, RATE_SCALE - 2) {
-            Err(error) => self.problems.refuse(place, error),
+            Err(error) => self.problems.refuse(path, error),
             Ok(share) if !(0..=MARKUP_MAX.0).contains(&share) => {
                 let help = "write 10 for 10 percent more than the public price; what lowers it is a discount";
-                self.problems.error(place, format!("markup {text} is outside 0 to 1000"), help);
+                self.problems.error(path, format!("markup {text} is outside 0 to 1000"), help);
             }
             Ok(share) => return Rate(share),
         }
         Rate::ZERO
     }
 
-    fn line(&mut self, own: &CustomLineDocument, place: &DocumentPath) -> Option<Clause> {
-        let id = ClauseId::new(&own.id).map_err(|error| self.problems.refuse(&place.key("id"), error)).ok();
+    fn line(&mut self, own: &CustomLineDocument, path: &DocumentPath) -> Option<Clause> {
+        let id = ClauseId::new(&own.id).map_err(|error| self.problems.refuse(&path.key("id"), error)).ok();
         let (effective, until) = (own.effective.unwrap_or(self.document.effective), own.until.or(self.document.until));
-        self.check_span(effective, until, &format!("line {}", own.id), &place.key("until"));
-        let scope = self.scope(&own.id, &own.scope, &place.key("scope"));
-        let exclude = self.exclude(&own.id, &own.exclude, place);
-        let mechanism = self.custom_line(&own.id, own, place);
+        self.check_span(effective, until, &format!("line {}", own.id), &path.key("until"));
+        let scope = self.scope(&own.id, &own.scope, &path.key("scope"));
+        let exclude = self.exclude(&own.id, &own.exclude, path);
+        let mechanism = self.custom_line(&own.id, own, path);
         let text = own.text.as_deref().unwrap_or(&own.id).into();
         Some(Clause { text, id: id?, effective, until, scope, exclude, exclusive_group: None, mechanism })
     }
 
     /// The most granular rule wins, so that two that are equally granular must not meet.
-    fn check_rules(&mut self, group: &GroupName, rules: &[Clause], place: &DocumentPath) {
+    fn check_rules(&mut self, group: &GroupName, rules: &[Clause], path: &DocumentPath) {
         let Some(catalogue) = self.catalogue else { return };
         for (index, rule) in rules.iter().enumerate() {
             let rival = rules[..index].iter().take_while(|_| self.work.step()).find(|other| {
@@ -160,7 +160,7 @@ impl Compiler<'_> {
             });
             if let Some(rival) = rival {
                 self.problems.error(
-                    &place.index(index).key("scope"),
+                    &path.index(index).key("scope"),
                     format!(
                         "rules {} and {} of group {group} overlap: both can match a line and neither is narrower",
                         rival.id, rule.id

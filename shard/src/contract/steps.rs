@@ -95,9 +95,9 @@ impl Steps {
         let mut slices: Vec<Vec<i128>> = ladders.to_vec();
         let parts = self.cut_span(span, totals.iter().sum())?;
         let mut runs = Vec::new();
-        for (place, (tier, units)) in parts.iter().enumerate() {
+        for (index, (tier, units)) in parts.iter().enumerate() {
             // The last takes what is left, so that every unit is in one run.
-            let shares = Some(left.clone()).filter(|_| place + 1 == parts.len()).or_else(|| split(*units, &left));
+            let shares = Some(left.clone()).filter(|_| index + 1 == parts.len()).or_else(|| split(*units, &left));
             for (ladder, mut share) in shares.into_iter().flatten().enumerate() {
                 left[ladder] -= share;
                 for (slice, units) in slices[ladder].iter_mut().enumerate() {

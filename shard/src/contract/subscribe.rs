@@ -27,20 +27,20 @@ impl Compiler<'_> {
         let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
         let mut subscriptions = Vec::with_capacity(document.subscriptions.len());
         for (index, subscription) in document.subscriptions.iter().enumerate() {
-            let place = top.index(index);
+            let path = top.index(index);
             if let Some(first) = seen.insert(&subscription.id, index) {
                 let message =
                     format!("subscription {} is declared twice, first at subscriptions[{first}]", subscription.id);
-                self.problems.error(&place.key("id"), message, "give each its own id");
+                self.problems.error(&path.key("id"), message, "give each its own id");
             }
-            subscriptions.push(self.subscription(subscription, &place));
+            subscriptions.push(self.subscription(subscription, &path));
         }
         subscriptions
     }
 
-    fn subscription(&mut self, document: &SubscriptionDocument, place: &DocumentPath) -> Option<Subscription> {
+    fn subscription(&mut self, document: &SubscriptionDocument, path: &DocumentPath) -> Option<Subscription> {
         let own = &document.id;
-        let id = ClauseId::new(own).map_err(|error| self.problems.refuse(&place.key("id"), error)).ok();
+        let id = ClauseId::new(own).map_err(|error| self.problems.refuse(&path.key("id"), error)).ok();
 
         // The subscriber is one account, or one group of a payer.
         let who = match (&document.account, &document.payer, &document.group) {
@@ -48,7 +48,7 @@ impl Compiler<'_> {
             (None, Some(payer), Some(group)) => Some(Subscriber::Group(payer.clone(), group.clone())),
             _ => {
                 self.problems.error(
-                    place,
+                    path,
                     format!("subscription {own} does not say who takes it"),
                     "state account, or payer, or group with its payer",
                 );
@@ -58,32 +58,32 @@ impl Compiler<'_> {
 
         if let Some(to) = document.to.filter(|to| *to <= document.from) {
             let message = format!("subscription {own} begins at {} and ends before {to}", document.from);
-            self.problems.error(&place.key("to"), message, "to is the first day that no longer counts");
+            self.problems.error(&path.key("to"), message, "to is the first day that no longer counts");
         }
 
         // The subscription takes either a quantity of a fee or one SKU.
         let quantity = document.quantity.as_ref().map_or(Quantity::ONE, |text| {
-            number(text, "quantity", FEE_QUANTITY_MAX, &place.key("quantity"), &mut self.problems)
+            number(text, "quantity", FEE_QUANTITY_MAX, &path.key("quantity"), &mut self.problems)
         });
         let what = match (&document.fee, &document.sku) {
-            (Some(fee), None) => self.subscribed_fee(own, fee, quantity, place),
+            (Some(fee), None) => self.subscribed_fee(own, fee, quantity, path),
             (None, Some(sku)) => {
                 if document.quantity.is_some() {
                     let message = format!("subscription {own} takes a quantity of sku {sku}");
-                    self.problems.error(&place.key("quantity"), message, "drop it; only fees are taken several times");
+                    self.problems.error(&path.key("quantity"), message, "drop it; only fees are taken several times");
                 }
-                self.subscribed_sku(own, sku, place)
+                self.subscribed_sku(own, sku, path)
             }
             _ => {
                 let message = format!("subscription {own} does not say what is taken");
-                self.problems.error(place, message, "state fee or sku");
+                self.problems.error(path, message, "state fee or sku");
                 None
             }
         };
 
         let at_once = document.at_once;
         if at_once {
-            self.check_at_once(document, place);
+            self.check_at_once(document, path);
         }
         let span = Span { from: document.from, to: document.to };
         Some(Subscription { id: id?, who: who?, what: what?, span, at_once })
@@ -94,49 +94,49 @@ impl Compiler<'_> {
         own: &str,
         fee: &str,
         quantity: Quantity,
-        place: &DocumentPath,
+        path: &DocumentPath,
     ) -> Option<SubscribedItem> {
-        let place = place.key("fee");
+        let path = path.key("fee");
         if let Some(catalogue) = self.catalogue.filter(|catalogue| catalogue.fee_by_id(fee).is_none()) {
             let message =
                 format!("subscription {own} takes fee '{fee}', which catalogue {} does not have", catalogue.name);
             let help = "declare it under fees of the catalogue, or correct the name";
-            self.problems.error(&place, message, self.spelling.help(fee, catalogue.fee_ids(), help));
+            self.problems.error(&path, message, self.spelling.help(fee, catalogue.fee_ids(), help));
         }
-        let id = SkuId::new(fee).map_err(|error| self.problems.refuse(&place, error)).ok();
+        let id = SkuId::new(fee).map_err(|error| self.problems.refuse(&path, error)).ok();
         Some(SubscribedItem::Fee(id?, quantity))
     }
 
     /// Only what is known when it is bought can be billed then.
-    fn check_at_once(&mut self, document: &SubscriptionDocument, place: &DocumentPath) {
-        let (own, place) = (&document.id, place.key("at_once"));
+    fn check_at_once(&mut self, document: &SubscriptionDocument, path: &DocumentPath) {
+        let (own, path) = (&document.id, path.key("at_once"));
         let Some(id) = &document.fee else {
             let message = format!("subscription {own} is billed at once, but takes no fee");
-            return self.problems.error(&place, message, "drop at_once; what is used is billed with the cycle");
+            return self.problems.error(&path, message, "drop at_once; what is used is billed with the cycle");
         };
         let fee = self.catalogue.and_then(|catalogue| catalogue.fee_by_id(id));
         if fee.is_some_and(|fee| fee.period != FeePeriod::Once && fee.due == FeeDue::Arrears) {
             let message = format!("subscription {own} is billed at once, but fee {id} is due in arrears");
-            self.problems.error(&place, message, "drop at_once, or let the fee be due in advance, or once");
+            self.problems.error(&path, message, "drop at_once, or let the fee be due in advance, or once");
         }
     }
 
-    fn subscribed_sku(&mut self, own: &str, sku: &str, place: &DocumentPath) -> Option<SubscribedItem> {
-        let place = place.key("sku");
+    fn subscribed_sku(&mut self, own: &str, sku: &str, path: &DocumentPath) -> Option<SubscribedItem> {
+        let path = path.key("sku");
         if let Some(catalogue) = self.catalogue {
-            self.check_sku(own, sku, catalogue, &place);
+            self.check_sku(own, sku, catalogue, &path);
         }
-        let id = SkuId::new(sku).map_err(|error| self.problems.refuse(&place, error)).ok();
+        let id = SkuId::new(sku).map_err(|error| self.problems.refuse(&path, error)).ok();
         Some(SubscribedItem::Sku(id?))
     }
 
     /// A SKU can be subscribed to where its price charges for nothing, and it is plain which pool is meant.
-    fn check_sku(&mut self, own: &str, id: &str, catalogue: &Catalogue, place: &DocumentPath) {
+    fn check_sku(&mut self, own: &str, id: &str, catalogue: &Catalogue, path: &DocumentPath) {
         let Some(sku) = catalogue.sku_by_id(id).map(|index| catalogue.sku(index)) else {
             let message =
                 format!("subscription {own} takes sku '{id}', which catalogue {} does not have", catalogue.name);
             let known = catalogue.skus().iter().map(|sku| sku.id.as_str());
-            return self.problems.error(place, message, self.spelling.help(id, known, "correct the name"));
+            return self.problems.error(path, message, self.spelling.help(id, known, "correct the name"));
         };
 
         // The subscription must affect the price, and the pool must last exactly one cycle.
@@ -144,7 +144,7 @@ impl Compiler<'_> {
         let prorates = price.prorate_limits != Prorate::None;
         if price.minimum.is_zero() && !price.flat_when_zero && !prorates {
             self.problems.error(
-                place,
+                path,
                 format!(
                     "subscription {own} takes sku {id}, whose price {} has no minimum, flat_when_zero or prorate_limits",
                     price.id
@@ -154,7 +154,7 @@ impl Compiler<'_> {
         }
         if price.period != PoolPeriod::Cycle {
             self.problems.error(
-                place,
+                path,
                 format!("subscription {own} takes sku {id}, whose pools last a shorter or longer time than the cycle"),
                 "subscribe to a fee, or use a price whose pool lasts the cycle",
             );
@@ -172,7 +172,7 @@ impl Compiler<'_> {
             };
             if !is_plain {
                 self.problems.error(
-                    place,
+                    path,
                     format!(
                         "subscription {own} takes sku {id}, whose price has a pool a {key}, and does not say which"
                     ),

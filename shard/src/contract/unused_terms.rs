@@ -18,7 +18,7 @@ use crate::pricing::selector::{Pattern, PatternTexts};
 
 /// A name in a scope that nothing has.
 struct UnknownName {
-    place: DocumentPath,
+    path: DocumentPath,
     /// `service 'AmazonEC3'`.
     what: String,
     help: String,
@@ -26,23 +26,23 @@ struct UnknownName {
 
 impl Compiler<'_> {
     /// A scope that is ready for use. One that matches nothing of the catalogue is refused, for it is a mistake.
-    pub(super) fn scope(&mut self, id: &str, document: &ScopeDocument, place: &DocumentPath) -> Scope {
-        self.scope_of(&format!("clause {id}"), document, place)
+    pub(super) fn scope(&mut self, id: &str, document: &ScopeDocument, path: &DocumentPath) -> Scope {
+        self.scope_of(&format!("clause {id}"), document, path)
     }
 
     /// What a clause leaves out, ready for use.
-    pub(super) fn exclude(&mut self, id: &str, documents: &[ScopeDocument], place: &DocumentPath) -> Vec<Scope> {
-        let (whose, place) = (format!("an exclusion of clause {id}"), place.key("exclude"));
+    pub(super) fn exclude(&mut self, id: &str, documents: &[ScopeDocument], path: &DocumentPath) -> Vec<Scope> {
+        let (whose, path) = (format!("an exclusion of clause {id}"), path.key("exclude"));
         let documents = documents.iter().enumerate();
-        documents.map(|(index, document)| self.scope_of(&whose, document, &place.index(index))).collect()
+        documents.map(|(index, document)| self.scope_of(&whose, document, &path.index(index))).collect()
     }
 
-    fn scope_of(&mut self, whose: &str, document: &ScopeDocument, place: &DocumentPath) -> Scope {
-        let scope = Scope::compile(document, place, &mut self.problems);
-        self.warn_of_members(whose, document, &scope, place);
+    fn scope_of(&mut self, whose: &str, document: &ScopeDocument, path: &DocumentPath) -> Scope {
+        let scope = Scope::compile(document, path, &mut self.problems);
+        self.warn_of_members(whose, document, &scope, path);
         let Some(catalogue) = self.catalogue else { return scope };
 
-        let unknown = self.unknown_usage(document, place);
+        let unknown = self.unknown_usage(document, path);
         let is_charged = |clause| {
             let service = charged_service(clause);
             service.is_some_and(|service| scope.can_match_charge(service, clause.id(), self.work))
@@ -52,15 +52,15 @@ impl Compiler<'_> {
         if matches || self.work.is_over() {
             for own in unknown {
                 let message = format!("{whose} names {}, which catalogue {} does not have", own.what, catalogue.name);
-                self.problems.warning(&own.place, message, own.help);
+                self.problems.warning(&own.path, message, own.help);
             }
             return scope;
         }
         let message =
             format!("{whose} can never match: catalogue {} has no sku and meter in this scope", catalogue.name);
         match unknown.into_iter().next() {
-            Some(name) => self.problems.error(&name.place, message, name.help),
-            None => self.problems.error(place, message, "correct the names, or use * where a part varies"),
+            Some(name) => self.problems.error(&name.path, message, name.help),
+            None => self.problems.error(path, message, "correct the names, or use * where a part varies"),
         }
         scope
     }
@@ -73,10 +73,10 @@ impl Compiler<'_> {
         // One pass finds late clauses and unreachable tax rates, and collects the exclusive groups.
         let mut groups: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (index, clause) in document.clauses.iter().enumerate() {
-            let place = top.key("clauses").index(index);
+            let path = top.key("clauses").index(index);
             if let Some(from) = clause.heading().effective.filter(|from| ended(*from)) {
                 let message = format!("clause {} begins with {from}, when the contract has ended", clause.id());
-                self.problems.warning(&place.key("effective"), message, "let it begin earlier, or drop it");
+                self.problems.warning(&path.key("effective"), message, "let it begin earlier, or drop it");
             }
             if let Some(group) = exclusive_group(clause) {
                 groups.entry(group).or_default().push(index);
@@ -91,7 +91,7 @@ impl Compiler<'_> {
                     clause.id(),
                     own.rates[all].name
                 );
-                self.problems.warning(&place.key("rates").index(all + 1), message, "put the rate without a scope last");
+                self.problems.warning(&path.key("rates").index(all + 1), message, "put the rate without a scope last");
             }
         }
 
@@ -107,13 +107,13 @@ impl Compiler<'_> {
 
         for (index, own) in document.subscriptions.iter().enumerate().filter(|(_, own)| ended(own.from.cycle())) {
             let message = format!("subscription {} begins at {}, when the contract has ended", own.id, own.from);
-            let place = top.key("subscriptions").index(index).key("from");
-            self.problems.warning(&place, message, "let it begin earlier, or drop it");
+            let path = top.key("subscriptions").index(index).key("from");
+            self.problems.warning(&path, message, "let it begin earlier, or drop it");
         }
     }
 
     /// Names in a scope that the catalogue, or a clause's charge, does not have.
-    fn unknown_usage(&self, document: &ScopeDocument, place: &DocumentPath) -> Vec<UnknownName> {
+    fn unknown_usage(&self, document: &ScopeDocument, path: &DocumentPath) -> Vec<UnknownName> {
         let otherwise = "correct it, or use * where a part varies";
         let ScopeDocument { sku, service, usage_type, operation, region, .. } = document;
         let lists = [
@@ -123,19 +123,19 @@ impl Compiler<'_> {
             ("operation", operation),
             ("region", region),
         ];
-        let mut unknown = self.unknown_in(lists, place, otherwise);
+        let mut unknown = self.unknown_in(lists, path, otherwise);
 
         let Some((known, all)) = self.known.as_ref().and_then(|known| Some((known, known.attributes.as_ref()?))) else {
             return unknown;
         };
         for (name, texts) in &document.attributes {
-            let place = place.key("attributes").key(name);
+            let path = path.key("attributes").key(name);
             let Some(values) = all.get(name.as_str()) else {
                 let help = self.spelling.help(name, all.keys().copied(), "name one that the meters of the scope keep");
-                unknown.push(UnknownName { place, what: format!("attribute {name}"), help });
+                unknown.push(UnknownName { path, what: format!("attribute {name}"), help });
                 continue;
             };
-            unknown.extend(self.unknown_of(&format!("attribute {name}"), texts, values, known, &place, otherwise));
+            unknown.extend(self.unknown_of(&format!("attribute {name}"), texts, values, known, &path, otherwise));
         }
         unknown
     }
@@ -143,13 +143,13 @@ impl Compiler<'_> {
     fn unknown_in<const N: usize>(
         &self,
         lists: [(&'static str, &PatternTexts); N],
-        place: &DocumentPath,
+        path: &DocumentPath,
         otherwise: &str,
     ) -> Vec<UnknownName> {
         let Some(known) = &self.known else { return Vec::new() };
         let of_field = |(field, texts): (&'static str, &PatternTexts)| {
             let names = known.fields.get(field).filter(|_| !texts.is_empty());
-            names.map(|names| self.unknown_of(field, texts, names, known, &place.key(field), otherwise))
+            names.map(|names| self.unknown_of(field, texts, names, known, &path.key(field), otherwise))
         };
         lists.into_iter().filter_map(of_field).flatten().collect()
     }
@@ -160,14 +160,14 @@ impl Compiler<'_> {
         texts: &PatternTexts,
         names: &Names<'_>,
         known: &KnownNames<'_>,
-        place: &DocumentPath,
+        path: &DocumentPath,
         otherwise: &str,
     ) -> Vec<UnknownName> {
         // What is no pattern was told where the scope was compiled.
         let is_unknown = |text: &str| Pattern::new("name", text).is_ok_and(|own| !names.has(&own, &known.work));
         let unknown = texts.0.iter().enumerate().filter(|(_, text)| is_unknown(text));
         let told = unknown.map(|(index, text)| UnknownName {
-            place: if texts.0.len() == 1 { place.clone() } else { place.index(index) },
+            path: if texts.0.len() == 1 { path.clone() } else { path.index(index) },
             what: format!("{kind} '{text}'"),
             help: self.spelling.help(text, names.exact.iter().copied(), otherwise),
         });
@@ -175,17 +175,17 @@ impl Compiler<'_> {
     }
 
     /// Warns of accounts, groups and payers that the hierarchy does not have, or not together.
-    fn warn_of_members(&mut self, whose: &str, document: &ScopeDocument, scope: &Scope, place: &DocumentPath) {
+    fn warn_of_members(&mut self, whose: &str, document: &ScopeDocument, scope: &Scope, path: &DocumentPath) {
         let Some((hierarchy, known)) = self.hierarchy.zip(self.known.as_ref()) else { return };
         let lists = [("account", &document.account), ("group", &document.group), ("payer", &document.payer)];
-        let unknown = self.unknown_in(lists, place, "correct it; until there is one, nothing comes of it");
+        let unknown = self.unknown_in(lists, path, "correct it; until there is one, nothing comes of it");
         if unknown.is_empty() && !has_members(scope, hierarchy, self.document, &known.work) {
             let message = format!("{whose} asks for accounts that no account of hierarchy '{}' is", hierarchy.root);
-            self.problems.warning(place, message, "look who is in which group and who pays for whom");
+            self.problems.warning(path, message, "look who is in which group and who pays for whom");
         }
         for own in unknown {
             let message = format!("{whose} names {}, which hierarchy '{}' does not have", own.what, hierarchy.root);
-            self.problems.warning(&own.place, message, own.help);
+            self.problems.warning(&own.path, message, own.help);
         }
     }
 }

@@ -195,10 +195,10 @@ pub(super) fn with_late(
     for series in whole.series.iter().chain(late) {
         let next = unpack(series, catalogue)?;
         match all.entry(next.key.clone()) {
-            std::collections::btree_map::Entry::Vacant(place) => {
-                place.insert(next);
+            std::collections::btree_map::Entry::Vacant(vacant) => {
+                vacant.insert(next);
             }
-            std::collections::btree_map::Entry::Occupied(mut place) => join(place.get_mut(), next, catalogue)?,
+            std::collections::btree_map::Entry::Occupied(mut vacant) => join(vacant.get_mut(), next, catalogue)?,
         }
     }
     let series = all.values().map(|series| {
@@ -221,10 +221,10 @@ fn join(series: &mut ArchivedCounters, late: ArchivedCounters, catalogue: &Catal
     }
     for (at, own) in late.observations {
         match series.observations.entry(at) {
-            std::collections::btree_map::Entry::Vacant(place) => {
-                place.insert(own);
+            std::collections::btree_map::Entry::Vacant(vacant) => {
+                vacant.insert(own);
             }
-            std::collections::btree_map::Entry::Occupied(mut place) => place.get_mut().join(own, series.join),
+            std::collections::btree_map::Entry::Occupied(mut vacant) => vacant.get_mut().join(own, series.join),
         }
     }
     Ok(())

@@ -286,10 +286,10 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             slots: range_from_wire(manifest.slots.as_ref())?,
             manifest: manifest_from_wire(manifest.manifest.as_ref().ok_or("a manifest is empty")?)?,
         },
-        Kind::FinishMigration(settle) => Command::FinishMigration {
-            id: settle.id,
-            slots: range_from_wire(settle.slots.as_ref())?,
-            epoch: Some(settle.epoch).filter(|epoch| *epoch > 0),
+        Kind::FinishMigration(finish) => Command::FinishMigration {
+            id: finish.id,
+            slots: range_from_wire(finish.slots.as_ref())?,
+            epoch: Some(finish.epoch).filter(|epoch| *epoch > 0),
         },
         Kind::TransferAccount(own) => {
             let (step, transfer) = transfer_from_wire(own)?;
@@ -469,11 +469,11 @@ fn segment_to_wire(verdict: &SegmentVerdict) -> wire::SegmentVerdict {
                 Verdict::Refused(refusal) => {
                     // Refusals differ rarely within a segment, and the latest is the likeliest to come again.
                     let known = refusals.iter().rev().take(16).position(|known| *known == refusal);
-                    let place = known.map(|back| refusals.len() - 1 - back).unwrap_or_else(|| {
+                    let index = known.map(|back| refusals.len() - 1 - back).unwrap_or_else(|| {
                         refusals.push(refusal);
                         refusals.len() - 1
                     });
-                    place as u32 + 3
+                    index as u32 + 3
                 }
             },
         })
@@ -505,7 +505,7 @@ fn segment_from_wire(verdict: wire::SegmentVerdict) -> Result<SegmentVerdict, St
             0 => Verdict::Accepted { late: false },
             1 => Verdict::Accepted { late: true },
             2 => Verdict::Duplicate,
-            place => Verdict::Refused(refusals.get(place as usize - 3).ok_or("a verdict names no refusal")?.clone()),
+            index => Verdict::Refused(refusals.get(index as usize - 3).ok_or("a verdict names no refusal")?.clone()),
         };
         ranges.push(VerdictRange { first, count: range.count, verdict });
         first = first.checked_add(range.count).ok_or("a verdict is of too many records")?;

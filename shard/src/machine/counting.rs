@@ -58,8 +58,8 @@ pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, running: u32) -> R
         Aggregation::TimeWeighted if meter.level.records != LevelRecords::Level => record.quantity,
         Aggregation::Latest | Aggregation::Unique | Aggregation::TimeWeighted => 0,
     };
-    let place = CounterPlace { cycle: ordinal, bucket: bucket_of(meter.bucket, record.start), late };
-    let old = place.read(data, target.number);
+    let address = CounterAddress { cycle: ordinal, bucket: bucket_of(meter.bucket, record.start), late };
+    let old = address.read(data, target.number);
     let sum = match meter.aggregation {
         Aggregation::Maximum => raise(old.unwrap_or_default(), quantity, meter.ceiling)?,
         _ => add(old.unwrap_or_default(), quantity, meter.ceiling)?,
@@ -70,7 +70,7 @@ pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, running: u32) -> R
 
     // Room for all of it.
     target.check_room(data)?;
-    place.check_room(data, usize::from(old.is_none()))?;
+    address.check_room(data, usize::from(old.is_none()))?;
     let open = data.roots[root].cycles.open.ordinal();
     // A late change of a level that is carried on changes it in all cycles since: those that are closed have a
     // correction too, the open one begins with it. It is kept once, under the cycle that was open when it came.
@@ -100,7 +100,7 @@ pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, running: u32) -> R
     // From here on nothing is refused.
     let number = target.number_in(live, record.definition);
     let data = &mut live.data;
-    place.count(data, number, sum);
+    address.count(data, number, sum);
     if let (Some(at), Some((_, observation, _))) = (left_at, &noted) {
         let name = record.name.to_bytes();
         data.hand_over(Level { number, since: record.start, name, value: observation.value }, at);
@@ -122,14 +122,14 @@ pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, running: u32) -> R
 
 /// Which counter of a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct CounterPlace {
+pub(super) struct CounterAddress {
     /// Ordinal.
     pub cycle: u32,
     pub bucket: Option<u16>,
     pub late: bool,
 }
 
-impl CounterPlace {
+impl CounterAddress {
     fn key(&self, number: u32) -> SideKey {
         SideKey { number, cycle: self.cycle, bucket: self.bucket }
     }
@@ -256,7 +256,7 @@ fn count_spread(
 
     // Which counters, in whose hierarchy: a record may last while its account moves.
     let time = Period { from: record.start, until: end };
-    let mut shares: BTreeMap<(u32, CounterPlace), Share> = BTreeMap::new();
+    let mut shares: BTreeMap<(u32, CounterAddress), Share> = BTreeMap::new();
     for part in parts(counted, &time, meter.bucket, &moves(live, &record.target))? {
         let target = record.target.at(live, record.definition, part.at);
         let target = target.map_err(|refusal| match refusal.reason {
@@ -273,8 +273,8 @@ fn count_spread(
         let cycle = part.at.cycle();
         let late = is_late(&live.data.roots[target.root(&live.data) as usize], cycle.ordinal(), part.at, running)?;
         check_since(&meter, cycle.ordinal())?;
-        let place = CounterPlace { cycle: cycle.ordinal(), bucket: bucket_of(meter.bucket, part.at), late };
-        let share = shares.entry((target.member, place)).or_insert(Share { target, cycle, quantity: 0 });
+        let address = CounterAddress { cycle: cycle.ordinal(), bucket: bucket_of(meter.bucket, part.at), late };
+        let share = shares.entry((target.member, address)).or_insert(Share { target, cycle, quantity: 0 });
         // Parts of one record, which fits.
         share.quantity += part.quantity;
     }
@@ -282,33 +282,33 @@ fn count_spread(
     // Whether each can take its share, so that nothing counts where not all does.
     let mut sums = Vec::with_capacity(shares.len());
     let (mut late, mut buckets) = (0, 0);
-    for ((_, place), share) in &shares {
-        let old = place.read(&live.data, share.target.number);
+    for ((_, address), share) in &shares {
+        let old = address.read(&live.data, share.target.number);
         sums.push(add(old.unwrap_or_default(), share.quantity, meter.ceiling)?);
-        if record.corrects() && !place.late {
+        if record.corrects() && !address.late {
             check_taken(&meter, old.unwrap_or_default(), share.quantity)?;
         }
-        late += usize::from(old.is_none() && place.late);
-        buckets += usize::from(old.is_none() && !place.late);
-        place.check_room(&live.data, if place.late { late } else { buckets })?;
+        late += usize::from(old.is_none() && address.late);
+        buckets += usize::from(old.is_none() && !address.late);
+        address.check_room(&live.data, if address.late { late } else { buckets })?;
         share.target.check_room(&live.data)?;
     }
 
     // From here on nothing is refused.
     let mut series = record.target.number.unwrap_or(u32::MAX);
-    for (((member, place), share), sum) in shares.iter().zip(sums) {
+    for (((member, address), share), sum) in shares.iter().zip(sums) {
         let number = share.target.number_in(live, record.definition);
         if *member == record.target.member {
             series = number;
         }
-        place.count(&mut live.data, number, sum);
-        if place.late {
+        address.count(&mut live.data, number, sum);
+        if address.late {
             let root = share.target.root(&live.data) as usize;
             Arc::make_mut(&mut live.data.roots[root].cycles).note_late(share.cycle);
         }
     }
-    let cycle = shares.keys().map(|(_, place)| place.cycle).max().unwrap_or_default();
-    Ok(CountResult { late: shares.keys().any(|(_, place)| place.late), series, cycle })
+    let cycle = shares.keys().map(|(_, address)| address.cycle).max().unwrap_or_default();
+    Ok(CountResult { late: shares.keys().any(|(_, address)| address.late), series, cycle })
 }
 
 /// Where the account of a series may go from one hierarchy to another.

@@ -52,8 +52,8 @@ impl State {
         effects: &mut Vec<Effect>,
     ) -> Result<Done, Refusal> {
         self.check_owned(slot)?;
-        let (place, stamp) = (usize::from(slot.0), self.stamp);
-        let Some(live) = self.slots[place].as_mut() else {
+        let (position, stamp) = (usize::from(slot.0), self.stamp);
+        let Some(live) = self.slots[position].as_mut() else {
             return Err(roots.first().map_or_else(
                 || Refusal::new(Reason::NotFound, format!("slot {slot} has no hierarchies")),
                 |first| unknown_root(&first.root),

@@ -105,21 +105,21 @@ impl LiveSlot {
         let (data, known) = (&self.data, &mut self.due);
         let until = until.min(known.times.len() as u32);
         for root in from..until {
-            let place = root as usize;
-            if known.times[place] > now {
+            let index = root as usize;
+            if known.times[index] > now {
                 continue;
             }
             if due.len() >= max {
                 return root;
             }
-            let row = &data.roots[place];
+            let row = &data.roots[index];
             match row.hierarchy.interim.spend {
                 Some(_) => known.with_threshold.insert(root),
                 None => known.with_threshold.remove(&root),
             };
             match row.due(now) {
                 Some((cycle, step)) => due.push(Due { slot: data.slot, root: row.hierarchy.root.clone(), cycle, step }),
-                None => known.times[place] = row.next_due(now),
+                None => known.times[index] = row.next_due(now),
             }
         }
         known.earliest = known.times.iter().copied().min().unwrap_or(NEVER);

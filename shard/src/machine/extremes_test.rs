@@ -392,8 +392,8 @@ impl World {
 
         // The records mix valid values with unknown series, wrong scales and extremes.
         let (mut sent, mut reached) = (Vec::new(), None);
-        for place in 0..draw.below(6) as u64 {
-            let Some(number) = first.checked_add(place) else { break };
+        for index in 0..draw.below(6) as u64 {
+            let Some(number) = first.checked_add(index) else { break };
             let usage_type = draw.of(&USAGE_TYPES);
             let name =
                 if draw.one_in(20) { draw.of(&NAMES).to_owned() } else { format!("{}-{root}", draw.of(&NAMES[..4])) };

@@ -96,15 +96,15 @@ impl State {
 
     /// Makes everything as a view has it; slots that were not written to since stay.
     fn put_back(&mut self, before: &View) {
-        for (number, place) in (0..).zip(&mut self.slots) {
+        for (number, entry) in (0..).zip(&mut self.slots) {
             let copy = before.slots.get(&number);
-            let is_same = match (place.as_ref(), copy) {
+            let is_same = match (entry.as_ref(), copy) {
                 (Some(live), Some(copy)) => live.is_still(copy),
                 (None, None) => true,
                 (Some(_), None) | (None, Some(_)) => false,
             };
             if !is_same {
-                *place = copy.map(thawed);
+                *entry = copy.map(thawed);
             }
         }
         (self.identity, self.machine) = (before.identity.clone(), before.machine);

@@ -282,13 +282,13 @@ impl<'a> SegmentCounter<'a> {
 
     /// Records by number from a producer that sends in order: above what came before all are new.
     fn sequenced(&mut self, producer: Option<u32>, previous: Option<u64>, first: u64) {
-        let known = producer.map(|place| &self.live.data.deduplication.producers[place as usize]);
+        let known = producer.map(|index| &self.live.data.deduplication.producers[index as usize]);
         let last = known.and_then(|known| known.numbers.last());
         let departed = self.live.data.deduplication.forgotten_until(self.segment.producer);
         let is_forgotten = departed > 0 && self.window.ordinal_of(Timestamp(self.segment.base)) <= departed;
         let by_themselves =
             self.live.data.transfers.as_deref().is_some_and(|own| own.some_arrived(Timestamp(self.segment.base)));
-        let (Some(place), Some(_)) = (producer, last.filter(|last| *last < first && !is_forgotten && !by_themselves))
+        let (Some(index), Some(_)) = (producer, last.filter(|last| *last < first && !is_forgotten && !by_themselves))
         else {
             return self.one_by_one(producer, previous, first, Order::Rising);
         };
@@ -300,14 +300,14 @@ impl<'a> SegmentCounter<'a> {
         let until = self.new_records(first, &mut refused);
         let records = self.segment.records as usize;
         if refused.len() < records {
-            self.cover(place, self.gap_before(place, first, previous), until, &refused);
+            self.cover(index, self.gap_before(index, first, previous), until, &refused);
         }
     }
 
     /// Where the numbers begin that a segment of a producer in order speaks for.
-    fn gap_before(&self, place: u32, first: u64, previous: Option<u64>) -> u64 {
+    fn gap_before(&self, index: u32, first: u64, previous: Option<u64>) -> u64 {
         let data = &self.live.data;
-        data.deduplication.producers[place as usize].numbers.gap_before(
+        data.deduplication.producers[index as usize].numbers.gap_before(
             first,
             previous,
             data.series.members.len() as u32,
@@ -315,9 +315,9 @@ impl<'a> SegmentCounter<'a> {
     }
 
     /// Remembers that the numbers from `first` to `last` came, but for those that were refused.
-    fn cover(&mut self, place: u32, first: u64, last: u64, refused: &[u64]) {
+    fn cover(&mut self, index: u32, first: u64, last: u64, refused: &[u64]) {
         let members = self.live.data.series.members.len() as u32;
-        let producer = self.live.data.deduplication.producers.get_mut(place as usize).expect("the producer is known");
+        let producer = self.live.data.deduplication.producers.get_mut(index as usize).expect("the producer is known");
         producer.cycle = producer.cycle.max(self.newest);
         let mut from = first;
         for number in refused {
@@ -442,7 +442,7 @@ impl<'a> SegmentCounter<'a> {
                 // Numbers behind which this account's record may have been passed over say nothing of it.
                 let by_itself = data.transfers().is_by_itself(account, record.start);
                 let content = record.content_hash() ^ target.series_hash(data) as u32;
-                let known = producer.map(|place| &data.deduplication.producers[place as usize]);
+                let known = producer.map(|index| &data.deduplication.producers[index as usize]);
                 let seen = known
                     .map_or(Ok(NumberStatus::New), |known| known.seen(number, target.member, by_itself, content))?;
                 let is_exact = known.is_some_and(|known| known.numbers.seen_by_itself(number) == NumberStatus::Counted);
@@ -463,12 +463,12 @@ impl<'a> SegmentCounter<'a> {
         // Only what was counted leaves anything.
         let Some((number, content)) = accepted else { return };
         let known = &mut self.live.data.deduplication;
-        let place =
+        let index =
             producer.unwrap_or_else(|| known.producer_or_new(&mut self.live.deduplication_index, segment.producer));
         if order == Order::Rising {
-            self.cover(place, self.gap_before(place, first, previous), last, &refused);
+            self.cover(index, self.gap_before(index, first, previous), last, &refused);
         }
-        let known: &mut Producer = self.live.data.deduplication.producers.get_mut(place as usize).expect("it is there");
+        let known: &mut Producer = self.live.data.deduplication.producers.get_mut(index as usize).expect("it is there");
         known.cycle = known.cycle.max(self.newest);
         if producer.is_none() && single.is_empty() {
             known.remember(number, content);

@@ -60,8 +60,8 @@ fn found(change: Change) -> Option<usize> {
         let steps = steps().new_tree(&mut runner).expect("steps are drawn").current();
         let history = || {
             let (mut shard, mut other, mut model) = (begin(), empty(1 << 20), Model::default());
-            for (place, step) in steps.iter().enumerate() {
-                if place == steps.len() / 2 {
+            for (index, step) in steps.iter().enumerate() {
+                if index == steps.len() / 2 {
                     carry(&mut shard, &mut other, change);
                     std::mem::swap(&mut shard, &mut other);
                 }

@@ -409,11 +409,11 @@ fn hostile_bytes_never_panic() {
     let mut parts = Vec::new();
     shard.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
     // A snapshot's checksum finds every cut and every flipped bit.
-    for place in [0, parts.len() / 2, parts.len() - 1] {
-        let (section, good) = parts[place].clone();
+    for position in [0, parts.len() / 2, parts.len() - 1] {
+        let (section, good) = parts[position].clone();
         hostile(&good, &mut |bytes| {
             let mut parts = parts.clone();
-            parts[place] = (section, bytes.to_vec());
+            parts[position] = (section, bytes.to_vec());
             assert!(State::restore(parts).is_err());
         });
     }

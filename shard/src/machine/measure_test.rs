@@ -31,15 +31,15 @@ impl Draw {
 
 /// Where a series lives: its slot, and its number there.
 #[derive(Clone, Copy)]
-struct SeriesPlace {
+struct SeriesAddress {
     slot: Slot,
     number: u32,
 }
 
 /// `roots` hierarchies of `accounts` accounts with ten series each, all defined.
-fn shard(roots: usize, accounts: usize) -> (TestShard, Vec<SeriesPlace>) {
+fn shard(roots: usize, accounts: usize) -> (TestShard, Vec<SeriesAddress>) {
     let mut shard = TestShard::with_ids(1 << 30);
-    let mut places = Vec::new();
+    let mut addresses = Vec::new();
     for root in 0..roots {
         let names = (0..accounts).map(|n| format!(r#"{{"id":"a{root}-{n}"}}"#)).collect::<Vec<_>>();
         shard.put(&format!("r{root}"), &format!(r#","accounts":[{}]"#, names.join(","))).unwrap();
@@ -57,16 +57,16 @@ fn shard(roots: usize, accounts: usize) -> (TestShard, Vec<SeriesPlace>) {
             }
             let verdict = shard.push(writer);
             shard.log.clear();
-            places.extend(verdict.segments[0].series.iter().map(|number| SeriesPlace { slot, number: *number }));
+            addresses.extend(verdict.segments[0].series.iter().map(|number| SeriesAddress { slot, number: *number }));
         }
     }
-    (shard, places)
+    (shard, addresses)
 }
 
 /// The series of one batch, sorted by slot, as a client gathers them.
-fn chosen(places: &[SeriesPlace], mut choose: impl FnMut(usize) -> usize) -> Vec<SeriesPlace> {
-    let mut chosen: Vec<SeriesPlace> = (0..BATCH).map(|_| places[choose(places.len())]).collect();
-    chosen.sort_by_key(|place| place.slot);
+fn chosen(addresses: &[SeriesAddress], mut choose: impl FnMut(usize) -> usize) -> Vec<SeriesAddress> {
+    let mut chosen: Vec<SeriesAddress> = (0..BATCH).map(|_| addresses[choose(addresses.len())]).collect();
+    chosen.sort_by_key(|address| address.slot);
     chosen
 }
 
@@ -79,25 +79,25 @@ struct Pusher {
 }
 
 impl Pusher {
-    fn write(&mut self, places: &[SeriesPlace]) -> Vec<u8> {
+    fn write(&mut self, addresses: &[SeriesAddress]) -> Vec<u8> {
         let start = time("2024-09-10T10:00:00Z");
         let mut writer = Writer::new();
         let mut open = None;
-        for place in places {
+        for address in addresses {
             self.number += 1;
-            let (number, last) = (self.number, &mut self.last[usize::from(place.slot.0)]);
-            if open != Some(place.slot) {
+            let (number, last) = (self.number, &mut self.last[usize::from(address.slot.0)]);
+            if open != Some(address.slot) {
                 let mode = match self.by_id {
                     true => HeadMode::ById,
                     false => HeadMode::Sequenced { epoch: 1, previous: *last },
                 };
                 let producer = if self.by_id { "i" } else { "p" };
-                writer.segment(&Head { slot: place.slot, generation: 77, producer, mode });
-                open = Some(place.slot);
+                writer.segment(&Head { slot: address.slot, generation: 77, producer, mode });
+                open = Some(address.slot);
             }
             *last = Some(number);
             writer.push(&PackedRecord {
-                series: Reference::Number(place.number),
+                series: Reference::Number(address.number),
                 number,
                 id: &number.to_le_bytes(),
                 quantity: 1_000 + (number % 9_000) as i128,
@@ -119,13 +119,13 @@ fn processor_time() -> f64 {
 
 fn measure(name: &str, roots: usize, accounts: usize, by_id: bool, popular: bool) {
     const BATCHES: usize = 100;
-    let (mut shard, places) = shard(roots, accounts);
+    let (mut shard, addresses) = shard(roots, accounts);
     let mut pusher = Pusher { by_id, last: vec![None; usize::from(crate::placement::SLOTS)], number: 0 };
 
     // Every counter once: what is measured is the steady state.
-    for some in places.chunks(BATCH) {
+    for some in addresses.chunks(BATCH) {
         let mut some = some.to_vec();
-        some.sort_by_key(|place| place.slot);
+        some.sort_by_key(|address| address.slot);
         let entry = encode_usage_entry(shard.stamp, 1, &pusher.write(&some));
         shard.index += 1;
         shard.state.apply(shard.index, &entry, &shard.blobs).unwrap();
@@ -134,9 +134,9 @@ fn measure(name: &str, roots: usize, accounts: usize, by_id: bool, popular: bool
     // Draw the series beforehand, so that drawing is not timed.
     let mut draw = Draw(7);
     let choose = |bound: usize| if popular { draw.popular(bound) } else { draw.below(bound) };
-    let chosen: Vec<Vec<SeriesPlace>> = {
+    let chosen: Vec<Vec<SeriesAddress>> = {
         let mut choose = choose;
-        (0..BATCHES).map(|_| chosen(&places, &mut choose)).collect()
+        (0..BATCHES).map(|_| chosen(&addresses, &mut choose)).collect()
     };
 
     // Time writing, reading and applying separately, per record.
@@ -168,7 +168,7 @@ fn measure(name: &str, roots: usize, accounts: usize, by_id: bool, popular: bool
     println!(
         "{name}: {} series, {} segments a batch, {} bytes a record; written {written:.1} ns, read {read:.2} ns, applied \
          {applied:.1} ns a record; outcome {} bytes; view {viewed:.2} ms; fold input of {} counters {folded:.2} ms",
-        places.len(),
+        addresses.len(),
         segments / BATCHES,
         bytes / (BATCHES * BATCH),
         outcome / BATCHES,
@@ -177,7 +177,7 @@ fn measure(name: &str, roots: usize, accounts: usize, by_id: bool, popular: bool
 
     let lines = |root: usize| view.usage(&account(&format!("r{root}")), cycle("2024-09")).unwrap();
     let counted: u64 = (0..roots).flat_map(lines).map(|line| line.records).sum();
-    assert_eq!(counted as usize, places.len() + BATCHES * BATCH, "every record was counted");
+    assert_eq!(counted as usize, addresses.len() + BATCHES * BATCH, "every record was counted");
 }
 
 #[test]

@@ -126,9 +126,9 @@ impl Model {
         let rows: Vec<Row> = batch
             .iter()
             .enumerate()
-            .map(|(place, (account, quantity, month, _))| {
+            .map(|(index, (account, quantity, month, _))| {
                 let mut row =
-                    rows(&format!("a{account}"), (from + place + 1) as u64, &[i128::from(*quantity)]).remove(0);
+                    rows(&format!("a{account}"), (from + index + 1) as u64, &[i128::from(*quantity)]).remove(0);
                 row.start = start(u32::from(*month));
                 row
             })
@@ -234,8 +234,8 @@ proptest! {
     #[test]
     fn a_snapshot_at_any_point_goes_on_the_same(steps in steps(), at in 0usize..30) {
         let (mut shard, mut model) = (begin(), Model::default());
-        for (place, step) in steps.iter().enumerate() {
-            if place == at {
+        for (index, step) in steps.iter().enumerate() {
+            if index == at {
                 let hash = shard.state.hash();
                 shard.state = restored(&mut shard.state);
                 prop_assert_eq!(shard.state.hash(), hash);
@@ -245,9 +245,9 @@ proptest! {
         model.check(&mut shard);
         // The same log without the restart, and with a view taken and dropped between all entries.
         let mut other = State::new(crate::base::id::ShardId(1));
-        for (place, entry) in shard.log.iter().enumerate() {
-            other.apply(place as u64 + 1, entry, &shard.blobs).unwrap();
-            if place % 3 == 0 {
+        for (index, entry) in shard.log.iter().enumerate() {
+            other.apply(index as u64 + 1, entry, &shard.blobs).unwrap();
+            if index % 3 == 0 {
                 drop(other.view());
             }
         }
@@ -260,9 +260,9 @@ proptest! {
         moves in prop::collection::btree_map(0usize..30, any::<bool>(), 0..6),
     ) {
         let (mut shard, mut other, mut model) = (begin(), empty(1 << 20), Model::default());
-        for (place, step) in steps.iter().enumerate() {
-            if let Some(commit) = moves.get(&place) {
-                move_all(&mut shard, &mut other, place as u64 + 1, *commit);
+        for (index, step) in steps.iter().enumerate() {
+            if let Some(commit) = moves.get(&index) {
+                move_all(&mut shard, &mut other, index as u64 + 1, *commit);
                 if *commit {
                     std::mem::swap(&mut shard, &mut other);
                 }

@@ -133,9 +133,9 @@ fn count(
 ) -> Result<(FoldSource, RowCounts), Refusal> {
     let mut shard = SimulatedShard::new(catalogue, hierarchy, cycle)?;
     let mut sender = Sender::new(catalogue, cycle);
-    for (place, record) in records.iter().enumerate() {
-        if let Err(refusal) = sender.push(place, record, shard.slot) {
-            sender.counts.refused.push((place, refusal));
+    for (index, record) in records.iter().enumerate() {
+        if let Err(refusal) = sender.push(index, record, shard.slot) {
+            sender.counts.refused.push((index, refusal));
         }
         if sender.writer.records() == BATCH_RECORDS_MAX || sender.writer.bytes() > BATCH_BYTES {
             sender.send(&mut shard);
@@ -143,7 +143,7 @@ fn count(
     }
     sender.send(&mut shard);
     let mut counts = sender.counts;
-    counts.refused.sort_by_key(|(place, _)| *place);
+    counts.refused.sort_by_key(|(index, _)| *index);
     Ok((shard.source(&hierarchy.root, cycle)?, counts))
 }
 
@@ -245,7 +245,7 @@ struct Series {
 /// A row on its way.
 #[derive(Clone, Copy)]
 struct SentRow {
-    place: usize,
+    index: usize,
     is_of_cycle: bool,
 }
 
@@ -273,7 +273,7 @@ impl<'a> Sender<'a> {
     }
 
     /// Packs a row. What cannot be packed is refused here, as by any client.
-    fn push(&mut self, place: usize, record: &'a UsageRecord, slot: Slot) -> Result<(), Refusal> {
+    fn push(&mut self, index: usize, record: &'a UsageRecord, slot: Slot) -> Result<(), Refusal> {
         record.check()?;
         let of = record.start.cycle();
         if of < oldest(self.cycle) || of > self.cycle.next() {
@@ -317,7 +317,7 @@ impl<'a> Sender<'a> {
 
         // An earlier record belongs to the cycle too if it is spread into it.
         let reaches = of < self.cycle && series.spreads && record.end.is_some_and(|end| end > self.cycle.start());
-        let row = SentRow { place, is_of_cycle: of == self.cycle || reaches };
+        let row = SentRow { index, is_of_cycle: of == self.cycle || reaches };
         self.segments.last_mut().expect("one was begun").push(row);
         Ok(())
     }
@@ -350,7 +350,7 @@ impl<'a> Sender<'a> {
                 counts.elsewhere += rows.len() - of_cycle;
             }
             Verdict::Duplicate => counts.duplicates += rows.len(),
-            Verdict::Refused(refusal) => counts.refused.extend(rows.iter().map(|row| (row.place, refusal.clone()))),
+            Verdict::Refused(refusal) => counts.refused.extend(rows.iter().map(|row| (row.index, refusal.clone()))),
         }
     }
 }

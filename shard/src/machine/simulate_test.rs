@@ -196,7 +196,7 @@ fn rows_of_other_months_and_corrections_count_as_in_a_cluster() {
     });
 
     let SimulationResult { bodies, rows, .. } = simulated.unwrap();
-    let refused: Vec<(usize, Reason)> = rows.refused.into_iter().map(|(place, why)| (place, why.reason)).collect();
+    let refused: Vec<(usize, Reason)> = rows.refused.into_iter().map(|(index, why)| (index, why.reason)).collect();
     assert_eq!(refused, [(5, Reason::CorrectionTooLarge), (9, Reason::TooEarly)]);
     assert_eq!((rows.counted, rows.duplicates, rows.elsewhere), (6, 1, 4));
     let lines: Vec<String> = bodies[0].lines.iter().map(|line| line.amount.to_string()).collect();

@@ -484,9 +484,9 @@ impl State {
     /// The slot to be written to, made where it is owned and not there yet.
     pub(super) fn slot_mut(&mut self, slot: Slot, generation: u32) -> Result<&mut LiveSlot, Refusal> {
         self.check_owned(slot)?;
-        let place = self.slots.get_mut(usize::from(slot.0));
-        let place = place.expect("an owned slot is one of all slots");
-        let live = place.get_or_insert_with(|| Box::new(LiveSlot::new(SlotData::new(slot, generation.max(1)))));
+        let entry = self.slots.get_mut(usize::from(slot.0));
+        let entry = entry.expect("an owned slot is one of all slots");
+        let live = entry.get_or_insert_with(|| Box::new(LiveSlot::new(SlotData::new(slot, generation.max(1)))));
         live.thaw();
         Ok(live)
     }
@@ -509,8 +509,8 @@ impl State {
             return Ok(());
         }
         for hash in self.catalogues.values().flatten().map(|version| version.hash) {
-            if let std::collections::btree_map::Entry::Vacant(place) = self.compiled.entry(hash) {
-                place.insert(blobs.catalogue(&hash).ok_or(Halt::BlobMissing { hash })?);
+            if let std::collections::btree_map::Entry::Vacant(entry) = self.compiled.entry(hash) {
+                entry.insert(blobs.catalogue(&hash).ok_or(Halt::BlobMissing { hash })?);
             }
         }
         self.is_loaded = true;

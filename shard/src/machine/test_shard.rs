@@ -261,8 +261,8 @@ pub fn billed(root: &AccountId, cycle: CycleId, body: u8) -> Command {
 }
 
 pub fn rows(account_name: &str, first: u64, quantities: &[i128]) -> Vec<Row> {
-    let row = |(place, quantity): (usize, &i128)| Row {
-        number: first + place as u64,
+    let row = |(index, quantity): (usize, &i128)| Row {
+        number: first + index as u64,
         key: key(account_name, "bytes"),
         scale: 0,
         quantity: *quantity,
@@ -276,8 +276,8 @@ pub fn write(writer: &mut Writer, root: &str, producer: &str, mode: HeadMode, ro
     writer.segment(&Head { slot: slot_of(root), generation: 0, producer, mode });
     let mut defined: BTreeMap<(SeriesKey, u32), Reference> = BTreeMap::new();
     for row in rows {
-        let place = defined.entry((row.key.clone(), row.scale));
-        let series = *place.or_insert_with(|| writer.define(&row.key, row.scale));
+        let index = defined.entry((row.key.clone(), row.scale));
+        let series = *index.or_insert_with(|| writer.define(&row.key, row.scale));
         let id = format!("r-{}", row.number);
         writer.push(&PackedRecord {
             series,

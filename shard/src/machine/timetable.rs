@@ -37,9 +37,9 @@ impl Timetable {
 
     /// Something may be due for a hierarchy that changed, or is new.
     pub fn changed(&mut self, root: u32) {
-        let place = root as usize;
-        self.times.resize(self.times.len().max(place + 1), NOW);
-        self.times[place] = NOW;
+        let index = root as usize;
+        self.times.resize(self.times.len().max(index + 1), NOW);
+        self.times[index] = NOW;
         self.earliest = NOW;
     }
 }

@@ -172,11 +172,11 @@ fn check_subscriptions(
     let is_fee = |own: &&Subscription| matches!(own.what, SubscribedItem::Fee(..));
     let begun = contract.subscriptions.iter().filter(is_fee).filter(|own| own.span.from < start && !is_kept(own));
     let months = (effective.ordinal() - first.ordinal()) as usize;
-    for (place, own) in begun.enumerate() {
+    for (index, own) in begun.enumerate() {
         // The first that changes anything ends it, so that only those that change nothing are many.
-        if place * months > COMPARED_MONTHS_MAX {
+        if index * months > COMPARED_MONTHS_MAX {
             return refuse(format!(
-                "more than {place} subscriptions begin or end otherwise than {months} months of bills knew them, and at \
+                "more than {index} subscriptions begin or end otherwise than {months} months of bills knew them, and at \
                  most {COMPARED_MONTHS_MAX} months are compared; let them begin on {}",
                 start.date()
             ));

@@ -95,8 +95,8 @@ mod tests {
 
     #[test]
     fn each_row_stands_at_its_place_under_the_name_of_documents() {
-        for (place, rules) in AGGREGATIONS.iter().enumerate() {
-            assert_eq!(rules.aggregation as usize, place);
+        for (index, rules) in AGGREGATIONS.iter().enumerate() {
+            assert_eq!(rules.aggregation as usize, index);
             assert_eq!(serde_json::to_value(rules.aggregation).unwrap(), rules.name);
         }
     }

@@ -512,7 +512,7 @@ impl Catalogue {
         let mut left: BTreeMap<&str, &Meter> = self.meters().iter().map(|meter| (meter.id.as_str(), meter)).collect();
         for (index, after) in next.meters.iter().enumerate() {
             let Some(before) = left.remove(after.id.as_str()) else { continue };
-            let place = top.key("meters").index(index);
+            let path = top.key("meters").index(index);
             let mut attributes = after.attributes.clone();
             attributes.sort();
             let scale = meter_scale(after);
@@ -533,7 +533,7 @@ impl Catalogue {
             for (field, was, is) in fields {
                 if was != is {
                     problems.error(
-                        &place.key(field),
+                        &path.key(field),
                         format!("meter {} has {field} '{was}', this version says '{is}'", before.id),
                         "a meter never changes; declare a new meter under another id",
                     );

@@ -219,42 +219,42 @@ impl Compiler<'_> {
             let message = format!("{count} prices with pools of a contract year, at most {YEARLY_PRICES_MAX}");
             self.problems.error(&self.top.key("prices"), message, "let some skus share a price, or use cycles");
         }
-        let place = self.top.key("source");
+        let path = self.top.key("source");
         if document.source.len() > SOURCES_MAX {
             let message = format!("{} sources, at most {SOURCES_MAX}", document.source.len());
-            self.problems.error(&place, message, "name the lists that it is made of, not their parts");
+            self.problems.error(&path, message, "name the lists that it is made of, not their parts");
         }
         if document.not_for.len() > NOT_FOR_MAX {
             let message = format!("{} customers stay behind, at most {NOT_FOR_MAX}", document.not_for.len());
             self.problems.error(&self.top.key("not_for"), message, "give them a catalogue of their own");
         }
         for (index, source) in document.source.iter().enumerate() {
-            self.read(check_name("source", source), &place.index(index));
+            self.read(check_name("source", source), &path.index(index));
         }
     }
 
-    /// A value, or a problem at `place`.
-    pub(super) fn read<T>(&mut self, value: Result<T, BadId>, place: &DocumentPath) -> Option<T> {
-        value.map_err(|error| self.problems.refuse(place, error)).ok()
+    /// A value, or a problem at `path`.
+    pub(super) fn read<T>(&mut self, value: Result<T, BadId>, path: &DocumentPath) -> Option<T> {
+        value.map_err(|error| self.problems.refuse(path, error)).ok()
     }
 
     fn meters(&mut self) -> Option<Vec<Meter>> {
         let mut meters = Vec::with_capacity(self.document.meters.len());
         let mut seen = BTreeMap::new();
         for (index, meter) in self.document.meters.iter().enumerate() {
-            let place = self.top.key("meters").index(index);
+            let path = self.top.key("meters").index(index);
             self.unique("meter", "meters", &meter.id, index, &mut seen);
-            let id = self.read(MeterId::new(&meter.id), &place.key("id"));
-            let service = self.exact("service", &meter.service, &place);
-            let usage_type = self.exact("usage_type", &meter.usage_type, &place);
-            let operation = self.read(Pattern::new("operation", &meter.operation), &place.key("operation"));
-            let region = self.read(Pattern::new("region", &meter.region), &place.key("region"));
+            let id = self.read(MeterId::new(&meter.id), &path.key("id"));
+            let service = self.exact("service", &meter.service, &path);
+            let usage_type = self.exact("usage_type", &meter.usage_type, &path);
+            let operation = self.read(Pattern::new("operation", &meter.operation), &path.key("operation"));
+            let region = self.read(Pattern::new("region", &meter.region), &path.key("region"));
 
             // The scale and the other options must fit the aggregation.
             let scale = meter_scale(meter);
             if scale > SCALE {
                 self.problems.error(
-                    &place.key("scale"),
+                    &path.key("scale"),
                     format!("meter {} has scale {scale}, at most {SCALE} decimals are kept", meter.id),
                     "state 0 to 12",
                 );
@@ -262,27 +262,27 @@ impl Compiler<'_> {
             let is_number = meter.aggregation.rules().is_count;
             if is_number && scale != 0 {
                 self.problems.error(
-                    &place.key("scale"),
+                    &path.key("scale"),
                     format!("meter {} counts and has scale {scale}", meter.id),
                     "drop scale: a count has no decimals",
                 );
             }
-            self.aggregation(meter, &place);
+            self.aggregation(meter, &path);
 
             // Attributes are sorted, so that their order in the document does not matter.
             if meter.attributes.len() > ATTRIBUTES_MAX {
                 self.problems.error(
-                    &place.key("attributes"),
+                    &path.key("attributes"),
                     format!("meter {} keeps {} attributes, at most {ATTRIBUTES_MAX}", meter.id, meter.attributes.len()),
                     "keep those that a price or clause reads",
                 );
             }
             let mut attributes: Vec<Arc<str>> = Vec::with_capacity(meter.attributes.len());
             for (number, name) in meter.attributes.iter().enumerate().take(ATTRIBUTES_MAX) {
-                let place = place.key("attributes").index(number);
-                self.read(check_name("attribute", name), &place);
+                let path = path.key("attributes").index(number);
+                self.read(check_name("attribute", name), &path);
                 if attributes.iter().any(|own| **own == **name) {
-                    self.problems.error(&place, format!("attribute {name} is listed twice"), "list it once");
+                    self.problems.error(&path, format!("attribute {name} is listed twice"), "list it once");
                 }
                 attributes.push(name.as_str().into());
             }
@@ -319,14 +319,14 @@ impl Compiler<'_> {
     }
 
     /// What an aggregation asks of its meter.
-    fn aggregation(&mut self, meter: &MeterDocument, place: &DocumentPath) {
+    fn aggregation(&mut self, meter: &MeterDocument, path: &DocumentPath) {
         let id = &meter.id;
         let AggregationRules { name: word, buckets: (allowed, buckets), .. } = meter.aggregation.rules();
 
         // Each aggregation supports only some buckets.
         if !allowed.contains(&meter.bucket) {
             self.problems.error(
-                &place.key("bucket"),
+                &path.key("bucket"),
                 format!("meter {id} is of aggregation {word}, which keeps {buckets}"),
                 format!("use bucket: {}", buckets.rsplit(' ').next().unwrap_or("month")),
             );
@@ -340,16 +340,16 @@ impl Compiler<'_> {
             (_, None) => None,
         };
         if let Some((message, help)) = wrong {
-            self.problems.error(&place.key("of"), format!("meter {id} is of aggregation {word} and {message}"), help);
+            self.problems.error(&path.key("of"), format!("meter {id} is of aggregation {word} and {message}"), help);
         }
         if meter.of == Some(CountedOf::Amount) && meter_scale(meter) != SCALE {
             let message = format!("meter {id} counts amounts, which have {SCALE} decimals");
-            self.problems.error(&place.key("scale"), message, "drop scale");
+            self.problems.error(&path.key("scale"), message, "drop scale");
         }
         if meter.keep_records && (meter.aggregation != Aggregation::Sum || meter.bucket != Bucket::Month) {
             let message = format!("meter {id} keeps records and is not a sum of months");
             self.problems.error(
-                &place.key("keep_records"),
+                &path.key("keep_records"),
                 message,
                 "use aggregation: sum and bucket: month, or drop it",
             );
@@ -357,23 +357,23 @@ impl Compiler<'_> {
         if meter.spread == Spread::Time && (meter.aggregation != Aggregation::Sum || meter.keep_records) {
             let message = format!("meter {id} spreads its records and is no sum, or keeps them whole");
             let help = "use aggregation: sum without keep_records, or drop spread";
-            self.problems.error(&place.key("spread"), message, help);
+            self.problems.error(&path.key("spread"), message, help);
         }
         if meter.aggregation != Aggregation::TimeWeighted && meter.level != LevelDocument::default() {
             let message = format!("meter {id} is of aggregation {word} and says how a level is read");
-            self.problems.error(&place.key("level"), message, "drop it, or use aggregation: time_weighted");
+            self.problems.error(&path.key("level"), message, "drop it, or use aggregation: time_weighted");
         }
         if meter.level.takes_shares() && meter.level.carry {
             let message = format!("meter {id} adds units for a share of the cycle and carries them into the next");
-            self.problems.error(&place.key("level").key("carry"), message, "drop carry, or use records: change");
+            self.problems.error(&path.key("level").key("carry"), message, "drop carry, or use records: change");
         }
     }
 
-    fn exact(&mut self, kind: &'static str, text: &str, place: &DocumentPath) -> Option<Arc<str>> {
-        self.read(check_name(kind, text), &place.key(kind))?;
+    fn exact(&mut self, kind: &'static str, text: &str, path: &DocumentPath) -> Option<Arc<str>> {
+        self.read(check_name(kind, text), &path.key(kind))?;
         if text.contains('*') {
             self.problems.error(
-                &place.key(kind),
+                &path.key(kind),
                 format!("{kind} '{text}' of a meter holds *"),
                 "a meter has one service and one usage type; only operation and region may hold *",
             );
@@ -404,9 +404,9 @@ impl Compiler<'_> {
     fn prices(&mut self) -> (Vec<Price>, BTreeMap<String, PriceIndex>) {
         let (mut prices, mut ids, mut seen) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
         for (index, price) in self.document.prices.iter().enumerate() {
-            let place = self.top.key("prices").index(index);
+            let path = self.top.key("prices").index(index);
             self.unique("price", "prices", &price.id, index, &mut seen);
-            let compiled = self.price(price, &place);
+            let compiled = self.price(price, &path);
             ids.entry(price.id.clone()).or_insert(PriceIndex(prices.len() as u32));
             // A price without a good id still takes its place, so that the numbers of those after it are right.
             prices.push(compiled);
@@ -419,12 +419,12 @@ impl Compiler<'_> {
         let mut seen = BTreeMap::new();
         let mut used = vec![false; prices.len()];
         for (index, sku) in self.document.skus.iter().enumerate() {
-            let place = self.top.key("skus").index(index);
+            let path = self.top.key("skus").index(index);
             self.unique("sku", "skus", &sku.id, index, &mut seen);
-            let id = self.read(SkuId::new(&sku.id), &place.key("id"));
-            let matches = self.series_pattern(&sku.id, &sku.matches, &place.key("match"));
-            self.read(check_name("unit", &sku.unit), &place.key("unit"));
-            let convert = self.convert(sku.convert.as_ref(), &sku.id, &place.key("convert"));
+            let id = self.read(SkuId::new(&sku.id), &path.key("id"));
+            let matches = self.series_pattern(&sku.id, &sku.matches, &path.key("match"));
+            self.read(check_name("unit", &sku.unit), &path.key("unit"));
+            let convert = self.convert(sku.convert.as_ref(), &sku.id, &path.key("convert"));
 
             // A SKU names a declared price, or its rate becomes a price of its own.
             let price = match (&sku.price, &sku.rate) {
@@ -436,7 +436,7 @@ impl Compiler<'_> {
                     None => {
                         let help = "declare it under prices, or give the sku a rate";
                         self.problems.error(
-                            &place.key("price"),
+                            &path.key("price"),
                             format!("sku {} names price '{price}', which is not declared", sku.id),
                             self.spelling.help(price, ids.keys().map(String::as_str), help),
                         );
@@ -444,13 +444,13 @@ impl Compiler<'_> {
                     }
                 },
                 (None, Some(rate)) => {
-                    let rate = compile_ladder::rate(rate, &place.key("rate"), &mut self.problems);
+                    let rate = compile_ladder::rate(rate, &path.key("rate"), &mut self.problems);
                     prices.push(Price::per_unit(PriceId::new(&sku.id).unwrap_or_else(|_| unnamed()), rate));
                     Some(PriceIndex(prices.len() as u32 - 1))
                 }
                 (price, _) => {
                     let what = if price.is_some() { "both price and rate" } else { "neither price nor rate" };
-                    self.problems.error(&place, format!("sku {} has {what}", sku.id), "state one of them");
+                    self.problems.error(&path, format!("sku {} has {what}", sku.id), "state one of them");
                     None
                 }
             };
@@ -467,29 +467,29 @@ impl Compiler<'_> {
             })());
         }
         for (index, _) in used.iter().enumerate().filter(|(_, used)| !**used) {
-            let place = self.top.key("prices").index(index);
+            let path = self.top.key("prices").index(index);
             let id = &self.document.prices[index].id;
-            self.problems.warning(&place, format!("price {id} is named by no sku"), "name it in a sku, or drop it");
+            self.problems.warning(&path, format!("price {id} is named by no sku"), "name it in a sku, or drop it");
         }
         skus.into_iter().collect()
     }
 
-    fn series_pattern(&mut self, sku: &str, matches: &MatchDocument, place: &DocumentPath) -> Option<SeriesPattern> {
+    fn series_pattern(&mut self, sku: &str, matches: &MatchDocument, path: &DocumentPath) -> Option<SeriesPattern> {
         // A week is made for each change of the zone's clocks.
         let changes = |hours: &HoursDocument| self.zones.get(hours.zone.as_deref()?).map(|clock| clock.offsets.len());
         let hours = matches.hours.as_ref();
         let hours = hours.filter(|hours| self.work.steps(WEEK_STEPS * changes(hours).unwrap_or(1)));
         let hours =
-            hours.map(|hours| WeekHours::compile(hours, &self.zones, sku, &place.key("hours"), &mut self.problems));
-        let service = self.read(Pattern::new("service", &matches.service), &place.key("service"));
-        let usage_type = self.read(Pattern::new("usage_type", &matches.usage_type), &place.key("usage_type"));
-        let operation = self.read(Pattern::new("operation", &matches.operation), &place.key("operation"));
-        let region = self.read(Pattern::new("region", &matches.region), &place.key("region"));
+            hours.map(|hours| WeekHours::compile(hours, &self.zones, sku, &path.key("hours"), &mut self.problems));
+        let service = self.read(Pattern::new("service", &matches.service), &path.key("service"));
+        let usage_type = self.read(Pattern::new("usage_type", &matches.usage_type), &path.key("usage_type"));
+        let operation = self.read(Pattern::new("operation", &matches.operation), &path.key("operation"));
+        let region = self.read(Pattern::new("region", &matches.region), &path.key("region"));
         let mut attributes = BTreeMap::new();
         for (name, text) in &matches.attributes {
-            let place = place.key("attributes").key(name);
-            self.read(check_name("attribute", name), &place);
-            let pattern = self.read(Pattern::new("attribute", text), &place)?;
+            let path = path.key("attributes").key(name);
+            self.read(check_name("attribute", name), &path);
+            let pattern = self.read(Pattern::new("attribute", text), &path)?;
             attributes.insert(name.as_str().into(), pattern);
         }
         Some(SeriesPattern {
@@ -502,15 +502,15 @@ impl Compiler<'_> {
         })
     }
 
-    fn convert(&mut self, convert: Option<&ConvertDocument>, id: &str, place: &DocumentPath) -> Convert {
+    fn convert(&mut self, convert: Option<&ConvertDocument>, id: &str, path: &DocumentPath) -> Convert {
         let mut divide = Quantity::ONE;
         if let Some(text) = convert.and_then(|convert| convert.divide.as_ref()) {
-            let place = place.key("divide");
-            divide = compile_ladder::number(text, "divide", DIVISOR_MAX, &place, &mut self.problems);
+            let path = path.key("divide");
+            divide = compile_ladder::number(text, "divide", DIVISOR_MAX, &path, &mut self.problems);
             if divide < DIVISOR_MIN {
                 let help =
                     format!("give a divisor of at least {DIVISOR_MIN}, in the meter's units for one priced unit");
-                self.problems.error(&place, format!("sku {id} divides by {divide}"), help);
+                self.problems.error(&path, format!("sku {id} divides by {divide}"), help);
                 divide = Quantity::ONE;
             }
         }
@@ -521,17 +521,17 @@ impl Compiler<'_> {
         let mut pools: Vec<FreePool> = Vec::with_capacity(self.document.pools.len());
         let mut seen = BTreeMap::new();
         for (index, pool) in self.document.pools.iter().enumerate() {
-            let place = self.top.key("pools").index(index);
+            let path = self.top.key("pools").index(index);
             self.unique("pool", "pools", &pool.id, index, &mut seen);
-            let id = self.read(PriceId::new(&pool.id), &place.key("id"));
-            let units = units(&pool.units, "units", &place.key("units"), &mut self.problems);
-            let split_by = SplitBy::compile(&pool.split_by, &place.key("split_by"), &mut self.problems);
+            let id = self.read(PriceId::new(&pool.id), &path.key("id"));
+            let units = units(&pool.units, "units", &path.key("units"), &mut self.problems);
+            let split_by = SplitBy::compile(&pool.split_by, &path.key("split_by"), &mut self.problems);
 
             // Every pattern must add at least one SKU to the pool.
             let mut members = BTreeSet::new();
             for (number, text) in pool.skus.iter().enumerate() {
-                let place = place.key("skus").index(number);
-                let Some(pattern) = self.read(Pattern::new("sku", text), &place) else { continue };
+                let path = path.key("skus").index(number);
+                let Some(pattern) = self.read(Pattern::new("sku", text), &path) else { continue };
                 let before = members.len();
                 match pattern.exact() {
                     Some(exact) => members.extend(ids.get(&**exact).map(|index| index.0 as usize)),
@@ -544,12 +544,12 @@ impl Compiler<'_> {
                     let message = format!("'{text}' names no sku that pool {} does not already have", pool.id);
                     let known = skus.iter().map(|sku| sku.id.as_str()).filter(|sku| sku != text);
                     let help = self.spelling.help(text, known, "name a declared sku, or drop it");
-                    self.problems.error(&place, message, help);
+                    self.problems.error(&path, message, help);
                 }
             }
             if pool.skus.is_empty() {
                 let message = format!("pool {} has no skus", pool.id);
-                self.problems.error(&place.key("skus"), message, "list the skus that draw from it");
+                self.problems.error(&path.key("skus"), message, "list the skus that draw from it");
             }
 
             for member in members.iter().take_while(|_| self.work.steps(PAIR_STEPS)) {
@@ -557,7 +557,7 @@ impl Compiler<'_> {
             }
             if !split_by.by_sku() {
                 let whom = format!("pool {}", pool.id);
-                self.one_unit(&whom, members.iter().map(|member| &skus[*member]), &place.key("skus"));
+                self.one_unit(&whom, members.iter().map(|member| &skus[*member]), &path.key("skus"));
             }
             pools.push(FreePool {
                 id: id.unwrap_or_else(unnamed),

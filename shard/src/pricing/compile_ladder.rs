@@ -8,17 +8,17 @@ use crate::base::problem::{DocumentPath, Problems};
 use crate::base::wide::{Rounding, multiply_divide, power_of_ten};
 
 /// Reads a rate: zero to 10^9 a unit.
-pub fn rate(text: &str, place: &DocumentPath, problems: &mut Problems) -> Rate {
-    number(text, "rate", Rate(RATE_MAX.0), place, problems)
+pub fn rate(text: &str, path: &DocumentPath, problems: &mut Problems) -> Rate {
+    number(text, "rate", Rate(RATE_MAX.0), path, problems)
 }
 
 /// Reads a share in percent, 0 to 10,000, of at most 16 decimals.
-pub fn share(text: &str, place: &DocumentPath, problems: &mut Problems) -> Rate {
+pub fn share(text: &str, path: &DocumentPath, problems: &mut Problems) -> Rate {
     match parse_scaled(text, RATE_SCALE - 2) {
-        Err(error) => problems.refuse(place, error),
+        Err(error) => problems.refuse(path, error),
         Ok(share) if !(0..=MULTIPLIER_MAX.0).contains(&share) => {
             let message = format!("percent {text} is outside 0 to 10000");
-            problems.error(place, message, "write 2.9 for 2.9 percent");
+            problems.error(path, message, "write 2.9 for 2.9 percent");
         }
         Ok(share) => return Rate(share),
     }
@@ -26,32 +26,32 @@ pub fn share(text: &str, place: &DocumentPath, problems: &mut Problems) -> Rate 
 }
 
 /// Reads a quantity that bounds something: zero to 10^16 units.
-pub fn units(text: &str, field: &str, place: &DocumentPath, problems: &mut Problems) -> Quantity {
-    number(text, field, BOUND_MAX, place, problems)
+pub fn units(text: &str, field: &str, path: &DocumentPath, problems: &mut Problems) -> Quantity {
+    number(text, field, BOUND_MAX, path, problems)
 }
 
 /// Reads a number from zero to `max`; a problem reads as zero, so that checking can go on.
-pub fn number<N>(text: &str, field: &str, max: N, place: &DocumentPath, problems: &mut Problems) -> N
+pub fn number<N>(text: &str, field: &str, max: N, path: &DocumentPath, problems: &mut Problems) -> N
 where
     N: std::str::FromStr + Ord + Default + std::fmt::Display,
     N::Err: std::fmt::Display,
 {
     match text.parse::<N>() {
-        Err(error) => problems.refuse(place, error),
+        Err(error) => problems.refuse(path, error),
         Ok(value) if value < N::default() => {
-            problems.error(place, format!("{field} {value} is below zero"), "write zero or more");
+            problems.error(path, format!("{field} {value} is below zero"), "write zero or more");
         }
         Ok(value) if value > max => {
             let help = format!("write at most {max}; the limit keeps every bill exact");
-            problems.error(place, format!("{field} {value} is above {max}"), help);
+            problems.error(path, format!("{field} {value} is above {max}"), help);
         }
         Ok(value) => return value,
     }
     N::default()
 }
 
-/// Reads the ladder of a price; problems are reported under `place`.
-pub fn compile(price: &PriceDocument, place: &DocumentPath, problems: &mut Problems) -> Ladder {
+/// Reads the ladder of a price; problems are reported under `path`.
+pub fn compile(price: &PriceDocument, path: &DocumentPath, problems: &mut Problems) -> Ladder {
     let id = &price.id;
     let tiered =
         matches!(price.model, Model::Graduated | Model::Volume | Model::Stairstep | Model::GraduatedPercentage);
@@ -69,14 +69,14 @@ pub fn compile(price: &PriceDocument, place: &DocumentPath, problems: &mut Probl
     // Report every field that does not fit the model.
     if tiered && price.rate.is_some() {
         problems.error(
-            &place.key("rate"),
+            &path.key("rate"),
             format!("price {id} is {model} and has a rate of its own"),
             "give each tier its rate",
         );
     }
     if !tiered && !price.tiers.is_empty() {
         problems.error(
-            &place.key("tiers"),
+            &path.key("tiers"),
             format!("price {id} is {model}, which has no tiers"),
             "use model: graduated, volume or stairstep, or give one rate",
         );
@@ -86,11 +86,11 @@ pub fn compile(price: &PriceDocument, place: &DocumentPath, problems: &mut Probl
             None => ("has no package", "state package: {size: ...}"),
             Some(_) => ("has a package", "use model: package, or drop it"),
         };
-        problems.error(&place.key("package"), format!("price {id} is {model} and {message}"), help);
+        problems.error(&path.key("package"), format!("price {id} is {model} and {message}"), help);
     }
     if !tiered && price.bound != TierBound::Upper {
         problems.error(
-            &place.key("bound"),
+            &path.key("bound"),
             format!("price {id} is {model}, which has no bounds"),
             "drop bound; it says which tier holds a quantity at a bound",
         );
@@ -103,11 +103,11 @@ pub fn compile(price: &PriceDocument, place: &DocumentPath, problems: &mut Probl
     for (field, _, of) in own.into_iter().filter(|(_, is_given, of)| *is_given && price.model != *of) {
         let word = if of == Model::Dynamic { "dynamic" } else { "percentage" };
         let message = format!("price {id} is {model} and has {field}");
-        problems.error(&place.key(field), message, format!("use model: {word}, or drop it"));
+        problems.error(&path.key(field), message, format!("use model: {word}, or drop it"));
     }
 
     if tiered {
-        let tiers = tiers(price, place, problems);
+        let tiers = tiers(price, path, problems);
         return Ladder { model: price.model, bound: price.bound, tiers, package: None };
     }
 
@@ -115,99 +115,95 @@ pub fn compile(price: &PriceDocument, place: &DocumentPath, problems: &mut Probl
     let one = match (&price.rate, price.model) {
         (Some(_), Model::Percentage | Model::Dynamic) => {
             let help = "drop rate; state percent, or multiplier";
-            problems.error(&place.key("rate"), format!("price {id} is {model} and has a rate"), help);
+            problems.error(&path.key("rate"), format!("price {id} is {model} and has a rate"), help);
             Rate::ZERO
         }
         (None, Model::Dynamic) => match &price.multiplier {
-            Some(text) => number(text, "multiplier", MULTIPLIER_MAX, &place.key("multiplier"), problems),
+            Some(text) => number(text, "multiplier", MULTIPLIER_MAX, &path.key("multiplier"), problems),
             None => Rate::ONE,
         },
         (None, Model::Percentage) => match &price.percent {
-            Some(text) => share(text, &place.key("percent"), problems),
+            Some(text) => share(text, &path.key("percent"), problems),
             None => {
-                problems.error(place, format!("price {id} is percentage and has no percent"), "state percent");
+                problems.error(path, format!("price {id} is percentage and has no percent"), "state percent");
                 Rate::ZERO
             }
         },
-        (Some(text), _) => rate(text, &place.key("rate"), problems),
+        (Some(text), _) => rate(text, &path.key("rate"), problems),
         (None, _) => {
-            problems.error(place, format!("price {id} is {model} and has no rate"), "state rate");
+            problems.error(path, format!("price {id} is {model} and has no rate"), "state rate");
             Rate::ZERO
         }
     };
 
     let package = price.package.as_ref().map(|package| {
-        let place = place.key("package").key("size");
-        let size = units(&package.size, "package size", &place, problems);
+        let path = path.key("package").key("size");
+        let size = units(&package.size, "package size", &path, problems);
         if size.is_zero() {
-            problems.error(&place, format!("price {id} has packages of no unit"), "give size above zero");
+            problems.error(&path, format!("price {id} has packages of no unit"), "give size above zero");
         }
         Package { size: size.max(Quantity(1)), round: package.round }
     });
     Ladder { model: price.model, package, ..Ladder::per_unit(one) }
 }
 
-fn tiers(price: &PriceDocument, place: &DocumentPath, problems: &mut Problems) -> Vec<Tier> {
+fn tiers(price: &PriceDocument, path: &DocumentPath, problems: &mut Problems) -> Vec<Tier> {
     let id = &price.id;
-    let place = place.key("tiers");
+    let path = path.key("tiers");
     if price.tiers.is_empty() {
-        problems.error(&place, format!("price {id} has no tiers"), "list tiers, lowest first; the last without up_to");
+        problems.error(&path, format!("price {id} has no tiers"), "list tiers, lowest first; the last without up_to");
     }
     if price.tiers.len() > TIERS_MAX {
-        problems.error(
-            &place,
-            format!("price {id} has {} tiers, at most {TIERS_MAX}", price.tiers.len()),
-            "merge some",
-        );
+        problems.error(&path, format!("price {id} has {} tiers, at most {TIERS_MAX}", price.tiers.len()), "merge some");
     }
 
     let mut begin = Quantity::ZERO;
     let mut tiers = Vec::with_capacity(price.tiers.len());
     for (index, tier) in price.tiers.iter().enumerate() {
-        let place = place.index(index);
+        let path = path.index(index);
         let last = index + 1 == price.tiers.len();
 
         // The model decides which fields a tier may have.
         let stairstep = price.model == Model::Stairstep;
         if stairstep && (tier.flat.is_none() || tier.rate.is_some() || tier.block.is_some() || tier.cap.is_some()) {
             problems.error(
-                &place,
+                &path,
                 format!("tier {} of price {id} is a stair: a flat part and nothing else", index + 1),
                 "state flat alone, or use model: volume",
             );
         } else if tier.rate.is_none() && tier.flat.is_none() && tier.percent.is_none() {
-            problems.error(&place, format!("tier {} of price {id} has neither rate nor flat", index + 1), "state one");
+            problems.error(&path, format!("tier {} of price {id} has neither rate nor flat", index + 1), "state one");
         }
         let is_share = price.model == Model::GraduatedPercentage;
         if is_share && tier.rate.is_some() || !is_share && tier.percent.is_some() {
             let (field, other) = if is_share { ("rate", "percent") } else { ("percent", "rate") };
             let message = format!("tier {} of price {id} has a {field}", index + 1);
-            problems.error(&place.key(field), message, format!("state {other}, or use another model"));
+            problems.error(&path.key(field), message, format!("state {other}, or use another model"));
         }
 
         let rate = match (&tier.rate, &tier.percent) {
-            (_, Some(text)) if is_share => share(text, &place.key("percent"), problems),
-            (Some(text), _) => rate(text, &place.key("rate"), problems),
+            (_, Some(text)) if is_share => share(text, &path.key("percent"), problems),
+            (Some(text), _) => rate(text, &path.key("rate"), problems),
             (None, _) => Rate::ZERO,
         };
         let flat =
-            tier.flat.as_ref().map_or(Money::ZERO, |text| number(text, "flat", FLAT_MAX, &place.key("flat"), problems));
+            tier.flat.as_ref().map_or(Money::ZERO, |text| number(text, "flat", FLAT_MAX, &path.key("flat"), problems));
         let block = tier.block.as_ref().and_then(|text| {
-            let place = place.key("block");
-            let size = units(text, "block", &place, problems);
+            let path = path.key("block");
+            let size = units(text, "block", &path, problems);
             if size.is_zero() {
-                problems.error(&place, format!("tier {} of price {id} has blocks of no unit", index + 1), "give more");
+                problems.error(&path, format!("tier {} of price {id} has blocks of no unit", index + 1), "give more");
             }
             Some(size).filter(|size| !size.is_zero())
         });
-        let cap = tier.cap.as_ref().map(|text| number(text, "cap", CAP_MAX, &place.key("cap"), problems));
-        let end = tier.up_to.as_ref().map(|text| units(text, "up_to", &place.key("up_to"), problems));
+        let cap = tier.cap.as_ref().map(|text| number(text, "cap", CAP_MAX, &path.key("cap"), problems));
+        let end = tier.up_to.as_ref().map(|text| units(text, "up_to", &path.key("up_to"), problems));
 
         // Where other meters choose the tier, the bounds stand under `reached_by`.
         if !price.reached_by.is_empty() {
             if end.is_some() {
                 problems.error(
-                    &place.key("up_to"),
+                    &path.key("up_to"),
                     format!("tier {} of price {id} ends at a quantity, but reached_by chooses the tier", index + 1),
                     "move the bound under reached_by, or drop reached_by",
                 );
@@ -219,12 +215,12 @@ fn tiers(price: &PriceDocument, place: &DocumentPath, problems: &mut Problems) -
         // Each tier begins where the one before ends, and only the last is open.
         match end {
             Some(end) if last => problems.error(
-                &place.key("up_to"),
+                &path.key("up_to"),
                 format!("the last tier of price {id} ends at {end}: units beyond it would have no rate"),
                 "drop up_to from the last tier; only free pools end",
             ),
             None if !last => problems.error(
-                &place,
+                &path,
                 format!(
                     "tier {} of price {id} has no up_to, but {} more follow",
                     index + 1,
@@ -233,7 +229,7 @@ fn tiers(price: &PriceDocument, place: &DocumentPath, problems: &mut Problems) -
                 "state where it ends; only the last tier is open",
             ),
             Some(end) if end <= begin => problems.error(
-                &place.key("up_to"),
+                &path.key("up_to"),
                 format!("tier {} of price {id} ends at {end}, not above {begin} where it begins", index + 1),
                 "sort the tiers, lowest first; each begins where the one before ends",
             ),

@@ -19,58 +19,58 @@ use crate::base::wide::power_of_ten;
 
 impl Compiler<'_> {
     /// One price without the SKUs that name it.
-    pub(super) fn price(&mut self, price: &PriceDocument, place: &DocumentPath) -> Price {
-        let id = self.read(PriceId::new(&price.id), &place.key("id"));
-        let ladder = compile_ladder::compile(price, place, &mut self.problems);
+    pub(super) fn price(&mut self, price: &PriceDocument, path: &DocumentPath) -> Price {
+        let id = self.read(PriceId::new(&price.id), &path.key("id"));
+        let ladder = compile_ladder::compile(price, path, &mut self.problems);
 
         // Free units, rounding and the pool decide what quantity reaches the tiers.
         let free_units = price
             .free_units
             .as_ref()
-            .map_or(Quantity::ZERO, |text| units(text, "free_units", &place.key("free_units"), &mut self.problems));
+            .map_or(Quantity::ZERO, |text| units(text, "free_units", &path.key("free_units"), &mut self.problems));
         if let Some(round) = &price.round_units
             && !(-12..=12).contains(&round.decimals)
         {
             self.problems.error(
-                &place.key("round_units").key("decimals"),
+                &path.key("round_units").key("decimals"),
                 format!("rounding units to {} decimals is outside -12 to 12", round.decimals),
                 "state -12 to 12",
             );
         }
         if let Some(round) = &price.round_units {
-            self.check_rounded(price, &ladder, round.decimals.clamp(-12, 12), &place.key("round_units"));
+            self.check_rounded(price, &ladder, round.decimals.clamp(-12, 12), &path.key("round_units"));
         }
         let split_by = match &price.pool {
             None => SplitBy::payer_and_sku(),
-            Some(pool) => SplitBy::compile(&pool.split_by, &place.key("pool").key("split_by"), &mut self.problems),
+            Some(pool) => SplitBy::compile(&pool.split_by, &path.key("pool").key("split_by"), &mut self.problems),
         };
 
         // A price may add charges and limits beside its tiers.
         let problems = &mut self.problems;
         let mut money = |text: &Option<String>, field: &str, max: Money| {
-            text.as_ref().map(|text| compile_ladder::number(text, field, max, &place.key(field), problems))
+            text.as_ref().map(|text| compile_ladder::number(text, field, max, &path.key(field), problems))
         };
         let per_record = money(&price.per_record, "per_record", PER_RECORD_MAX).unwrap_or_default();
         let minimum = money(&price.minimum, "minimum", MINIMUM_MAX).unwrap_or_default();
         let maximum = money(&price.maximum, "maximum", CAP_MAX);
         if let Some(maximum) = maximum.filter(|maximum| *maximum < minimum) {
             let message = format!("price {} has maximum {maximum} below its minimum {minimum}", price.id);
-            self.problems.error(&place.key("maximum"), message, "raise it, or lower the minimum");
+            self.problems.error(&path.key("maximum"), message, "raise it, or lower the minimum");
         }
-        self.prorate_limits(price, place);
-        let records = price.records.as_ref().map(|records| self.records(price, records, &place.key("records")));
+        self.prorate_limits(price, path);
+        let records = price.records.as_ref().map(|records| self.records(price, records, &path.key("records")));
         if price.flat_when_zero && price.tiers.first().is_none_or(|tier| tier.flat.is_none()) {
             self.problems.error(
-                &place.key("flat_when_zero"),
+                &path.key("flat_when_zero"),
                 format!("price {} has no flat part in its first tier to be due when nothing is used", price.id),
                 "give the first tier a flat part, or use minimum and a subscription",
             );
         }
 
         // Proration, yearly pools and dated changes each exclude some other options.
-        self.prorate(price, place);
-        self.year(price, &split_by, place);
-        let changes = self.changes(price, place);
+        self.prorate(price, path);
+        self.year(price, &split_by, path);
+        let changes = self.changes(price, path);
 
         Price {
             ladder,
@@ -93,7 +93,7 @@ impl Compiler<'_> {
     }
 
     /// What rounding adds to one pool must not be more than a full lot costs: there may be as many pools as hours.
-    fn check_rounded(&mut self, price: &PriceDocument, ladder: &Ladder, decimals: i32, place: &DocumentPath) {
+    fn check_rounded(&mut self, price: &PriceDocument, ladder: &Ladder, decimals: i32, path: &DocumentPath) {
         let step = Quantity(power_of_ten(SCALE.saturating_add_signed(-decimals)));
         let is_dear = |rate: Rate| Money::of(step, rate).is_none_or(|cost| cost > CAP_MAX);
         if ladder.tiers.iter().any(|tier| is_dear(tier.rate)) {
@@ -101,26 +101,26 @@ impl Compiler<'_> {
                 "price {} rounds units to {step}, and so many cost more than {CAP_MAX}, which a bill might not hold",
                 price.id
             );
-            self.problems.error(&place.key("decimals"), message, "state more decimals, or lower the rate");
+            self.problems.error(&path.key("decimals"), message, "state more decimals, or lower the rate");
         }
     }
 
     /// The ladders that follow a price's first.
-    fn changes(&mut self, price: &PriceDocument, place: &DocumentPath) -> Vec<(Timestamp, Ladder)> {
-        let (id, place) = (&price.id, place.key("changes"));
+    fn changes(&mut self, price: &PriceDocument, path: &DocumentPath) -> Vec<(Timestamp, Ladder)> {
+        let (id, path) = (&price.id, path.key("changes"));
         if price.changes.is_empty() {
             return Vec::new();
         }
 
         if price.changes.len() > CHANGES_MAX {
             let message = format!("price {id} changes {} times, at most {CHANGES_MAX}", price.changes.len());
-            self.problems.error(&place, message, "leave those to another version of the catalogue");
+            self.problems.error(&path, message, "leave those to another version of the catalogue");
         }
 
         // Only a plain price of units can change within a cycle.
         if matches!(price.model, Model::Percentage | Model::GraduatedPercentage | Model::Dynamic) {
             let message = format!("price {id} is of money, which changes only with a version of the catalogue");
-            self.problems.error(&place, message, "drop changes, or use a model of units");
+            self.problems.error(&path, message, "drop changes, or use a model of units");
             return Vec::new();
         }
         let is_whole = price.pool.as_ref().is_none_or(|pool| pool.period == PoolPeriod::Cycle);
@@ -131,7 +131,7 @@ impl Compiler<'_> {
         ];
         for (what, _) in has.iter().filter(|(_, has)| *has) {
             let message = format!("price {id} changes within a cycle and has {what}");
-            self.problems.error(&place, message, format!("drop {what}, or change it with a version of the catalogue"));
+            self.problems.error(&path, message, format!("drop {what}, or change it with a version of the catalogue"));
         }
 
         // Changes take effect at midnight UTC, oldest first.
@@ -140,32 +140,32 @@ impl Compiler<'_> {
         let (rate, tiers, left) = (None, Vec::new(), Vec::new());
         let common = PriceDocument { rate, tiers, changes: left, reached_by: Vec::new(), ..price.clone() };
         for (index, change) in price.changes.iter().enumerate().take(CHANGES_MAX) {
-            let place = place.index(index);
+            let path = path.index(index);
             let from = change.from;
             if from.0 % DAY != 0 {
                 let message = format!("price {id} changes at {from}, within a day");
-                self.problems.error(&place.key("from"), message, "name the first day, UTC");
+                self.problems.error(&path.key("from"), message, "name the first day, UTC");
             }
             if let Some((before, _)) = changes.last().filter(|(before, _)| *before >= from) {
                 let message = format!("price {id} changes on {}, not after {}", from.date(), before.date());
-                self.problems.error(&place.key("from"), message, "sort the changes, oldest first");
+                self.problems.error(&path.key("from"), message, "sort the changes, oldest first");
             }
             let own = PriceDocument { rate: change.rate.clone(), tiers: change.tiers.clone(), ..common.clone() };
-            changes.push((from, compile_ladder::compile(&own, &place, &mut self.problems)));
+            changes.push((from, compile_ladder::compile(&own, &path, &mut self.problems)));
         }
         changes
     }
 
     /// What a pool that lasts a contract year cannot have: what is carried from cycle to cycle is a few numbers a
     /// payer.
-    fn year(&mut self, price: &PriceDocument, split_by: &SplitBy, place: &DocumentPath) {
+    fn year(&mut self, price: &PriceDocument, split_by: &SplitBy, path: &DocumentPath) {
         if price.pool.as_ref().is_none_or(|pool| pool.period != PoolPeriod::ContractYear) {
             return;
         }
-        let (id, place) = (&price.id, place.key("pool").key("period"));
+        let (id, path) = (&price.id, path.key("pool").key("period"));
         for key in split_by.0.iter().filter(|key| !matches!(key, SplitKey::Payer | SplitKey::Customer)) {
             let message = format!("price {id} lasts a contract year and splits its pool by {key}");
-            self.problems.error(&place, message, "split it by payer or customer, and give each sku a price of its own");
+            self.problems.error(&path, message, "split it by payer or customer, and give each sku a price of its own");
         }
         let has = [
             ("flat_when_zero", price.flat_when_zero),
@@ -174,50 +174,46 @@ impl Compiler<'_> {
         ];
         for (what, _) in has.iter().filter(|(_, has)| *has) {
             let message = format!("price {id} lasts a contract year and has {what}");
-            self.problems.error(&place, message, format!("drop {what}, or let the pool last the cycle"));
+            self.problems.error(&path, message, format!("drop {what}, or let the pool last the cycle"));
         }
         let is_plain = |tier: &TierDocument| tier.flat.is_none() && tier.block.is_none() && tier.cap.is_none();
         if price.model == Model::Volume && !price.tiers.iter().all(is_plain) {
             let message = format!("price {id} is of volume over a contract year and has flat parts, blocks or caps");
-            self.problems.error(&place, message, "use rates alone, or model: graduated or stairstep");
+            self.problems.error(&path, message, "use rates alone, or model: graduated or stairstep");
         }
         let flats = price.tiers.iter().map(|tier| tier.flat.as_ref().and_then(|flat| flat.parse::<Money>().ok()));
         let rise = flats.map(Option::unwrap_or_default).is_sorted();
         if price.model == Model::Stairstep && !rise {
             let message = format!("price {id} has stairs over a contract year that go down");
-            self.problems.error(
-                &place,
-                message,
-                "a cycle pays what its stair is above the last; let no tier cost less",
-            );
+            self.problems.error(&path, message, "a cycle pays what its stair is above the last; let no tier cost less");
         }
     }
 
     /// What limits that follow a subscription ask for.
-    fn prorate_limits(&mut self, price: &PriceDocument, place: &DocumentPath) {
+    fn prorate_limits(&mut self, price: &PriceDocument, path: &DocumentPath) {
         if price.prorate_limits == Prorate::None {
             return;
         }
-        let (id, place) = (&price.id, place.key("prorate_limits"));
+        let (id, path) = (&price.id, path.key("prorate_limits"));
         if price.minimum.is_none() && price.maximum.is_none() {
             let message = format!("price {id} prorates its limits and has neither minimum nor maximum");
-            self.problems.error(&place, message, "state one of them, or drop prorate_limits");
+            self.problems.error(&path, message, "state one of them, or drop prorate_limits");
         }
         if price.pool.as_ref().is_some_and(|pool| pool.period != PoolPeriod::Cycle) {
             let message = format!("price {id} prorates its limits and has a period, to which nobody can subscribe");
-            self.problems.error(&place, message, "drop prorate_limits, or let the pool last the cycle");
+            self.problems.error(&path, message, "drop prorate_limits, or let the pool last the cycle");
         }
     }
 
     /// What a ladder that a level walks cannot have.
-    fn prorate(&mut self, price: &PriceDocument, place: &DocumentPath) {
+    fn prorate(&mut self, price: &PriceDocument, path: &DocumentPath) {
         if price.prorate == PriceProrate::None {
             return;
         }
-        let (id, place) = (&price.id, place.key("prorate"));
+        let (id, path) = (&price.id, path.key("prorate"));
         if price.model != Model::Graduated {
             let message = format!("price {id} prorates its ladder and is not graduated");
-            self.problems.error(&place, message, "use model: graduated, or drop prorate");
+            self.problems.error(&path, message, "use model: graduated, or drop prorate");
         }
         let is_whole = price.pool.as_ref().is_none_or(|pool| pool.period == PoolPeriod::Cycle);
         let has = [
@@ -229,27 +225,27 @@ impl Compiler<'_> {
         ];
         for (what, _) in has.iter().filter(|(_, has)| *has) {
             let message = format!("price {id} prorates its ladder and has {what}");
-            self.problems.error(&place, message, format!("drop {what}; a tier of rate 0 is free"));
+            self.problems.error(&path, message, format!("drop {what}; a tier of rate 0 is free"));
         }
     }
 
-    fn records(&mut self, price: &PriceDocument, records: &RecordsDocument, place: &DocumentPath) -> RecordRule {
+    fn records(&mut self, price: &PriceDocument, records: &RecordsDocument, path: &DocumentPath) -> RecordRule {
         let problems = &mut self.problems;
         let free_amount = records.free_amount.as_ref();
-        let free_amount = free_amount.map(|text| units(text, "free_amount", &place.key("free_amount"), problems));
+        let free_amount = free_amount.map(|text| units(text, "free_amount", &path.key("free_amount"), problems));
         let mut money = |text: &Option<String>, field: &str, max: Money| {
-            text.as_ref().map(|text| compile_ladder::number(text, field, max, &place.key(field), problems))
+            text.as_ref().map(|text| compile_ladder::number(text, field, max, &path.key(field), problems))
         };
         let minimum = money(&records.minimum, "minimum", PER_RECORD_MAX).unwrap_or_default();
         let maximum = money(&records.maximum, "maximum", CAP_MAX);
         if let Some(maximum) = maximum.filter(|maximum| *maximum < minimum) {
             let message = format!("price {} has records of at most {maximum}, below their minimum {minimum}", price.id);
-            self.problems.error(&place.key("maximum"), message, "raise it, or lower the minimum");
+            self.problems.error(&path.key("maximum"), message, "raise it, or lower the minimum");
         }
         let is_whole = price.pool.as_ref().is_none_or(|pool| pool.period == PoolPeriod::Cycle);
         if price.free_units.is_some() || price.round_units.is_some() || !is_whole || price.flat_when_zero {
             self.problems.error(
-                place,
+                path,
                 format!(
                     "price {} looks at records, and has free_units, round_units, a period or flat_when_zero",
                     price.id

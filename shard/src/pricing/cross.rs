@@ -15,12 +15,12 @@ use crate::base::wide::power_of_ten;
 
 impl Compiler<'_> {
     /// Quantities can only be added in one unit.
-    pub(super) fn one_unit<'s>(&mut self, whom: &str, members: impl Iterator<Item = &'s Sku>, place: &DocumentPath) {
+    pub(super) fn one_unit<'s>(&mut self, whom: &str, members: impl Iterator<Item = &'s Sku>, path: &DocumentPath) {
         let units: BTreeMap<&str, &str> = members.map(|sku| (&*sku.unit, sku.id.as_str())).collect();
         if units.len() > 1 {
             let listed: Vec<String> = units.iter().map(|(unit, sku)| format!("{unit} ({sku})")).collect();
             self.problems.error(
-                place,
+                path,
                 format!("{whom} adds up skus of different units: {}", listed.join(", ")),
                 "give them one unit, or split_by sku",
             );
@@ -41,17 +41,17 @@ impl Compiler<'_> {
         for (price, members) in &members {
             let index = price.0 as usize;
             let price = &prices[index];
-            let place = self.top.key("prices").index(index).key("pool").key("split_by");
+            let path = self.top.key("prices").index(index).key("pool").key("split_by");
             if !price.split_by.by_sku() {
                 let whom = format!("the pool of price {}", price.id);
-                self.one_unit(&whom, members.iter().map(|member| &skus[*member]), &place);
+                self.one_unit(&whom, members.iter().map(|member| &skus[*member]), &path);
             }
             for key in &price.split_by.0 {
                 let SplitKey::Attribute(name) = key else { continue };
                 let keeps = |sku: &usize| kept.get(sku).is_some_and(|names| names.contains(&**name));
                 if !members.iter().any(keeps) {
                     self.problems.error(
-                        &place,
+                        &path,
                         format!(
                             "price {} splits its pool by attribute {name}, which none of its meters keeps",
                             price.id
@@ -72,9 +72,9 @@ impl Compiler<'_> {
                 let sku = &skus[index.0 as usize];
                 let price = &catalogue.prices[sku.price.0 as usize];
                 if price.attribution == Attribution::Sequence && told.insert((price.id.clone(), meter.id.clone())) {
-                    let place = self.top.key("prices").index(sku.price.0 as usize).key("attribution");
+                    let path = self.top.key("prices").index(sku.price.0 as usize).key("attribution");
                     self.problems.error(
-                        &place,
+                        &path,
                         format!(
                             "price {} attributes by sequence, but meter {} keeps no lots by time",
                             price.id, meter.id
@@ -85,9 +85,9 @@ impl Compiler<'_> {
                 for pool in sku.pools.iter().take_while(|_| self.work.step()) {
                     let free = &catalogue.pools[pool.0 as usize];
                     if free.share == Attribution::Sequence && told.insert((free.id.clone(), meter.id.clone())) {
-                        let place = self.top.key("pools").index(pool.0 as usize).key("share");
+                        let path = self.top.key("pools").index(pool.0 as usize).key("share");
                         self.problems.error(
-                            &place,
+                            &path,
                             format!(
                                 "pool {} shares by sequence, but meter {} keeps no lots by time",
                                 free.id, meter.id
@@ -145,10 +145,10 @@ impl Compiler<'_> {
                 };
 
                 // Many SKUs may link one price to one meter; the pair is reported once.
-                let place = self.top.key("prices").index(number).key("pool").key("period");
+                let path = self.top.key("prices").index(number).key("pool").key("period");
                 if !fits && told.insert((number, meter.id.clone())) {
                     self.problems.error(
-                        &place,
+                        &path,
                         format!(
                             "price {} begins anew each {period}, but meter {} keeps longer times",
                             price.id, meter.id
@@ -158,7 +158,7 @@ impl Compiler<'_> {
                 }
                 if !adds_up && told.insert((number, meter.id.clone())) {
                     self.problems.error(
-                        &place,
+                        &path,
                         format!(
                             "price {} begins anew each {period}, but meter {} is one value a cycle",
                             price.id, meter.id
@@ -260,10 +260,10 @@ impl Compiler<'_> {
                 }
 
                 // Proration needs a level, and no free pool may take from it.
-                let place = self.top.key("prices").index(number).key("prorate");
+                let path = self.top.key("prices").index(number).key("prorate");
                 if meter.aggregation != Aggregation::TimeWeighted && told.insert((number, meter.id.clone())) {
                     self.problems.error(
-                        &place,
+                        &path,
                         format!("price {} prorates its ladder, but meter {} measures no level", price.id, meter.id),
                         "use a meter of aggregation time_weighted, or drop prorate",
                     );
@@ -281,7 +281,7 @@ impl Compiler<'_> {
                 let own = (sku.convert, meter.scale, meter.level.takes_shares());
                 if *kinds.entry(key).or_insert(own) != own && told.insert((number, meter.id.clone())) {
                     self.problems.error(
-                        &place,
+                        &path,
                         format!(
                             "price {} prorates its ladder over series of different scale, records or convert, as sku {} of meter {}",
                             price.id, sku.id, meter.id
@@ -297,10 +297,10 @@ impl Compiler<'_> {
     pub(super) fn reached_by(&mut self, prices: &mut [Price], meters: &mut [Meter], ids: &Lookup<MeterIndex>) {
         let document = self.document;
         for (index, price) in document.prices.iter().enumerate().filter(|(_, price)| !price.reached_by.is_empty()) {
-            let place = self.top.key("prices").index(index).key("reached_by");
+            let path = self.top.key("prices").index(index).key("reached_by");
             if !matches!(price.model, Model::Volume | Model::Stairstep) {
                 self.problems.error(
-                    &place,
+                    &path,
                     format!("price {} is not volume or stairstep, so its quantity alone climbs its tiers", price.id),
                     "use model: volume or stairstep, or drop reached_by",
                 );
@@ -308,17 +308,17 @@ impl Compiler<'_> {
             if price.reached_by.len() > REACHED_BY_MAX {
                 let message =
                     format!("price {} names {} meters, at most {REACHED_BY_MAX}", price.id, price.reached_by.len());
-                self.problems.error(&place, message, "name those that matter");
+                self.problems.error(&path, message, "name those that matter");
             }
 
             let mut seen = BTreeSet::new();
             for (number, reached) in price.reached_by.iter().enumerate() {
-                let place = place.index(number);
+                let path = path.index(number);
 
                 // Each entry names another declared meter.
                 if !seen.insert(&reached.meter) {
                     self.problems.error(
-                        &place.key("meter"),
+                        &path.key("meter"),
                         format!("meter {} is named twice", reached.meter),
                         "name it once",
                     );
@@ -327,7 +327,7 @@ impl Compiler<'_> {
                 if meter.is_none() {
                     let known = document.meters.iter().map(|meter| meter.id.as_str());
                     self.problems.error(
-                        &place.key("meter"),
+                        &path.key("meter"),
                         format!("price {} is reached by meter '{}', which is not declared", price.id, reached.meter),
                         self.spelling.help(&reached.meter, known, "declare it under meters"),
                     );
@@ -337,18 +337,18 @@ impl Compiler<'_> {
                 let tiers = price.tiers.len();
                 if reached.up_to.len() + 1 != tiers {
                     self.problems.error(
-                        &place.key("up_to"),
+                        &path.key("up_to"),
                         format!("{} bounds for {tiers} tiers of price {}", reached.up_to.len(), price.id),
                         "state where each tier ends but the last, which is open",
                     );
                 }
                 let mut bounds: Vec<Quantity> = Vec::with_capacity(reached.up_to.len());
                 for (number, text) in reached.up_to.iter().enumerate() {
-                    let place = place.key("up_to").index(number);
-                    let bound = units(text, "up_to", &place, &mut self.problems);
+                    let path = path.key("up_to").index(number);
+                    let bound = units(text, "up_to", &path, &mut self.problems);
                     if bound <= bounds.last().copied().unwrap_or_default() {
                         self.problems.error(
-                            &place,
+                            &path,
                             format!(
                                 "tier {} of price {} ends at {bound}, not above where it begins",
                                 number + 1,

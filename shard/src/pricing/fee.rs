@@ -188,13 +188,13 @@ impl Compiler<'_> {
     ) -> (Vec<Fee>, BTreeMap<Arc<str>, u32>) {
         let (mut fees, mut ids, mut seen) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
         for (index, fee) in self.document.fees.iter().enumerate() {
-            let place = self.top.key("fees").index(index);
+            let path = self.top.key("fees").index(index);
             self.unique("fee", "fees", &fee.id, index, &mut seen);
             if let Some(SkuIndex(sku)) = declared.get(fee.id.as_str()) {
                 let message = format!("fee {} has the id of a sku (skus[{sku}])", fee.id);
-                self.problems.error(&place.key("id"), message, "give it another; bills show both in one column");
+                self.problems.error(&path.key("id"), message, "give it another; bills show both in one column");
             }
-            let compiled = self.fee(fee, &place, meters.len(), skus.len());
+            let compiled = self.fee(fee, &path, meters.len(), skus.len());
             let Some((fee, meter, mut sku)) = compiled else { continue };
             sku.price = PriceIndex(prices.len() as u32);
             let id = PriceId::new(sku.id.as_str()).unwrap_or_else(|_| super::compile::unnamed());
@@ -210,25 +210,25 @@ impl Compiler<'_> {
     fn fee(
         &mut self,
         fee: &FeeDocument,
-        place: &crate::base::problem::DocumentPath,
+        path: &crate::base::problem::DocumentPath,
         meter: usize,
         sku: usize,
     ) -> Option<(Fee, Meter, Sku)> {
-        let id = self.read(SkuId::new(&fee.id), &place.key("id"))?;
-        self.read(check_name("service", &fee.service), &place.key("service"))?;
-        self.read(check_name("unit", &fee.unit), &place.key("unit"))?;
-        let amount = number(&fee.amount, "amount", FEE_MAX, &place.key("amount"), &mut self.problems);
+        let id = self.read(SkuId::new(&fee.id), &path.key("id"))?;
+        self.read(check_name("service", &fee.service), &path.key("service"))?;
+        self.read(check_name("unit", &fee.unit), &path.key("unit"))?;
+        let amount = number(&fee.amount, "amount", FEE_MAX, &path.key("amount"), &mut self.problems);
 
         // The options for proration must fit the period.
         if fee.period == FeePeriod::Once && (fee.due != FeeDue::Arrears || fee.prorate != Prorate::Days) {
             let message = format!("fee {} is due once, so it is neither in advance nor prorated", fee.id);
-            self.problems.error(place, message, "drop in and prorate, or give it a period");
+            self.problems.error(path, message, "drop in and prorate, or give it a period");
         }
         if let Some(days) = fee.days
             && (!(1..=366).contains(&days) || fee.prorate != Prorate::Days || fee.period == FeePeriod::Once)
         {
             let message = format!("fee {} divides by {days} days", fee.id);
-            self.problems.error(&place.key("days"), message, "state 1 to 366, with a period and prorate: days");
+            self.problems.error(&path.key("days"), message, "state 1 to 366, with a period and prorate: days");
         }
 
         // The fee gets a meter and a SKU of its own, so that bills and scopes treat it like usage.
@@ -243,7 +243,7 @@ impl Compiler<'_> {
             days: fee.days,
         };
         let meter = Meter {
-            id: self.read(MeterId::new(&fee.id), &place.key("id"))?,
+            id: self.read(MeterId::new(&fee.id), &path.key("id"))?,
             service: service.clone(),
             usage_type: usage_type.clone(),
             operation: Pattern::Any,

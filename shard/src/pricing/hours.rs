@@ -21,12 +21,12 @@ pub struct WeekHours {
 }
 
 impl WeekHours {
-    /// Reads the field `hours`; problems are reported at `place`.
+    /// Reads the field `hours`; problems are reported at `path`.
     pub fn compile(
         document: &HoursDocument,
         zones: &Zones,
         sku: &str,
-        place: &DocumentPath,
+        path: &DocumentPath,
         problems: &mut Problems,
     ) -> WeekHours {
         // A zone is a fixed offset or one of the catalogue's zones; the default is UTC.
@@ -37,7 +37,7 @@ impl WeekHours {
                 (None, Some(clock)) => clock.clone(),
                 (None, None) => {
                     problems.error(
-                        &place.key("zone"),
+                        &path.key("zone"),
                         format!("zone '{text}' of sku {sku} is no offset of whole hours and none of the catalogue's zones"),
                         "write Z, +01:00 (to +14:00, from -12:00) or Europe/Berlin; of an IANA zone of whole hours files need \
                          no more than the name, other senders list its offsets under zones",
@@ -53,7 +53,7 @@ impl WeekHours {
             (true, false) => (&document.except, "except", false),
             (one, _) => {
                 let what = if one { "neither at nor except" } else { "both at and except" };
-                problems.error(place, format!("the hours of sku {sku} have {what}"), "state one of them");
+                problems.error(path, format!("the hours of sku {sku} have {what}"), "state one of them");
                 return WeekHours { weeks: vec![(Timestamp(i64::MIN), [u32::MAX >> 8; 7])] };
             }
         };
@@ -61,13 +61,13 @@ impl WeekHours {
         // As the place's own clocks have it; then moved by what they show.
         let mut local = [0; 7];
         for (index, span) in spans.iter().enumerate() {
-            add(&mut local, span, sku, &place.key(field).index(index), problems);
+            add(&mut local, span, sku, &path.key(field).index(index), problems);
         }
         if !is_inside {
             local.iter_mut().for_each(|day| *day = !*day & (u32::MAX >> 8));
         }
         if local == [0; 7] && !problems.has_errors() {
-            problems.error(place, format!("the hours of sku {sku} are none of the week"), "leave some of them");
+            problems.error(path, format!("the hours of sku {sku} are none of the week"), "leave some of them");
         }
         WeekHours { weeks: clock.offsets.iter().map(|(from, hours)| (*from, moved(&local, *hours))).collect() }
     }
@@ -80,24 +80,24 @@ impl WeekHours {
     /// Whether some hour can be in both: where the clocks of either change, the weeks before and after both count.
     pub fn meets(&self, other: &WeekHours) -> bool {
         let ends = |weeks: &[(Timestamp, Week)], index: usize| weeks.get(index + 1).map_or(i64::MAX, |next| next.0.0);
-        let (mut at, mut place) = (0, 0);
+        let (mut at, mut path) = (0, 0);
         // Two weeks that hold at one time, then the next of the one that ends first.
-        while let (Some((_, week)), Some((_, own))) = (self.weeks.get(at), other.weeks.get(place)) {
+        while let (Some((_, week)), Some((_, own))) = (self.weeks.get(at), other.weeks.get(path)) {
             if week.iter().zip(own).any(|(one, other)| one & other != 0) {
                 return true;
             }
-            let (until, end) = (ends(&self.weeks, at), ends(&other.weeks, place));
+            let (until, end) = (ends(&self.weeks, at), ends(&other.weeks, path));
             at += usize::from(until <= end);
-            place += usize::from(end <= until);
+            path += usize::from(end <= until);
         }
         false
     }
 
     /// Whether the hour that begins at an instant is among them.
     pub fn contains(&self, at: Timestamp) -> bool {
-        let place = self.weeks.partition_point(|(from, _)| *from <= at);
+        let path = self.weeks.partition_point(|(from, _)| *from <= at);
         // The first is from ever on.
-        let week = &self.weeks[place.max(1) - 1].1;
+        let week = &self.weeks[path.max(1) - 1].1;
         // The epoch was a Thursday, three days into its week.
         let day = (at.0.div_euclid(DAY) + 3).rem_euclid(7);
         week[day as usize] >> (at.0.rem_euclid(DAY) / HOUR) & 1 != 0
@@ -114,11 +114,11 @@ fn moved(local: &Week, hours: i32) -> Week {
     week
 }
 
-fn add(local: &mut Week, span: &WeekSpanDocument, sku: &str, place: &DocumentPath, problems: &mut Problems) {
+fn add(local: &mut Week, span: &WeekSpanDocument, sku: &str, path: &DocumentPath, problems: &mut Problems) {
     let (from, to) = (i32::from(span.from.unwrap_or(0)), i32::from(span.to.unwrap_or(24)));
     if to > 24 || from >= to {
         problems.error(
-            place,
+            path,
             format!("sku {sku} names the hours from {from} to {to} of a day"),
             "write from 0 to 23 and a later to, at most 24; hours over midnight are two spans",
         );
@@ -129,7 +129,7 @@ fn add(local: &mut Week, span: &WeekSpanDocument, sku: &str, place: &DocumentPat
     let days = if span.days.is_empty() { &ALL[..] } else { &span.days };
     for (index, day) in days.iter().enumerate() {
         if days[..index].contains(day) {
-            problems.error(&place.key("days").index(index), "a weekday is listed twice", "list each once");
+            problems.error(&path.key("days").index(index), "a weekday is listed twice", "list each once");
             // There are only seven.
             break;
         }

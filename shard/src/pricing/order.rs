@@ -89,16 +89,16 @@ impl Stage {
 
 /// Stages as a set: a bit each, by their places in the default order.
 pub fn bits_of<'a>(stages: impl IntoIterator<Item = &'a Stage>) -> u32 {
-    let place = |stage: &Stage| DEFAULT_ORDER.iter().position(|own| own == stage).unwrap_or_default();
-    stages.into_iter().fold(0, |bits, stage| bits | 1 << place(stage))
+    let rank = |stage: &Stage| DEFAULT_ORDER.iter().position(|own| own == stage).unwrap_or_default();
+    stages.into_iter().fold(0, |bits, stage| bits | 1 << rank(stage))
 }
 
 /// Checks an order that a document states: `usage` first, `rounding` last, none twice. A stage left out is off.
-pub fn check_order(order: &[Stage], place: &DocumentPath, problems: &mut Problems) {
+pub fn check_order(order: &[Stage], path: &DocumentPath, problems: &mut Problems) {
     if order.first() != Some(&Stage::Usage) || order.last() != Some(&Stage::Rounding) {
         let names: Vec<&str> = order.iter().take(DEFAULT_ORDER.len()).map(|stage| stage.name()).collect();
         problems.error(
-            place,
+            path,
             format!("the order [{}] does not begin with usage and end with rounding", names.join(", ")),
             "list usage first and rounding last; leave a stage out to switch it off",
         );
@@ -106,7 +106,7 @@ pub fn check_order(order: &[Stage], place: &DocumentPath, problems: &mut Problem
     for (index, stage) in order.iter().enumerate() {
         if order[..index].contains(stage) {
             problems.error(
-                &place.index(index),
+                &path.index(index),
                 format!("stage {} is listed twice", stage.name()),
                 "list each stage once",
             );

@@ -67,21 +67,21 @@ impl SplitBy {
         SplitBy(vec![SplitKey::Payer, SplitKey::Sku])
     }
 
-    /// Reads the field `split_by`; problems are reported at `place`.
-    pub fn compile(texts: &[String], place: &DocumentPath, problems: &mut Problems) -> SplitBy {
+    /// Reads the field `split_by`; problems are reported at `path`.
+    pub fn compile(texts: &[String], path: &DocumentPath, problems: &mut Problems) -> SplitBy {
         if texts.len() > SPLIT_KEYS_MAX {
             let message = format!("split_by has {} keys, at most {SPLIT_KEYS_MAX}", texts.len());
-            problems.error(place, message, "keep those that separate pools");
+            problems.error(path, message, "keep those that separate pools");
         }
         let mut keys = Vec::with_capacity(SPLIT_KEYS_MAX + 1);
         for (index, text) in texts.iter().enumerate().take(SPLIT_KEYS_MAX) {
             match SplitKey::parse(text) {
                 Some(key) if keys.contains(&key) => {
-                    problems.error(&place.index(index), format!("split_by names {text} twice"), "name it once");
+                    problems.error(&path.index(index), format!("split_by names {text} twice"), "name it once");
                 }
                 Some(key) => keys.push(key),
                 None => problems.error(
-                    &place.index(index),
+                    &path.index(index),
                     format!("unknown pool key '{text}'"),
                     "use account, group, payer, customer, region, service, sku or attribute:<name>",
                 ),

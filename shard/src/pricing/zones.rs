@@ -29,59 +29,59 @@ impl Clock {
 /// The zones of a catalogue by their ids.
 pub type Zones = BTreeMap<String, Clock>;
 
-/// Reads the field `zones`; problems are reported at `place`.
-pub fn compile(documents: &[ZoneDocument], effective: CycleId, place: &DocumentPath, problems: &mut Problems) -> Zones {
+/// Reads the field `zones`; problems are reported at `path`.
+pub fn compile(documents: &[ZoneDocument], effective: CycleId, path: &DocumentPath, problems: &mut Problems) -> Zones {
     let mut zones = Zones::new();
     if documents.len() > ZONES_MAX {
         let message = format!("{} zones, at most {ZONES_MAX}", documents.len());
-        problems.error(place, message, "list those that hours name");
+        problems.error(path, message, "list those that hours name");
     }
     for (index, document) in documents.iter().enumerate() {
-        let (id, place) = (&document.id, place.index(index));
+        let (id, path) = (&document.id, path.index(index));
         if let Err(error) = check_name("zone", id) {
-            problems.refuse(&place.key("id"), error);
+            problems.refuse(&path.key("id"), error);
         }
         if offset(id).is_some() {
             let message = format!("zone '{id}' is an offset, which needs no zone");
-            problems.error(&place.key("id"), message, "give it a name");
+            problems.error(&path.key("id"), message, "give it a name");
         }
-        let clock = clock(document, effective, &place.key("offsets"), problems);
+        let clock = clock(document, effective, &path.key("offsets"), problems);
         if zones.insert(id.clone(), clock).is_some() {
-            problems.error(&place.key("id"), format!("zone {id} is listed twice"), "list each once");
+            problems.error(&path.key("id"), format!("zone {id} is listed twice"), "list each once");
         }
     }
     zones
 }
 
-fn clock(document: &ZoneDocument, effective: CycleId, place: &DocumentPath, problems: &mut Problems) -> Clock {
+fn clock(document: &ZoneDocument, effective: CycleId, path: &DocumentPath, problems: &mut Problems) -> Clock {
     let id = &document.id;
     let count = document.offsets.len();
     if count == 0 || count > ZONE_OFFSETS_MAX {
         let message = format!("zone {id} has {count} offsets");
-        problems.error(place, message, format!("list 1 to {ZONE_OFFSETS_MAX}, oldest first"));
+        problems.error(path, message, format!("list 1 to {ZONE_OFFSETS_MAX}, oldest first"));
         return Clock::steady(0);
     }
     let mut offsets: Vec<(Timestamp, i32)> = Vec::with_capacity(count);
     for (index, own) in document.offsets.iter().enumerate() {
-        let place = place.index(index);
+        let path = path.index(index);
         let from = own.from;
         if from.0 % HOUR != 0 {
             let message = format!("zone {id} changes its clocks at {from}, within an hour");
-            problems.error(&place.key("from"), message, "meters keep whole hours; name an hour");
+            problems.error(&path.key("from"), message, "meters keep whole hours; name an hour");
         }
         let starts = effective.start();
         if index == 0 && from > starts {
             let message = format!("zone {id} is known from {from} on, the catalogue begins at {starts}");
-            problems.error(&place.key("from"), message, "list the offset that holds then");
+            problems.error(&path.key("from"), message, "list the offset that holds then");
         }
         let before = index.checked_sub(1).map(|before| document.offsets[before].from);
         if let Some(before) = before.filter(|before| *before >= from) {
             let message = format!("zone {id} changes its clocks at {from}, not after {before}");
-            problems.error(&place.key("from"), message, "sort the offsets, oldest first");
+            problems.error(&path.key("from"), message, "sort the offsets, oldest first");
         }
         let hours = offset(&own.offset).unwrap_or_else(|| {
             let message = format!("offset '{}' of zone {id} is none of whole hours from -12:00 to +14:00", own.offset);
-            problems.error(&place.key("offset"), message, "write Z or +01:00; meters keep whole hours");
+            problems.error(&path.key("offset"), message, "write Z or +01:00; meters keep whole hours");
             0
         });
         offsets.push((if index == 0 { Timestamp(i64::MIN) } else { from }, hours));

@@ -49,12 +49,12 @@ pub struct DepartedProducers {
 }
 
 impl DepartedProducers {
-    fn place(&self, producer: ProducerHash) -> Option<usize> {
+    fn index_of(&self, producer: ProducerHash) -> Option<usize> {
         self.producers.binary_search_by_key(&producer, |(own, _)| *own).ok()
     }
 
     fn has(&self, producer: ProducerHash) -> bool {
-        self.place(producer).is_some()
+        self.index_of(producer).is_some()
     }
 }
 
@@ -132,7 +132,7 @@ impl Deduplication {
     /// Up to which cycle it cannot be told what a producer sent; 0 where all is known.
     pub fn forgotten_until(&self, name: &str) -> u32 {
         let departed = &self.departed;
-        departed.place(producer_hash(name)).map_or(0, |at| departed.producers[at].1).max(departed.everybody)
+        departed.index_of(producer_hash(name)).map_or(0, |at| departed.producers[at].1).max(departed.everybody)
     }
 
     /// Lets producers go whose usage lies before `cycle`, where there are many. Called with each month that leaves
@@ -221,8 +221,8 @@ mod tests {
     fn with(names: std::ops::Range<u32>, cycle: u32) -> (Deduplication, DeduplicationIndex) {
         let (mut known, mut index) = (Deduplication::default(), DeduplicationIndex::default());
         for name in names {
-            let place = known.producer_or_new(&mut index, &name.to_string());
-            let producer = known.producers.get_mut(place as usize).unwrap();
+            let position = known.producer_or_new(&mut index, &name.to_string());
+            let producer = known.producers.get_mut(position as usize).unwrap();
             producer.numbers.cover(1, 9, 1);
             producer.cycle = cycle + name % 2;
         }

@@ -49,7 +49,7 @@ pub struct Ids {
 /// Where an id lies. Only ever looked up, never iterated, and rebuilt rather than stored.
 #[derive(Debug, Default)]
 pub struct IdIndex {
-    places: HashTable<EntryPlace>,
+    addresses: HashTable<EntryAddress>,
     /// Forgotten hours whose places are still to go.
     leaving: VecDeque<(i64, Chunks<IdEntry>, usize)>,
 }
@@ -57,7 +57,7 @@ pub struct IdIndex {
 /// Hour and position of an entry; hours of any time fit 32 bits. Half of the key is here too, so that neither looking
 /// for a new id nor growing the table reads any entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct EntryPlace {
+struct EntryAddress {
     key: u64,
     hour: i32,
     at: u32,
@@ -95,9 +95,11 @@ impl Ids {
     /// The record under a key, in any hour that is remembered.
     pub fn find(&self, index: &IdIndex, owner: IdOwner, key: [u64; 2]) -> Option<&IdEntry> {
         // A place of a forgotten hour leads nowhere.
-        let entry = |place: &EntryPlace| self.hours.get(&(owner, i64::from(place.hour)))?.get(place.at as usize);
-        let is_equal = |place: &EntryPlace| place.key == key[0] && entry(place).is_some_and(|entry| entry.key == key);
-        index.places.find(key[0], is_equal).and_then(entry)
+        let entry =
+            |address: &EntryAddress| self.hours.get(&(owner, i64::from(address.hour)))?.get(address.at as usize);
+        let is_equal =
+            |address: &EntryAddress| address.key == key[0] && entry(address).is_some_and(|entry| entry.key == key);
+        index.addresses.find(key[0], is_equal).and_then(entry)
     }
 
     /// The first hour from which on nothing of a producer was forgotten.
@@ -121,9 +123,9 @@ impl Ids {
     /// Remembers an id that is new.
     pub fn insert(&mut self, index: &mut IdIndex, owner: IdOwner, hour: i64, entry: IdEntry) {
         let entries = self.hours.entry((owner, hour)).or_default();
-        let place = EntryPlace { key: entry.key[0], hour: hour as i32, at: entries.len() as u32 };
+        let address = EntryAddress { key: entry.key[0], hour: hour as i32, at: entries.len() as u32 };
         entries.push(entry);
-        index.places.insert_unique(place.key, place, |place| place.key);
+        index.addresses.insert_unique(address.key, address, |address| address.key);
     }
 
     /// Forgets a producer's usage before `hour`; answers how many ids it had. Usage before that is refused from now on.
@@ -154,8 +156,8 @@ impl IdIndex {
         let mut index = IdIndex::default();
         for ((_, hour), entries) in &ids.hours {
             for at in 0..entries.len() as u32 {
-                let place = EntryPlace { key: entries[at as usize].key[0], hour: *hour as i32, at };
-                index.places.insert_unique(place.key, place, |place| place.key);
+                let address = EntryAddress { key: entries[at as usize].key[0], hour: *hour as i32, at };
+                index.addresses.insert_unique(address.key, address, |address| address.key);
             }
         }
         index
@@ -163,7 +165,7 @@ impl IdIndex {
 
     /// Reads where an id would lie, so that its memory is on its way before it is looked for.
     pub fn touch(&self, key: [u64; 2]) {
-        std::hint::black_box(self.places.find(key[0], |place| place.key == key[0]).is_some());
+        std::hint::black_box(self.addresses.find(key[0], |address| address.key == key[0]).is_some());
     }
 
     /// Lets some places of forgotten hours go; true while there are more.
@@ -172,8 +174,8 @@ impl IdIndex {
         while let Some((hour, entries, next)) = self.leaving.front_mut() {
             let until = entries.len().min(*next + left);
             for at in *next..until {
-                let place = EntryPlace { key: entries[at].key[0], hour: *hour as i32, at: at as u32 };
-                if let Ok(found) = self.places.find_entry(place.key, |other| *other == place) {
+                let address = EntryAddress { key: entries[at].key[0], hour: *hour as i32, at: at as u32 };
+                if let Ok(found) = self.addresses.find_entry(address.key, |other| *other == address) {
                     found.remove();
                 }
             }
@@ -209,7 +211,7 @@ mod tests {
         assert_eq!((ids.known_from(p), ids.known_from(producer_hash("q"))), (8, i64::MIN));
         assert_eq!(ids.find(&index, p, key_of("p", 0, b"r-1")), None);
         assert!(!index.sweep());
-        assert_eq!(index.places.len(), 1);
+        assert_eq!(index.addresses.len(), 1);
         // What was forgotten once stays so.
         assert_eq!((ids.forget_before(&mut index, p, 5), ids.known_from(p)), (0, 8));
         assert!(ids.has_sent(p) && !ids.has_sent(producer_hash("q")));

@@ -60,8 +60,8 @@ impl Observation {
                         std::mem::swap(&mut next.0, &mut self.id);
                         std::mem::swap(&mut next.1, &mut self.value);
                     }
-                    let place = self.more.partition_point(|known| *known < next);
-                    self.more.insert(place, next);
+                    let index = self.more.partition_point(|known| *known < next);
+                    self.more.insert(index, next);
                 }
             }
         }
@@ -126,13 +126,13 @@ impl ObservationTable {
     pub fn put(&mut self, key: ObservationKey, observations: Observation, join: Join) {
         let group = Arc::make_mut(self.groups.entry(group_of(&key)).or_default());
         match group.entry(key) {
-            std::collections::btree_map::Entry::Vacant(place) => {
+            std::collections::btree_map::Entry::Vacant(index) => {
                 self.len += observations.len();
-                place.insert(observations);
+                index.insert(observations);
             }
-            std::collections::btree_map::Entry::Occupied(mut place) => {
+            std::collections::btree_map::Entry::Occupied(mut index) => {
                 self.len += if join == Join::Collect { observations.len() } else { 0 };
-                place.get_mut().join(observations, join);
+                index.get_mut().join(observations, join);
             }
         }
     }
@@ -153,11 +153,11 @@ impl ObservationTable {
     /// Forgets the entries of one series in one cycle.
     pub fn forget(&mut self, number: u32, cycle: u32) {
         for (key, _) in self.of(number, cycle, cycle) {
-            let place = group_of(&key);
-            let group = Arc::make_mut(self.groups.entry(place).or_default());
+            let index = group_of(&key);
+            let group = Arc::make_mut(self.groups.entry(index).or_default());
             self.len -= group.remove(&key).map_or(0, |observations| observations.len());
             if group.is_empty() {
-                self.groups.remove(&place);
+                self.groups.remove(&index);
             }
         }
     }
@@ -253,10 +253,10 @@ pub fn joined(
     let mut all: BTreeMap<i128, Observation> = BTreeMap::new();
     for (key, observations) in entries {
         match all.entry(key.at) {
-            std::collections::btree_map::Entry::Vacant(place) => {
-                place.insert(observations);
+            std::collections::btree_map::Entry::Vacant(index) => {
+                index.insert(observations);
             }
-            std::collections::btree_map::Entry::Occupied(mut place) => place.get_mut().join(observations, join),
+            std::collections::btree_map::Entry::Occupied(mut index) => index.get_mut().join(observations, join),
         }
     }
     all

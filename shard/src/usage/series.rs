@@ -144,7 +144,7 @@ fn row_hash(member: u32, metric: u32) -> u64 {
     hasher().hash_one(u64::from(member) << 32 | u64::from(metric))
 }
 
-fn place_hash(catalogue: u16, hash: u64) -> u64 {
+fn lookup_hash(catalogue: u16, hash: u64) -> u64 {
     hash.wrapping_add(u64::from(catalogue).wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }
 
@@ -232,7 +232,7 @@ impl SeriesTable {
 
     /// The thing with those dimensions under a catalogue.
     pub fn metric_of(&self, index: &SeriesIndex, catalogue: u16, definition: &Definition<'_>) -> Option<u32> {
-        let hash = place_hash(catalogue, dimensions_hash(definition));
+        let hash = lookup_hash(catalogue, dimensions_hash(definition));
         let is_equal = |number: &u32| {
             let metric = &self.metrics[*number as usize];
             metric.catalogue == catalogue && is_same(&metric.dimensions, definition)
@@ -268,7 +268,7 @@ impl SeriesTable {
     fn index_thing(&self, index: &mut SeriesIndex, number: u32) {
         let hash = |number: &u32| {
             let metric = &self.metrics[*number as usize];
-            place_hash(metric.catalogue, metric.hash)
+            lookup_hash(metric.catalogue, metric.hash)
         };
         index.metrics.insert_unique(hash(&number), number, hash);
     }

@@ -216,8 +216,8 @@ fn changes(rng: &mut SmallRng, price: &mut Value, cycle: &str) {
             // As often as not the same bounds at other rates.
             let same = chance(rng, 50) && price["tiers"].as_array().map(Vec::len) == Some(count);
             let bounds = bounds(rng, count - 1);
-            for (place, (tier, bound)) in tiers.iter_mut().zip(bounds).enumerate() {
-                tier["up_to"] = if same { price["tiers"][place]["up_to"].clone() } else { json!(bound) };
+            for (index, (tier, bound)) in tiers.iter_mut().zip(bounds).enumerate() {
+                tier["up_to"] = if same { price["tiers"][index]["up_to"].clone() } else { json!(bound) };
             }
             change["tiers"] = json!(tiers);
         } else {

@@ -62,7 +62,7 @@ fn steps(rng: &mut SmallRng, field: &str, draw: impl Fn(&mut SmallRng) -> String
 }
 
 /// All lines now and then, else some; one in four leaves something out.
-fn place(rng: &mut SmallRng, clause: &mut Value, root: &str, catalogue: &Value) {
+fn draw_scope(rng: &mut SmallRng, clause: &mut Value, root: &str, catalogue: &Value) {
     let some = |rng: &mut SmallRng| {
         let sku = one(rng, list(catalogue, "skus")).clone();
         scope(rng, root, catalogue, &sku)
@@ -108,7 +108,7 @@ pub fn clause(
             }
         }
         "usage_commitment" => {
-            place(rng, &mut clause, root, catalogue);
+            draw_scope(rng, &mut clause, root, catalogue);
             let by_unit = chance(rng, 40);
             clause[if by_unit { "quantity" } else { "amount" }] = json!((rng.random_range(1..=40) * 5).to_string());
             if chance(rng, 80) {
@@ -151,18 +151,18 @@ pub fn clause(
 
         // Discounts and credits reduce the amount due.
         "volume" => {
-            place(rng, &mut clause, root, catalogue);
+            draw_scope(rng, &mut clause, root, catalogue);
             (clause["bands"], clause["per"]) = (steps(rng, "percent", percent), json!(whose));
             (clause["model"], clause["bound"]) = (json!(model), json!(bound));
             clause["measure"] = json!(*one(rng, &["spend", "spend", "quantity"]));
         }
         "fixed_discount" => {
-            place(rng, &mut clause, root, catalogue);
+            draw_scope(rng, &mut clause, root, catalogue);
             (clause["amount"], clause["per"]) = (json!(amount(rng)), json!(whose));
             clause["lasting"] = json!(chance(rng, 40));
         }
         "credit" => {
-            place(rng, &mut clause, root, catalogue);
+            draw_scope(rng, &mut clause, root, catalogue);
             clause["amount"] = json!(amount(rng));
             clause["stage"] = json!(stage.trim_start_matches("credits_"));
             if chance(rng, 40) {
@@ -176,7 +176,7 @@ pub fn clause(
 
         // Commitments, limits and prepayments fix an amount of spend beforehand.
         "commitment" => {
-            place(rng, &mut clause, root, catalogue);
+            draw_scope(rng, &mut clause, root, catalogue);
             // Now the year's last cycle, now one in between, now one after all years.
             let first = effective - one(rng, &[0, 3, 9, 10, 11, 11, 11, 12, 23, 30]);
             clause["starts"] = json!(cycle_name(first));
@@ -194,7 +194,7 @@ pub fn clause(
             }
         }
         "minimum" | "maximum" => {
-            place(rng, &mut clause, root, catalogue);
+            draw_scope(rng, &mut clause, root, catalogue);
             (clause["amount"], clause["per"]) = (json!(amount(rng)), json!(whose));
             if mechanism == "minimum" && chance(rng, 40) {
                 clause["payer"] = payer;
@@ -204,7 +204,7 @@ pub fn clause(
             }
         }
         "prepayment" => {
-            place(rng, &mut clause, root, catalogue);
+            draw_scope(rng, &mut clause, root, catalogue);
             clause["amount"] = json!(amount(rng));
             clause["percent"] =
                 json!(if chance(rng, 70) { rng.random_range(0..50).to_string() } else { decimal(rng, 99, 9) });
@@ -212,7 +212,7 @@ pub fn clause(
 
         // Fees, custom lines and taxes add lines of their own.
         "percent_fee" => {
-            place(rng, &mut clause, root, catalogue);
+            draw_scope(rng, &mut clause, root, catalogue);
             if chance(rng, 50) {
                 clause["percent"] = json!(percent(rng));
             } else {
@@ -241,7 +241,7 @@ pub fn clause(
             if chance(rng, 50) {
                 clause["amount"] = json!(format!("{sign}{}", amount(rng)));
             } else {
-                place(rng, &mut clause, root, catalogue);
+                draw_scope(rng, &mut clause, root, catalogue);
                 clause["percent"] = json!(format!("{sign}{}", percent(rng)));
                 clause["itemised"] = json!(chance(rng, 40));
             }

@@ -123,17 +123,17 @@ impl Counters {
         };
         // Of a record before the cycle only the level that it leaves counts.
         let (sum, records) = if is_before { (0, 0) } else { (sum, 1) };
-        let place = (key, bucket_of(meter.bucket, cycle, row.start));
+        let address = (key, bucket_of(meter.bucket, cycle, row.start));
         if meter.aggregation == Aggregation::Maximum {
-            let known = self.0.get(&place).map_or(0, |(known, _)| known.value);
-            return self.add(place, index, sum.max(known) - known, records, observations);
+            let known = self.0.get(&address).map_or(0, |(known, _)| known.value);
+            return self.add(address, index, sum.max(known) - known, records, observations);
         }
-        self.add(place, index, sum, records, observations);
+        self.add(address, index, sum, records, observations);
     }
 
     fn add(
         &mut self,
-        place: (SeriesKey, Option<u16>),
+        address: (SeriesKey, Option<u16>),
         meter: MeterIndex,
         sum: i128,
         records: u64,
@@ -141,7 +141,7 @@ impl Counters {
     ) {
         let join = observations.as_ref().map_or(Join::Add, |(.., join)| *join);
         let empty = || (CountedSeries { meter, value: 0, records: 0, observations: BTreeMap::new(), join }, Vec::new());
-        let (counted, _) = self.0.entry(place).or_insert_with(empty);
+        let (counted, _) = self.0.entry(address).or_insert_with(empty);
         (counted.value, counted.records) = (counted.value + sum, counted.records + records);
         if let Some((at, observations, join)) = observations {
             counted

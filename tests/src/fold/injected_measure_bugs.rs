@@ -32,8 +32,8 @@ pub const FAULTS: &[Fault] = &[
         of(
             case,
             |meter| aggregation(meter) == "latest",
-            |record, place| {
-                record.end = record.start.max(start) + HOUR * 1_000 + place as i64;
+            |record, index| {
+                record.end = record.start.max(start) + HOUR * 1_000 + index as i64;
             },
         )
     }),
@@ -100,8 +100,8 @@ pub const FAULTS: &[Fault] = &[
         of(
             case,
             |meter| meter["keep_records"] == true,
-            |record, place| {
-                record.start = record.start.max(start).min(start) + place as i64;
+            |record, index| {
+                record.start = record.start.max(start).min(start) + index as i64;
             },
         )
     }),
@@ -152,8 +152,8 @@ pub const FAULTS: &[Fault] = &[
             for span in hours.get_mut(field).and_then(Value::as_array_mut).into_iter().flatten() {
                 let next = |day: &str| {
                     let all = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
-                    let place = all.iter().position(|own| *own == day).expect("a weekday");
-                    all[(place + 1) % 7].to_owned()
+                    let index = all.iter().position(|own| *own == day).expect("a weekday");
+                    all[(index + 1) % 7].to_owned()
                 };
                 let days: Vec<String> = names(&span["days"]).into_iter().map(next).collect();
                 any |= !days.is_empty();
@@ -213,9 +213,9 @@ pub const FAULTS: &[Fault] = &[
 fn of(case: &mut Case, meters: impl Fn(&Value) -> bool, change: impl Fn(&mut Record, usize)) -> bool {
     let before = case.records.clone();
     let catalogue = case.catalogue.clone();
-    for (place, record) in case.records.iter_mut().enumerate() {
+    for (index, record) in case.records.iter_mut().enumerate() {
         if meters(meter_of(&catalogue, &record.series)) {
-            change(record, place);
+            change(record, index);
         }
     }
     case.records != before

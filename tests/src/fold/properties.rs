@@ -112,7 +112,7 @@ fn shared_slices(case: &Case, bills: &[BillBody]) -> Result<(), String> {
     let mut parts: BTreeMap<(String, u32), (Exact, Exact)> = BTreeMap::new();
     let mut slices: BTreeMap<(String, u32), (Exact, Exact)> = BTreeMap::new();
     for bill in bills {
-        let name = |place: usize| format!("{} {:?}", bill.pools[place].id, bill.pools[place].keys);
+        let name = |index: usize| format!("{} {:?}", bill.pools[index].id, bill.pools[index].keys);
         for line in &bill.lines {
             let (Some(pool), Source::Price { tier, .. }) = (line.pool, &line.source) else { continue };
             let part = parts.entry((name(pool as usize), tier.index)).or_insert_with(|| (whole(0), whole(0)));
@@ -121,7 +121,7 @@ fn shared_slices(case: &Case, bills: &[BillBody]) -> Result<(), String> {
         }
         // Every payer's bill names all of a pool that several share.
         let mut own: BTreeMap<(String, u32), (Exact, Exact)> = BTreeMap::new();
-        for (place, pool) in bill.pools.iter().enumerate() {
+        for (index, pool) in bill.pools.iter().enumerate() {
             // Pools of a day or an hour are many of one name.
             let price = list(&case.catalogue, "prices").iter().find(|price| price["id"] == pool.id.as_str());
             if price.is_some_and(|price| price["pool"]["period"].is_string()) {
@@ -129,7 +129,7 @@ fn shared_slices(case: &Case, bills: &[BillBody]) -> Result<(), String> {
             }
             for slice in &pool.slices {
                 // Ladders that follow each other have slices of their own.
-                let sum = own.entry((name(place), slice.tier.index)).or_insert_with(|| (whole(0), whole(0)));
+                let sum = own.entry((name(index), slice.tier.index)).or_insert_with(|| (whole(0), whole(0)));
                 sum.0 += money(slice.quantity);
                 sum.1 += money(slice.amount);
             }

@@ -88,8 +88,8 @@ fn versions(price: &Value, span: Span) -> Vec<(Range<i64>, Value)> {
 pub fn charge_records(pool: &Pool<'_>, price: &Value, span: Span, lines: &mut Vec<Line>) {
     let rule = &price["records"];
     let mut records: Vec<(i64, String, usize, Exact)> = Vec::new();
-    for (place, used) in pool.iter().enumerate() {
-        let own = |record: &Record| (record.start, record.id.clone(), place, counted_of(&used.meter, record));
+    for (index, used) in pool.iter().enumerate() {
+        let own = |record: &Record| (record.start, record.id.clone(), index, counted_of(&used.meter, record));
         records.extend(used.kept.iter().map(own));
     }
     records.sort();
@@ -99,7 +99,7 @@ pub fn charge_records(pool: &Pool<'_>, price: &Value, span: Span, lines: &mut Ve
     let mut free_amount = rule["free_amount"].as_str().map(exact);
     // Free, charged, and what it costs, of each member.
     let mut sums = vec![(whole(0), whole(0), whole(0)); pool.len()];
-    for (_, _, place, size) in records {
+    for (_, _, index, size) in records {
         let some_left = free.is_none_or(|left| left > 0) && free_amount.as_ref().is_none_or(|left| *left > whole(0));
         let allowed = some_left && (free.is_some() || free_amount.is_some());
         let part = match &free_amount {
@@ -111,7 +111,7 @@ pub fn charge_records(pool: &Pool<'_>, price: &Value, span: Span, lines: &mut Ve
             free = free.map(|left| left - 1);
             free_amount = free_amount.map(|left| left - &part);
         }
-        sums[place].0 += &part;
+        sums[index].0 += &part;
         if allowed && part == size {
             continue;
         }
@@ -121,8 +121,8 @@ pub fn charge_records(pool: &Pool<'_>, price: &Value, span: Span, lines: &mut Ve
         let cost = &rest * number(&price["percent"], "0") / whole(100) + number(&price["per_record"], "0");
         let cost = cost.max(number(&rule["minimum"], "0"));
         let cost = rule["maximum"].as_str().map_or(cost.clone(), |most| exact(most).min(cost));
-        sums[place].1 += rest;
-        sums[place].2 += cost;
+        sums[index].1 += rest;
+        sums[index].2 += cost;
     }
 
     let from = lines.len();

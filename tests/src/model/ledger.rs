@@ -568,24 +568,26 @@ fn count_spread(
     check_sign(meter, row)?;
     let moves: Vec<i64> =
         roots.values().filter(|root| root.slot == slot).flat_map(|root| root.moves(account)).collect();
-    let mut places = Vec::new();
+    let mut indexes = Vec::new();
     for (at, part) in parts(meter, &exact(&row.quantity), (row.start, row.end), &moves)? {
         let owner = roots.values().find(|root| root.slot == slot && root.has_member(account, at));
         let owner = owner.ok_or("UNKNOWN_ACCOUNT")?;
         owner.late(at)?;
-        places.push((text(&owner.hierarchy["customer"], "").to_owned(), at, part));
+        indexes.push((text(&owner.hierarchy["customer"], "").to_owned(), at, part));
     }
-    if places.iter().any(|(root, at, part)| roots[root].takes_too_much(meter, &Row { start: *at, ..row.clone() }, part))
+    if indexes
+        .iter()
+        .any(|(root, at, part)| roots[root].takes_too_much(meter, &Row { start: *at, ..row.clone() }, part))
     {
         return Err("CORRECTION_TOO_LARGE");
     }
     let mut late = false;
-    for (place, (root, at, part)) in places.into_iter().enumerate() {
+    for (index, (root, at, part)) in indexes.into_iter().enumerate() {
         let own = Row { start: at, end: at, quantity: shown(&part), ..row.clone() };
         let root = roots.get_mut(&root).expect("found just before");
         late |= root.add(meter, &own, name);
         // To its sender it is one record.
-        root.accepted += usize::from(place == 0);
+        root.accepted += usize::from(index == 0);
     }
     Ok(late)
 }

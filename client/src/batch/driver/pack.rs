@@ -55,7 +55,7 @@ impl Driver {
         let mut definitions = Vec::new();
         let mut full_after = None;
         let body = run.body.clone();
-        for (place, record) in run.records().iter().enumerate() {
+        for (index, record) in run.records().iter().enumerate() {
             let series = self.numbers.reference(record.series, generation, writer, &mut definitions);
             let extra = if record.has_extra { body.extras.get(&record.number) } else { None };
             writer.push(&PackedRecord {
@@ -72,9 +72,9 @@ impl Driver {
             // Only definitions, ids and extras make a record large enough to matter within a segment.
             if (!definitions.is_empty() || self.shared.epoch.is_none() || record.has_extra)
                 && writer.bytes() >= BATCH_BYTES_FULL
-                && place + 1 < run.len()
+                && index + 1 < run.len()
             {
-                full_after = Some(place as u32 + 1);
+                full_after = Some(index as u32 + 1);
                 break;
             }
         }

@@ -29,7 +29,7 @@ impl Driver {
         let directory = self.shared.client.directory();
         let is_placed = |record: &PendingRecord| {
             let (key, _) = self.numbers.name(record.series);
-            directory.places(&key.account, Timestamp(record.start))
+            directory.has_home(&key.account, Timestamp(record.start))
         };
         if refusal.reason != Reason::UnknownAccount || !records.iter().all(is_placed) {
             return false;
@@ -100,7 +100,7 @@ async fn find(shared: Arc<BatcherShared>, to_reroute: Vec<ReroutedRecord>) {
                 open.series += 1;
                 Series { index: open.series - 1, slot: home.slot.0, scale: home.scale }
             });
-            place(&mut open, &own, home, series);
+            follow_home(&mut open, &own, home, series);
             series
         });
 
@@ -121,7 +121,7 @@ async fn find(shared: Arc<BatcherShared>, to_reroute: Vec<ReroutedRecord>) {
 /// Another home than the one that refused the record, and its quantity at the scale there.
 async fn home_of(shared: &BatcherShared, own: &ReroutedRecord, since: Instant) -> Option<(Home, i128)> {
     let at = Timestamp(own.record.start);
-    if !shared.client.directory().places(&own.key.account, at) {
+    if !shared.client.directory().has_home(&own.key.account, at) {
         return None;
     }
     let home = loop {
@@ -143,7 +143,7 @@ async fn home_of(shared: &BatcherShared, own: &ReroutedRecord, since: Instant) -
 }
 
 /// What is pushed from now on goes to the new home, also under the old handle.
-fn place(open: &mut Open, own: &ReroutedRecord, home: Home, series: Series) {
+fn follow_home(open: &mut Open, own: &ReroutedRecord, home: Home, series: Series) {
     if own.scale == home.scale {
         open.moved.insert(own.record.series, (home.from, series));
     }

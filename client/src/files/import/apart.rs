@@ -56,8 +56,8 @@ fn meet(one: &Option<String>, other: &Option<String>) -> bool {
 fn names<'a>(items: &[&'a Item], involved: &BTreeSet<usize>) -> Vec<&'a str> {
     let usable = |value: &str| check_name("attribute", value).is_ok() && !value.contains('*');
     let mut names: Option<BTreeSet<&str>> = None;
-    for place in involved {
-        let own: BTreeSet<&str> = items[*place]
+    for index in involved {
+        let own: BTreeSet<&str> = items[*index]
             .attributes
             .iter()
             .filter(|(name, value)| check_name("attribute", name).is_ok() && usable(value))

@@ -68,7 +68,7 @@ fn check(offers: &[Value], skus: &[&str], notes: &[&str]) -> CatalogueDocument {
     let built = build_of(offers, None);
     assert_eq!(built.document.skus.iter().map(|sku| sku.id.as_str()).collect::<Vec<_>>(), skus, "{:#?}", built.notes);
     let found: Vec<String> =
-        built.notes.iter().map(|note| format!("{:?} {}: {}", note.what, note.place, note.message)).collect();
+        built.notes.iter().map(|note| format!("{:?} {}: {}", note.what, note.location, note.message)).collect();
     assert_eq!(found.len(), notes.len(), "{found:#?}");
     for (found, expected) in found.iter().zip(notes) {
         assert!(found.starts_with(expected), "{found}\ndoes not start with\n{expected}");

@@ -114,7 +114,7 @@ fn distinct(items: Vec<Item>, notes: &mut Vec<Note>) -> BTreeMap<String, Item> {
         };
         let same = Item { spot: first.spot.clone(), ..item.clone() } == *first;
         let (what, word) = if same { (Treatment::Repeated, "alike") } else { (Treatment::Refused, "differently") };
-        let message = format!("product {} stands {word} at {} of {}", item.sku, first.spot.place, first.spot.file);
+        let message = format!("product {} stands {word} at {} of {}", item.sku, first.spot.location, first.spot.file);
         notes.push(Note::new(what, &item.spot, message));
     }
     known
@@ -244,8 +244,8 @@ impl Meters {
                 continue;
             }
             let kept = self.keep(&id, &items[0], &apart.attributes);
-            for (place, item) in items.into_iter().enumerate().filter(|(place, _)| !out.contains(place)) {
-                let asked = if apart.by_attributes.contains(&place) { &apart.attributes[..] } else { &[] };
+            for (location, item) in items.into_iter().enumerate().filter(|(location, _)| !out.contains(location)) {
+                let asked = if apart.by_attributes.contains(&location) { &apart.attributes[..] } else { &[] };
                 match &kept {
                     Err(why) => notes.push(Note::refused(&item.spot, format!("product {}: {why}", item.sku))),
                     Ok(()) => {
@@ -317,8 +317,8 @@ fn drop_ambiguous(
             }
             continue;
         }
-        for (place, own, rival) in [(first, one, other), (second, other, one)] {
-            if out.insert(*place) {
+        for (location, own, rival) in [(first, one, other), (second, other, one)] {
+            if out.insert(*location) {
                 notes.push(Note::refused(&own.spot, clash(own, rival)));
             }
         }

@@ -49,12 +49,12 @@ pub struct Origin {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Spot {
     pub file: String,
-    pub place: String,
+    pub location: String,
 }
 
 impl Spot {
-    pub fn new(file: &str, place: impl Into<String>) -> Spot {
-        Spot { file: file.to_owned(), place: place.into() }
+    pub fn new(file: &str, location: impl Into<String>) -> Spot {
+        Spot { file: file.to_owned(), location: location.into() }
     }
 }
 
@@ -118,13 +118,13 @@ pub enum Treatment {
 pub struct Note {
     pub what: Treatment,
     pub file: String,
-    pub place: String,
+    pub location: String,
     pub message: String,
 }
 
 impl Note {
     pub fn new(what: Treatment, spot: &Spot, message: impl Into<String>) -> Note {
-        Note { what, file: spot.file.clone(), place: spot.place.clone(), message: message.into() }
+        Note { what, file: spot.file.clone(), location: spot.location.clone(), message: message.into() }
     }
 
     pub fn refused(spot: &Spot, message: impl Into<String>) -> Note {

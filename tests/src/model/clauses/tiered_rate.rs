@@ -70,14 +70,14 @@ pub(super) fn tier_of(draft: &Draft<'_>, slice: usize) -> u32 {
 
 /// The public ladders of some slices, in the order of their first slices.
 pub(super) fn ladders(draft: &Draft<'_>, slices: &[(String, usize, usize)]) -> Vec<Ladder> {
-    let mut places: Vec<usize> = Vec::new();
+    let mut indexes: Vec<usize> = Vec::new();
     let mut ladders: Vec<BTreeMap<u32, Vec<usize>>> = Vec::new();
     for (.., slice) in slices {
         let ladder = draft.lines[*slice].ladder.expect("a slice is of a ladder");
-        let at = places.iter().position(|own| *own == ladder).unwrap_or_else(|| {
-            places.push(ladder);
+        let at = indexes.iter().position(|own| *own == ladder).unwrap_or_else(|| {
+            indexes.push(ladder);
             ladders.push(BTreeMap::new());
-            places.len() - 1
+            indexes.len() - 1
         });
         ladders[at].entry(tier_of(draft, *slice)).or_default().push(*slice);
     }
@@ -128,14 +128,14 @@ fn meet(draft: &Draft<'_>, clause: &Value, ladder: &Ladder, mut met: Vec<(Exact,
         for ((own, private), publics) in cuts.iter().zip(&publics) {
             for rate in &rates {
                 let of_rate = |at: &usize| draft.lines[members[*at]].rate == **rate && !own[*at].is_zero();
-                let places: Vec<usize> = (0..members.len()).filter(of_rate).collect();
-                let units: Vec<Exact> = places.iter().map(|at| own[*at].clone()).collect();
-                let publics: Vec<Exact> = places.iter().map(|at| publics[*at].clone()).collect();
+                let indexes: Vec<usize> = (0..members.len()).filter(of_rate).collect();
+                let units: Vec<Exact> = indexes.iter().map(|at| own[*at].clone()).collect();
+                let publics: Vec<Exact> = indexes.iter().map(|at| publics[*at].clone()).collect();
                 let saved = publics.iter().total() - rounded(&(units.iter().total() * private), SCALE);
                 if saved > whole(0) || clause["may_raise"] == true {
                     let saved = draft.line_of(saved);
                     let parts = draft.divided(&saved, if saved > whole(0) { &publics } else { &units });
-                    changes.extend(places.into_iter().map(|at| members[at]).zip(parts));
+                    changes.extend(indexes.into_iter().map(|at| members[at]).zip(parts));
                 }
             }
         }

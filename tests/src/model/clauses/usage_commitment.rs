@@ -57,10 +57,10 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     without_units.sort_by_key(|own| (own.payer.clone(), own.item));
 
     // The ladders that are cut, each a list of tiers, each of those a list of charges.
-    let places: Vec<(String, usize, usize)> =
+    let indexes: Vec<(String, usize, usize)> =
         charges.iter().map(|own| (own.payer.clone(), own.item, own.slice)).collect();
-    let at = |slice: &usize| places.iter().position(|(.., own)| own == slice).expect("a slice of a charge");
-    let mut cut: Vec<Vec<Vec<usize>>> = ladders(draft, &places)
+    let at = |slice: &usize| indexes.iter().position(|(.., own)| own == slice).expect("a slice of a charge");
+    let mut cut: Vec<Vec<Vec<usize>>> = ladders(draft, &indexes)
         .iter()
         .map(|ladder| ladder.iter().map(|(_, slices)| slices.iter().map(at).collect()).collect())
         .collect();

@@ -50,8 +50,8 @@ const ENTRY_BYTES_MAX: usize = DOCUMENT_BYTES_MAX + (64 << 10);
 /// How often a start looks whether everything is there.
 const READY_INTERVAL: Duration = Duration::from_millis(10);
 
-/// How long a node that has transferred its leadership goes on as a follower before it closes its groups: at least, and at
-/// most where proposals are still to be answered.
+/// How long a node that has transferred its leadership goes on as a follower before it closes its groups: at least, and
+/// at most where proposals are still to be answered.
 const PARTING: Duration = Duration::from_millis(50);
 const PARTING_MAX: Duration = Duration::from_millis(250);
 
@@ -197,8 +197,8 @@ impl Node {
         self.context.fatal_error.is_fenced()
     }
 
-    /// Stops gracefully: no new usage, leadership transferred, groups closed, server stopped, stores flushed. Bounded by
-    /// the settings' stop timeout.
+    /// Stops gracefully: no new usage, leadership transferred, groups closed, server stopped, stores flushed. Bounded
+    /// by the settings' stop timeout.
     pub async fn stop(self) {
         let patience = Duration::from_millis(self.context.config.stop_timeout_ms);
         let steps = async {

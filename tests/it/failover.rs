@@ -1,5 +1,5 @@
-//! Leaders go, one after the other, while usage comes: killed without a word, then after a leadership transfer. The next
-//! leader takes over, every record counts once, and the node that comes back has the same state as the others. One
+//! Leaders go, one after the other, while usage comes: killed without a word, then after a leadership transfer. The
+//! next leader takes over, every record counts once, and the node that comes back has the same state as the others. One
 //! whose process has ended is not waited for.
 
 use std::sync::Arc;

@@ -8,6 +8,9 @@ use std::path::{Path, PathBuf};
 /// Longest file in lines; above it a reader no longer holds it in mind, so it wants a split.
 const LINES_MAX: usize = 600;
 
+/// Widest comment. `rustfmt` holds code to the same width and leaves comments alone.
+const COLUMNS_MAX: usize = 120;
+
 /// Files that may start threads or blocking tasks: they own a disk, or spread work over cores.
 const THREADS_IN: &[&str] = &[
     "raft/src/machine.rs",
@@ -365,6 +368,17 @@ fn files_stay_readable_in_one_sitting() {
         .map(|source| format!("{}: {} lines; split it by idea", source.path, length(source)))
         .collect();
     expect_none(&format!("a file holds one idea, at most {LINES_MAX} lines"), found);
+}
+
+#[test]
+fn comments_fit_the_page() {
+    let mut found = Vec::new();
+    for source in &sources() {
+        let is_long = |line: &String| line.trim_start().starts_with("//") && line.chars().count() > COLUMNS_MAX;
+        let long = source.lines.iter().enumerate().filter(|(_, line)| is_long(line));
+        found.extend(long.map(|(at, _)| format!("{}:{}: wrap it", source.path, at + 1)));
+    }
+    expect_none(&format!("a comment has at most {COLUMNS_MAX} columns"), found);
 }
 
 #[test]

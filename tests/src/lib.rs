@@ -1,5 +1,5 @@
-//! The harness: a reference model of the product, random documents and usage, whole nodes under faults in virtual time. The
-//! stories that use it are in `it/`.
+//! The harness: a reference model of the product, random documents and usage, whole nodes under faults in virtual time.
+//! The stories that use it are in `it/`.
 
 pub mod account_transfers;
 pub mod balance_checks;

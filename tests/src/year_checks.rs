@@ -46,7 +46,8 @@ impl DifferentialTest {
             let bills = cycles.iter().filter_map(|cycle| self.issued.get(&(root.to_owned(), *cycle))).flatten();
             for ((_, payer), (price, billed)) in add_up(&catalogue, bills) {
                 let due = due(price, &billed);
-                // With `round: line` each cycle's charge is rounded by itself, and so is each return of another cycle's.
+                // With `round: line` each cycle's charge is rounded by itself, and so is each return of another
+                // cycle's.
                 let rounding = catalogue.rounding;
                 let steps = if rounding.at == RoundingAt::Line {
                     (cycles.len() as i128 + billed.returns) * rounding.step()
@@ -106,6 +107,8 @@ fn add_up<'a>(
             billed.records += line.amount.0;
         }
     }
+
+    // Balances tell the minimum that settled the year, and how often something came back.
     for own in bills.iter().flat_map(|body| &body.balances).filter(|own| own.key.kind == BalanceKind::PoolMinimum) {
         let owner = own.key.payer.as_ref().map(|payer| payer.as_str());
         if let Some((_, billed)) = pools.get_mut(&(&*own.key.of, owner)) {

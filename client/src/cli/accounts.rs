@@ -146,13 +146,15 @@ async fn list(arguments: &ListArguments, globals: &Globals, out: &Out) -> Result
         }
         request.page_token = reply.next_page_token;
     }
+
+    // Programs get all of it; people get a table and the next step.
     if out.is_json() {
         out.json(&listed);
         return Ok(Exit::Ok);
     }
     if customer.is_empty() {
         if listed.customers.is_empty() {
-            out.say("there is no hierarchy yet");
+            out.say("there is no customer yet");
             out.next("reckoner apply -f catalogue.yaml hierarchy.yaml");
             return Ok(Exit::Ok);
         }

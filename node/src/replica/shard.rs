@@ -148,8 +148,9 @@ impl Shard {
         self.status.borrow().leader.as_ref().map(|(node, address)| (node.0, address.clone()))
     }
 
-    /// Who leads once this replica, which took no proposal, knows it: after a leadership transfer, an election, or a moment in
-    /// which it was not sure that it leads itself, as when it begins to. `None` where that is not known within
+    /// Who leads once this replica, which took no proposal, knows it: after a leadership transfer, an election, or a
+    /// moment in which it was not sure that it leads itself, as when it begins to. `None` where that is not known
+    /// within
     /// `patience`, or the node stops.
     pub async fn next_leader(&self, patience: Duration) -> Option<(u64, String)> {
         let (resources, mut status) = (&self.parts.resources, self.status.clone());

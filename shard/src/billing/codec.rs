@@ -107,6 +107,8 @@ impl<'a> Writer<'a> {
             interim: difference.interim,
             earlier: difference.earlier.iter().map(|hash| hash.to_vec()).collect(),
         });
+
+        // The order of these fields numbers the strings, so it is a part of the canonical bytes.
         let mut wire = wire::Body {
             format: BODY_FORMAT,
             strings: Vec::new(),
@@ -151,6 +153,8 @@ impl<'a> Writer<'a> {
                 reference: self.string(&refund.reference),
             }),
         };
+
+        // The tables are complete only now.
         (wire.strings, wire.dimensions, wire.sources) = (self.strings, self.dimensions, self.sources);
         wire
     }

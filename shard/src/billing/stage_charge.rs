@@ -502,6 +502,7 @@ impl<'a> Terms<'a> {
     pub(super) fn tax(&self, clause: &Clause, tax: &Tax, drafts: &mut [Draft<'_>]) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
         for draft in drafts.iter_mut() {
+            // Add up what is taxed, by rate and service.
             let mut bases: BTreeMap<(usize, &str), Money> = BTreeMap::new();
             let own: &Draft<'_> = draft;
             for item in 0..own.net.len() {
@@ -526,6 +527,8 @@ impl<'a> Terms<'a> {
                     *base = base.checked_add(own.net[item]).ok_or_else(overflow)?;
                 }
             }
+
+            // Each sum gets one line, rounded once.
             let bases: Vec<(usize, String, Money)> =
                 bases.into_iter().map(|((rate, service), base)| (rate, service.to_owned(), base)).collect();
             let payer = draft.payer.clone();

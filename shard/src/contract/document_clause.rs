@@ -367,8 +367,8 @@ clause!(
         /// `payer` (default): of each payer with lines in scope; `root`: of all together, on the bill of `payer`.
         #[serde(default)]
         per: Per,
-        /// With `per: payer`: only this payer, also without usage. With `per: customer`: whose bill has the line (default:
-        /// root's).
+        /// With `per: payer`: only this payer, also without usage. With `per: customer`: whose bill has the line
+        /// (default: root's).
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payer: Option<AccountId>,
         /// The service it is shown under; default: the clause's id.

@@ -1,6 +1,6 @@
 //! From a catalogue document to a catalogue: every reference resolved. Collects all problems before it gives up.
-//! Ladders are read in `compile_ladder.rs`, prices in `compile_price.rs`; overlaps are found in `overlap.rs`, contradictions
-//! and ceilings in `cross.rs`.
+//! Ladders are read in `compile_ladder.rs`, prices in `compile_price.rs`; overlaps are found in `overlap.rs`,
+//! contradictions and ceilings in `cross.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -419,8 +419,8 @@ pub struct RecordsDocument {
     pub maximum: Option<String>,
 }
 
-/// A meter that chooses a price's tier by what the pool's owner (account, group, payer or customer, as the pool is split)
-/// used of it in the cycle, in the meter's own unit.
+/// A meter that chooses a price's tier by what the pool's owner (account, group, payer or customer, as the pool is
+/// split) used of it in the cycle, in the meter's own unit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReachedByDocument {
@@ -517,8 +517,8 @@ pub struct RoundUnitsDocument {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PoolDocument {
-    /// `account`, `group`, `payer`, `customer`, `region`, `service`, `sku`, `attribute:<name>`. If none of the first four
-    /// is named, `payer` is implied.
+    /// `account`, `group`, `payer`, `customer`, `region`, `service`, `sku`, `attribute:<name>`. If none of the first
+    /// four is named, `payer` is implied.
     #[serde(default)]
     pub split_by: Vec<String>,
     /// How long a pool lasts: ladder, free units, minimum and maximum begin anew with each.

@@ -22,6 +22,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         percent_of_differences(draft, clause, Some(payer));
         let mut items = draft.chosen(clause, Some(payer));
         items.retain(|item| !is_marketplace(draft, clause, *item));
+
         // Percentages of a stage add up on what it began with; no more than is left is taken off.
         let of_stage = clause["base"] == "stage";
         let own = |item: &usize| if of_stage { draft.began[*item].clone() } else { draft.net(*item) };
@@ -33,6 +34,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
         }
         let off = draft.line_of(off).min(draft.usable(bases.iter().total()));
         let parts = draft.divided(&off, &bases);
+
         // What is too much for one series comes off the others of its account and SKU.
         let mut groups: BTreeMap<(String, String), Vec<(usize, Exact)>> = BTreeMap::new();
         for ((item, part), _) in items.into_iter().zip(parts).zip(&bases).filter(|(_, base)| **base > whole(0)) {

@@ -185,7 +185,7 @@ async fn a_cycle_on_one_node_from_documents_to_a_bill() {
     assert_eq!(push(&client, &rows[..2]).await, ["duplicate", "duplicate"]);
     assert_eq!(push(&client, &[row("1", "acme-web", "601")]).await, ["ID_REUSED"]);
     let (payable, hash) = estimate(&client).await;
-    assert_eq!(payable, "90");
+    assert_eq!(payable, "90.00");
     let shards = client.status().await.unwrap().shards;
     let held = shards
         .iter()
@@ -204,7 +204,7 @@ async fn a_cycle_on_one_node_from_documents_to_a_bill() {
     let closed = client.close(&account("acme"), cycle("2024-09")).await.unwrap();
     assert_eq!((closed.state.as_str(), closed.bills.len()), ("issued", 1));
     assert_eq!(closed.bills[0].body_hash, hash, "the bill is the estimate");
-    assert_eq!((closed.bills[0].number.as_str(), closed.bills[0].payable.as_str()), ("acme-0001", "90"));
+    assert_eq!((closed.bills[0].number.as_str(), closed.bills[0].payable.as_str()), ("acme-0001", "90.00"));
     assert!(closed.grace_until_ns.is_some(), "it cut the grace short");
     let repeated = client.close(&account("acme"), cycle("2024-09")).await.unwrap();
     assert_eq!(repeated.bills, closed.bills, "closing twice changes nothing");
@@ -277,7 +277,7 @@ async fn three_nodes_lose_a_leader_and_count_once() {
     let totals = batcher.flush().await.unwrap();
     assert_eq!(totals.accepted + totals.duplicate, RECORDS, "{totals:?}");
     // 1,000 GB at 0.09, less ten percent.
-    assert_eq!(estimate(&client).await.0, "81");
+    assert_eq!(estimate(&client).await.0, "81.00");
 
     let lost = (1..=3).find(|id| cluster.node(*id).is_none()).unwrap();
     cluster.restart(lost).await.unwrap();
@@ -309,7 +309,7 @@ async fn three_nodes_lose_a_leader_and_count_once() {
     for node in cluster.running() {
         // Every replica keeps the bill itself.
         let only = Client::lazy(&[node.address().to_owned()], Default::default()).unwrap();
-        assert_eq!(only.list_bills(&account("acme"), None, None).await.unwrap()[0].payable, "81");
+        assert_eq!(only.list_bills(&account("acme"), None, None).await.unwrap()[0].payable, "81.00");
     }
     cluster.stop().await;
 }

@@ -355,9 +355,9 @@ const EXPECTED_TO_FAIL: [(&str, &str, &str); 8] = [
     // Tokyo's September has 140 calls at 1 yen, of which 100 are free.
     ("months-of-another-time-zone", "2026-09", "40"),
     // 1,000 calls cost 0.10 before the 16th, and 2,000 cost 0.06 after it.
-    ("plan-changed-in-mid-month", "2026-09", "220"),
+    ("plan-changed-in-mid-month", "2026-09", "220.00"),
     // September leaves 60 of its 100 free units, so 10 of October's 170 cost 0.10.
-    ("allowance-carried-over", "2026-10", "1"),
+    ("allowance-carried-over", "2026-10", "1.00"),
     // Amounts such as 3.5e-7 sum to 0.55012, and are passed on with 10 %.
     ("numbers-as-programs-write-them", "2026-09", "0.61"),
 ];

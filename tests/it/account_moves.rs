@@ -239,7 +239,7 @@ async fn accounts_move_under_load() -> anyhow::Result<()> {
         let listed = client.list_bills(&AccountId::new(root)?, None, Some(cycle.parse()?)).await?;
         let units: i128 = wanted.values().map(|own| own.1).sum();
         let payable: Vec<String> = listed.into_iter().map(|bill| bill.payable).collect();
-        let half = format!("{}{}", units / 2, if units % 2 == 1 { ".5" } else { "" });
+        let half = format!("{}{}", units / 2, if units % 2 == 1 { ".50" } else { ".00" });
         assert!(payable == [half.clone()] || units == 0, "{root} {cycle}: {payable:?}, {units} units");
     }
     for shard in 1..=4 {
@@ -295,11 +295,11 @@ async fn a_level_goes_along_with_its_account() -> anyhow::Result<()> {
     push("one", "40", SEPTEMBER).await?;
     let moved = job(&client, "move", vec![transfer(&account(0), north, &south)?]).await?;
     ensure!(moved.state == "done", "{moved:?}");
-    wait_for_estimate(&client, &south, "20").await?;
+    wait_for_estimate(&client, &south, "20.00").await?;
 
     // What comes later of the time before goes after it.
     push("two", "60", "2024-09-20").await?;
-    wait_for_estimate(&client, &south, "30").await?;
+    wait_for_estimate(&client, &south, "30.00").await?;
     wait_for_estimate(&client, north, "").await?;
     cluster.stop().await;
     Ok(())

@@ -138,7 +138,7 @@ async fn a_cluster_comes_back_from_its_backup() -> anyhow::Result<()> {
     close(&client, "2024-09").await?;
     let september = bills(&client, "2024-09").await?;
     for (root, (_, units)) in expected(401..=900) {
-        let payable = format!("{}{}", units / 2, if units % 2 == 1 { ".5" } else { "" });
+        let payable = format!("{}{}", units / 2, if units % 2 == 1 { ".50" } else { ".00" });
         assert_eq!((&september[&root].number, &september[&root].payable), (&format!("{root}-0002"), &payable));
     }
     // And again from its own disk.

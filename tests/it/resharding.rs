@@ -94,7 +94,7 @@ async fn slots_move_under_load() -> anyhow::Result<()> {
     close(&client, "2024-09").await?;
     let september = bills(&client, "2024-09").await?;
     for (root, (_, units)) in expected(401..=last) {
-        let payable = format!("{}{}", units / 2, if units % 2 == 1 { ".5" } else { "" });
+        let payable = format!("{}{}", units / 2, if units % 2 == 1 { ".50" } else { ".00" });
         assert_eq!(september[&root].payable, payable, "{root} used {units} units");
     }
     for shard in client.status().await?.shards {

@@ -304,7 +304,7 @@ async fn is_billed(cluster: &Cluster, client: &Client, units: i128) -> anyhow::R
     loop {
         let bills = bills(client).await?;
         if bills.first().is_some_and(|bill| bill.status == "issued") {
-            let wanted = format!("{}{}", units / 2, if units % 2 == 0 { "" } else { ".5" });
+            let wanted = format!("{}{}", units / 2, if units % 2 == 0 { ".00" } else { ".50" });
             ensure!(bills.len() == 1 && bills[0].payable == wanted, "{units} units at 0.50 are billed as {bills:?}");
             return Ok(());
         }

@@ -12,7 +12,6 @@ use reckoner_shard::billing::bill::{BillBody, Line, Source};
 use reckoner_shard::billing::kind::Kind;
 use serde::Serialize;
 
-use super::bill_table::money;
 use super::bills::BillRow;
 use super::export::fetch;
 use super::output::Out;
@@ -120,8 +119,8 @@ pub async fn run(
     for (name, rows) in [("made by", made_by), ("account", accounts), ("payer", payers)] {
         let rows = rows.into_iter().map(|row| {
             let sign = if row.difference > Money::ZERO { "+" } else { "" };
-            let difference = format!("{sign}{}", money(row.difference, currency));
-            vec![row.what, money(row.billed, currency), money(row.simulated, currency), difference]
+            let difference = format!("{sign}{}", row.difference.digits(currency));
+            vec![row.what, row.billed.digits(currency), row.simulated.digits(currency), difference]
         });
         out.table(&[name, "billed", "simulated", "difference"], &[1, 2, 3], rows.collect());
         out.line("");

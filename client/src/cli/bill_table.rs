@@ -6,7 +6,7 @@ use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::billing::bill::{BillBody, bill_number};
 use reckoner_shard::billing::view::{BalanceView, BillView, LineView, MadeBy, SumsView};
 use reckoner_shard::contract::balance::BalanceKind;
 use serde::Serialize;
@@ -72,32 +72,19 @@ pub fn headline(body: &BillBody, envelope: &Envelope) -> String {
     };
     if let Some(refund) = &body.refund {
         return format!(
-            "{}{number}: {} {} are paid back to {} of its bill {} for {} ({})",
+            "{}{number}: {} {} are paid back of bill {} for {} ({})",
             envelope.status,
-            money(-body.payable, body.currency),
+            (-body.payable).digits(body.currency),
             body.currency,
-            body.payer,
-            refund.number,
+            bill_number(&body.payer, refund.number),
             body.cycle,
             refund.reason
         );
     }
     let issued = envelope.issued_at.as_ref().map(|at| format!(", issued {at}")).unwrap_or_default();
     let (status, payer, currency) = (&envelope.status, &body.payer, body.currency);
-    let payable = money(body.payable, currency);
+    let payable = body.payable.digits(currency);
     format!("{status}{number}: {payer} owes {payable} {currency} for {} (customer {}){issued}", body.cycle, body.root)
-}
-
-/// An amount with at least the decimals of its currency; digits beyond them are never hidden.
-pub fn money(amount: Money, currency: Currency) -> String {
-    let mut text = amount.to_string();
-    let decimals = text.split_once('.').map_or(0, |(_, part)| part.len());
-    let missing = (currency.minor_unit() as usize).saturating_sub(decimals);
-    if decimals == 0 && missing > 0 {
-        text.push('.');
-    }
-    text.push_str(&"0".repeat(missing));
-    text
 }
 
 /// Prints one bill as a table.
@@ -105,7 +92,7 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
     let view = BillView::new(body);
     // Lines and total are in the currency of the price list.
     let currency = view.exchange.as_ref().map_or(view.currency, |exchange| exchange.from);
-    let payable = money(view.payable, view.currency);
+    let payable = &view.payable;
 
     match &body.pro_forma {
         Some(group) => out.line(&format!(
@@ -150,12 +137,12 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
     let is_shown =
         |balance: &&BalanceView| balance.name.kind == BalanceKind::PoolUnits || !balance.name.is_of_catalogue();
     for balance in view.balances.iter().filter(is_shown) {
-        let (before, change) = (money(balance.before, currency), money(balance.change, currency));
+        let (before, change) = (balance.before.digits(currency), balance.change.digits(currency));
         out.line(&format!("balance {}: {before} used before, {change} by this bill", balance.name));
     }
 
     // The footer leads from the total to the payable amount, and mentions earlier refunds.
-    let total = money(view.total, currency);
+    let total = view.total.digits(currency);
     match &view.exchange {
         Some(exchange) => out.line(&format!(
             "total {total} {}, at {} since {} (clause {}) {}, payable {payable} {}",
@@ -163,17 +150,20 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
             exchange.rate,
             exchange.since.date(),
             exchange.clause,
-            money(exchange.total, view.currency),
+            exchange.total.digits(view.currency),
             view.currency
         )),
-        None => out.line(&format!("total {total}, payable {payable} {}", view.currency)),
+        None if body.total == body.charged() => {
+            out.line(&format!("total {total}, payable {payable} {}", view.currency))
+        }
+        None => out.line(&format!("total before rounding {total}, payable {payable} {}", view.currency)),
     }
     if !view.already_refunded.is_zero() {
         let (refunded, what) = match view.already_refunded {
             refunded if refunded > Money::ZERO => (refunded, "takes back"),
             refunded => (-refunded, "charges"),
         };
-        let refunded = money(refunded, view.currency);
+        let refunded = refunded.digits(view.currency);
         out.line(&format!("of what it {what} {refunded} {} were refunded before", view.currency));
     }
     out.line("");
@@ -194,8 +184,8 @@ fn line_cells(line: &LineView, currency: Currency) -> Vec<String> {
         text(line.sku.as_ref().map(ToString::to_string)),
         text(line.quantity.map(|quantity| quantity.to_string())),
         text(line.unit.clone()),
-        text(line.rate.map(|rate| rate.to_string())),
-        money(line.amount, currency),
+        text(line.rate.map(|rate| rate.to_string()).or(line.percent.as_ref().map(|percent| format!("{percent}%")))),
+        line.amount.digits(currency),
         made_by,
     ]
 }
@@ -208,11 +198,11 @@ fn others(view: &BillView) -> Vec<(&'static str, Money)> {
 
 fn skus(view: &BillView, currency: Currency) -> Vec<Vec<String>> {
     let rows = view.subtotals.skus.iter().map(|(sku, own)| {
-        vec![sku.to_string(), own.quantity.to_string(), own.unit.clone(), money(own.sums.net, currency)]
+        vec![sku.to_string(), own.quantity.to_string(), own.unit.clone(), own.sums.net.digits(currency)]
     });
     let others = others(view).into_iter();
     rows.chain(
-        others.map(|(kind, amount)| vec![kind.to_owned(), String::new(), String::new(), money(amount, currency)]),
+        others.map(|(kind, amount)| vec![kind.to_owned(), String::new(), String::new(), amount.digits(currency)]),
     )
     .collect()
 }
@@ -224,12 +214,12 @@ fn sums_table(name: &str, sums: Vec<(String, &SumsView)>, view: &BillView, curre
     let rows = sums.into_iter().map(|(what, own)| {
         let parts = [own.usage, own.discounts, own.charges, own.net];
         let parts = if is_plain { &parts[3..] } else { &parts[..] };
-        std::iter::once(what).chain(parts.iter().map(|amount| money(*amount, currency))).collect::<Vec<_>>()
+        std::iter::once(what).chain(parts.iter().map(|amount| amount.digits(currency))).collect::<Vec<_>>()
     });
     let others = others(view).into_iter().map(|(kind, amount)| {
         let mut row = vec![String::new(); header.len()];
         kind.clone_into(&mut row[0]);
-        row[header.len() - 1] = money(amount, currency);
+        row[header.len() - 1] = amount.digits(currency);
         row
     });
     let numbers: Vec<usize> = (1..header.len()).collect();
@@ -256,23 +246,6 @@ fn made_by(line: &LineView) -> String {
             _ => text.clone(),
         },
         MadeBy::Rounding => "rounding".to_owned(),
-        MadeBy::Refund { number } => format!("refund of {number}"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn money_has_the_decimals_of_its_currency() {
-        fn check(amount: &str, currency: &str, expected: &str) {
-            assert_eq!(money(amount.parse().unwrap(), Currency::new(currency).unwrap()), expected);
-        }
-        check("26.6", "USD", "26.60");
-        check("-3", "EUR", "-3.00");
-        check("0.492857142857", "USD", "0.492857142857");
-        check("100", "JPY", "100");
-        check("1.5", "KWD", "1.500");
+        MadeBy::Refund { number } => format!("of bill {number}"),
     }
 }

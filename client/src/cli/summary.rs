@@ -1,11 +1,9 @@
 //! Bills in a row each.
 
 use reckoner_shard::base::hash::hex;
-use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::time::Timestamp;
 use serde::Serialize;
 
-use super::bill_table::money;
 use super::output::Out;
 use crate::proto;
 
@@ -45,21 +43,16 @@ pub(super) fn summary(bill: &proto::BillSummary) -> SummaryRow {
 pub(super) fn show_summaries(bills: &[proto::BillSummary], out: &Out) {
     let rows = bills.iter().map(|bill| {
         let row = summary(bill);
-        // Both were printed by a node; what this version cannot read is shown as it came.
-        let payable = match (row.payable.parse(), Currency::new(&row.currency)) {
-            (Ok(amount), Ok(currency)) => money(amount, currency),
-            _ => row.payable,
-        };
         vec![
             row.number,
             row.payer,
             row.cycle,
             row.kind,
             row.status,
-            payable,
+            row.payable,
             row.currency,
             row.lines.to_string(),
-            row.issued_at.unwrap_or_default(),
+            bill.issued_at_ns.map(|ns| Timestamp(ns).date().to_string()).unwrap_or_default(),
         ]
     });
     let header = ["number", "payer", "cycle", "kind", "status", "payable", "", "lines", "issued"];

@@ -61,7 +61,7 @@ pub fn detail(body: &BillBody) -> proto::BillDetail {
             })
             .collect(),
         total: body.total.to_string(),
-        payable: body.payable.to_string(),
+        payable: body.payable.digits(body.currency),
         earlier: body
             .difference
             .iter()
@@ -103,6 +103,7 @@ fn wire_line(line: LineView) -> proto::BillLine {
         quantity: line.quantity.map(|quantity| quantity.to_string()),
         unit: line.unit.unwrap_or_default(),
         rate: line.rate.map(|rate| rate.to_string()),
+        percent: line.percent,
         amount: line.amount.to_string(),
         tier: line.tier.as_ref().map(wire_tier),
         made_by: line.made_by.name(),

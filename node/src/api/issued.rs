@@ -8,7 +8,7 @@ use reckoner_client::wire::bills as out;
 use reckoner_shard::base::id::{AccountId, GroupName};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::billing::bill::{BillBody, bill_number};
 use reckoner_shard::billing::codec::{self, CodecError};
 use reckoner_shard::billing::cycle::{BillingRun, IssuedBill};
 use reckoner_shard::billing::kind::Kind;
@@ -36,7 +36,7 @@ pub struct IssuedBillRow {
 
 /// The number of a bill as people write it: the payer and a count.
 pub fn number_of(bill: &IssuedBill) -> String {
-    format!("{}-{:04}", bill.payer, bill.number)
+    bill_number(&bill.payer, bill.number)
 }
 
 /// The issued bills of a cycle: those before its close first, those after it last, its refunds behind them, then by
@@ -202,7 +202,7 @@ pub async fn summary(context: &Arc<Context>, root: &AccountId, bill: &IssuedBill
     let (status, payable, lines) = match bytes.map_err(|why| unavailable(bill, &why))? {
         Some(bytes) => {
             let Overview { payable, lines } = decode(context, bill, bytes, Overview::read).await?;
-            ("issued", payable.to_string(), lines)
+            ("issued", payable.digits(bill.envelope.currency), lines)
         }
         None => ("lost", String::new(), 0),
     };

@@ -8,6 +8,7 @@ use std::str::FromStr;
 use rust_decimal::Decimal;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::id::Currency;
 use super::wide::{Rounding, multiply_divide, power_of_ten};
 
 /// Decimals of [`Money`] and [`Quantity`].
@@ -175,10 +176,32 @@ impl Money {
         multiply_divide(self.0, share.0, power_of_ten(RATE_SCALE), Rounding::HalfUp).map(Money)
     }
 
+    /// The amount with at least the decimals of a currency: `26.60`. Digits beyond them are never hidden.
+    pub fn digits(self, currency: Currency) -> String {
+        let text = self.to_string();
+        let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
+        match currency.minor_unit() as usize {
+            0 => text,
+            decimals => format!("{whole}.{fraction:0<decimals$}"),
+        }
+    }
+
+    /// The same with the currency's code: `26.60 USD`.
+    pub fn in_currency(self, currency: Currency) -> String {
+        format!("{} {currency}", self.digits(currency))
+    }
+
     /// Rounded to `decimals` (0 to 12, or below zero for tens and hundreds: -12 at the least).
     pub fn round(self, decimals: i32, mode: Rounding) -> Option<Money> {
         let step = power_of_ten(SCALE.checked_add_signed(-decimals)?);
         multiply_divide(self.0, 1, step, mode)?.checked_mul(step).map(Money)
+    }
+}
+
+impl Rate {
+    /// A share of one as percent, as documents write it: 0.125 is `12.5`.
+    pub fn percent(self) -> String {
+        print_scaled(self.0, RATE_SCALE - 2)
     }
 }
 
@@ -197,6 +220,18 @@ pub fn checked_sum(amounts: impl IntoIterator<Item = Money>) -> Option<Money> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn money_has_the_decimals_of_its_currency() {
+        fn check(amount: &str, currency: &str, expected: &str) {
+            assert_eq!(amount.parse::<Money>().unwrap().digits(Currency::new(currency).unwrap()), expected);
+        }
+        check("26.6", "USD", "26.60");
+        check("-3", "EUR", "-3.00");
+        check("0.492857142857", "USD", "0.492857142857");
+        check("100", "JPY", "100");
+        check("1.5", "KWD", "1.500");
+    }
 
     #[test]
     fn numbers_are_read_exactly_or_refused() {

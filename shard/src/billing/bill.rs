@@ -298,7 +298,7 @@ impl Line {
                 LineKind::Usage
             }
             Source::Fee { .. } => LineKind::Fee,
-            Source::Clause { drawn, tier, .. } => match self.stage {
+            Source::Clause { drawn, tier, base, .. } => match self.stage {
                 // What refunds have paid back before of a fee that comes back.
                 Stage::Usage => LineKind::Refund,
                 Stage::CreditsBefore | Stage::CreditsAfter => LineKind::Credit,
@@ -309,13 +309,30 @@ impl Line {
                 Stage::Limits if self.amount > Money::ZERO => LineKind::TrueUp,
                 // What lies beyond the commitment is of its second tier.
                 Stage::UsageCommitment if tier.is_none() => LineKind::TrueUp,
-                _ if self.amount > Money::ZERO => LineKind::Surcharge,
+                // Where usage is taken back its discount comes back too, and stays a discount.
+                _ if !self.amount.is_zero() && (self.amount > Money::ZERO) == (*base >= Money::ZERO) => {
+                    LineKind::Surcharge
+                }
                 _ => LineKind::Discount,
             },
             Source::Rounding => LineKind::Rounding,
             Source::Refund { .. } => LineKind::Refund,
         }
     }
+
+    /// Whether its rate is a share of an amount, and not a price per unit.
+    pub fn is_percentage(&self) -> bool {
+        match (&self.source, self.stage) {
+            (Source::Clause { tier, .. }, Stage::UsageCommitment) => tier.is_some(),
+            (Source::Clause { .. }, stage) => stage == Stage::UsageWaiver || self.quantity.is_none(),
+            _ => false,
+        }
+    }
+}
+
+/// The number that people know a bill by: its payer, and its position among that payer's bills from 1.
+pub fn bill_number(payer: &AccountId, position: u64) -> String {
+    format!("{payer}-{position:04}")
 }
 
 /// Counted usage without a charge.

@@ -57,7 +57,7 @@ fn every_clause_says_what_it_did() {
     check(
         json!({"mechanism": "private_rate", "scope": {"service": "ec2"}, "tiers": [{"up_to": "60", "rate": "0.5"}, {"rate": "2"}]}),
         box100,
-        &["USD -30: clause c1 takes off 60 Hrs of box at 0.5 each, tier 1 above 0 up to 60 in place of USD 60"],
+        &["-30.00 USD: clause c1 takes off 60 Hrs of box at 0.5 each, tier 1 above 0 up to 60 in place of 60.00 USD"],
     );
     check(
         json!([
@@ -68,21 +68,21 @@ fn every_clause_says_what_it_did() {
         ]),
         box100,
         &[
-            "USD 20: clause c1 adds 50 percent to USD 40 for 40 Hrs of box beyond the 60 committed",
-            "USD 30: clause c2 charges what is missing of what was committed, of which USD 100 was met",
-            "USD 15: clause c3 charges 30 units that are missing of what was committed, at 0.5 each",
+            "20.00 USD: clause c1 adds 50 percent to 40.00 USD for 40 Hrs of box beyond the 60 committed",
+            "30.00 USD: clause c2 charges what is missing of what was committed, of which 100.00 USD was met",
+            "15.00 USD: clause c3 charges 30 units that are missing of what was committed, at 0.5 each",
         ],
     );
     check(
         json!({"mechanism": "waiver", "source": {"service": "ec2"}, "target": {"service": "s3"}, "percent": "50"}),
         &["a ec2 box - 3", "a s3 disk - 10 4"],
-        &["USD -0.15: clause c1 waives 50 percent of 3 GB of disk that would cost USD 0.3"],
+        &["-0.15 USD: clause c1 waives 50 percent of 3 GB of disk that would cost 0.30 USD"],
     );
     check(
         json!({"mechanism": "volume", "text": "bigger is cheaper", "bands": [{"up_to": "100", "percent": "0"}, {"percent": "2"}]}),
         box100,
         &[
-            "USD -2: clause c1 \"bigger is cheaper\" takes off 2 percent of USD 100 left of box by the lines below, band 2 above 100",
+            "-2.00 USD: clause c1 \"bigger is cheaper\" takes off 2 percent of 100.00 USD left of box by the lines below, band 2 above 100",
         ],
     );
 
@@ -100,16 +100,16 @@ fn every_clause_says_what_it_did() {
         ]),
         box100,
         &[
-            "USD -5: clause c1 settles it from the credit's balance; USD 100 was left of box by the lines below",
-            "USD -7: clause c2 takes off a part of a fixed amount; USD 95 was left of box by the lines below",
-            "USD -1: clause c3 takes off 10 percent of USD 10 of box that is settled from what was paid in advance",
-            "USD -9: clause c3 draws it from what was paid in advance for USD 10 of box",
-            "USD 7.8: clause c4 charges 10 percent of USD 78 of spend",
-            "USD 12.2: clause c4 fills the fee on USD 78 of spend up to its minimum",
-            "USD 6: clause c5 charges 3 at 2 each",
-            "USD -1: clause c6 is a flat line",
-            "USD 27: clause c7 charges what is missing of the year's commitment, of which USD 93 was met",
-            "USD 2: clause c8 \"VAT\" charges 10 percent tax on USD 20 of support",
+            "-5.00 USD: clause c1 settles it from the credit's balance; 100.00 USD was left of box by the lines below",
+            "-7.00 USD: clause c2 takes off a part of a fixed amount; 95.00 USD was left of box by the lines below",
+            "-1.00 USD: clause c3 takes off 10 percent of 10.00 USD of box that is settled from what was paid in advance",
+            "-9.00 USD: clause c3 draws it from what was paid in advance for 10.00 USD of box",
+            "7.80 USD: clause c4 charges 10 percent of 78.00 USD of spend",
+            "12.20 USD: clause c4 fills the fee on 78.00 USD of spend up to its minimum",
+            "6.00 USD: clause c5 charges 3 at 2 each",
+            "-1.00 USD: clause c6 is a flat line",
+            "27.00 USD: clause c7 charges what is missing of the year's commitment, of which 93.00 USD was met",
+            "2.00 USD: clause c8 \"VAT\" charges 10 percent tax on 20.00 USD of support",
         ],
     );
 
@@ -118,8 +118,8 @@ fn every_clause_says_what_it_did() {
         json!([{"mechanism": "minimum", "amount": "120"}, {"mechanism": "maximum", "amount": "90"}]),
         box100,
         &[
-            "USD -10: clause c2 takes off what lies above the maximum of its scope; USD 100 was left of box by the lines below",
-            "USD 30: clause c1 fills USD 90 up to the minimum of its scope",
+            "-10.00 USD: clause c2 takes off what lies above the maximum of its scope; 100.00 USD was left of box by the lines below",
+            "30.00 USD: clause c1 fills 90.00 USD up to the minimum of its scope",
         ],
     );
 }

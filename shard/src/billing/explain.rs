@@ -6,7 +6,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::bill::{BalanceChange, BillBody, Line, LineKind, PricePart, SharedPool, Source, Tier};
+use super::bill::{BalanceChange, BillBody, Line, LineKind, PricePart, SharedPool, Source, Tier, bill_number};
 use super::paid_terms::AT_RATE_OF_THEN;
 use super::refund::ALREADY_REFUNDED;
 use super::return_stage::GOES_BACK;
@@ -14,7 +14,7 @@ use super::stage_amount::USED_SINCE;
 use super::surplus::NEVER_PAID;
 use super::view::LineView;
 use super::year_to_date::YEAR_TO_DATE;
-use crate::base::money::{Money, Rate, print_scaled};
+use crate::base::money::{Money, Rate};
 use crate::base::time::{DAY, Period};
 use crate::contract::balance::BalanceKind;
 use crate::pricing::order::Stage;
@@ -122,19 +122,17 @@ impl Chain<'_> {
         if !body.already_refunded.is_zero() {
             let (currency, refunded) = (body.currency, body.already_refunded);
             let text = if refunded > Money::ZERO {
-                format!("of what the bill takes back, refunds have paid {currency} {refunded} already")
+                format!("of what the bill takes back, refunds have paid {} already", refunded.in_currency(currency))
             } else {
-                format!("of what the bill charges, earlier refunds cover {currency} {}", -refunded)
+                format!("of what the bill charges, earlier refunds cover {}", (-refunded).in_currency(currency))
             };
             self.say(None, 0, text);
         }
         let Some(exchange) = &body.exchange else { return };
         let text = format!(
-            "the bill's exact total {} {} is payable as {} {}: one {} is {} {} since {} by clause {} ({})",
-            exchange.from,
-            body.total,
-            body.currency,
-            body.charged(),
+            "the bill's exact total {} is payable as {}: one {} is {} {} since {} by clause {} ({})",
+            body.total.in_currency(exchange.from),
+            body.charged().in_currency(body.currency),
             exchange.from,
             exchange.rate,
             exchange.to,
@@ -151,14 +149,14 @@ impl Chain<'_> {
 }
 
 fn sentence(body: &BillBody, line: &Line) -> String {
-    let (currency, amount) = (body.priced_in(), line.amount);
+    let (money, amount) = (|amount: Money| amount.in_currency(body.priced_in()), line.amount);
     let item = body.item(line);
     let unit = item.map_or("", |item| &*item.unit);
     let sku = item.map_or("", |item| item.sku.as_str());
     let quantity = line.quantity.unwrap_or_default();
     let rate = line.rate.unwrap_or_default();
     let catalogue = format!("catalogue {} from {}", body.catalogue.name, body.catalogue.effective);
-    let start = format!("line {}: {currency} {amount}", line.id);
+    let start = format!("line {}: {}", line.id, money(amount));
     match &line.source {
         // Usage lines cite their price or pool.
         Source::FreeUnits { price } => {
@@ -191,11 +189,12 @@ fn sentence(body: &BillBody, line: &Line) -> String {
             ),
             PricePart::Minimum { least } => {
                 format!(
-                    "{start} of what {sku} was short of the minimum {currency} {least} of price {price} ({catalogue})"
+                    "{start} of what {sku} was short of the minimum {} of price {price} ({catalogue})",
+                    money(*least)
                 )
             }
             PricePart::Maximum { most } => {
-                format!("{start} of what {sku} was beyond the maximum {currency} {most} of price {price} ({catalogue})")
+                format!("{start} of what {sku} was beyond the maximum {} of price {price} ({catalogue})", money(*most))
             }
         },
 
@@ -220,9 +219,9 @@ fn sentence(body: &BillBody, line: &Line) -> String {
                     let is_of_period = own.key.period.is_some_and(|period| period.until == of.until);
                     is_of_period && own.key.ahead().is_some_and(|(own, _)| own == subscription.as_str())
                 };
-                let paid: Vec<String> = body.balances.iter().filter(is_its).map(|own| own.before.to_string()).collect();
+                let paid: Vec<String> = body.balances.iter().filter(is_its).map(|own| money(own.before)).collect();
                 return format!(
-                    "{start}: subscription {subscription} gives back, of {currency} {} paid for fee {fee} in advance, the \
+                    "{start}: subscription {subscription} gives back, of {} paid for fee {fee} in advance, the \
                      part {span}",
                     paid.join(" + ")
                 );
@@ -238,18 +237,19 @@ fn sentence(body: &BillBody, line: &Line) -> String {
         }
 
         // Rounding and refunds concern a whole bill.
-        Source::Rounding => format!(
-            "{start}: rounds the exact total {currency} {} to the payable {currency} {}",
-            body.total,
-            body.charged()
-        ),
+        Source::Rounding => {
+            format!("{start}: rounds the exact total {} to the payable {}", money(body.total), money(body.charged()))
+        }
         Source::Refund { number } => match &body.refund {
             Some(refund) => format!(
-                "{start}: pays back of bill {number}, as {currency} {} were asked for: {} (refund {}); {currency} {} of the bill are \
-                 not paid back",
-                refund.asked, refund.reason, refund.reference, refund.left
+                "{start}: pays back of bill {}, as {} were asked for: {} (refund {}); {} of the bill are not paid back",
+                bill_number(&body.payer, *number),
+                money(refund.asked),
+                refund.reason,
+                refund.reference,
+                money(refund.left)
             ),
-            None => format!("{start}: pays back of bill {number}"),
+            None => format!("{start}: pays back of bill {}", bill_number(&body.payer, *number)),
         },
     }
 }
@@ -264,34 +264,35 @@ fn contract_of(body: &BillBody) -> String {
 /// What a clause does, from its verb on.
 fn clause_sentence(body: &BillBody, line: &Line) -> String {
     let Source::Clause { base, tier, drawn, text, .. } = &line.source else { return String::new() };
+    let is_flat = line.amount == *base;
+    let (base, amount) = (base.in_currency(body.priced_in()), line.amount.in_currency(body.priced_in()));
 
     // A reserved text marks an adjustment to earlier bills, whatever the stage.
     if text.as_ref() == ALREADY_REFUNDED {
-        return format!("keeps what refunds have paid back before of {} {base} that come back", body.priced_in());
+        return format!("keeps what refunds have paid back before of {base} that come back");
     }
     if text.as_ref() == GOES_BACK {
-        return format!("gets {} {} back, which it had paid of it", body.priced_in(), line.amount);
+        return format!("gets {amount} back, which it had paid of it");
     }
     if text.as_ref() == NEVER_PAID {
-        return format!("pays out {} {base} that came back to it and that it had not paid", body.priced_in());
+        return format!("pays out {base} that came back to it and that it had not paid");
     }
     if text.as_ref() == USED_SINCE {
-        return format!("charges {} {} that came back to it and were used since", body.priced_in(), line.amount);
+        return format!("charges {amount} that came back to it and were used since");
     }
     if text.as_ref() == YEAR_TO_DATE {
         return "has what other bills of the year cost more or less by now".to_owned();
     }
     if text.as_ref() == AT_RATE_OF_THEN {
-        return format!("makes {} {base} worth what was paid, {text}", body.priced_in());
+        return format!("makes {base} worth what was paid, {text}");
     }
 
-    let (currency, item) = (body.priced_in(), body.item(line));
+    let item = body.item(line);
     let unit = item.map_or("", |item| &*item.unit);
     let sku = item.map_or("", |item| item.sku.as_str());
-    let (is_flat, is_charge) = (line.amount == *base, item.is_some_and(|item| item.meter.is_none()));
-    let base = format!("{currency} {base}");
-    let share = line.rate.map(percent).unwrap_or_default();
-    let verb = if line.amount > Money::ZERO { "adds" } else { "takes off" };
+    let is_charge = item.is_some_and(|item| item.meter.is_none());
+    let share = line.rate.map(Rate::percent).unwrap_or_default();
+    let verb = if line.kind() == LineKind::Surcharge { "adds" } else { "takes off" };
     let tier = tier.as_ref();
     match (line.stage, line.quantity) {
         // Usage commitments and lines with a quantity come first.
@@ -365,7 +366,7 @@ fn clause_sentence(body: &BillBody, line: &Line) -> String {
             format!("{verb} a part of a fixed amount; {base} was left of {sku} by the lines below")
         }
         (_, None) => {
-            let share = percent(line.rate.map_or(Rate::ZERO, |rate| Rate(rate.0.abs())));
+            let share = line.rate.map_or(Rate::ZERO, |rate| Rate(rate.0.abs())).percent();
             format!("{verb} {share} percent of {base} left of {sku} by the lines below")
         }
     }
@@ -375,13 +376,13 @@ fn clause_sentence(body: &BillBody, line: &Line) -> String {
 fn year_sentence(body: &BillBody, line: &Line) -> String {
     let Source::Clause { clause, .. } = &line.source else { return String::new() };
     let year = body.balances.iter().filter(|balance| *balance.key.of == *clause.as_str()).find_map(|balance| {
-        let unit = match balance.key.kind {
-            BalanceKind::Spend => body.priced_in().to_string(),
-            BalanceKind::Units => "units".to_owned(),
+        let before = match balance.key.kind {
+            BalanceKind::Spend => balance.before.in_currency(body.priced_in()),
+            BalanceKind::Units => format!("{} units", balance.before),
             _ => return None,
         };
         let begins = balance.key.period?.from.cycle();
-        Some(format!("; the contract year from {begins} had {} {unit} before this bill", balance.before))
+        Some(format!("; the contract year from {begins} had {before} before this bill"))
     });
     year.unwrap_or_default()
 }
@@ -412,13 +413,8 @@ fn pool_sentence(body: &BillBody, pool: &SharedPool, line: &Line) -> String {
     if let Source::Price { tier, .. } = &line.source
         && let Some(slice) = pool.slices.iter().find(|slice| slice.tier == *tier && Some(slice.rate) == line.rate)
     {
-        let (currency, amount): (_, Money) = (body.priced_in(), slice.amount);
-        text += &format!("; tier {} holds {} of them for {currency} {amount}", tier.index, slice.quantity);
+        let amount = slice.amount.in_currency(body.priced_in());
+        text += &format!("; tier {} holds {} of them for {amount}", tier.index, slice.quantity);
     }
     text
-}
-
-/// A share of one as percent.
-fn percent(rate: Rate) -> String {
-    print_scaled(rate.0, crate::base::money::RATE_SCALE - 2)
 }

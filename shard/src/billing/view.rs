@@ -58,8 +58,8 @@ pub struct BillView {
     /// charges they still cover.
     #[serde(skip_serializing_if = "is_zero")]
     pub already_refunded: Money,
-    /// What is to be paid, in the bill's currency.
-    pub payable: Money,
+    /// What is to be paid, with the decimals of the bill's currency.
+    pub payable: String,
 }
 
 /// How the exact total became the payable.
@@ -132,9 +132,12 @@ pub struct LineView {
     /// Of the quantity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unit: Option<String>,
-    /// Price per unit (per package where there is one), or a percentage's share of one.
+    /// Price per unit, or per package where there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rate: Option<Rate>,
+    /// The percentage of a discount, fee or tax, as its clause writes it: `12.5`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub percent: Option<String>,
     pub amount: Money,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tier: Option<Tier>,
@@ -341,7 +344,7 @@ impl BillView {
             subtotals: SubtotalsView::new(&body.subtotals()),
             total: body.total,
             already_refunded: body.already_refunded,
-            payable: body.payable,
+            payable: body.payable.digits(body.currency),
         }
     }
 }
@@ -403,7 +406,8 @@ impl LineView {
             used: item.map(|item| UsedView::new(&item.series.dimensions)),
             quantity: line.quantity,
             unit: line.quantity.and(item).map(|item| item.unit.to_string()).filter(|unit| !unit.is_empty()),
-            rate: line.rate,
+            rate: line.rate.filter(|_| !line.is_percentage()),
+            percent: line.rate.filter(|_| line.is_percentage()).map(Rate::percent),
             amount: line.amount,
             tier,
             made_by,

@@ -192,7 +192,7 @@ fn a_bill_says_what_of_a_returned_fee_was_refunded_before() {
         body.lines.iter().map(|line| (line.kind().name().to_owned(), line.amount.to_string())).collect();
     assert_eq!(lines, [("fee", "-31"), ("refund", "10")].map(|(kind, amount)| (kind.to_owned(), amount.to_owned())));
     let why = explain(body, 2).unwrap().to_string();
-    assert!(why.contains("keeps what refunds have paid back before of USD -31 that come back"), "{why}");
+    assert!(why.contains("keeps what refunds have paid back before of -31.00 USD that come back"), "{why}");
 }
 
 #[test]

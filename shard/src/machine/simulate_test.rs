@@ -299,9 +299,9 @@ fn a_bill_in_another_currency_says_how() {
         json!({"clause": "yen", "from": "USD", "rate": "149.5", "since": "2024-09-01T00:00:00Z", "total": "129.168"});
     assert_eq!((&view["currency"], &view["exchange"]), (&json!("JPY"), &expected));
     let text = explain(body, 2).unwrap().to_string();
-    assert!(text.contains("line 2: USD 0.864 for 9 Hrs"), "{text}");
+    assert!(text.contains("line 2: 0.864 USD for 9 Hrs"), "{text}");
     assert!(text.contains(
-        "the bill's exact total USD 0.864 is payable as JPY 129: one USD is 149.5 JPY since 2024-09-01 by clause yen (contract of root from 2024-09)"
+        "the bill's exact total 0.864 USD is payable as 129 JPY: one USD is 149.5 JPY since 2024-09-01 by clause yen (contract of root from 2024-09)"
     ), "{text}");
 }
 
@@ -332,7 +332,7 @@ fn a_line_is_explained_down_to_the_counter() {
     };
     let text = explain(body, of_clause("edp")).unwrap().to_string();
     let expected = [
-        "clause edp \"Enterprise\" takes off 11 percent of USD",
+        "clause edp \"Enterprise\" takes off 11 percent of ",
         "(contract of root from 2024-09)",
         "clause abd takes off 7.5 percent",
         "Hrs of box at 0.0912345 each, price box, tier 2 above 50 (catalogue public from 2024-09)",
@@ -343,9 +343,9 @@ fn a_line_is_explained_down_to_the_counter() {
         assert!(text.contains(part), "{part}\nis not in\n{text}");
     }
     let text = explain(body, of_clause("flat")).unwrap().to_string();
-    assert!(text.contains("each in place of USD"), "{text}");
+    assert!(text.contains("each in place of "), "{text}");
     let last = body.lines.last().unwrap();
-    assert!(explain(body, last.id).unwrap().to_string().contains("rounds the exact total USD"));
+    assert!(explain(body, last.id).unwrap().to_string().contains("rounds the exact total "));
     assert!(explain(body, last.id + 1).is_none());
     for line in &body.lines {
         assert!(!explain(body, line.id).unwrap().steps.is_empty());

@@ -123,10 +123,10 @@ async fn bills_outside_the_close_come_to_the_one_bill() -> anyhow::Result<()> {
     bundle.bills.remove(1);
     assert!(!bundle.verify()?.iter().all(|verdict| verdict.equal));
     for number in [1, 4] {
-        let explain = format!("bills explain --customer {ROOT} --cycle {CYCLE} --number {ROOT}-000{number}");
+        let explain = format!("bills explain --customer {ROOT} --cycle {CYCLE} --bill {ROOT}-000{number}");
         assert_eq!(reckoner(&cluster, &explain).await, Exit::Ok);
     }
-    let none = format!("bills explain --customer {ROOT} --cycle {CYCLE} --number {ROOT}-0009");
+    let none = format!("bills explain --customer {ROOT} --cycle {CYCLE} --bill {ROOT}-0009");
     assert_eq!(reckoner(&cluster, &none).await, Exit::Failed);
     cluster.stop().await;
     Ok(())
@@ -216,7 +216,7 @@ async fn bills_come_by_themselves_and_are_paid_back() -> anyhow::Result<()> {
         bundle.verify()?.into_iter().filter(|verdict| !verdict.equal).map(|verdict| verdict.number).collect();
     assert_eq!(wrong, [format!("{ROOT}-0007")]);
     for number in [1, 4, 6] {
-        let explain = format!("bills explain --customer {ROOT} --cycle {CYCLE} --number {ROOT}-000{number} --line 1");
+        let explain = format!("bills explain --customer {ROOT} --cycle {CYCLE} --bill {ROOT}-000{number} --line 1");
         assert_eq!(reckoner(&cluster, &explain).await, Exit::Ok);
     }
     assert_eq!(reckoner(&cluster, &format!("bills list --customer {ROOT}")).await, Exit::Ok);

@@ -11,7 +11,7 @@ use reckoner_shard::billing::view::BillView;
 use serde::Serialize;
 
 use super::bill_table::{By, Envelope, headline, show_bill};
-use super::output::Out;
+use super::output::{Out, count};
 use super::payer::check_payer;
 use super::summary::{SummaryRow, show_summaries, summary};
 use super::{Exit, Globals, close, export};
@@ -109,7 +109,7 @@ pub struct ExplainArguments {
     pub which: Which,
     /// Number of the bill; without it that of the cycle's close, or the latest
     #[arg(long, value_name = "NUMBER")]
-    pub number: Option<String>,
+    pub bill: Option<String>,
     /// Line to explain; without it every line in a sentence
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u32).range(1..))]
     pub line: Option<u32>,
@@ -175,15 +175,32 @@ async fn estimate(arguments: &EstimateArguments, client: &Client, out: &Out) -> 
         check_payer(client, &which.customer, payer).await?;
     }
     show_bills(&reply.bills, by, out)?;
+    if out.is_json() {
+        return Ok(Exit::Ok);
+    }
+
+    // An estimate leaves out what the cycle's bills have charged already, so people are told of those.
     let (customer, cycle) = (&which.customer, which.cycle);
-    if reply.bills.is_empty() {
-        out.say(&format!("nothing is owed for {cycle}: no usage was counted that has no bill yet"));
-        out.next("reckoner usage push -f usage.jsonl");
-    } else {
-        out.next(&format!(
-            "reckoner bills explain {} --line 1   (or 'reckoner cycles close --customer {customer} --cycle {cycle}')",
-            which.arguments()
-        ));
+    let issued = client.list_bills(customer, which.payer.as_ref(), Some(cycle)).await?;
+    let verb = if issued.iter().any(|bill| bill.kind == "anniversary") { "bills issue" } else { "cycles close" };
+    match (reply.bills.is_empty(), issued.is_empty()) {
+        (true, true) => {
+            out.say(&format!("nothing is owed for {cycle}: no usage was counted that has no bill yet"));
+            out.next("reckoner usage push -f usage.jsonl");
+        }
+        (true, false) => {
+            out.say(&format!("all usage of {cycle} is billed, by {}", count(issued.len(), "bill")));
+            out.next(&format!("reckoner bills list {}", which.arguments()));
+        }
+        (false, is_first) => {
+            if !is_first {
+                out.say(&format!("this comes on top of {} issued for {cycle}", count(issued.len(), "bill")));
+            }
+            out.next(&format!(
+                "reckoner bills explain {} --line 1   (or 'reckoner {verb} --customer {customer} --cycle {cycle}')",
+                which.arguments()
+            ));
+        }
     }
     Ok(Exit::Ok)
 }
@@ -285,7 +302,7 @@ async fn explain_bill(arguments: &ExplainArguments, client: &Client, out: &Out) 
         line: arguments.line,
         form: proto::BillForm::Canonical.into(),
         freshness: None,
-        number: arguments.number.clone().unwrap_or_default(),
+        number: arguments.bill.clone().unwrap_or_default(),
     };
     let reply = client.explain(request).await?;
     let bill =
@@ -331,7 +348,7 @@ async fn explain_bill(arguments: &ExplainArguments, client: &Client, out: &Out) 
         out.line(&format!("{} {} ({}): {}", entry.kind, entry.id, entry.version, entry.entry));
     }
     if arguments.line.is_none() {
-        let number = arguments.number.as_ref().map(|number| format!(" --number {number}")).unwrap_or_default();
+        let number = arguments.bill.as_ref().map(|number| format!(" --bill {number}")).unwrap_or_default();
         out.next(&format!("reckoner bills explain {}{number} --line 1", which.arguments()));
     }
     Ok(Exit::Ok)

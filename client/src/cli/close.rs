@@ -138,7 +138,7 @@ pub async fn issue(arguments: &IssueArguments, client: &Client, out: &Out) -> Re
     }
     match (reply.state.as_str(), reply.bills.first()) {
         ("issued", Some(bill)) => {
-            out.next(&format!("reckoner bills explain --customer {customer} --cycle {cycle} --number {}", bill.number));
+            out.next(&format!("reckoner bills explain --customer {customer} --cycle {cycle} --bill {}", bill.number));
             Ok(Exit::Ok)
         }
         ("issued", None) => {
@@ -177,7 +177,10 @@ pub async fn refund(arguments: &RefundArguments, client: &Client, out: &Out) -> 
     match (reply.state.as_str(), reply.bills.first()) {
         ("issued", Some(made)) => {
             let (cycle, number) = (&made.cycle, &made.number);
-            out.next(&format!("reckoner bills explain --customer {customer} --cycle {cycle} --number {number}"));
+            if let Some(paid) = made.payable.strip_prefix('-').filter(|paid| paid.parse() != Ok(*amount)) {
+                out.warn(&format!("{amount} were asked for, but only {paid} {} were left to pay back", made.currency));
+            }
+            out.next(&format!("reckoner bills explain --customer {customer} --cycle {cycle} --bill {number}"));
             Ok(Exit::Ok)
         }
         ("issued", None) => {

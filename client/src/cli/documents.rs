@@ -7,7 +7,7 @@ use clap::Args;
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::output::Out;
+use super::output::{Out, count};
 use super::{Exit, Globals, counterparts};
 use crate::client::Client;
 use crate::error::Error;
@@ -182,7 +182,10 @@ impl ApplyReport {
             };
             vec![row.step.clone(), row.state.clone(), why]
         });
-        out.table(&["step", "state", "detail"], &[], rows.collect());
+        // Each shard has a step of its own, and they usually say the same.
+        let mut rows: Vec<Vec<String>> = rows.collect();
+        rows.dedup();
+        out.table(&["step", "state", "detail"], &[], rows);
     }
 
     /// How it ended, and what to do next.
@@ -205,11 +208,6 @@ impl ApplyReport {
             }
         }
     }
-}
-
-/// `1 error`, `2 errors`.
-fn count(number: usize, word: &str) -> String {
-    if number == 1 { format!("1 {word}") } else { format!("{number} {word}s") }
 }
 
 /// Paths as they were given, for a hint.

@@ -100,6 +100,11 @@ pub fn say(text: &str) {
     let _ = writeln!(anstream::stderr(), "{text}");
 }
 
+/// `1 error`, `2 errors`.
+pub fn count(number: usize, word: &str) -> String {
+    if number == 1 { format!("1 {word}") } else { format!("{number} {word}s") }
+}
+
 /// Columns of the terminal that data goes to.
 fn terminal_width() -> Option<usize> {
     comfy_table::Table::new().width().map(usize::from).filter(|width| *width > 0)

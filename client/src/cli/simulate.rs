@@ -20,6 +20,7 @@ use super::problems::{Problem, Problems, UNREADABLE};
 use super::{Exit, Globals, against};
 use crate::error::Error;
 use crate::files::documents::{Document, SourceDocument, expand, read_files};
+use crate::files::input::STANDARD_INPUT;
 use crate::files::usage::UsageReader;
 
 /// Arguments of `simulate`.
@@ -81,6 +82,9 @@ pub async fn run(arguments: &Simulate, globals: &Globals, out: &Out) -> Result<E
 }
 
 fn of_files(arguments: &Simulate, cycle: CycleId, usage: &Path, out: &Out) -> Result<Exit, Error> {
+    if usage == Path::new(STANDARD_INPUT) && arguments.files.iter().any(|file| file == usage) {
+        return Err(Error::invalid("documents and usage cannot both come from standard input; put one into a file"));
+    }
     let (documents, findings) = read_files(&expand(&arguments.files)?)?;
     out.findings(&findings);
     if findings.iter().any(|finding| finding.is_error()) {

@@ -124,7 +124,7 @@ async fn get(arguments: &GetArguments, globals: &Globals, out: &Out) -> Result<E
     let header =
         ["account", "service", "usage type", "operation", "region", "attributes", "bucket", "quantity", "records", ""];
     out.table(&header, &[7, 8], rows.collect());
-    out.say(&format!("{count} counters of {} in {cycle}", arguments.customer));
+    out.say(&format!("{} of {} in {cycle}", super::output::count(count, "counter"), arguments.customer));
     out.next(&format!("reckoner bills estimate --customer {} --cycle {cycle}", arguments.customer));
     Ok(Exit::Ok)
 }

@@ -200,11 +200,14 @@ fn nothing_issued(view: &View, root: &AccountId, cycle: Option<CycleId>, number:
     let Some(cycle) = cycle else {
         return Refusal::new(Reason::NotFound, format!("'{root}' has no bill {number}; list its bills"));
     };
-    let state = view.cycle_status(root, cycle).map_or_else(|refusal| refusal.detail, |status| format!("{status:?}"));
-    let state = state.to_lowercase();
-    let detail =
-        format!("'{root}' has no such bill of {cycle}, which is {state}; estimate it, or close the cycle first");
-    Refusal::new(Reason::NotFound, detail)
+    let why = match view.cycle_status(root, cycle) {
+        Err(refusal) => return refusal,
+        Ok(cycle::Status::Never) => "the customer began later",
+        Ok(cycle::Status::Closing) => "its bills are being computed; ask again",
+        Ok(cycle::Status::Issued) => "list its bills",
+        Ok(_) => "the cycle is not closed; estimate it, or close it first",
+    };
+    Refusal::new(Reason::NotFound, format!("'{root}' has no such bill of {cycle}: {why}"))
 }
 
 #[cfg(test)]

@@ -75,6 +75,9 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
             risks.push(format!("{few} shards have {count} of {REPLICAS_MAX} replicas until another node joins"));
         }
     }
+    if after.nodes().filter(|node| node.state() == NodeState::Active).count() == 2 {
+        risks.push("of two active nodes one alone decides the cluster's tables, and neither may be lost".to_owned());
+    }
     let majority_lost = state.replicas().iter().filter(|row| {
         let left = row.current.iter().filter(|held| **held != node.id).count();
         desired == NodeState::Removed && row.current.contains(&node.id) && left * 2 <= row.current.len()

@@ -293,7 +293,7 @@ async fn directory(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Resu
         }
     }
     let same = if changed { "" } else { ", unchanged" };
-    Ok(format!("{} accounts{same}", rows.len()))
+    Ok(format!("{}{same}", reckoner_client::cli::output::count(rows.len(), "account")))
 }
 
 /// Takes an account all the way: until the new hierarchy has it and the directory knows, usage of it waits. A hierarchy

@@ -314,7 +314,7 @@ impl Compiler<'_> {
         match read {
             Err(error) => self.problems.refuse(path, error),
             Ok(share) if share > Rate::ONE.0 => {
-                let help = "write 0 to 100; a discount never takes a line below zero";
+                let help = "write 0 to 100, as 12.5 for 12.5 percent";
                 self.problems.error(path, format!("percent {text} is above 100"), help);
             }
             Ok(share) if share < -Rate::ONE.0 => {

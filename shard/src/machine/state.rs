@@ -349,7 +349,8 @@ pub(super) fn check_owned<'a>(
 }
 
 pub(super) fn unknown_root(root: &AccountId) -> Refusal {
-    Refusal::new(Reason::UnknownCustomer, format!("no hierarchy '{root}' is here; apply its document first"))
+    let detail = format!("there is no customer '{root}'; name the root account of a hierarchy, or apply one first");
+    Refusal::new(Reason::UnknownCustomer, detail)
 }
 
 /// A slot with its look-ups.

@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
-use reckoner_shard::billing::bill::{BillBody, Source};
+use reckoner_shard::billing::bill::{BillBody, Line, Source};
 use reckoner_shard::billing::cycle::{Cycles, Posting};
 use reckoner_shard::billing::kind::Kind;
 use reckoner_shard::billing::stage_amount::USED_SINCE;
-use reckoner_shard::billing::surplus::NEVER_PAID;
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 use reckoner_shard::pricing::order::Stage;
 
@@ -64,17 +63,12 @@ impl DifferentialTest {
         lasting.retain(|key, amount| !amount.is_zero() && !key.is_over(cycles.open));
         assert_eq!(cycles.balances, lasting, "balances of {root} after a bill of {name}");
 
-        // A bill begins with what the cycles before its own left; with a ladder of a year where the latest bill left
-        // it.
-        let before = issued.filter(|((_, own), _)| *own < cycle).flat_map(|(_, bodies)| bodies);
+        // A bill begins with what the cycles before its own left.
+        let before = issued.clone().filter(|((_, own), _)| *own < cycle).flat_map(|(_, bodies)| bodies);
         let before = posted(before.chain(refunds().filter(|body| body.cycle < cycle_id(cycle))));
-        let mut heights = all.clone();
-        posted(bodies).iter().for_each(|(key, change)| heights.entry(key.clone()).or_default().0 -= change.0);
         for own in bodies.iter().flat_map(|body| &body.balances) {
-            let height = heights.entry(own.key.clone()).or_default();
-            let known = if own.key.is_ladder() { *height } else { before.get(&own.key).copied().unwrap_or_default() };
+            let known = before.get(&own.key).copied().unwrap_or_default();
             assert_eq!(own.before, known, "{} when {name} of {root} began", own.key);
-            height.0 += own.change.0;
         }
 
         // What lines take of a balance is what is posted to it.
@@ -118,15 +112,25 @@ impl DifferentialTest {
             let later = later.flat_map(|(_, contract)| list(contract, "clauses"));
             let later = later.filter(|own| own["id"] == *key.of && own["mechanism"] == *mechanism);
             let most = later.map(|own| number(&own["amount"], "0")).fold(put_in.max(earlier), Ord::max);
-            let is_there = now >= whole(0) && now <= most;
+
+            // What a payer was charged to refill the balance was put in, too.
+            let lines = issued.clone().flat_map(|(_, bodies)| bodies).flat_map(|body| &body.lines);
+            let is_refill = |line: &&Line| {
+                matches!(&line.source, Source::Clause { clause, text, .. }
+                    if clause.as_str() == &*key.of && text.as_ref() == USED_SINCE)
+            };
+            let least = -money(lines.filter(is_refill).map(|line| line.amount.0).sum());
+
+            // Until the corrections that follow are made, a later month may have given back more than this one drew.
+            let is_pending = cycles.late.values().any(|late| late.due);
+            let is_there = (now >= least || is_pending) && now <= most;
             assert!(is_there, "{} of {} is drawn of {key} by {root} for {name}", text(&now), text(&most));
         }
     }
 
     /// Every month billed once more comes to what its bills came to, so that nothing was lost between them and a year
     /// is the sum of its months. A correction leaves all other cycles as they were billed. So those are left out that
-    /// came after one that was corrected, those that could draw what a later one has given back since, and those that
-    /// took back what later ones were charged: these are more by now.
+    /// came after one that was corrected, and those that could draw what a later one has given back since.
     pub fn check_again(&mut self, root: &str) {
         let id = AccountId::new(root).expect("a root");
         let cycles = self.machine.state.view().cycles(&id).expect("a known root");
@@ -151,50 +155,14 @@ impl DifferentialTest {
             closed.any(|own| can_be_drawn(own) && is_below_zero(own))
                 || later.any(|own_run| Some(own_run.run.index) > since && own_run.postings.iter().any(is_below_zero))
         };
-        let took_of_later = |cycle: Cycle| {
-            let is_later = |own: &Posting| {
-                let of = own.balance.period.filter(|_| own.balance.kind == BalanceKind::PoolBilled);
-                of.is_some_and(|period| period.from > cycle_id(cycle).start())
-            };
-            let mut off_cycle = cycles.off_cycle_of(cycle_id(cycle)).flat_map(|own_run| &own_run.postings);
-            off_cycle.any(is_later)
-        };
-
-        // A share of a payment is rounded anew once a later cycle has taken its own share of the same.
-        let taken_by = |cycle: Cycle| {
-            let off_cycle = cycles.off_cycle_of(cycle_id(cycle)).flat_map(|own_run| &own_run.postings);
-            let all = cycles.find(cycle_id(cycle)).into_iter().flat_map(|cut| &cut.postings).chain(off_cycle);
-            all.filter(|own| own.balance.kind == BalanceKind::PoolBilled && own.amount < Money::ZERO)
-        };
-        let shares_with_later = |cycle: Cycle| {
-            let mut later = (cycle + 1..known.open).flat_map(taken_by);
-            later.any(|later| taken_by(cycle).any(|own| own.balance == later.balance))
-        };
 
         // All other closed cycles must match the model, unless they have late usage.
-        let paid_out = |cycle: Cycle| {
-            let mut lines =
-                self.issued.get(&(root.to_owned(), cycle)).into_iter().flatten().flat_map(|body| &body.lines);
-            lines.any(|line| matches!(&line.source, Source::Clause { text, .. } if text.as_ref() == NEVER_PAID))
-        };
         let (mut again, mut newest) = (0, None);
         for cycle in known.first..known.open {
             let own = latest(cycle);
-            if own > newest
-                && !gave_back(cycle, own)
-                && !took_of_later(cycle)
-                && !shares_with_later(cycle)
-                && !paid_out(cycle)
-                && !cycles.late.contains_key(&cycle_id(cycle))
-            {
-                // What a month had to take off its own lines it would now take back from later ones.
-                let bills = known.whole_bills(cycle);
-                let is_later = |key: BalanceKey| key.period.is_some_and(|own| own.from > cycle_id(cycle).start());
-                let mut billed = bills.postings.keys().filter(|name| name.starts_with("pool_billed/"));
-                if !billed.any(|name| name.parse().is_ok_and(is_later)) {
-                    self.compare_cycle(root, cycle, &bills);
-                    again += 1;
-                }
+            if own > newest && !gave_back(cycle, own) && !cycles.late.contains_key(&cycle_id(cycle)) {
+                self.compare_cycle(root, cycle, &known.whole_bills(cycle));
+                again += 1;
             }
             newest = newest.max(own);
         }

@@ -78,7 +78,6 @@ fn measure(accounts: u32, meters: u32, hourly: bool) -> Result<FoldRun> {
         drawn_later: BTreeMap::new(),
         year_terms: &[],
         drawn: BTreeMap::new(),
-        ladder_spans: BTreeMap::new(),
         interim: false,
         until: Timestamp::END,
         without_history: false,

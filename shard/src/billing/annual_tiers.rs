@@ -1,5 +1,5 @@
 //! Pools of a price that last a contract year (BILLING.md decision 4): the ladder, the free units, the minimum and the
-//! maximum go on from bill to bill, by balances that say what all bills of the year have brought. So the bills of a
+//! maximum go on from month to month, by balances that say what the earlier months have brought. So the bills of a
 //! year come to what its usage costs, however late some of it came.
 
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use super::returned::TakenBack;
 use super::usage_stage::{ChargeReason, Draw, Members, UsageStage, sum};
 use super::year_cost::YearCost;
 use super::year_ladders::{YearLadders, year_of_fold};
-use super::year_returns::BilledToOthers;
+use super::year_returns::EarlierCharges;
 use crate::base::id::{AccountId, PriceId};
 use crate::base::money::{Money, Quantity};
 use crate::base::time::{CycleId, Period, Timestamp};
@@ -28,17 +28,16 @@ fn owner<'p>(price: &Price, payer: &'p AccountId) -> Option<&'p AccountId> {
 }
 
 /// Series that stand for pools with a minimum in a year that ends with this cycle: what the year is short of it is due
-/// where the cycle itself used nothing, and where the year did so far it is noted for usage that comes late. And for
-/// pools that the cycle was billed for before, since what is taken back comes down from where the year stands now.
+/// where the cycle itself used nothing, and where the year did so far it is noted for usage that comes late.
 pub(super) fn year_pools<'a>(input: &FoldInput<'a>) -> Vec<IdleSeries<'a>> {
     let (catalogue, hierarchy, cycle) = (input.catalogue, input.hierarchy, input.cycle);
-    let (year, ladders) = (year_of_fold(input), YearLadders::new(input));
-    if !year.settles && input.drawn.is_empty() {
+    if !year_of_fold(input).settles {
         return Vec::new();
     }
     // The first SKU of each price stands for it.
     let mut stand: BTreeMap<PriceIndex, _> = BTreeMap::new();
-    for sku in catalogue.skus().iter().filter(|sku| catalogue.price(sku.price).period == PoolPeriod::ContractYear) {
+    let has_minimum = |price: &Price| price.period == PoolPeriod::ContractYear && !price.minimum.is_zero();
+    for sku in catalogue.skus().iter().filter(|sku| has_minimum(catalogue.price(sku.price))) {
         stand.entry(sku.price).or_insert_with(|| catalogue.sku_by_id(sku.id.as_str()));
     }
     let mut idle_series = Vec::new();
@@ -46,17 +45,10 @@ pub(super) fn year_pools<'a>(input: &FoldInput<'a>) -> Vec<IdleSeries<'a>> {
         let root = [hierarchy.root.clone()];
         let accounts = if owner(price, &hierarchy.root).is_some() { hierarchy.payers() } else { &root };
         for account in accounts {
-            let pool = YearPool { price, owner: owner(price, account), year };
-            let (paid, free) = (pool.balance(BalanceKind::PoolUnits), pool.balance(BalanceKind::PoolFree));
-            let ends = year.settles && !price.minimum.is_zero();
-            let was_billed = ladders.has_climbed(&paid)
-                || ladders.has_climbed(&pool.balance(BalanceKind::PoolCharge))
-                || ladders.of_cycle(&pool.shortfall(cycle)) != 0
-                || ladders.of_cycle(&free) != 0;
-            let Some(entry) = hierarchy.account(account).filter(|_| ends || was_billed) else { continue };
+            let Some(entry) = hierarchy.account(account) else { continue };
             let Some((meter, series)) = catalogue.series_of(sku, account) else { continue };
             // Whose pool it is pays for it, also where it pays for no account any more.
-            let payer = if pool.owner.is_some() { &entry.id } else { hierarchy.payer_at(entry, cycle) };
+            let payer = if owner(price, account).is_some() { &entry.id } else { hierarchy.payer_at(entry, cycle) };
             let group = hierarchy.group_at(entry, cycle);
             idle_series.push(IdleSeries { series, sku, meter, payer, group, reason: ChargeReason::Subscribed });
         }
@@ -115,16 +107,16 @@ impl<'a> UsageStage<'a> {
 
         let (paid, free) = (year.balance(BalanceKind::PoolUnits), year.balance(BalanceKind::PoolFree));
         let of_year = year.cost(&ladders, used).ok_or_else(overflow)?;
-        let free_units = of_year.free - ladders.of_others(&free);
+        let free_units = of_year.free - ladders.before(&free);
 
-        // The cycle may have more free units than it used, or fewer than none, where others used what it gave back.
+        // While corrections of earlier months are due, free units may be more than was used, or below zero.
         let shown = free_units.min(used).max(0);
         let source = Source::FreeUnits { price: price.id.clone() };
         self.give_free(Quantity(shown), price.attribution, source, pool, members, None)?;
         let shares = self.bearers(members);
-        let span = ladders.span(&paid, used - free_units);
-        let slices = price.ladder.cut_span(&span, Quantity(used - shown)).ok_or_else(overflow)?;
-        let cost = of_year.cost.checked_sub(ladders.of_others(&year.balance(BalanceKind::PoolCost)));
+        let begin = Quantity(ladders.before(&paid).max(0));
+        let slices = price.ladder.charge_from(begin, Quantity(used - shown)).ok_or_else(overflow)?;
+        let cost = of_year.cost.checked_sub(ladders.before(&year.balance(BalanceKind::PoolCost)));
         let cost = Money(cost.ok_or_else(overflow)?);
         // What the year comes to otherwise than the slices say.
         let rest = slices.iter().try_fold(cost, |rest, slice| rest.checked_sub(slice.amount)).ok_or_else(overflow)?;
@@ -135,11 +127,11 @@ impl<'a> UsageStage<'a> {
         self.per_record(price, pool, members, None).ok_or_else(overflow)?;
 
         let less = Money((-rest.0).max(0));
-        let (held, others) = self.hold_year(year, &of_year, pool, first, &shares, less)?;
+        let (held, earlier) = self.hold_year(year, &of_year, pool, first, &shares, less)?;
         // While a cycle goes on no minimum is due, nor does what it was charged come back.
         if !self.context.interim {
-            let is_used = ladders.of_others(&paid) + ladders.of_others(&free) + used > 0;
-            self.settle_minimum(year, pool, &shares, is_used.then_some(held), others);
+            let is_used = ladders.before(&paid) + ladders.before(&free) + used > 0;
+            self.settle_minimum(year, pool, &shares, is_used.then_some(held), earlier);
         }
         self.carry(&year.balance(BalanceKind::PoolUnits), used - free_units, &shares);
         self.carry(&year.balance(BalanceKind::PoolFree), free_units, &shares);
@@ -155,8 +147,8 @@ impl<'a> UsageStage<'a> {
         found.map_or_else(|| (vec![self.home], vec![0]), |weights| (members.clone(), weights))
     }
 
-    /// Takes back what other cycles cost less by now, and adds the line of a year's maximum that is passed. Answers
-    /// what the year has come to under it, and what others are left with.
+    /// Takes back what earlier cycles cost less by now, and adds the line of a year's maximum that is passed. Answers
+    /// what the year has come to under it, and what earlier cycles are left with.
     fn hold_year(
         &mut self,
         year: &YearPool<'a>,
@@ -165,23 +157,23 @@ impl<'a> UsageStage<'a> {
         first: usize,
         shares: &Shares,
         less: Money,
-    ) -> Result<(i128, BilledToOthers), FoldError> {
+    ) -> Result<(i128, EarlierCharges), FoldError> {
         let (price, ladders) = (year.price, self.context.ladders);
         let overflow = || overflow(&price.id);
         let here = self.charge_of(first).ok_or_else(overflow)?;
         let exact = here.checked_sub(less).ok_or_else(overflow)?;
         let charge = self.catalogue.rounding.of_line(exact).ok_or_else(overflow)?.0;
-        let whole = ladders.of_others(&year.balance(BalanceKind::PoolCharge)).checked_add(charge);
+        let whole = ladders.before(&year.balance(BalanceKind::PoolCharge)).checked_add(charge);
         let held_of_year = whole.and_then(|whole| of_year.held(whole, price.maximum, &self.catalogue.rounding));
         let held_of_year = held_of_year.ok_or_else(overflow)?;
-        let held = held_of_year - ladders.of_others(&year.balance(BalanceKind::PoolHeld));
+        let held = held_of_year - ladders.before(&year.balance(BalanceKind::PoolHeld));
         let passed = price.maximum.filter(|_| held != charge);
 
-        // What others were charged comes back as they paid it; the rest is this cycle's own.
+        // What earlier cycles were charged comes back as they paid it; the rest is this cycle's own.
         let due = if held != charge { held } else { exact.0 };
-        let mut others = BilledToOthers(ladders.billed_to_others(&price.id, &year.year, year.owner));
+        let mut earlier = EarlierCharges(ladders.billed_before(&price.id, &year.year, year.owner));
         let back = (here.0 - due).clamp(0, less.0);
-        let back = self.take_back(others.take(back, self.context.cycle, (price, PricePart::YearToDate)));
+        let back = self.take_back(earlier.take(back, (price, PricePart::YearToDate)));
         let rest = due + back - here.0;
         match passed {
             Some(most) if here > Money::ZERO => {
@@ -194,10 +186,10 @@ impl<'a> UsageStage<'a> {
         // A later price list of the year may bring a minimum or a maximum.
         self.carry(&year.balance(BalanceKind::PoolCharge), charge, shares);
         self.carry(&year.balance(BalanceKind::PoolHeld), held, shares);
-        Ok((held_of_year, others))
+        Ok((held_of_year, earlier))
     }
 
-    /// The lines of a year's minimum that is not reached when it ends. Once the year is settled late usage counts
+    /// The lines of a year's minimum that is not reached when it ends. Where the year goes on after that, usage counts
     /// against what it was short of, which comes back to who was charged it.
     fn settle_minimum(
         &mut self,
@@ -205,29 +197,29 @@ impl<'a> UsageStage<'a> {
         pool: Option<u32>,
         shares: &Shares,
         held_of_year: Option<i128>,
-        mut others: BilledToOthers,
+        mut earlier: EarlierCharges,
     ) {
         let (price, ladders, settles) = (year.price, self.context.ladders, year.year.settles);
         let minimum = year.balance(BalanceKind::PoolMinimum);
-        let least = if settles { price.minimum.0 } else { ladders.height(&minimum) };
+        let least = if settles { price.minimum.0 } else { ladders.before(&minimum) };
         let short = held_of_year.map_or(0, |held| (least - held).max(0));
-        let charged = year.year.cycles().map(|cycle| (cycle.start(), ladders.of_others(&year.shortfall(cycle))));
+        let charged = year.year.cycles().map(|cycle| (cycle.start(), ladders.before(&year.shortfall(cycle))));
         let charged: BTreeMap<Timestamp, i128> = charged.collect();
         let missing = short - charged.values().sum::<i128>();
 
         let was_short = |from: &Timestamp| charged.get(from).is_some_and(|amount| *amount > 0);
-        others.0.retain(|(key, _)| key.period.is_some_and(|period| was_short(&period.from)));
+        earlier.0.retain(|(key, _)| key.period.is_some_and(|period| was_short(&period.from)));
         let part = PricePart::Minimum { least: Money(least) };
-        let back = self.take_back(others.take((-missing).max(0), self.context.cycle, (price, part)));
+        let back = self.take_back(earlier.take((-missing).max(0), (price, part)));
         self.share(price, part, missing + back, pool, shares);
         self.carry(&year.shortfall(self.context.cycle), missing, shares);
         if settles {
             // Once for a year, also where it ended with a contract before and went on.
-            self.carry(&minimum, least - ladders.of_others(&minimum), &(vec![shares.0[0]], vec![0]));
+            self.carry(&minimum, least - ladders.before(&minimum), &(vec![shares.0[0]], vec![0]));
         }
     }
 
-    /// Notes what is taken back of other cycles' charges; answers how much that is.
+    /// Notes what is taken back of earlier cycles' charges; answers how much that is.
     fn take_back(&mut self, taken: Vec<TakenBack<'a>>) -> i128 {
         let amount = taken.iter().map(|own| own.amount).sum();
         self.taken_back.extend(taken);
@@ -246,7 +238,7 @@ impl<'a> UsageStage<'a> {
         for (index, part) in who.iter().zip(prorata(amount, weights)) {
             *by_payer.entry(self.used[*index].payer).or_default() += part;
         }
-        let before = self.context.ladders.before_cycle(balance);
+        let before = Money(self.context.ladders.before(balance));
         for (payer, amount) in by_payer.into_iter().filter(|(_, amount)| *amount != 0) {
             self.draws.push(Draw { payer, balance: balance.clone(), before, amount: Money(amount) });
         }

@@ -13,7 +13,7 @@ use crate::base::hash::Hash;
 use crate::base::id::Currency;
 use crate::base::money::{Money, SCALE};
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{CycleId, DAY, Timestamp};
+use crate::base::time::{CycleId, DAY, Period, Timestamp};
 use crate::base::wide::power_of_ten;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 
@@ -260,27 +260,26 @@ impl Cycles {
     }
 
     /// The closed cycles that built on what a correction of an earlier one changes, oldest first. Each has a correction
-    /// too: it gave back a part of a fee whose payment changes, gave back to a balance that paid less after all, or
-    /// climbed a clause's ladder from another height.
+    /// too: it gave back a part of a fee whose payment changes, or it stands on a ladder of the same contract year.
     pub fn dependents(&self, corrected: CycleId, postings: &[Posting]) -> Vec<CycleId> {
-        use BalanceKind::{PoolCredited, PoolPrepaid, Spend, Units};
-        // All ways in which one fee was paid are one matter.
-        let matter = |key: &BalanceKey| match key.ahead() {
-            Some((of, _)) => BalanceKey { kind: BalanceKind::PaidAhead, of: of.into(), ..key.clone() },
-            None => key.clone(),
-        };
-        let is_built_on = |own: &&Posting| match own.balance.kind {
-            PoolCredited | PoolPrepaid => {
-                own.amount < Money::ZERO && own.balance.period.is_some_and(|period| period.from == corrected.start())
+        // All ways in which one fee was paid are one matter, and so is all that a price's year counts.
+        let matter = |key: &BalanceKey| match (key.ahead(), key.pool_year()) {
+            (Some((of, _)), _) => Some(BalanceKey { kind: BalanceKind::PaidAhead, of: of.into(), ..key.clone() }),
+            (_, Some((price, until))) => {
+                let period = Some(Period { from: until, until });
+                Some(BalanceKey { period, ..BalanceKey::new(BalanceKind::PoolUnits, &price) })
             }
-            kind => !own.amount.is_zero() && (matches!(kind, Spend | Units) || own.balance.ahead().is_some()),
+            _ => matches!(key.kind, BalanceKind::Spend | BalanceKind::Units).then(|| key.clone()),
         };
-        let changed: BTreeSet<BalanceKey> =
-            postings.iter().filter(is_built_on).map(|own| matter(&own.balance)).collect();
+        let changed: BTreeSet<BalanceKey> = postings.iter().filter_map(|own| matter(&own.balance)).collect();
 
         let depends = |cut: &&CutCycle| {
             let off_cycle = self.off_cycle_of(cut.cycle).flat_map(|own_run| &own_run.postings);
-            cut.postings.iter().chain(off_cycle).any(|own| changed.contains(&matter(&own.balance)))
+            cut.postings
+                .iter()
+                .chain(off_cycle)
+                .filter_map(|own| matter(&own.balance))
+                .any(|key| changed.contains(&key))
         };
         let later = self.cut.iter().filter(|cut| cut.cycle > corrected && !changed.is_empty());
         later.filter(depends).map(|cut| cut.cycle).collect()

@@ -107,7 +107,6 @@ impl Case {
             own_shortfalls: true,
             settled: BTreeMap::new(),
             drawn: BTreeMap::new(),
-            ladder_spans: BTreeMap::new(),
         };
         fold(&input).unwrap()
     }

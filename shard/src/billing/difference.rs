@@ -10,7 +10,6 @@ use super::bill::{
 };
 use super::codec::{body_hash, encode};
 use super::input::{FoldError, FoldInput};
-use super::year_ladders::ladder_spans;
 use crate::base::id::{AccountId, MeterId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
 use crate::base::time::CycleId;
@@ -82,12 +81,11 @@ fn beside_refunds(body: &BillBody, billed: &[&BillBody], refunds: &[&BillBody]) 
     cost.checked_add(refunded)?.max(cost.min(Money::ZERO)).checked_sub(paid)
 }
 
-/// The same input, with what earlier bills of its cycle settled, drew and cover of ladders; `billed` may have those of
-/// other cycles too.
+/// The same input, with what earlier bills of its cycle settled and drew; `billed` may have those of other cycles too.
 pub fn after<'a>(input: FoldInput<'a>, billed: &[BillBody]) -> FoldInput<'a> {
     let cycle = input.cycle;
     let (settled, drawn) = (settled(billed, cycle), drawn(billed, |own| own == cycle));
-    FoldInput { settled, drawn, ladder_spans: ladder_spans(billed, cycle), ..input }
+    FoldInput { settled, drawn, ..input }
 }
 
 /// How the first bills of a cycle were converted, by payer: later ones are converted alike.

@@ -11,7 +11,6 @@ use super::paid_terms::AT_RATE_OF_THEN;
 use super::refund::ALREADY_REFUNDED;
 use super::return_stage::GOES_BACK;
 use super::stage_amount::USED_SINCE;
-use super::surplus::NEVER_PAID;
 use super::view::LineView;
 use super::year_to_date::YEAR_TO_DATE;
 use crate::base::money::{Money, Rate};
@@ -273,9 +272,6 @@ fn clause_sentence(body: &BillBody, line: &Line) -> String {
     }
     if text.as_ref() == GOES_BACK {
         return format!("gets {amount} back, which it had paid of it");
-    }
-    if text.as_ref() == NEVER_PAID {
-        return format!("pays out {base} that came back to it and that it had not paid");
     }
     if text.as_ref() == USED_SINCE {
         return format!("charges {amount} that came back to it and were used since");

@@ -7,6 +7,7 @@ use super::annual_tiers::year_pools;
 use super::bill::{
     BillBody, CatalogueVersion, ContractVersion, CounterValue, FIRST_MACHINE, Item, Line, Source, UnpricedUsage,
 };
+use super::deficit::charge_deficit;
 use super::draft::{Charge, Draft, Terms, narrowest};
 use super::fees::{self, Fees};
 use super::input::{FoldError, FoldInput};
@@ -14,7 +15,6 @@ use super::paid_terms::{exchange_of, return_taxes};
 use super::payments::PaymentNotes;
 use super::rating_input::{RatingInput, gather};
 use super::return_stage::{Returns, give_back};
-use super::surplus::{charge_deficit, pay_out_surplus};
 use super::tallies::ReturnedTally;
 use super::tallies::Tallies;
 use super::usage_stage::{ChargeContext, Draw, PricedSeries, UsageCharges, charge};
@@ -109,7 +109,6 @@ pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
         found.map_or(Ok(()), |(item, draft)| draft.add(item, line))?;
     }
     drafts.iter_mut().try_for_each(|draft| return_taxes(draft, &catalogue.rounding))?;
-    pay_out_surplus(input, &mut drafts)?;
     charge_deficit(input, &mut drafts)?;
     drafts.retain(|draft| !draft.is_empty());
     let builder = BillBuilder { input, contract, stages, used: &used, charged: &charged };

@@ -346,7 +346,6 @@ fn strangers_have_no_bill() {
         own_shortfalls: true,
         settled: BTreeMap::new(),
         drawn: BTreeMap::new(),
-        ladder_spans: BTreeMap::new(),
     };
     assert_eq!(fold(&input), Err(FoldError::UnknownAccount(AccountId::new("z").unwrap())));
 }

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use super::year_terms::YearTerms;
 use crate::account::tree::Hierarchy;
 use crate::base::id::AccountId;
-use crate::base::ladder_span::LadderSpan;
 use crate::base::money::Money;
 use crate::base::time::{CycleId, Timestamp};
 use crate::contract::balance::BalanceKey;
@@ -34,12 +33,10 @@ pub struct FoldInput<'a> {
     /// What bills of later cycles drew of them already: gone for what can be drawn now, no matter to what is only
     /// counted.
     pub drawn_later: BTreeMap<BalanceKey, Money>,
-    /// What those bills were priced by where a price list changed since, oldest first.
+    /// What the earlier cycles of a contract year were priced by, oldest first.
     pub year_terms: &'a [YearTerms],
     /// What earlier bills of the cycle drew of them.
     pub drawn: BTreeMap<BalanceKey, Money>,
-    /// What they cover of ladders that go on over a contract year.
-    pub ladder_spans: BTreeMap<BalanceKey, LadderSpan>,
     /// The bill is made while the cycle still counts: minima and shortfalls wait for the one that closes it (BILLING.md
     /// decision 16). An estimate is not such a bill.
     pub interim: bool,

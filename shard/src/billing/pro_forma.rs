@@ -40,7 +40,6 @@ pub fn of_group(input: &FoldInput<'_>, own: &ProForma) -> Result<Option<BillBody
         balances: Default::default(),
         settled: Default::default(),
         drawn: Default::default(),
-        ladder_spans: Default::default(),
         drawn_later: Default::default(),
         year_terms: &[],
         ..*input

@@ -150,8 +150,7 @@ impl<'a> ReturnStage<'_, 'a> {
         self.take_off(payer, balance.clone(), back);
 
         // The rest is worth what was paid, and its taxes come with it.
-        let is_earlier = balance.period.is_none_or(|period| period.from < input.cycle.start());
-        let terms = if is_earlier { &input.balances } else { &input.drawn_later };
+        let terms = &input.balances;
         let mut rest = back.checked_sub(refunded)?;
         if let Some(exchange) = exchange_of(input, payer) {
             let more = exchange_difference(terms, balance, Some(&exchange), rest);

@@ -80,7 +80,7 @@ impl<'a> Terms<'a> {
             add_in_order(clause, lines, drafts)?;
 
             let Some(progress) = progress else { continue };
-            let shown = volume.bands.cut_span(&span, whole).ok_or_else(overflow)?;
+            let shown = volume.bands.cut_span(&span, whole);
             let unseen = progress.unseen(&volume.bands, whole, &shown).ok_or_else(overflow)?;
             self.year_to_date(clause, volume.per, &group, -unseen, drafts)?;
         }

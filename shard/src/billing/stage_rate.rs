@@ -53,7 +53,7 @@ impl AnnualProgress {
     /// comes back of other cycles.
     pub(super) fn span(&self, whole: i128) -> LadderSpan {
         let begin = self.before.saturating_sub(self.returned()).max(0);
-        LadderSpan::default().with(begin, begin.saturating_add(whole))
+        LadderSpan { from: begin, to: begin.saturating_add(whole) }
     }
 
     fn returned(&self) -> i128 {
@@ -67,7 +67,7 @@ impl AnnualProgress {
             return Some(Money::ZERO);
         }
         let end = self.before.checked_add(whole)?.checked_sub(self.returned())?;
-        steps.unseen(&LadderSpan::default().with(self.before, end), shown)?.checked_add(self.returned_steps)
+        steps.unseen(&LadderSpan { from: self.before, to: end }, shown)?.checked_add(self.returned_steps)
     }
 
     /// Adds what drafts bring, by their places. `None` on overflow.
@@ -115,7 +115,7 @@ pub(super) fn cut(
     }
 
     let slices: Vec<Vec<&Vec<usize>>> = ladders.iter().map(|ladder| ladder.values().collect()).collect();
-    let runs = tiers.runs(&span, &sizes)?;
+    let runs = tiers.runs(&span, &sizes);
     for (index, run) in runs.iter().enumerate() {
         let members = slices[run.ladder][run.slice];
         let weights: Vec<i128> = members.iter().map(|line| paid[*line].left).collect();

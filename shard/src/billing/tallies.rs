@@ -1,13 +1,12 @@
 //! What clauses of a contract year have counted of earlier charges. A charge that comes back leaves commitments and
 //! ladders of spend as it entered them, whatever was paid for it (BILLING.md decision 4). `payments.rs` notes tallies.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::input::FoldInput;
-use super::year_ladders::YearLadders;
 use crate::base::id::AccountId;
 use crate::base::money::Money;
-use crate::contract::balance::{BalanceKey, BalanceKind, Tally};
+use crate::contract::balance::{BalanceKey, Tally};
 
 /// The share of a tally that comes back with its charge.
 pub struct ReturnedTally<'a> {
@@ -19,7 +18,7 @@ pub struct ReturnedTally<'a> {
     pub amount: Money,
 }
 
-/// The tallies that other cycles noted, and what a fold takes back of them.
+/// The tallies that earlier cycles noted, and what a fold takes back of them.
 pub(super) struct Tallies<'a> {
     /// By the balance of what was paid for their charge in money.
     left: BTreeMap<BalanceKey, Vec<(Tally, Money)>>,
@@ -28,12 +27,10 @@ pub(super) struct Tallies<'a> {
 
 impl<'a> Tallies<'a> {
     pub fn of(input: &FoldInput<'_>) -> Tallies<'a> {
-        let all = input.balances.keys().chain(input.drawn_later.keys());
-        let keys: BTreeSet<&BalanceKey> = all.filter(|key| key.kind == BalanceKind::Tally).collect();
-        let (ladders, mut left) = (YearLadders::new(input), BTreeMap::<_, Vec<_>>::new());
-        for key in keys {
-            if let Some(((charge, tally), amount)) = key.tally().zip(ladders.posted_for(key)) {
-                left.entry(charge).or_default().push((tally, amount));
+        let mut left = BTreeMap::<_, Vec<_>>::new();
+        for (key, amount) in &input.balances {
+            if let Some((charge, tally)) = key.tally() {
+                left.entry(charge).or_default().push((tally, *amount));
             }
         }
         Tallies { left, returned: Vec::new() }

@@ -1,5 +1,5 @@
-//! What a pool's contract year costs (BILLING.md decision 4). It follows from the units that each price list of the
-//! year has priced and from nothing else, so the order in which usage came and was billed cannot matter.
+//! What a pool's contract year costs up to one of its months (BILLING.md decision 4). It follows from the units that
+//! each price list has priced by then and from nothing else.
 
 use crate::base::money::Money;
 use crate::pricing::catalogue::{Price, RoundingRule};
@@ -34,7 +34,6 @@ impl YearCost {
         let (mut height, mut by_maximum) = (0, Vec::<(Option<Money>, i128)>::new());
         for (price, units) in paid {
             let up_to = |height| match price.ladder.model {
-                _ if height == 0 => Some(0),
                 Model::Volume => price.ladder.cost_at(height, whole),
                 _ => price.ladder.cost(height),
             };

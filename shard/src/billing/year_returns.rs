@@ -1,8 +1,8 @@
-//! What a pool of a contract year gives back of what other cycles were charged: their units cost less once the year has
-//! come to another tier, and its minimum once something comes late (BILLING.md decision 4). It is a share of what was
+//! What a pool of a contract year gives back of what earlier cycles were charged: their units cost less once the year
+//! has come to another tier, and its minimum once the year goes on (BILLING.md decision 4). It is a share of what was
 //! paid for them, so that discounts, taxes and refunds of then count; `return_stage.rs` gives it back.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::attribute::prorata;
 use super::bill::{PricePart, Source};
@@ -16,37 +16,24 @@ use super::year_ladders::{YearLadders, year_of_fold};
 use crate::account::tree::Account;
 use crate::base::id::{AccountId, ClauseId, PriceId};
 use crate::base::money::Money;
-use crate::base::time::{CycleId, Period};
+use crate::base::time::Period;
 use crate::base::wide::{Rounding, multiply_divide};
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::pricing::catalogue::Price;
 use crate::pricing::document::PoolPeriod;
 
-/// What other cycles were charged for a pool, by the balances that say so, without what was taken back.
-pub(super) struct BilledToOthers(pub Vec<(BalanceKey, i128)>);
+/// What earlier cycles were charged for a pool, by the balances that say so, without what was taken back.
+pub(super) struct EarlierCharges(pub Vec<(BalanceKey, i128)>);
 
-impl BilledToOthers {
-    /// Takes up to an amount back from those before a cycle, of each by what it was charged; what these were not
-    /// charged from those after it.
-    pub fn take<'a>(
-        &mut self,
-        mut amount: i128,
-        cycle: CycleId,
-        (price, part): (&'a Price, PricePart),
-    ) -> Vec<TakenBack<'a>> {
-        let is_earlier = |key: &BalanceKey| key.period.is_some_and(|period| period.from < cycle.start());
+impl EarlierCharges {
+    /// Takes up to an amount back, of each by what it was charged.
+    pub fn take<'a>(&mut self, amount: i128, (price, part): (&'a Price, PricePart)) -> Vec<TakenBack<'a>> {
+        let weights: Vec<i128> = self.0.iter().map(|(_, left)| *left).collect();
+        let whole = amount.min(weights.iter().fold(0i128, |sum, own| sum.saturating_add(*own)));
         let mut taken = Vec::new();
-        for earlier in [true, false] {
-            let own = self.0.iter_mut().filter(|(key, _)| is_earlier(key) == earlier);
-            let own: Vec<&mut (BalanceKey, i128)> = own.collect();
-            let weights: Vec<i128> = own.iter().map(|(_, left)| *left).collect();
-            let whole = amount.min(weights.iter().fold(0i128, |sum, own| sum.saturating_add(*own)));
-            amount -= whole;
-            for ((billed, left), amount) in own.into_iter().zip(prorata(whole, &weights)).filter(|(_, part)| *part > 0)
-            {
-                taken.push(TakenBack { price, part, billed: billed.clone(), charged: *left, amount });
-                *left -= amount;
-            }
+        for ((billed, left), amount) in self.0.iter_mut().zip(prorata(whole, &weights)).filter(|(_, part)| *part > 0) {
+            taken.push(TakenBack { price, part, billed: billed.clone(), charged: *left, amount });
+            *left -= amount;
         }
         taken
     }
@@ -64,7 +51,7 @@ pub(super) fn idle_series<'a>(input: &FoldInput<'a>) -> Vec<IdleSeries<'a>> {
     let (ladders, year) = (YearLadders::new(input), year_of_fold(input));
     let mut idle_series: Vec<IdleSeries<'a>> = Vec::new();
     for price in catalogue.prices().iter().filter(|price| price.period == PoolPeriod::ContractYear) {
-        let billed = ladders.billed_to_others(&price.id, &year, None);
+        let billed = ladders.billed_before(&price.id, &year, None);
         let mut payers: Vec<&Account> = billed.iter().filter_map(|(key, _)| bearer(input, key)).collect();
         payers.sort_by(|one, other| one.id.cmp(&other.id));
         payers.dedup_by(|one, other| one.id == other.id);
@@ -89,7 +76,7 @@ pub(super) fn idle_series<'a>(input: &FoldInput<'a>) -> Vec<IdleSeries<'a>> {
 pub(super) struct YearReturns<'a> {
     pub charges: ReturnedLines,
     pub parts: Vec<ReturnedPart<'a>>,
-    /// What other cycles are left with of their charges.
+    /// What earlier cycles are left with of their charges.
     pub draws: Vec<Draw<'a>>,
 }
 
@@ -125,7 +112,7 @@ pub(super) fn year_returns<'a>(
         }
         // What private rates took off is no more than the list now does itself.
         let repriced = BalanceKey { kind: BalanceKind::PoolRepriced, ..billed.clone() };
-        let off = off.entry(repriced.clone()).or_insert_with_key(|key| ladders.posted_for(key).unwrap_or_default());
+        let off = off.entry(repriced.clone()).or_insert_with_key(|key| Money(ladders.before(key)));
         let of_list = Money(amount).min(*off);
         let (charged, amount_paid) = (charged.checked_sub(off.0)?, amount - of_list.0);
         *off = off.checked_sub(of_list)?;
@@ -155,16 +142,12 @@ pub(super) fn year_returns<'a>(
 /// Balances of what was paid, each with what had paid it, by price, time and payer.
 type Payments = BTreeMap<(String, Period, AccountId), Vec<(BalanceKey, Option<BalanceKey>, Money)>>;
 
-/// What was paid in other cycles for pools of the year, and did not come back.
+/// What was paid in earlier cycles for pools of the year, and did not come back.
 fn payments(input: &FoldInput<'_>) -> Payments {
-    let ladders = YearLadders::new(input);
-    let is_of_pool = |key: &&BalanceKey| key.ahead().is_none() && key.paid().is_some();
-    let all: BTreeSet<&BalanceKey> = input.balances.keys().chain(input.drawn_later.keys()).filter(is_of_pool).collect();
     let mut payments = Payments::new();
-    for key in all {
-        let paid = ladders.posted_for(key).filter(|paid| *paid > Money::ZERO);
-        if let (Some(paid), Some((price, by)), Some(period), Some(payer)) = (paid, key.paid(), key.period, &key.payer) {
-            payments.entry((price, period, payer.clone())).or_default().push((key.clone(), by, paid));
+    for (key, paid) in input.balances.iter().filter(|(key, paid)| **paid > Money::ZERO && key.ahead().is_none()) {
+        if let (Some((price, by)), Some(period), Some(payer)) = (key.paid(), key.period, &key.payer) {
+            payments.entry((price, period, payer.clone())).or_default().push((key.clone(), by, *paid));
         }
     }
     payments

@@ -1,6 +1,5 @@
-//! What other cycles of a contract year were billed by. A year is counted in the order of its months: what comes late
-//! of one moves all that follow up their ladders, and under a volume price all months are at the tier that the year has
-//! reached. Where they had other prices it matters by which (BILLING.md decision 4).
+//! What the earlier cycles of a contract year were billed by. Under a volume price all months are at the tier that the
+//! year has reached, each at its own list's rate; so it matters by which list they were priced (BILLING.md decision 4).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +11,7 @@ use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::commitment::YEAR;
 use crate::pricing::catalogue::Catalogue;
 
-/// One price list of other cycles, and what their bills brought to ladders of the year.
+/// One price list of earlier cycles, and what their bills brought to ladders of the year.
 #[derive(Clone, Debug)]
 pub struct YearTerms {
     /// The first of these cycles.
@@ -30,18 +29,13 @@ pub struct BilledTerms<'a> {
 }
 
 impl Cycles {
-    /// What the cycles within a year of one were billed by, oldest first, and what they brought to ladders that may go
-    /// on over it.
+    /// What the cycles within a year before one were billed by, oldest first, and what they brought to its ladders.
     pub fn billed_terms(&self, cycle: CycleId) -> Vec<BilledTerms<'_>> {
         let mut all: Vec<BilledTerms<'_>> = Vec::new();
-        let (at, within) = (cycle.ordinal(), YEAR - 1);
-        let others = (at.saturating_sub(within)..=at + within).filter_map(CycleId::from_ordinal);
-        let others = others.filter(|other| *other != cycle && (self.first..=self.open.next()).contains(other));
-        for other in others {
+        let earlier = (cycle.ordinal().saturating_sub(YEAR - 1)..cycle.ordinal()).filter_map(CycleId::from_ordinal);
+        for other in earlier.filter(|other| (self.first..=self.open.next()).contains(other)) {
             let Some((inputs, brought)) = self.ladder_postings(other) else { continue };
-            let goes_on = |before: &BilledTerms<'_>| {
-                before.inputs.catalogue_hash == inputs.catalogue_hash && (before.first < cycle) == (other < cycle)
-            };
+            let goes_on = |before: &BilledTerms<'_>| before.inputs.catalogue_hash == inputs.catalogue_hash;
             if !all.last().is_some_and(goes_on) {
                 all.push(BilledTerms { first: other, inputs, brought: BTreeMap::new() });
             }

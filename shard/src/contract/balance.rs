@@ -140,6 +140,12 @@ const PAYMENTS: [[BalanceKind; 3]; 2] = [
     [BalanceKind::PoolPaid, BalanceKind::PoolCredited, BalanceKind::PoolPrepaid],
 ];
 
+/// How far the pool of a contract year has come.
+const POOL_PROGRESS: [BalanceKind; 7] = {
+    use BalanceKind::{PoolCharge, PoolCost, PoolFree, PoolHeld, PoolMinimum, PoolShortfall, PoolUnits};
+    [PoolUnits, PoolFree, PoolCost, PoolCharge, PoolHeld, PoolShortfall, PoolMinimum]
+};
+
 /// Names one balance of a hierarchy. As text: `credit/promo`, `units/volume/2024-09-01..2025-09-01/acme`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BalanceKey {
@@ -186,26 +192,9 @@ impl BalanceKey {
 
     /// Whether it follows from the catalogue's prices and fees or from refunds, and not from a clause.
     pub fn is_of_catalogue(&self) -> bool {
-        use BalanceKind::{
-            ExchangeRate, PoolBilled, PoolCharge, PoolCost, PoolFree, PoolHeld, PoolMinimum, PoolRepriced,
-            PoolShortfall, PoolUnits, Refunded, RefundedUse, TaxShare,
-        };
-        let is_of_price = matches!(
-            self.kind,
-            PoolUnits
-                | PoolFree
-                | PoolCharge
-                | PoolHeld
-                | PoolShortfall
-                | PoolMinimum
-                | PoolCost
-                | PoolBilled
-                | PoolRepriced
-        );
-        let is_payment = PAYMENTS.iter().flatten().any(|kind| *kind == self.kind);
-        is_of_price
-            || is_payment
-            || matches!(self.kind, Refunded | RefundedUse | TaxShare | ExchangeRate | BalanceKind::Tally)
+        use BalanceKind::{ExchangeRate, PoolBilled, PoolRepriced, Refunded, RefundedUse, Tally, TaxShare};
+        POOL_PROGRESS.iter().chain(PAYMENTS.iter().flatten()).any(|kind| *kind == self.kind)
+            || matches!(self.kind, PoolBilled | PoolRepriced | Refunded | RefundedUse | TaxShare | ExchangeRate | Tally)
     }
 
     /// What was paid in advance for a part of the period of a subscription's fee: by a credit or a prepayment, whose
@@ -327,11 +316,16 @@ impl BalanceKey {
         BalanceKey { kind: BalanceKind::Forfeited, ..self.clone() }
     }
 
-    /// Whether it says how far a price's ladder was climbed, which every bill goes on with where the latest has left
-    /// it.
-    pub fn is_ladder(&self) -> bool {
-        use BalanceKind::{PoolCharge, PoolCost, PoolUnits};
-        matches!(self.kind, PoolUnits | PoolCharge | PoolCost)
+    /// The price and the end of its contract year, where this counts something of a pool that lasts one.
+    pub fn pool_year(&self) -> Option<(String, Timestamp)> {
+        use BalanceKind::{PoolBilled, PoolCredited, PoolPaid, PoolPrepaid, PoolRepriced};
+        let price = match self.kind {
+            PoolPaid | PoolCredited | PoolPrepaid => self.paid()?.0,
+            PoolBilled | PoolRepriced => self.of.to_string(),
+            kind if POOL_PROGRESS.contains(&kind) => self.of.to_string(),
+            _ => return None,
+        };
+        Some((price, self.period?.until))
     }
 }
 

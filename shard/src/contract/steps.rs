@@ -53,22 +53,19 @@ impl Steps {
     /// `whole` by step: all in the reached one, or each step's part of it. Parts of nothing are left out; a whole that
     /// is not above zero has none.
     pub fn cut(&self, whole: i128) -> Vec<(usize, i128)> {
-        // The limits of amounts and quantities keep the end in range.
-        self.cut_span(&LadderSpan::up_to(whole), whole).unwrap_or_default()
+        self.cut_span(&LadderSpan::up_to(whole), whole)
     }
 
-    /// The same of a ladder that goes on from bill to bill, where `span` is what the bills of `whole` add to it: all in
-    /// the highest step that one of them reached, or each step's part. `None` on overflow.
-    pub fn cut_span(&self, span: &LadderSpan, whole: i128) -> Option<Vec<(usize, i128)>> {
+    /// The same of a ladder that goes on from cycle to cycle, where `whole` covers `span`.
+    pub fn cut_span(&self, span: &LadderSpan, whole: i128) -> Vec<(usize, i128)> {
         if whole <= 0 {
-            return Some(Vec::new());
+            return Vec::new();
         }
         if self.model == TierModel::Volume {
-            return Some(vec![(self.reached(span.top()), whole)]);
+            return vec![(self.reached(span.to), whole)];
         }
-        let ends: Vec<Option<i128>> = self.steps.iter().map(|step| step.end).collect();
-        let parts = span.parts(&ends, whole)?;
-        Some(parts.into_iter().enumerate().filter(|(_, part)| *part > 0).collect())
+        let parts = self.steps.iter().map(|step| span.within(step.begin, step.end));
+        parts.enumerate().filter(|(_, part)| *part > 0).collect()
     }
 
     /// What a cycle's bills come to at the steps' rates beyond `parts`, which are what it shows of them. None of those
@@ -77,9 +74,7 @@ impl Steps {
     pub fn unseen(&self, span: &LadderSpan, parts: &[(usize, i128)]) -> Option<Money> {
         let mut unseen = Money::ZERO;
         for (index, step) in self.steps.iter().enumerate() {
-            let inside =
-                |height: i128| step.end.map_or(height, |end| end.min(height)).saturating_sub(step.begin).max(0);
-            let all = span.sum(|height| Some(inside(height)))?;
+            let all = span.within(step.begin, step.end);
             let shown: i128 = parts.iter().filter(|(own, _)| *own == index).map(|(_, part)| *part).sum();
             unseen = unseen.checked_add(Money::of(Quantity(all.checked_sub(shown)?), step.rate)?)?;
         }
@@ -88,12 +83,12 @@ impl Steps {
 
     /// Cuts public ladders, each a list of its slices' units (or amounts) in their order, at a contract's own tiers.
     /// Each tier's units are divided over the ladders pro rata to what earlier tiers left of them, and taken from each
-    /// in its own order. `span`: what all of them together add to the contract's tiers. `None` on overflow.
-    pub fn runs(&self, span: &LadderSpan, ladders: &[Vec<i128>]) -> Option<Vec<Run>> {
+    /// in its own order. `span`: what all of them together add to the contract's tiers.
+    pub fn runs(&self, span: &LadderSpan, ladders: &[Vec<i128>]) -> Vec<Run> {
         let totals: Vec<i128> = ladders.iter().map(|slices| slices.iter().sum()).collect();
         let mut left = totals.clone();
         let mut slices: Vec<Vec<i128>> = ladders.to_vec();
-        let parts = self.cut_span(span, totals.iter().sum())?;
+        let parts = self.cut_span(span, totals.iter().sum());
         let mut runs = Vec::new();
         for (index, (tier, units)) in parts.iter().enumerate() {
             // The last takes what is left, so that every unit is in one run.
@@ -110,7 +105,7 @@ impl Steps {
                 }
             }
         }
-        Some(runs)
+        runs
     }
 }
 
@@ -140,7 +135,7 @@ mod tests {
             let step = |begin, end| Step { begin, end, rate: Rate::ONE };
             let steps = Steps { model, bound, steps: vec![step(0, Some(10)), step(10, Some(30)), step(30, None)] };
             assert_eq!(
-                steps.cut_span(&LadderSpan::default().with(before, before + whole), whole).unwrap(),
+                steps.cut_span(&LadderSpan { from: before, to: before + whole }, whole),
                 expected,
                 "{model:?} {bound:?} {before} {whole}"
             );
@@ -163,7 +158,7 @@ mod tests {
             let tiers = Steps { model, bound: TierBound::Upper, steps: vec![step(0, Some(60)), step(60, None)] };
             let ladders: Vec<Vec<i128>> = ladders.iter().map(|slices| slices.to_vec()).collect();
             let to = before + ladders.iter().flatten().sum::<i128>();
-            let runs = tiers.runs(&LadderSpan::default().with(before, to), &ladders).unwrap();
+            let runs = tiers.runs(&LadderSpan { from: before, to }, &ladders);
             let found: Vec<_> = runs.iter().map(|run| (run.ladder, run.slice, run.tier, run.units)).collect();
             assert_eq!(found, expected);
         }

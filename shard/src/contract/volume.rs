@@ -38,7 +38,7 @@ impl Volume {
         if net <= Money::ZERO {
             return Some(Vec::new());
         }
-        let parts = self.bands.cut_span(span, whole)?;
+        let parts = self.bands.cut_span(span, whole);
         let parts = match self.measure {
             Measure::Spend => parts,
             Measure::Quantity => {
@@ -84,7 +84,7 @@ mod tests {
             let before = before.parse::<Money>().unwrap().0;
             let net: Money = net.parse().unwrap();
             let whole = if volume.measure == Measure::Spend { net } else { quantity.parse::<Money>().unwrap() };
-            let banded = volume.off(&LadderSpan::default().with(before, before + whole.0), whole.0, net).unwrap();
+            let banded = volume.off(&LadderSpan { from: before, to: before + whole.0 }, whole.0, net).unwrap();
             let found: Vec<String> = banded.iter().map(|banded| banded.off.to_string()).collect();
             assert_eq!(found, expected, "{net} {quantity}");
         }

@@ -117,20 +117,16 @@ fn a_pool_of_a_year_goes_on_through_interim_bills_corrections_and_restores() {
     store.push("2024-10", 300);
     assert_eq!(store.start_run("2024-10"), money(&["25"]));
     assert_eq!(store.push("2024-09", 100), "1 late");
-    // The year stands at 1,100, whatever month that was of: 100 more cost 0.05 each, and October's bills stay.
-    assert_eq!(store.start_run("2024-09"), money(&["5"]));
+    // They lie in September's tier, and move 100 of October into the cheaper one.
+    assert_eq!(store.start_run("2024-09"), money(&["10"]));
     store.restart();
-    assert_eq!(store.close("2024-10"), money(&[]));
+    assert_eq!(store.close("2024-10"), money(&["-5"]));
     let units = |store: &mut TestBillStore| store.shard.state.view().cycles(&account("acme")).unwrap().balances.clone();
     let name: BalanceKey = "pool_units/year/2024-09-01..2025-09-01/acme".parse().unwrap();
     let cost: BalanceKey = "pool_cost/year/2024-09-01..2025-09-01/acme".parse().unwrap();
-    let charge: BalanceKey = "pool_charge/year/2024-09-01..2025-09-01/acme".parse().unwrap();
-    let expected =
-        [(name.clone(), "1200"), (charge, "110"), (cost, "110")].map(|(key, amount)| (key, amount.parse().unwrap()));
-    let climbed = units(&mut store).into_iter().filter(|(key, _)| key.is_ladder());
-    assert_eq!(climbed.collect::<Vec<_>>(), expected);
+    assert_eq!([&name, &cost].map(|key| units(&mut store)[key]), money(&["1200", "110"])[..]);
     assert_eq!(store.push("2024-09", 40), "1 late");
-    assert_eq!(store.start_run("2024-09"), money(&["2"]));
+    assert_eq!(store.correct("2024-09"), money(&["4", "-2"]));
     store.push("2024-11", 10);
     assert_eq!(store.close("2024-11"), money(&["0.5"]));
     assert_eq!(units(&mut store)[&name], "1250".parse().unwrap());
@@ -151,7 +147,7 @@ fn a_year_costs_the_same_in_whatever_order_it_is_billed() {
         bills.extend(store.close("2024-10"));
         for late in [5, -9] {
             assert_eq!(store.push("2024-09", late), "1 late");
-            bills.extend(store.start_run("2024-09"));
+            bills.extend(store.correct_in_all("2024-09"));
             store.restart();
         }
         assert_eq!(bills, money(&expected), "{price}");
@@ -192,7 +188,7 @@ fn a_new_price_list_leaves_a_year_what_earlier_ones_charged() {
         bills.extend(store.close("2024-11"));
         for (month, bytes) in [("2024-09", -500), ("2024-11", -10), ("2024-09", -500)] {
             store.push(month, bytes);
-            bills.extend(store.start_run(month));
+            bills.extend(store.correct_in_all(month));
         }
         assert_eq!(bills, money(&expected), "{model}");
     }
@@ -267,7 +263,7 @@ fn who_uses_something_only_after_the_year_owes_its_minimum_too() {
         assert_eq!((store.close("2024-09"), store.close("2024-10")), (money(&[]), money(&["0"])));
         for (bytes, expected) in [(5, "20"), (3, "0"), (15, "3"), (-23, "-23")] {
             store.push(late, bytes);
-            assert_eq!(store.start_run(late), money(&[expected]), "{late} {bytes}");
+            assert_eq!(store.correct_in_all(late), money(&[expected]), "{late} {bytes}");
             store.restart();
         }
     }

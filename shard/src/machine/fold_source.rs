@@ -16,7 +16,6 @@ use crate::billing::difference::{after, further};
 use crate::billing::fold::fold;
 use crate::billing::input::{Counter, FoldError, FoldInput};
 use crate::billing::kind::Kind;
-use crate::billing::year_ladders::note_heights;
 use crate::billing::year_terms::YearTerms;
 use crate::contract::balance::BalanceKey;
 use crate::contract::terms::Contract;
@@ -53,7 +52,7 @@ pub struct FoldSource {
     pub balances: BTreeMap<BalanceKey, Money>,
     /// What bills of later cycles drew of them.
     pub drawn_later: BTreeMap<BalanceKey, Money>,
-    /// The price lists of the other cycles that climbed ladders of a year.
+    /// The price lists of the earlier cycles that climbed ladders of a year.
     pub year_terms: Vec<YearTerms>,
     /// The bills that the cycle has so far, oldest first, then its refunds: what is billed is the difference to them.
     pub earlier: Vec<BillHash>,
@@ -96,7 +95,6 @@ impl FoldSource {
             own_shortfalls: self.kind.has_shortfalls(),
             settled: BTreeMap::new(),
             drawn: BTreeMap::new(),
-            ladder_spans: BTreeMap::new(),
         }
     }
 
@@ -131,7 +129,6 @@ impl FoldSource {
         let is_new = |body: &BillBody| !body.lines.is_empty() || !body.balances.is_empty();
         bodies.retain(|body| body.difference.is_none() || is_new(body));
         bodies.retain(|body| self.least.is_none_or(|least| body.total >= least));
-        note_heights(&input, &mut bodies);
         bodies.iter_mut().for_each(|body| body.machine = self.machine);
         Ok(bodies)
     }

@@ -26,7 +26,6 @@ use crate::billing::difference::{after, further};
 use crate::billing::fold::fold;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::pro_forma::pro_forma;
-use crate::billing::year_ladders::note_heights;
 use crate::contract::document::ContractDocument;
 use crate::contract::terms::Contract;
 use crate::placement::{SLOTS, SlotRange, slot_of};
@@ -119,8 +118,7 @@ pub fn simulate(simulation: &Simulation<'_>) -> Result<SimulationResult, Simulat
         ..after(source.input(), billed)
     };
     let earlier: Vec<BillBody> = billed.iter().filter(|billed| billed.cycle == cycle).cloned().collect();
-    let mut bodies = further(&input, fold(&input)?, &earlier)?;
-    note_heights(&input, &mut bodies);
+    let bodies = further(&input, fold(&input)?, &earlier)?;
     Ok(SimulationResult { bodies, pro_forma: pro_forma(&input)?, rows })
 }
 

@@ -123,6 +123,11 @@ impl TestBillStore {
         bills
     }
 
+    /// What these corrections come to together.
+    pub fn correct_in_all(&mut self, name: &str) -> Vec<Money> {
+        vec![Money(self.correct(name).iter().map(|bill| bill.0).sum())]
+    }
+
     pub fn run_for(&mut self, name: &str, cause: Cause) -> Vec<Money> {
         self.recall(name);
         self.shard.ok(Command::StartBillingRun { root: account("acme"), cycle: cycle(name), cause });

@@ -42,7 +42,7 @@ fn earlier_months_come_back_as_they_were_paid() {
         bills.extend(store.close("2024-10"));
         store.restart();
         store.push("2024-09", 10);
-        bills.extend(store.start_run("2024-09"));
+        bills.extend(store.correct_in_all("2024-09"));
         assert_eq!(bills, money(&expected), "{clause}");
     }
     check("", ["90", "-30", "5"]);
@@ -108,7 +108,7 @@ fn each_month_of_a_volume_price_keeps_its_own_list() {
         store.restart();
         // 30 of October are taken back: the year is at its first tier again, each month at its own list's.
         store.push("2024-10", -30);
-        assert_eq!(store.start_run("2024-10"), money(&[late]), "{new}");
+        assert_eq!(store.correct_in_all("2024-10"), money(&[late]), "{new}");
     }
     // 120 at 0.50 are 60. Then 50 at 1.00 and 40 at the new list's rate are left.
     check("0.6", ["40", "40", "-20"], "14");
@@ -147,7 +147,7 @@ fn late_usage_leaves_alone_what_other_months_had_back() {
     }
     for _ in 0..2 {
         store.push("2024-10", 1);
-        assert_eq!(store.start_run("2024-10"), money(&["0.7"]));
+        assert_eq!(store.correct_in_all("2024-10"), money(&["0.7"]));
     }
 }
 
@@ -185,10 +185,12 @@ fn a_refunded_minimum_is_not_given_back_to_late_usage() {
             assert_eq!(refund(&mut store, "2024-10", amount), money(&[&format!("-{amount}")]));
         }
         store.push("2024-09", 25);
-        assert_eq!(store.start_run("2024-09"), money(&[late]), "{refunded:?}");
+        assert_eq!(store.correct_in_all("2024-09"), money(&[late]), "{refunded:?}");
     }
     check(None, "0");
-    check(Some("10"), "10");
+    // October costs 25 less now, and gets back at most what its refund left of 70.
+    check(Some("10"), "0");
+    check(Some("60"), "15");
     check(Some("70"), "25");
 }
 
@@ -323,4 +325,51 @@ fn a_private_rate_above_the_list_gains_nothing_where_the_list_falls() {
         store.push(month, units);
         assert_eq!(store.close(month), money(&[due]));
     }
+}
+
+#[test]
+fn a_year_costs_what_its_months_do_on_time_and_nothing_once_all_is_taken_back() {
+    const MONTHS: [&str; 3] = ["2024-09", "2024-10", "2024-11"];
+    let bills = |price: &Value, clause: &str, on_time: [i128; 3], late: &[(usize, i128)]| {
+        let mut store = store(price.clone(), &format!(r#""clauses":[{clause}]"#));
+        let mut bills = Vec::new();
+        for (month, units) in MONTHS.into_iter().zip(on_time) {
+            store.push(month, units);
+            bills.extend(store.close(month));
+        }
+        for (month, units) in late {
+            store.push(MONTHS[*month], *units);
+            bills.extend(store.correct(MONTHS[*month]));
+        }
+        Money(bills.iter().map(|bill| bill.0).sum())
+    };
+
+    let tiers = json!([{"up_to": "200", "rate": "1"}, {"rate": "0.5"}]);
+    let prices = [
+        json!({"model": "graduated", "tiers": tiers}),
+        json!({"model": "graduated", "tiers": tiers, "maximum": "220", "free_units": "30"}),
+        json!({"model": "volume", "tiers": tiers}),
+    ];
+    let clauses = [
+        r#"{"id":"own","mechanism":"private_rate","scope":{},"rate":"0.4"}"#,
+        r#"{"id":"off","mechanism":"percent","kind":"cross_service","percent":"50","until":"2024-10"}"#,
+        r#"{"id":"vat","mechanism":"tax","rates":[{"name":"VAT","percent":"20"}],"effective":"2024-10"}"#,
+        r#"{"id":"promo","mechanism":"credit","amount":"100"}"#,
+        r#"{"id":"bought","mechanism":"prepayment","amount":"100"}"#,
+    ];
+    for (price, clause) in prices.iter().flat_map(|price| clauses.map(|clause| (price, clause))) {
+        for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
+            let taken_back = bills(price, clause, [100; 3], &order.map(|month| (month, -100)));
+            assert_eq!(taken_back, Money::ZERO, "{price} {clause} {order:?}");
+
+            // Which month a balance pays for depends on who asks first; all else does not.
+            if !clause.contains("amount") {
+                let late = bills(price, clause, [40; 3], &order.map(|month| (month, 60)));
+                assert_eq!(late, bills(price, clause, [100; 3], &[]), "{price} {clause} {order:?}");
+            }
+        }
+    }
+
+    // 500 and 500 at a private rate of 0.40, of which 300 are taken back: 700 cost 280.
+    assert_eq!(vec![bills(&prices[0], clauses[0], [500, 500, 0], &[(0, -300)])], money(&["280"]));
 }

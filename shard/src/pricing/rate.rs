@@ -2,7 +2,6 @@
 //! `billing/attribute.rs`.
 
 use super::document::{Model, PackageRounding, TierBound};
-use crate::base::ladder_span::LadderSpan;
 use crate::base::money::{Money, Quantity, Rate};
 use crate::base::wide::{Rounding, multiply_divide};
 
@@ -105,18 +104,7 @@ impl Ladder {
         let quantity = end.checked_sub(begin)?;
         match self.model {
             Model::PerUnit | Model::Percentage | Model::Dynamic => self.charge(quantity),
-            Model::Graduated | Model::GraduatedPercentage | Model::Package => {
-                let mut slices = self.charge(end)?;
-                // What a smaller quantity reaches a larger one does too.
-                for before in self.charge(begin)? {
-                    if let Some(own) = slices.iter_mut().find(|own| own.tier == before.tier) {
-                        own.quantity = own.quantity.checked_sub(before.quantity)?;
-                        own.amount = own.amount.checked_sub(before.amount)?;
-                    }
-                }
-                slices.retain(|slice| !slice.quantity.is_zero() || !slice.amount.is_zero());
-                Some(slices)
-            }
+            Model::Graduated | Model::GraduatedPercentage | Model::Package => self.slices_between(begin, end),
             Model::Volume | Model::Stairstep => {
                 let index = self.reached(whole);
                 let tier = &self.tiers[index];
@@ -134,26 +122,27 @@ impl Ladder {
         }
     }
 
-    /// Cuts `units` of a ladder that goes on from bill to bill, of which their bills cover `span`, at its tiers. What
-    /// the year comes to otherwise is up to its owner: the units of earlier bills may cost more or less now, and what
-    /// is taken back may come off other tiers than it was in. `None` on overflow.
-    pub fn cut_span(&self, span: &LadderSpan, units: Quantity) -> Option<Vec<Slice>> {
-        Some(match self.model {
-            _ if units.is_zero() => Vec::new(),
-            Model::Volume => vec![self.reached_slice(span, units)?],
-            // What they cost does not go by the unit.
-            Model::Stairstep | Model::Package => {
-                let amount = Money(span.sum(|height| self.cost(height))?);
-                vec![Slice { tier: self.reached(Quantity(span.top())), quantity: units, amount }]
-            }
+    /// Charges `units` on top of the `begin` that earlier months of a contract year have. What those cost more or less
+    /// by now is up to the year. `None` on overflow.
+    pub fn charge_from(&self, begin: Quantity, units: Quantity) -> Option<Vec<Slice>> {
+        let end = begin.checked_add(units)?;
+        let amount = match self.model {
+            _ if units.is_zero() => return Some(Vec::new()),
+            // By the heights, so that rounding is no difference where the tier was reached before.
+            Model::Volume => self.cost_at(end.0, end.0)?.checked_sub(self.cost_at(begin.0, end.0)?)?,
+            Model::Stairstep | Model::Package => self.cost(end.0)?.checked_sub(self.cost(begin.0)?)?,
             Model::PerUnit | Model::Graduated | Model::Percentage | Model::GraduatedPercentage | Model::Dynamic => {
-                self.slices_of_span(span, units)?
+                return self.slices_between(begin, end);
             }
-        })
+        };
+        Some(vec![Slice { tier: self.reached(end), quantity: units, amount: Money(amount) }])
     }
 
-    /// What some units cost at the tier that `whole` units reach. `None` on overflow.
+    /// What some units cost at the tier that `whole` units reach; no units cost nothing. `None` on overflow.
     pub fn cost_at(&self, units: i128, whole: i128) -> Option<i128> {
+        if units == 0 {
+            return Some(0);
+        }
         Some(self.slice(self.reached(Quantity(whole)), Quantity(units))?.amount.0)
     }
 
@@ -162,39 +151,15 @@ impl Ladder {
         self.charge(Quantity(height))?.iter().try_fold(0i128, |sum, slice| sum.checked_add(slice.amount.0))
     }
 
-    /// All units in the tier that their bills reached.
-    fn reached_slice(&self, span: &LadderSpan, units: Quantity) -> Option<Slice> {
-        let tier = self.reached(Quantity(span.top()));
-        let whole = span.sum(Some)?;
-        // By the heights, so that rounding is no difference where the tier was reached before.
-        let amount = match whole == units.0 {
-            true => Money(span.sum(|height| Some(self.slice(tier, Quantity(height))?.amount.0))?),
-            false => self.slice(tier, units)?.amount,
-        };
-        Some(Slice { tier, quantity: units, amount })
-    }
-
-    /// The part of each tier, and its flat part where that was reached.
-    fn slices_of_span(&self, span: &LadderSpan, units: Quantity) -> Option<Vec<Slice>> {
-        let ends: Vec<Option<i128>> = self.tiers.iter().map(|tier| tier.end.map(|end| end.0)).collect();
-        let mut slices = Vec::new();
-        for (tier, quantity) in span.parts(&ends, units.0)?.into_iter().enumerate() {
-            let of_tier = |height: i128| {
-                let slices = self.charge(Quantity(height))?;
-                Some(
-                    slices
-                        .into_iter()
-                        .find(|slice| slice.tier == tier)
-                        .map_or((0, 0), |own| (own.quantity.0, own.amount.0)),
-                )
-            };
-            let is_whole = span.sum(|height| Some(of_tier(height)?.0))? == quantity;
-            let amount = match is_whole {
-                true => Money(span.sum(|height| Some(of_tier(height)?.1))?),
-                false if quantity == 0 => Money::ZERO,
-                false => self.slice(tier, Quantity(quantity))?.amount,
-            };
-            slices.push(Slice { tier, quantity: Quantity(quantity), amount });
+    /// What each tier charges for `end` units beyond what it charges for `begin`.
+    fn slices_between(&self, begin: Quantity, end: Quantity) -> Option<Vec<Slice>> {
+        let mut slices = self.charge(end)?;
+        // What a smaller quantity reaches a larger one does too.
+        for before in self.charge(begin)? {
+            if let Some(own) = slices.iter_mut().find(|own| own.tier == before.tier) {
+                own.quantity = own.quantity.checked_sub(before.quantity)?;
+                own.amount = own.amount.checked_sub(before.amount)?;
+            }
         }
         slices.retain(|slice| !slice.quantity.is_zero() || !slice.amount.is_zero());
         Some(slices)
@@ -413,14 +378,13 @@ mod tests {
     }
 
     proptest! {
-        /// The slices of three months have all their units, in whatever order the months are billed, and also where
-        /// some of them are taken back.
+        /// The slices of each month have all its units. Unless the year's rate moves, they cost what the year costs.
         #[test]
         fn each_part_of_a_year_has_its_units(
             rows in prop::collection::vec((1i128..40, 0i128..9, 0i128..9), 1..5),
             bound in prop::sample::select(vec![TierBound::Upper, TierBound::Lower]),
             model in prop::sample::select(vec![Model::Stairstep, Model::Graduated, Model::Volume]),
-            bills in prop::collection::vec((0usize..3, -20i128..50), 1..9),
+            months in prop::collection::vec(0i128..50, 1..9),
         ) {
             let unit = Quantity::ONE.0;
             let (mut begin, mut flat) = (0, 0);
@@ -435,18 +399,14 @@ mod tests {
             }
             let ladder = Ladder { model, bound, tiers, package: None };
 
-            let (mut height, mut months) = (0, vec![(LadderSpan::default(), 0i128); 3]);
-            for (month, units) in bills {
-                let (span, whole) = &mut months[month];
-                let units = (units * unit / 2).max(-*whole);
-                *span = std::mem::take(span).with(height, height + units);
-                (height, *whole) = (height + units, *whole + units);
-            }
-            for (span, whole) in months {
-                let slices = ladder.cut_span(&span, Quantity(whole)).unwrap();
-                prop_assert_eq!(slices.iter().map(|slice| slice.quantity.0).sum::<i128>(), whole);
+            let (mut height, mut cost) = (0, 0);
+            for units in months.into_iter().map(|units| units * unit / 2) {
+                let slices = ladder.charge_from(Quantity(height), Quantity(units)).unwrap();
+                prop_assert_eq!(slices.iter().map(|slice| slice.quantity.0).sum::<i128>(), units);
                 prop_assert!(slices.iter().all(|slice| slice.quantity >= Quantity::ZERO));
+                (height, cost) = (height + units, cost + slices.iter().map(|slice| slice.amount.0).sum::<i128>());
             }
+            prop_assert!(model == Model::Volume || Some(cost) == ladder.cost(height));
         }
 
         /// Whatever tiers a graduated price has, one more unit never lowers its charge, and slices sum to the quantity.

@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::money::{Money, checked_sum};
+use reckoner_shard::base::money::checked_sum;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::bill::Source;
 use reckoner_shard::billing::cycle::{Cycles, Posting, post};
@@ -73,18 +73,14 @@ pub const BUGS: &[InjectedBug] = &[
         change: |run, _| run.source.balances.retain(|key, _| !is_climbed(key)),
     },
     InjectedBug {
-        name: "late usage climbs from where its month ended",
-        change: |run, _| run.source.drawn_later.retain(|key, _| !key.is_ladder()),
-    },
-    InjectedBug {
-        name: "a month's first bills begin at the foot of the year's ladder",
+        name: "late usage climbs a price's ladder behind later months",
         change: |run, _| {
-            let balances = run.earlier.iter_mut().flat_map(|body| &mut body.balances);
-            balances.filter(|own| own.key.is_ladder()).for_each(|own| own.before = Money::ZERO);
+            let later = run.source.drawn_later.iter().filter(|(key, _)| key.kind == BalanceKind::PoolUnits);
+            later.for_each(|(key, amount)| post(&mut run.source.balances, key, *amount));
         },
     },
     InjectedBug {
-        name: "late usage leaves later months of another price list where they were",
+        name: "earlier months of a year count at this month's price list",
         change: |run, _| run.source.year_terms.clear(),
     },
     InjectedBug {
@@ -99,12 +95,12 @@ pub const BUGS: &[InjectedBug] = &[
         },
     },
     InjectedBug {
-        name: "late usage has the year's free units once more",
-        change: |run, _| run.source.drawn_later.retain(|key, _| key.kind != BalanceKind::PoolFree),
+        name: "each month has the year's free units once more",
+        change: |run, _| run.source.balances.retain(|key, _| key.kind != BalanceKind::PoolFree),
     },
     InjectedBug {
-        name: "late usage leaves a year's minimum as it was charged",
-        change: |run, _| run.source.drawn_later.retain(|key, _| key.kind != BalanceKind::PoolMinimum),
+        name: "a year's minimum and maximum forget what earlier months were charged",
+        change: |run, _| run.source.balances.retain(|key, _| key.kind != BalanceKind::PoolHeld),
     },
     InjectedBug {
         name: "ladders of prices begin anew with a contract version",

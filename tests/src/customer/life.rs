@@ -39,6 +39,8 @@ struct Customer {
     is_new: bool,
     /// The same prices have other rates and terms every third month.
     has_quarterly_rates: bool,
+    /// A large credit pays for prices of contract years, so that what they give back returns to it.
+    has_large_credit: bool,
 }
 
 /// Lives through all months with a bug or without, and says what it came across. Panics at the first difference.
@@ -63,8 +65,12 @@ impl Customer {
         let mut catalogue = catalogue::catalogue(&mut rng, &cycle_name(FIRST));
         catalogue["fees"] = fees::fees(&mut rng);
         // Every third customer has years wherever there can be any.
-        let percent = if chance(&mut rng, 33) { 100 } else { 20 };
+        let has_large_credit = seed % 16 == 9;
+        let percent = if chance(&mut rng, 33) || has_large_credit { 100 } else { 20 };
         refine::pool_years(&mut rng, &mut catalogue, percent);
+        if has_large_credit {
+            lower_yearly_rates(&mut catalogue);
+        }
         test.activate(&catalogue, FIRST);
         let hierarchy = hierarchy::hierarchy(&mut rng, ROOT, &cycle_name(FIRST));
         test.put_hierarchy(&hierarchy, FIRST, &catalogue, "create");
@@ -76,6 +82,7 @@ impl Customer {
             documents: 0,
             is_new: false,
             has_quarterly_rates: seed % 4 == 3,
+            has_large_credit,
         }
     }
 
@@ -129,11 +136,11 @@ impl Customer {
     }
 
     /// Corrects a month, and the later ones that the shard then wants corrected. Among them must be each that now
-    /// begins at another height of a clause's ladder.
+    /// begins at another height of a ladder.
     fn correct(&mut self, first: Cycle) {
         let ladders = |test: &DifferentialTest, cycle: Cycle| {
             let mut posted = test.ledger.roots[ROOT].posted.get(&cycle).cloned().unwrap_or_default();
-            posted.retain(|name, _| ["units", "spend"].contains(&balance::parts(name).0));
+            posted.retain(|name, _| ["units", "spend", "pool_units", "pool_free"].contains(&balance::parts(name).0));
             posted
         };
         let mut changed: Vec<String> = Vec::new();
@@ -189,6 +196,12 @@ impl Customer {
             Some(before) if !self.is_new && chance(rng, 60) => with_other_amounts(rng, before, effective),
             _ => another(rng, &known.hierarchy, effective, &self.catalogue),
         };
+        let has_all_stages = next["stages"].is_null() && self.catalogue["stages"].is_null();
+        let clauses = next["clauses"].as_array_mut().expect("a list");
+        if self.has_large_credit && has_all_stages && clauses.iter().all(|clause| clause["id"] != "welcome") {
+            clauses.push(json!({ "id": "welcome", "mechanism": "credit", "amount": "20000" }));
+        }
+
         let drawn = fees::subscriptions(rng, &self.catalogue, &known.hierarchy, effective);
         next["subscriptions"] = fees::further(drawn, before.as_ref(), effective, self.documents);
         fees::end_some(rng, &mut next, effective);
@@ -252,6 +265,15 @@ impl Customer {
             met.extend((body.already_refunded > Money::ZERO).then(|| "refunded before".to_owned()));
         }
         met.iter().for_each(|what| self.test.meet(what));
+    }
+}
+
+/// Gives every price of a contract year volume tiers that fall, so that later months make earlier ones cheaper.
+fn lower_yearly_rates(catalogue: &mut Value) {
+    let prices = catalogue["prices"].as_array_mut().into_iter().flatten();
+    for price in prices.filter(|price| price["pool"]["period"] == "contract_year") {
+        let tiers = json!([{ "up_to": "100", "rate": "3" }, { "up_to": "400", "rate": "1" }, { "rate": "0.2" }]);
+        *price = json!({ "id": price["id"], "pool": price["pool"], "model": "volume", "tiers": tiers });
     }
 }
 

@@ -17,7 +17,6 @@ use reckoner_shard::billing::difference::{after, further};
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::input::{Counter as EngineCounter, FoldInput};
 use reckoner_shard::billing::pro_forma::pro_forma;
-use reckoner_shard::billing::year_ladders::note_heights;
 use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::contract::terms::Contract;
@@ -198,7 +197,6 @@ impl Case {
             let mut bodies = bodies.map_err(|error| error.to_string())?;
             let is_new = |body: &BillBody| !body.lines.is_empty() || !body.balances.is_empty();
             bodies.retain(|body| body.difference.is_none() || is_new(body));
-            note_heights(&input, &mut bodies);
             Ok(bodies)
         })
     }
@@ -307,7 +305,6 @@ impl Case {
             own_shortfalls: true,
             settled,
             drawn: BTreeMap::new(),
-            ladder_spans: BTreeMap::new(),
         };
         make(&input)
     }
@@ -332,7 +329,6 @@ impl Case {
             later: &BTreeMap::new(),
             year_terms: &[],
             drawn: &BTreeMap::new(),
-            covered: &BTreeMap::new(),
             exchanged: &BTreeMap::new(),
         };
         bill::fold(&self.catalogue, contract, &cycle, usage, &self.balances, &whose)

@@ -19,12 +19,12 @@ use super::pool_payments::{note_charges, note_payments, returned_parts};
 use super::pool_year::{Year, add_ends};
 use super::record::Record;
 use super::refunds::Others;
-use super::returned::{ReturnedCharges, charge_deficit, give_back, pay_out_surplus};
+use super::returned::{ReturnedCharges, charge_deficit, give_back};
 use super::rounding::payable_of;
 use super::series::{Counter, Member, Series, in_force, list, selects, text, without_attributes};
 use super::subscriptions::{Fees, add_subscribed, fees, paid_ahead};
 use super::usage::usage_lines;
-use super::year_bills::{CoveredParts, YearBills, YearTerms};
+use super::year_bills::YearTerms;
 
 /// All bills of a hierarchy's cycle: the lines, and for each payer the exact total and the payable.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -50,12 +50,10 @@ pub struct Whose<'a> {
     pub until: i64,
     /// What bills of later cycles used of balances before a correction.
     pub later: &'a BTreeMap<String, Exact>,
-    /// By what documents.
+    /// By what price lists the earlier cycles were billed.
     pub year_terms: &'a [YearTerms<'a>],
     /// What earlier bills of the cycle did.
     pub drawn: &'a BTreeMap<String, Exact>,
-    /// Where each of them began and ended on ladders of a contract year.
-    pub covered: &'a CoveredParts,
     /// How they were converted, by payer.
     pub exchanged: &'a BTreeMap<String, Option<Exchange>>,
 }
@@ -152,8 +150,7 @@ pub fn fold(
     if let Some(contract) = agreed {
         add_subscribed(catalogue, contract, cycle, member, &mut used);
     }
-    let bills_of_year = YearBills { earlier: balances, later: whose.later, own: whose.drawn, covered: whose.covered };
-    let mut year = Year::of(agreed, whose.first, cycle, bills_of_year, whose.year_terms);
+    let mut year = Year::of(agreed, whose.first, cycle, balances, whose.year_terms);
     year.is_interim = whose.until != i64::MAX;
     add_ends(catalogue, &year, (whose.root, whose.payers), member, &mut used);
     used.sort_by_key(|used| {
@@ -174,13 +171,13 @@ pub fn fold(
 
     // What earlier bills charged comes back as it was paid.
     let taken_back = std::mem::take(&mut year.taken_back);
-    let (of_pools, lines, billed) = returned_parts(catalogue, taken_back, &year.posted, member, &mut tallies);
+    let (of_pools, lines, billed) = returned_parts(catalogue, taken_back, balances, member, &mut tallies);
     year.postings.extend(tallies.returned.iter().map(|(name, amount)| (name.clone(), -amount)));
     back.extend(of_pools);
     bills.lines.extend(lines);
     year.postings.extend(billed);
     let ReturnedCharges { lines, given_back, in_money: returned, settled: ends } =
-        give_back(catalogue, cycle, &back, others, &exchange);
+        give_back(catalogue, &back, others, &exchange);
     bills.lines.extend(lines);
     // That a year is settled is noted on any bill that there is.
     let is_used = used.iter().any(|used| !used.sum.is_zero()) || given_back.iter().any(|own| !own.amount.is_zero());
@@ -264,7 +261,6 @@ pub fn fold(
         bills.postings.extend(note_charges(catalogue, &bills.lines, (year.begins, cycle)));
     }
     bills.postings.extend(year.postings);
-    bills.lines.extend(pay_out_surplus(others, &mut bills.postings, cycle));
     bills.lines.extend(charge_deficit((catalogue, agreed), others, &mut bills.postings, cycle));
     for own in given_back.into_iter().filter(|own| !own.amount.is_zero()) {
         bills.payers.entry(own.payer).or_default();

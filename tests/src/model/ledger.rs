@@ -17,7 +17,6 @@ use super::measure;
 use super::record::{Record, Row};
 use super::series::{Counter, Member, Series, is_summed, list, selects, text, without_attributes};
 use super::spread::{bucket_of, is_spread, parts};
-use super::year_bills::CoveredParts;
 
 /// What one record is told.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,8 +68,6 @@ pub struct Root {
     pub posted: BTreeMap<Cycle, BTreeMap<String, Exact>>,
     /// What refunds of the bills of each cycle paid back of what may come back by itself.
     pub(super) refunds: BTreeMap<Cycle, BTreeMap<String, Exact>>,
-    /// Where each bill of a cycle began and ended on ladders of a contract year.
-    pub(super) covered: BTreeMap<Cycle, CoveredParts>,
     /// How the first bill of each cycle and payer was converted: later ones are converted alike.
     pub(super) exchanged: BTreeMap<Cycle, BTreeMap<String, Option<Exchange>>>,
 }
@@ -135,7 +132,6 @@ impl Root {
             accepted: 0,
             posted: BTreeMap::new(),
             refunds: BTreeMap::new(),
-            covered: BTreeMap::new(),
             exchanged: BTreeMap::new(),
         };
         root.amend(hierarchy, first);
@@ -360,10 +356,9 @@ impl Root {
         let (first, later, drawn) = (self.first, &self.used_later(cycle), &self.used(cycle..=cycle));
         let member = |account: &str| self.member(account, cycle);
         let exchanged = &self.exchanged.get(&cycle).cloned().unwrap_or_default();
-        let covered = &self.covered.get(&cycle).cloned().unwrap_or_default();
         let year_terms = &*self.year_terms(cycle);
         let (payers, member) = (&*payers, &member);
-        let whose = Whose { first, root, payers, member, until, later, year_terms, drawn, covered, exchanged };
+        let whose = Whose { first, root, payers, member, until, later, year_terms, drawn, exchanged };
         fold(catalogue, contract, &name, (&counters, &records), &self.used(..cycle), &whose)
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::balance::{of_months, parts as parts_of, payment_of};
+use super::balance::{of_months, payment_of};
 use super::calendar::{Cycle, months};
 use super::draft::Draft;
 use super::exact::{Exact, Total as _, rounded, whole};
@@ -17,7 +17,6 @@ use super::rounding::SCALE;
 use super::series::{Member, list, text};
 use super::subscriptions::{payments_of, standing_for};
 use super::tallies::Tallies;
-use super::year_bills::YearBills;
 
 /// What is taken back of what a payer was charged for a cycle.
 pub struct TakenBack {
@@ -30,40 +29,8 @@ pub struct TakenBack {
     pub amount: Exact,
 }
 
-/// What bills noted of the pools of other cycles: of earlier ones what the bills up to this one left, of later ones
-/// what came after it.
-pub fn posted_for_others(bills: &YearBills<'_>, cycle: Cycle) -> BTreeMap<String, Exact> {
-    let of = |balances: &BTreeMap<String, Exact>, is_its: &dyn Fn(Cycle) -> bool| -> BTreeMap<String, Exact> {
-        let notes = balances.iter().filter(|(name, _)| {
-            payment_of(name).is_some() || ["pool_billed", "pool_repriced", "tally"].contains(&parts_of(name).0)
-        });
-        let own = notes.filter(|(name, _)| is_its(months(&name.split('/').nth(2).expect("a time")[..7])));
-        own.map(|(name, amount)| (name.clone(), amount.clone())).collect()
-    };
-    let mut posted = of(bills.earlier, &|own| own < cycle);
-    posted.extend(of(bills.later, &|own| own > cycle));
-    posted
-}
-
-/// Takes up to an amount back of what earlier cycles were charged, of each by what that was; what these were not
-/// charged of what later ones were.
+/// Takes up to an amount back of what earlier cycles were charged, of each by what that was.
 pub fn take(
-    billed: &mut BTreeMap<String, Exact>,
-    amount: &Exact,
-    cycle: Cycle,
-    what: (&Value, &'static str),
-) -> Vec<TakenBack> {
-    let is_earlier = |name: &String| months(&name.split('/').nth(2).expect("a time")[..7]) < cycle;
-    let (mut earlier, mut later): (BTreeMap<String, Exact>, BTreeMap<String, Exact>) =
-        std::mem::take(billed).into_iter().partition(|(name, _)| is_earlier(name));
-    let mut taken = take_of(&mut earlier, amount, what);
-    let rest = amount - taken.iter().map(|own| &own.amount).total();
-    taken.extend(take_of(&mut later, &rest, what));
-    billed.extend(earlier.into_iter().chain(later));
-    taken
-}
-
-fn take_of(
     billed: &mut BTreeMap<String, Exact>,
     amount: &Exact,
     (price, origin): (&Value, &'static str),
@@ -83,7 +50,7 @@ fn take_of(
 }
 
 /// Shares of what was paid for what is taken back; the lines that say what it had been charged; and what is left of the
-/// charges. `known`: what bills of other cycles posted.
+/// charges. `known`: what bills of earlier cycles posted.
 pub fn returned_parts(
     catalogue: &Value,
     taken_back: Vec<TakenBack>,

@@ -1,5 +1,5 @@
-//! Pools of prices that last a contract year (decision 4): every bill of the year goes on where the one before it
-//! ended, whatever months they are of. So all of them come to what the year costs at once.
+//! Pools of prices that last a contract year (decision 4): every month goes on where the one before it ended. So all of
+//! them come to what the year costs at once.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +12,11 @@ use super::exact::{Exact, Total as _, exact, whole};
 use super::ladder::{Slice, cost, ladder, tier_of, tiers_of};
 use super::line::Line;
 use super::pool::{ALWAYS, Pool, PricedUse, is_yearly, parts};
-use super::pool_payments::{TakenBack, posted_for_others, take};
+use super::pool_payments::{TakenBack, take};
 use super::rounding::{is_by_line, payable_of};
 use super::series::{Member, list, names, number, text};
 use super::subscriptions::standing_for;
-use super::year_bills::{LadderParts, YearBills, YearTerms};
+use super::year_bills::{LadderPart, YearTerms};
 
 /// The contract year that a cycle is in.
 pub struct Year<'a> {
@@ -26,14 +26,13 @@ pub struct Year<'a> {
     settles: bool,
     /// The cycle goes on, so nothing is short of a minimum yet.
     pub is_interim: bool,
-    bills: YearBills<'a>,
+    /// What the bills of earlier cycles posted.
+    earlier: &'a BTreeMap<String, Exact>,
     year_terms: &'a [YearTerms<'a>],
     pub postings: BTreeMap<String, Exact>,
     /// On whose bills it is noted that a year is settled, also where nothing is charged.
     pub settled_on: Vec<String>,
-    /// What bills noted of how the pools of other cycles were paid.
-    pub posted: BTreeMap<String, Exact>,
-    /// What other cycles were charged and have back now.
+    /// What earlier cycles were charged and have back now.
     pub taken_back: Vec<TakenBack>,
 }
 
@@ -43,7 +42,7 @@ impl<'a> Year<'a> {
         contract: Option<&Value>,
         first: Cycle,
         cycle: &str,
-        bills: YearBills<'a>,
+        earlier: &'a BTreeMap<String, Exact>,
         year_terms: &'a [YearTerms<'a>],
     ) -> Year<'a> {
         let starts =
@@ -53,19 +52,21 @@ impl<'a> Year<'a> {
         let ends = contract.and_then(|contract| contract["until"].as_str()).map(months);
         let settles = since == 11 || ends == Some(cycle + 1);
         let (postings, settled_on, taken_back) = (BTreeMap::new(), Vec::new(), Vec::new());
-        let posted = posted_for_others(&bills, cycle);
         Year {
             begins: cycle - since,
             cycle,
             settles,
             is_interim: false,
-            bills,
+            earlier,
             year_terms,
             postings,
             settled_on,
-            posted,
             taken_back,
         }
+    }
+
+    fn before(&self, balance: &str) -> Exact {
+        self.earlier.get(balance).cloned().unwrap_or_default()
     }
 
     /// The balance of a pool; each payer has its own unless the price's pool is of all together.
@@ -80,7 +81,7 @@ impl<'a> Year<'a> {
         if is_of_payer(price) { of_payer(&name, Some(payer)) } else { name }
     }
 
-    /// What other cycles were charged for a pool, and who paid it, without what came back.
+    /// What earlier cycles were charged for a pool, and who paid it, without what came back.
     fn billed_to_others(&self, price: &Value, payer: &str) -> BTreeMap<String, Exact> {
         let ends = format!("..{}-01", cycle_name(self.begins + 12));
         let is_its = |name: &&String| match name.split('/').collect::<Vec<_>>()[..] {
@@ -89,7 +90,7 @@ impl<'a> Year<'a> {
             }
             _ => false,
         };
-        let billed = self.posted.iter().filter(|(name, charged)| is_its(name) && **charged > whole(0));
+        let billed = self.earlier.iter().filter(|(name, charged)| is_its(name) && **charged > whole(0));
         billed.map(|(name, charged)| (name.clone(), charged.clone())).collect()
     }
 
@@ -100,7 +101,7 @@ impl<'a> Year<'a> {
         amount: &Exact,
         what: (&Value, &'static str),
     ) -> Exact {
-        let taken = take(billed, amount, self.cycle, what);
+        let taken = take(billed, amount, what);
         let sum = taken.iter().map(|own| &own.amount).total();
         self.taken_back.extend(taken);
         sum
@@ -117,8 +118,7 @@ fn is_of_payer(price: &Value) -> bool {
 }
 
 /// Who stands for a pool that used nothing in a cycle: the payer's own account (of all payers together the root
-/// account), under the first SKU of the price. Something may be due of a year that ends, and what is taken back comes
-/// off the top.
+/// account), under the first SKU of the price. A minimum may be due of a year that ends.
 pub fn add_ends(
     catalogue: &Value,
     year: &Year<'_>,
@@ -131,15 +131,8 @@ pub fn add_ends(
         let Some(sku) = list(catalogue, "skus").iter().find(|sku| sku["price"] == price["id"]) else { continue };
         let root = [root.to_owned()];
         for account in if is_of_payer(price) { payers } else { &root } {
-            let [units, free, charge] = ["units", "free", "charge"].map(|of| year.name(price, of, account));
-            let shortfall = year.shortfall(price, account, year.cycle);
-            // Also where nothing was used: what comes late has to know of it.
-            let is_due = year.settles && !number(&price["minimum"], "0").is_zero();
-            let was_billed = year.bills.has_climbed(&units)
-                || year.bills.has_climbed(&charge)
-                || !year.bills.of_cycle(&shortfall).is_zero()
-                || !year.bills.of_cycle(&free).is_zero();
-            if !is_due && !was_billed {
+            // Also where nothing was used: it is corrected where something comes late.
+            if !year.settles || number(&price["minimum"], "0").is_zero() {
                 continue;
             }
             // Each payer has its own pool, whoever pays for its account now.
@@ -167,18 +160,18 @@ pub fn charge_year(catalogue: &Value, pool: &mut Pool<'_>, price: &Value, year: 
     let sequence = text(&price["attribution"], "prorata") == "sequence";
     let used: Exact = pool.iter().map(|used| &used.units).total();
 
-    // The cycle has what the year comes to, less what all others were billed.
+    // The cycle has what the year comes to, less what the earlier ones were billed.
     let cost_name = name("cost");
     let stretches = year.stretches(price, [&units_name, &free_name], &used);
-    let free = stretches.iter().map(|own| &own.free).total() - year.bills.of_others(&free_name);
-    let cost = stretches.iter().map(|own| &own.cost).total() - year.bills.of_others(&cost_name);
+    let free = stretches.iter().map(|own| &own.free).total() - year.before(&free_name);
+    let cost = stretches.iter().map(|own| &own.cost).total() - year.before(&cost_name);
     let given = free.clone().max(whole(0)).min(used.clone());
     give_free(pool, &given, sequence, "free", lines, &ALWAYS);
 
-    // The ladder: what the bills of the cycle cover of it, and what the year costs beside that.
+    // The ladder: what the cycle covers of it, and what the year costs beside that.
     let from = lines.len();
-    let climbed = year.bills.climbed(&units_name, &(&used - &free));
-    let slices = slices(price, &climbed, &(&used - &given));
+    let height = year.before(&units_name).max(whole(0));
+    let slices = slices(price, &LadderPart { to: &height + &used - &given, from: height });
     let rest = &cost - slices.iter().map(|(.., amount)| amount).total();
     let (weights, standing) = shares(pool);
     if standing.is_none() {
@@ -194,13 +187,13 @@ pub fn charge_year(catalogue: &Value, pool: &mut Pool<'_>, price: &Value, year: 
 
     // A maximum holds for all bills of the year together.
     let least = number(&price["minimum"], "0");
-    let others = year.bills.of_others(&units_name) + year.bills.of_others(&free_name);
+    let others = year.before(&units_name) + year.before(&free_name);
     // What free pools took is not the year's.
     let is_used = others + &used > whole(0);
     let exact_charge = &here + &less;
     let charge = if is_by_line(catalogue) { payable_of(catalogue, &exact_charge) } else { exact_charge.clone() };
-    let whole_year = held(catalogue, price, &stretches, year.bills.of_others(&charge_name) + &charge);
-    let costs = &whole_year - year.bills.of_others(&held_name);
+    let whole_year = held(catalogue, price, &stretches, year.before(&charge_name) + &charge);
+    let costs = &whole_year - year.before(&held_name);
     let is_held = price["maximum"].is_string() && costs != charge;
 
     // What others were charged and is less by now comes back to who paid it; the rest is the cycle's own.
@@ -215,12 +208,12 @@ pub fn charge_year(catalogue: &Value, pool: &mut Pool<'_>, price: &Value, year: 
         share(pool, (&weights, standing), origin, rest, lines);
     }
 
-    // A minimum is due when the year is settled; what comes later counts against what was missing then.
+    // A minimum is due when the year is settled; what later months of it use counts against what was missing then.
     let settles = year.settles;
-    let least = if settles { least } else { year.bills.height(&minimum_name) };
+    let least = if settles { least } else { year.before(&minimum_name) };
     let short = if is_used && !year.is_interim { (&least - whole_year).max(whole(0)) } else { whole(0) };
     let charged: Vec<(Cycle, Exact)> = (year.begins..year.begins + 12)
-        .map(|cycle| (cycle, year.bills.of_others(&year.shortfall(price, &payer, cycle))))
+        .map(|cycle| (cycle, year.before(&year.shortfall(price, &payer, cycle))))
         .collect();
     let missing = short - charged.iter().map(|(_, amount)| amount).total();
     // What is too much by now comes back to who was charged it.
@@ -236,7 +229,7 @@ pub fn charge_year(catalogue: &Value, pool: &mut Pool<'_>, price: &Value, year: 
     *year.postings.entry(name).or_insert_with(|| whole(0)) += missing;
     if settles {
         // Once for a year, also where it ended with a contract before and went on.
-        let noted = year.bills.of_others(&minimum_name);
+        let noted = year.before(&minimum_name);
         if least != noted {
             year.post(price, "minimum", &payer, least - noted);
             year.settled_on.push(pool[standing.unwrap_or(0)].member.payer.clone());
@@ -258,18 +251,18 @@ struct Stretch<'a> {
 impl Year<'_> {
     /// The year from its first month on, where the cycle brings `used` units in all.
     fn stretches<'s>(&'s self, price: &'s Value, counted: [&String; 2], used: &Exact) -> Vec<Stretch<'s>> {
-        let others = |is_later: bool| {
-            self.year_terms.iter().filter(move |terms| terms.is_later == is_later).filter_map(move |terms| {
+        let others = || {
+            self.year_terms.iter().filter_map(move |terms| {
                 let own = list(terms.catalogue, "prices").iter().find(|own| own["id"] == price["id"])?;
                 Some((own, counted.iter().filter_map(|name| terms.posted.get(*name)).total()))
             })
         };
 
         // A single fold is only told how far the year had come.
-        let told = counted.iter().map(|name| self.bills.of_others(name)).total();
-        let own = used + told - others(false).chain(others(true)).map(|(_, units)| units).total();
+        let told = counted.iter().map(|name| self.before(name)).total();
+        let own = used + told - others().map(|(_, units)| units).total();
         let mut all: Vec<Stretch<'_>> = Vec::new();
-        for (price, used) in others(false).chain([(price, own)]).chain(others(true)).filter(|own| own.1 > whole(0)) {
+        for (price, used) in others().chain([(price, own)]).filter(|own| own.1 > whole(0)) {
             let left = number(&price["free_units"], "0") - all.iter().map(|own| &own.free).total();
             let free = left.clamp(whole(0), used.clone());
             all.push(Stretch { price, paid: used - &free, free, cost: whole(0) });
@@ -352,32 +345,24 @@ fn share(
     }
 }
 
-/// The slices of some units.
-fn slices(price: &Value, climbed: &LadderParts, units: &Exact) -> Vec<Slice> {
+/// The slices of the part of a ladder that a cycle covers.
+fn slices(price: &Value, part: &LadderPart) -> Vec<Slice> {
     let at = |height: &Exact| if height.is_zero() { Vec::new() } else { ladder(price, height, None) };
-    let total = climbed.sum(|height| at(height).iter().map(|(.., amount)| amount).total());
     let (tiers, lower) = (tiers_of(price), text(&price["bound"], "upper") == "lower");
-    let top = tier_of(tiers.iter().map(|tier| tier["up_to"].as_str()), &climbed.highest_end(), lower);
+    let top = tier_of(tiers.iter().map(|tier| tier["up_to"].as_str()), &part.to, lower);
+    let units = &part.to - &part.from;
     match text(&price["model"], "per_unit") {
         _ if units.is_zero() => Vec::new(),
-        "stairstep" | "package" => vec![(top, units.clone(), total.clone())],
-        "volume" => {
-            let is_whole = climbed.sum(Exact::clone) == *units;
-            let at_top = |height: &Exact| cost(&tiers[top], height);
-            vec![(top, units.clone(), if is_whole { climbed.sum(at_top) } else { at_top(units) })]
+        "stairstep" | "package" | "volume" => {
+            vec![(top, units, part.sum(|height| cost_up_to(price, height, &part.to)))]
         }
         _ => {
-            let ends = tiers.iter().map(|tier| tier["up_to"].as_str().map(exact)).collect::<Vec<_>>();
-            let slice = |(tier, part): (usize, Exact)| {
-                let own = |height: &Exact| at(height).into_iter().find(|own| own.0 == tier);
-                let amount = match climbed.sum(|height| own(height).map_or(whole(0), |own| own.1)) == part {
-                    true => climbed.sum(|height| own(height).map_or(whole(0), |own| own.2)),
-                    false if part.is_zero() => whole(0),
-                    false => cost(&tiers[tier], &part),
-                };
-                (tier, part, amount)
+            let below = at(&part.from);
+            let slice = |(tier, units, amount): Slice| match below.iter().find(|own| own.0 == tier) {
+                Some((_, before, charged)) => (tier, units - before, amount - charged),
+                None => (tier, units, amount),
             };
-            climbed.by_step(&ends, units).into_iter().enumerate().map(slice).collect()
+            at(&part.to).into_iter().map(slice).collect()
         }
     }
 }

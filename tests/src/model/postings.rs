@@ -1,6 +1,6 @@
 //! What bills leave to later ones: postings to balances, and how the first bill of a cycle was converted.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::balance::{of_year, parts};
 use super::calendar::{Cycle, cycle_name, months};
@@ -43,16 +43,6 @@ pub struct RefundedBill {
 impl Root {
     /// Notes what a cycle's bills use of balances; what they used by earlier bills of the cycle is in it.
     pub fn post(&mut self, cycle: Cycle, postings: BTreeMap<String, Exact>) {
-        // Of a ladder that goes on over a year also where the latest bill began and ended.
-        let (all, own) = (self.used(..), self.used(cycle..=cycle));
-        let covered = self.covered.entry(cycle).or_default();
-        let names: BTreeSet<&String> = postings.keys().chain(own.keys()).filter(|name| is_ladder(name)).collect();
-        for name in names {
-            let of = |balances: &BTreeMap<String, Exact>| balances.get(name).cloned().unwrap_or_else(|| whole(0));
-            let from = of(&all);
-            let to = &from + of(&postings) - of(&own);
-            covered.entry(name.clone()).or_default().push((from, to));
-        }
         self.posted.insert(cycle, postings);
     }
 
@@ -66,16 +56,14 @@ impl Root {
         used
     }
 
-    /// The documents of the other cycles within a year of one, oldest first, with what their bills posted.
+    /// The documents of the cycles within a year before one, oldest first, with what their bills posted.
     pub(super) fn year_terms(&self, cycle: Cycle) -> Vec<YearTerms<'_>> {
         let mut all: Vec<YearTerms<'_>> = Vec::new();
-        for other in (cycle - 11..cycle + 12).filter(|other| *other != cycle) {
+        for other in cycle - 11..cycle {
             let Some(posted) = self.posted.get(&other) else { continue };
             let catalogue = Root::governing(&self.catalogues, other).expect("a cycle with bills has a price list");
-            let is_later = other > cycle;
-            let documents = (catalogue, is_later);
-            if all.last().is_none_or(|last| (last.catalogue, last.is_later) != documents) {
-                all.push(YearTerms { catalogue, is_later, posted: BTreeMap::new() });
+            if all.last().is_none_or(|last| !std::ptr::eq(last.catalogue, catalogue)) {
+                all.push(YearTerms { catalogue, posted: BTreeMap::new() });
             }
             let sums = &mut all.last_mut().expect("there is one").posted;
             posted.iter().for_each(|(name, amount)| *sums.entry(name.clone()).or_insert_with(|| whole(0)) += amount);
@@ -209,9 +197,4 @@ impl Root {
         noted.iter().for_each(|(name, part)| *known.entry(name.clone()).or_insert_with(|| whole(0)) += part);
         noted
     }
-}
-
-/// Whether a balance says how far a ladder was climbed.
-fn is_ladder(name: &str) -> bool {
-    ["pool_units", "pool_charge", "pool_cost"].contains(&parts(name).0)
 }

@@ -40,7 +40,6 @@ pub fn pro_forma(
             later: &BTreeMap::new(),
             year_terms: &[],
             drawn: &BTreeMap::new(),
-            covered: &BTreeMap::new(),
             exchanged: &BTreeMap::new(),
         };
         let folded = fold(catalogue, Some(&terms), cycle, (&counters, &records), &BTreeMap::new(), &whose);

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::balance::{paid_by, parts};
-use super::calendar::{months, start_of, time_of};
 use super::currency::Exchange;
 use super::exact::{Exact, Total as _, rounded_by, whole};
 use super::line::{Line, ReturnedCharge};
@@ -74,7 +73,6 @@ impl ReturnedPart {
 /// Gives parts of payments back: to balances what these paid, in money the rest, less what refunds paid back before.
 pub fn give_back(
     catalogue: &Value,
-    cycle: &str,
     parts: &[ReturnedPart],
     others: Others<'_>,
     exchange: &dyn Fn(&str) -> Option<Exchange>,
@@ -114,10 +112,7 @@ pub fn give_back(
             give(&refunds, &kept);
             ends.push((part.of.clone(), kept.clone()));
             let mut rest = &back - kept;
-            // The terms are noted with the bills of the cycle that was paid.
-            let (_, period) =
-                part.balance.rsplit_once('/').and_then(|(name, _)| name.rsplit_once('/')).expect("a time");
-            let terms = if months(&period[..7]) < months(cycle) { others.earlier } else { others.later };
+            let terms = others.earlier;
             if let Some(now) = exchange(&part.payer) {
                 let more = shown(catalogue, &rest - worth(terms, &part.balance, &now, &rest));
                 ends.push((now.clause, more.clone()));
@@ -132,28 +127,6 @@ pub fn give_back(
         returned.settled.extend(ends.map(|(clause, amount)| part.line(format!("clause:{clause}"), amount)));
     }
     returned
-}
-
-/// Pays out what a credit or a prepayment would get back beyond all that it has paid.
-pub fn pay_out_surplus(others: Others<'_>, postings: &mut BTreeMap<String, Exact>, cycle: &str) -> Vec<Line> {
-    let all = [others.earlier, others.later, &*postings];
-    let posted = |name: &str| all.iter().filter_map(|own| own.get(name)).total();
-    let mut surpluses: BTreeMap<String, (String, Exact)> = BTreeMap::new();
-    for name in all.iter().flat_map(|own| own.keys()) {
-        let is_back = || posted(name) < whole(0) || postings.get(name).is_some_and(|own| *own < whole(0));
-        let Some(balance) = paid_by(name).filter(|by| posted(by) < whole(0) && is_back()) else {
-            continue;
-        };
-        let (until, payer) =
-            name.split_once("..").and_then(|(_, end)| end.split_once('/')).expect("a time and a payer");
-        if time_of(until) > start_of(months(cycle))
-            && surpluses.get(&balance).is_none_or(|(known, _)| payer < known.as_str())
-        {
-            surpluses.insert(balance.clone(), (payer.to_owned(), posted(&balance)));
-        }
-    }
-
-    adjust(surpluses, postings)
 }
 
 /// Charges what was drawn beyond a whole balance whose clause is not in force, as far as the cycle now gives less back

@@ -13,7 +13,7 @@ use crate::model::draft::Draft;
 use crate::model::exact::{Exact, Total as _, rounded, whole};
 use crate::model::rounding::{SCALE, is_by_line, payable_of};
 use crate::model::series::{number, text};
-use crate::model::year_bills::LadderParts;
+use crate::model::year_bills::LadderPart;
 
 /// What a percentage is taken of: the sum, and what each item brings to it.
 type PercentBase = (Exact, Vec<(usize, Exact)>);
@@ -63,7 +63,7 @@ pub fn percent_fee(draft: &mut Draft<'_>, clause: &Value) {
     for ((_, account), (base, items)) in bases {
         let mut fee = whole(0);
         let model = text(&clause["model"], "graduated");
-        for (part, percent) in shares(&LadderParts::anew(&base), &base, clause, model, "upper") {
+        for (part, percent) in shares(&LadderPart::anew(&base), &base, clause, model, "upper") {
             fee += rounded(&(part * percent / whole(100)), SCALE);
         }
         // Tiers and what is missing of the minimum are one charge.

@@ -72,7 +72,7 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     let sizes: Vec<Exact> = cut.iter().map(|ladder| ladder.iter().map(|tier| counted(tier)).total()).collect();
     let used: Exact = sizes.iter().total();
     let climbed = apply_tiers(draft, clause, if by_unit { "units" } else { "spend" }, None, used.clone());
-    let within = climbed.parts.by_step(&[Some(committed.clone()), None], &used).remove(0);
+    let within = climbed.parts.by_step(&[Some(committed.clone()), None]).remove(0);
     let mut inside = vec![whole(0); charges.len()];
     for (ladder, mut open) in cut.iter().zip(parts(&within, &sizes)) {
         for tier in ladder {

@@ -8,7 +8,7 @@ use crate::model::draft::{Draft, Item, in_scope};
 use crate::model::exact::{Exact, Total as _, exact, rounded, whole};
 use crate::model::rounding::SCALE;
 use crate::model::series::{list, number, text};
-use crate::model::year_bills::LadderParts;
+use crate::model::year_bills::LadderPart;
 
 /// The first cycle of a clause's first contract year.
 pub fn starts(draft: &Draft<'_>, clause: &Value) -> Cycle {
@@ -78,9 +78,9 @@ impl Steps {
 /// What a cycle's bills come to on a clause's ladder.
 pub struct ClimbedSteps {
     /// Where the cycle's own lines lie.
-    pub parts: LadderParts,
+    pub parts: LadderPart,
     /// The same less what comes back of other cycles.
-    net: LadderParts,
+    net: LadderPart,
     steps: Steps,
     /// What the steps had made of the spend that comes back.
     returned: Exact,
@@ -100,8 +100,8 @@ pub fn apply_tiers(draft: &mut Draft<'_>, clause: &Value, of: &str, payer: Optio
     let steps = Steps::of(clause);
     if clause["period"] != "contract_year" {
         return ClimbedSteps {
-            parts: LadderParts::anew(&whole),
-            net: LadderParts::anew(&whole),
+            parts: LadderPart::anew(&whole),
+            net: LadderPart::anew(&whole),
             steps,
             returned: Exact::ZERO,
         };
@@ -121,8 +121,8 @@ pub fn apply_tiers(draft: &mut Draft<'_>, clause: &Value, of: &str, payer: Optio
     let back = back - changes.filter(|line| of == "spend" && !is_alike(*line)).map(|line| &line.amount).total();
     let before = draft.used_before(&balance);
     let begin = (&before - &back).max(Exact::ZERO);
-    let parts = LadderParts::new(vec![(begin.clone(), begin + &whole)]);
-    let net = LadderParts::new(vec![(before.clone(), before + &whole - &back)]);
+    let parts = LadderPart { from: begin.clone(), to: begin + &whole };
+    let net = LadderPart { from: before.clone(), to: before + &whole - &back };
     draft.post(&balance, whole - back);
     let returned = if steps.is_graduated { of_steps } else { Exact::ZERO };
     ClimbedSteps { parts, net, steps, returned }

@@ -1,6 +1,5 @@
-//! Keeps a credit or a prepayment between empty and whole, whether or not its clause is in force (BILLING.md decision
-//! 4). It would leave that range where a part of a charge has come back to it, and a correction then finds that it paid
-//! less of that charge.
+//! Keeps a credit or a prepayment from being overdrawn where its clause is not in force (BILLING.md decision 2). That
+//! would happen where a part of a charge has come back to it and was used, and a correction then gives less back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,37 +12,6 @@ use crate::base::money::Money;
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::pricing::document::RoundingAt;
 use crate::pricing::order::Stage;
-
-/// The text of a line that pays out what a balance cannot take back.
-pub const NEVER_PAID: &str = "more than it had paid";
-
-/// Pays out what would take a balance above its whole amount, to the payer whose payment was given back too often.
-pub(super) fn pay_out_surplus<'a>(input: &FoldInput<'a>, drafts: &mut Vec<Draft<'a>>) -> Result<(), FoldError> {
-    let mut posted: BTreeMap<&BalanceKey, i128> = BTreeMap::new();
-    let own = drafts.iter().flat_map(|draft| &draft.balances).map(|(key, own)| (key, &own.change));
-    for (key, amount) in input.balances.iter().chain(&input.drawn_later).chain(own.clone()) {
-        let sum = posted.entry(key).or_default();
-        *sum = sum.saturating_add(amount.0);
-    }
-
-    // Each payment that is overdrawn, or comes back now, names its balance and its payer.
-    let payments = posted.iter().map(|(key, sum)| (*key, *sum)).chain(own.map(|(key, change)| (key, change.0)));
-    let mut surpluses: BTreeMap<BalanceKey, (Money, BTreeSet<&'a AccountId>)> = BTreeMap::new();
-    for (payment, _) in payments.filter(|(key, sum)| *sum < 0 && !key.is_over(input.cycle)) {
-        let Some((_, Some(balance))) = payment.paid() else { continue };
-        let payer = payment.payer.as_ref().and_then(|payer| input.hierarchy.account(payer));
-        if let Some((used, payer)) = posted.get(&balance).filter(|used| **used < 0).zip(payer) {
-            surpluses.entry(balance).or_insert((-Money(*used), BTreeSet::new())).1.insert(&payer.id);
-        }
-    }
-
-    for (balance, (surplus, payers)) in surpluses {
-        if let Some(payer) = payers.first() {
-            adjust(input, &balance, payer, -surplus, drafts)?;
-        }
-    }
-    Ok(())
-}
 
 /// Charges what other bills drew of a return that this correction makes smaller, to the payer who got the return. A
 /// clause that is in force does that at its own stage; this serves those that have ended or not begun.
@@ -73,7 +41,7 @@ pub(super) fn charge_deficit<'a>(input: &FoldInput<'a>, drafts: &mut Vec<Draft<'
         let own: i128 = drafts.iter().filter_map(|draft| Some(draft.balances.get(&balance)?.change.0)).sum();
         let deficit = rounding.of_line(Money((others(&balance) + own - whole).min(own - earlier(&balance))));
         if let Some(deficit) = deficit.filter(|deficit| *deficit > Money::ZERO) {
-            adjust(input, &balance, payer, deficit, drafts)?;
+            refill(input, &balance, payer, deficit, drafts)?;
         }
     }
     Ok(())
@@ -85,8 +53,8 @@ fn is_in_force(input: &FoldInput<'_>, balance: &BalanceKey) -> bool {
     clauses.any(|clause| clause.amount_of(balance).is_some() && clause.is_in_force(input.cycle))
 }
 
-/// Charges a payer an amount, which may be below zero, and puts it into a balance.
-fn adjust<'a>(
+/// Charges a payer an amount, and puts it into a balance.
+fn refill<'a>(
     input: &FoldInput<'a>,
     balance: &BalanceKey,
     payer: &'a AccountId,
@@ -95,9 +63,8 @@ fn adjust<'a>(
 ) -> Result<(), FoldError> {
     let Ok(clause) = ClauseId::new(&balance.of) else { return Ok(()) };
     let stage = if balance.kind == BalanceKind::Credit { Stage::CreditsAfter } else { Stage::Prepayment };
-    let drawn = amount < Money::ZERO;
-    let (text, base) = if drawn { (NEVER_PAID, -amount) } else { (USED_SINCE, amount) };
-    let source = Source::Clause { clause: clause.clone(), text: text.into(), base, tier: None, drawn };
+    let source =
+        Source::Clause { clause: clause.clone(), text: USED_SINCE.into(), base: amount, tier: None, drawn: false };
     let line = Line { id: 0, stage, item: None, source, quantity: None, rate: None, amount, pool: None, slice: None };
     let index = Draft::index_of(payer, drafts);
     drafts[index].charge(payer, clause.as_str(), &clause, line)?;

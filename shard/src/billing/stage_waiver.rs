@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::attribute::{netted, prorata};
+use super::bill::Source;
 use super::draft::{DerivedLine, Draft, ItemIndex, Terms, derived, overflow};
 use super::input::FoldError;
 use super::usage_stage::PricedSeries;
 use crate::base::id::AccountId;
-use crate::base::money::{Money, Quantity};
+use crate::base::money::{Money, Quantity, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide};
 use crate::contract::terms::Clause;
 use crate::contract::waiver::{Lot, Waiver};
@@ -20,7 +21,11 @@ struct Slice {
     /// What no waiver has taken yet.
     units: i128,
     /// What is left to pay of it, and all its units.
+    own: (Money, Quantity),
+    /// The same of all slices that cost as much a unit. One account's share is rounded, so it does not tell the price.
     price: (Money, Quantity),
+    /// Numbers those that do.
+    class: usize,
 }
 
 /// What entitles, by hour and account.
@@ -73,7 +78,11 @@ impl Terms<'_> {
                     *taken.entry(slice).or_default() += units;
                 }
             }
-            self.waive(clause, waiver, &slices, &taken, drafts)?;
+            let mut by_payer: BTreeMap<usize, Vec<(&Slice, i128)>> = BTreeMap::new();
+            for (slice, units) in taken.into_iter().map(|(index, units)| (&slices[index], units)) {
+                by_payer.entry(slice.position.0).or_default().push((slice, units));
+            }
+            by_payer.iter().try_for_each(|(payer, taken)| self.waive(clause, waiver, taken, &mut drafts[*payer]))?;
         }
         Ok(())
     }
@@ -99,17 +108,30 @@ impl Terms<'_> {
 
     /// The paid slices of the target with units that no waiver has taken, by account, SKU, dimensions and tier.
     fn targets(&self, clause: &Clause, group: &[usize], drafts: &[Draft<'_>]) -> Option<Vec<Slice>> {
-        let mut slices = Vec::new();
+        let (mut slices, mut classes) = (Vec::new(), BTreeMap::new());
+        let mut prices: Vec<(Money, Quantity)> = Vec::new();
         for position in self.owing(drafts, group, |draft| self.usage_items(clause, draft)) {
             let draft = &drafts[position.0];
             for (line, quantity) in draft.paid_slices(position.1) {
-                let waived = draft.waived.get(&line.id).copied().unwrap_or(0);
-                let (units, current) = (quantity.0 - waived, draft.current(line)?);
-                if units > 0 && current > Money::ZERO {
-                    slices.push(Slice { position, line: line.id, units, price: (current, quantity) });
-                }
+                // The shares of one tier of a pool cost the same, unless a clause has repriced them.
+                let current = draft.current(line)?;
+                let pool = line.pool.ok_or(position);
+                let class = match &line.source {
+                    Source::Price { tier, .. } if current == line.amount => {
+                        *classes.entry((pool, tier.index, line.rate)).or_insert(prices.len())
+                    }
+                    _ => prices.len(),
+                };
+                prices.resize(prices.len().max(class + 1), Default::default());
+                prices[class] = (prices[class].0.checked_add(current)?, prices[class].1.checked_add(quantity)?);
+
+                let units = quantity.0 - draft.waived.get(&line.id).copied().unwrap_or(0);
+                let own = (current, quantity);
+                slices.push(Slice { position, line: line.id, units, own, price: own, class });
             }
         }
+        slices.iter_mut().for_each(|slice| slice.price = prices[slice.class]);
+        slices.retain(|slice| slice.units > 0 && slice.price.0 > Money::ZERO);
         Some(slices)
     }
 
@@ -138,27 +160,37 @@ impl Terms<'_> {
         }
     }
 
+    /// Takes the waived units off: of each payer the whole first, then its parts (BILLING.md decision 8).
     fn waive(
         &self,
         clause: &Clause,
         waiver: &Waiver,
-        slices: &[Slice],
-        taken: &BTreeMap<usize, i128>,
-        drafts: &mut [Draft<'_>],
+        taken: &[(&Slice, i128)],
+        draft: &mut Draft<'_>,
     ) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
-        for (index, units) in taken {
-            let Slice { position: (draft, item), line, price: (current, quantity), .. } = slices[*index];
-            let draft = &mut drafts[draft];
-            // Kept even where the amount comes to nothing that can be paid: a unit is waived once.
-            *draft.waived.entry(line).or_default() += units;
-            let base = multiply_divide(current.0, *units, quantity.0, Rounding::HalfUp).map(Money);
-            let base = base.ok_or_else(overflow)?;
+        let cost = |units: i128, (amount, quantity): (Money, Quantity)| {
+            multiply_divide(amount.0, units, quantity.0, Rounding::HalfUp).map(Money)
+        };
+        let mut classes: BTreeMap<usize, (i128, (Money, Quantity))> = BTreeMap::new();
+        for (slice, units) in taken {
+            classes.entry(slice.class).or_insert((0, slice.price)).0 += units;
+        }
+        let whole: Option<Vec<Money>> = classes.into_values().map(|(units, price)| cost(units, price)).collect();
+        let off = whole.and_then(checked_sum).and_then(|whole| whole.share(waiver.share));
+        let off = off.and_then(|off| self.round_off(off)).ok_or_else(overflow)?;
+
+        let bases: Option<Vec<Money>> = taken.iter().map(|(slice, units)| cost(*units, slice.own)).collect();
+        let bases = bases.ok_or_else(overflow)?;
+        let parts = self.divided(off, &bases.iter().map(|base| base.0).collect::<Vec<_>>());
+        for (((slice, units), base), part) in taken.iter().zip(bases).zip(parts) {
+            // Noted even where the amount comes to nothing that can be paid: a unit is waived once.
+            *draft.waived.entry(slice.line).or_default() += units;
             // Where percentages came first, no more than what they left is taken off.
-            let amount = base.share(waiver.share).and_then(|off| self.line_of(-off, draft.net[item]));
-            let amount = amount.ok_or_else(overflow)?;
+            let item = slice.position.1;
+            let amount = -Money(part).min(draft.net[item]);
             if !amount.is_zero() {
-                let (quantity, rate, slice) = (Some(Quantity(*units)), Some(waiver.share), Some(line));
+                let (quantity, rate, slice) = (Some(Quantity(*units)), Some(waiver.share), Some(slice.line));
                 let line = DerivedLine { base, quantity, rate, amount, slice, ..DerivedLine::default() };
                 draft.add(item, derived(clause, line))?;
             }

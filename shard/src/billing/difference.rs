@@ -213,19 +213,12 @@ pub fn difference(now: &BillBody, earlier: &[&BillBody], interim: bool) -> Resul
     });
 
     // A balance moves only by what the earlier bills have not posted.
-    let mut balances = now.balances.clone();
+    let mut balances: BTreeMap<_, _> = now.balances.iter().map(|own| (&own.key, own.clone())).collect();
     for own in earlier.iter().flat_map(|body| &body.balances) {
-        let known = balances.iter_mut().find(|balance| balance.key == own.key);
-        match known {
-            Some(balance) => balance.change = balance.change.checked_sub(own.change).ok_or_else(overflow)?,
-            None => {
-                let change = Money::ZERO.checked_sub(own.change).ok_or_else(overflow)?;
-                balances.push(BalanceChange { change, ..own.clone() });
-            }
-        }
+        let balance = balances.entry(&own.key).or_insert_with(|| BalanceChange { change: Money::ZERO, ..own.clone() });
+        balance.change = balance.change.checked_sub(own.change).ok_or_else(overflow)?;
     }
-    balances.retain(|balance| !balance.change.is_zero());
-    balances.sort_by(|one, other| one.key.cmp(&other.key));
+    let balances = balances.into_values().filter(|balance| !balance.change.is_zero()).collect();
 
     let unpriced = unpriced(now, earlier).ok_or_else(overflow)?;
     let body = BillBody {

@@ -91,10 +91,10 @@ fn paid_for<'a>(
 ) -> Vec<(EarlierPayment<'a>, Money)> {
     let began = |key: &BalanceKey| {
         let period = key.period.filter(|period| period.until == part.of.until && period.from < part.part.from)?;
-        let (own, _) = key.ahead()?;
-        (own == subscription.id.as_str()).then_some(period.from)
+        Some(period.from)
     };
-    let own = || input.balances.iter().filter(|(_, paid)| **paid > Money::ZERO);
+    let all = || BalanceKey::all_paid_ahead(&input.balances, subscription.id.as_str());
+    let own = || all().filter(|(_, paid)| **paid > Money::ZERO);
     let latest = own().filter_map(|(key, _)| began(key)).max();
     let payer = |key: &BalanceKey| Some(&input.hierarchy.account(key.payer.as_ref()?)?.id);
     let own = own().filter(|(key, _)| latest.is_some() && began(key) == latest);

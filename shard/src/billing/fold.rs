@@ -104,9 +104,9 @@ pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
         notes(None).add(&mut drafts).ok_or_else(paid_overflow)?;
     }
     for (series, line) in settled {
-        let draft = drafts.iter_mut().find(|draft| draft.payer == used[series].payer);
-        let found = draft.and_then(|draft| Some((draft.items.iter().position(|own| *own == series)?, draft)));
-        found.map_or(Ok(()), |(item, draft)| draft.add(item, line))?;
+        let draft = drafts.binary_search_by(|draft| draft.payer.cmp(used[series].payer)).ok();
+        let found = draft.and_then(|draft| Some((draft, drafts[draft].items.binary_search(&series).ok()?)));
+        found.map_or(Ok(()), |(draft, item)| drafts[draft].add(item, line))?;
     }
     drafts.iter_mut().try_for_each(|draft| return_taxes(draft, &catalogue.rounding))?;
     charge_deficit(input, &mut drafts)?;

@@ -36,9 +36,13 @@ fn rate_of(of_a_million: Money) -> Rate {
 pub fn taxes_of(balances: &BTreeMap<BalanceKey, Money>, charge: &BalanceKey) -> Vec<PaidTax> {
     let first = charge.first_tax();
     let of_name = |key: &BalanceKey| key.kind == first.kind && key.of.starts_with(&*first.of);
-    let all = balances.range(&first..).take_while(|(key, _)| of_name(key));
-    let own = all.filter_map(|(key, share)| {
-        let (clause, text) = key.tax_of(charge)?;
+
+    // Each tax has a balance for every payer and period, so this goes from name to name.
+    let name_from = |from: BalanceKey| balances.range(from..).next().map(|(key, _)| key).filter(|key| of_name(key));
+    let next = |key: &&BalanceKey| name_from(BalanceKey::new(key.kind, &format!("{}\0", key.of)));
+    let own = std::iter::successors(name_from(first.clone()), next).filter_map(|name| {
+        let key = BalanceKey { period: charge.period, payer: charge.payer.clone(), ..name.clone() };
+        let (share, (clause, text)) = (balances.get(&key)?, key.tax_of(charge)?);
         Some(PaidTax { clause: ClauseId::new(&clause).ok()?, text: text.into(), share: rate_of(*share) })
     });
     own.collect()

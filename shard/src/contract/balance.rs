@@ -1,6 +1,7 @@
 //! Keys of balances. What outlives a bill is counted under a key that says of what, for which time and whose, so that
 //! no two clauses, years or payers can share one (BILLING.md decision 19). What bills add to them lives in `billing`.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -219,6 +220,20 @@ impl BalanceKey {
             None => (in_money, of.to_owned()),
         };
         BalanceKey { period: Some(part), payer: Some(payer.clone()), ..BalanceKey::new(kind, &of) }
+    }
+
+    /// The entries that say what was paid in advance for a subscription, in any way. It costs what it finds.
+    pub fn all_paid_ahead<'b, T>(
+        entries: &'b BTreeMap<BalanceKey, T>,
+        subscription: &str,
+    ) -> impl Iterator<Item = (&'b BalanceKey, &'b T)> {
+        PAYMENTS[0].into_iter().flat_map(move |kind| {
+            let is_money = kind == BalanceKind::PaidAhead;
+            let name = if is_money { subscription.to_owned() } else { format!("{}/", escaped(subscription)) };
+            entries.range(BalanceKey::new(kind, &name)..).take_while(move |(key, _)| {
+                key.kind == kind && if is_money { *key.of == name } else { key.of.starts_with(&name) }
+            })
+        })
     }
 
     /// The subscription whose fee was paid in advance, and the balance that it was paid from.

@@ -20,7 +20,8 @@ use reckoner_shard::billing::bill::{BillBody, postings};
 use reckoner_shard::billing::codec;
 use reckoner_shard::billing::cycle::BillHash;
 use reckoner_shard::billing::kind::Cause;
-use reckoner_shard::machine::command::BilledRoot;
+use reckoner_shard::machine::codec::encode_command;
+use reckoner_shard::machine::command::{BilledRoot, Command};
 use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
@@ -38,6 +39,12 @@ const RUNS_MAX: usize = 1_024;
 
 /// Bytes that are gathered before they are put on disk.
 const PUT_BYTES: usize = 8 << 20;
+
+/// Bytes of the hashes and postings of one hierarchy's bills: they are one entry of the log.
+const BILLED_BYTES_MAX: usize = 7 << 20;
+
+/// Fewer bills and postings than these fit that whatever their names, so they are not measured.
+const ROWS_UNMEASURED: usize = 1_000;
 
 /// How long a job waits for what it lacks: a disk with room, a node that has an older bill.
 const RETRY: Duration = Duration::from_secs(1);
@@ -310,7 +317,7 @@ fn fold(
     task: &FoldTask,
     contents: &mut Vec<(ContentId, Bytes)>,
 ) -> Result<Arc<FoldOutcome>, FoldUnavailable> {
-    let (root, cycle) = (&task.root, task.cycle);
+    let (root, cycle, from) = (&task.root, task.cycle, contents.len());
     let mut keep = |bytes: Vec<u8>, hash: Hash| {
         contents.push((ContentId { cycle, slot: slot_of(root.as_str()), hash }, bytes.into()));
         hash
@@ -348,7 +355,26 @@ fn fold(
         keep(archive, hash)
     });
     let billed = BilledRoot { root: root.clone(), cycle, bills, postings, run, archive, failure: None };
+    if let Err(why) = check_size(&billed) {
+        contents.truncate(from);
+        tracing::error!(%root, %cycle, why, "bills cannot be made");
+        return Ok(Arc::new(failed(task, why)));
+    }
     Ok(Arc::new(FoldOutcome { digest: digest(&billed), billed, lacks_input: false }))
+}
+
+/// Refuses bills that the log would not take, so that they are withdrawn with a reason and not proposed for ever.
+fn check_size(billed: &BilledRoot) -> Result<(), String> {
+    let (bills, postings) = (billed.bills.len(), billed.postings.len());
+    let command = || Command::Billed { slot: slot_of(billed.root.as_str()), roots: vec![billed.clone()] };
+    let bytes = if bills + postings < ROWS_UNMEASURED { 0 } else { encode_command(&command()).len() };
+    if bytes > BILLED_BYTES_MAX {
+        return Err(format!(
+            "{bills} bills post to {postings} balances, which take {bytes} bytes, and {BILLED_BYTES_MAX} are the limit; \
+             each payer has balances of its own for every yearly price and every fee in advance, so have fewer of these"
+        ));
+    }
+    Ok(())
 }
 
 /// A panic in one fold is a failure of that one alone.
@@ -388,4 +414,24 @@ fn digest(billed: &BilledRoot) -> Hash {
     // Another version of the program may say it in other words.
     text(if billed.failure.is_some() { "failed" } else { "" });
     *hasher.finalize().as_bytes()
+}
+
+#[cfg(test)]
+mod tests {
+    use reckoner_shard::base::money::Money;
+    use reckoner_shard::billing::cycle::Posting;
+
+    use super::*;
+
+    #[test]
+    fn bills_that_fit_no_entry_are_refused_with_their_size() {
+        let billed = |payers: usize| {
+            let name = |payer| format!("pool_units/storage/2024-09-01..2025-09-01/payer-{payer}");
+            let posting = |payer| Posting { balance: name(payer).parse().unwrap(), amount: Money::ONE };
+            let task = FoldTask { root: "acme".parse().unwrap(), cycle: "2024-09".parse().unwrap(), run: None };
+            BilledRoot { postings: (0..payers).map(posting).collect(), ..failed(&task, String::new()).billed }
+        };
+        assert_eq!(check_size(&billed(50_000)), Ok(()));
+        assert!(check_size(&billed(120_000)).unwrap_err().contains("120000 balances"));
+    }
 }

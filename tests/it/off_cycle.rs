@@ -187,10 +187,10 @@ async fn bills_come_by_themselves_and_are_paid_back() -> anyhow::Result<()> {
     assert_eq!(reckoner(&cluster, &refund("100", "outage")).await, Exit::Ok, "the same again pays nothing");
     assert_eq!(reckoner(&cluster, &refund("50", "outage")).await, Exit::Failed, "its name is taken");
     set_clocks(&clock, "2024-10-02T00:00:00Z").await?;
-    assert_eq!(reckoner(&cluster, &format!("cycles close --customer {ROOT} --cycle {CYCLE}")).await, Exit::Ok);
-    // What the contract year fell short is billed by the cluster itself, after the close; refunds take the numbers
-    // after it.
-    bills_once(&client, 6).await?;
+    // What the contract year fell short is billed after the close, and the close answers with both.
+    let closed = client.close(&AccountId::new(ROOT)?, CYCLE.parse()?).await?;
+    let numbers: Vec<&str> = closed.bills.iter().map(|bill| bill.number.as_str()).collect();
+    assert_eq!(numbers, [format!("{ROOT}-0005"), format!("{ROOT}-0006")]);
     assert_eq!(reckoner(&cluster, &refund("1000000", "gesture")).await, Exit::Ok, "it is cut");
     assert_eq!(reckoner(&cluster, &refund("1", "more")).await, Exit::Failed, "nothing is left");
     let all = bills_once(&client, 7).await?;
@@ -220,6 +220,47 @@ async fn bills_come_by_themselves_and_are_paid_back() -> anyhow::Result<()> {
         assert_eq!(reckoner(&cluster, &explain).await, Exit::Ok);
     }
     assert_eq!(reckoner(&cluster, &format!("bills list --customer {ROOT}")).await, Exit::Ok);
+    cluster.stop().await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_closed_month_has_no_estimate_of_what_will_never_be_billed() -> anyhow::Result<()> {
+    let clock = Arc::new(ManualClock::at("2024-11-10T00:00:00Z".parse()?));
+    let config = LocalConfig { nodes: 1, shards: 1, clock: Some(clock), ..LocalConfig::default() };
+    let cluster = LocalCluster::start(config).await?;
+    let (client, root) = (cluster.client(), AccountId::new(ROOT)?);
+    set_up(&client).await?;
+    let clauses = json!([{ "id": "welcome", "mechanism": "credit", "amount": "100" }]);
+    let contract = json!({ "kind": "Contract", "customer": ROOT, "effective": CYCLE, "clauses": clauses });
+    client.apply("credit", vec![document("Contract", contract)]).await?;
+    assert_eq!(client.job("credit", PATIENCE).await?.state, "done");
+
+    let folder = tempfile::tempdir()?;
+    let push_row = async |id: &str, cycle: &str, quantity: &str, corrects: Option<&str>| {
+        let mut row = json!({
+            "id": id, "account": ROOT, "service": "units", "usage_type": "unit",
+            "quantity": quantity, "start": format!("{cycle}-10T00:00:00Z"),
+        });
+        if let Some(corrects) = corrects {
+            row["corrects"] = json!(corrects);
+        }
+        let file = folder.path().join(format!("{id}.jsonl"));
+        std::fs::write(&file, format!("{row}\n")).expect("a temporary file");
+        assert_eq!(reckoner(&cluster, &format!("usage push -f {}", file.display())).await, Exit::Ok);
+    };
+
+    // 200 units cost 100 a month. The credit pays September, and October is paid in money.
+    for (cycle, payable) in [(CYCLE, "0.00"), ("2024-10", "100.00")] {
+        push_row(cycle, cycle, "200", None).await;
+        assert_eq!(client.close(&root, cycle.parse()?).await?.bills[0].payable, payable);
+    }
+
+    // September is taken back, which frees the credit for months to come. October stays as it was billed.
+    push_row("back", CYCLE, "-200", Some(CYCLE)).await;
+    client.issue(&root, CYCLE.parse()?).await?;
+    let estimate = client.estimate(&root, None, Some("2024-10".parse()?), proto::BillForm::Detail).await?;
+    assert_eq!(estimate.bills, []);
     cluster.stop().await;
     Ok(())
 }

@@ -12,7 +12,7 @@ use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::cycle::{Late, Status};
+use reckoner_shard::billing::cycle::{BillingRun, Late, Status};
 use reckoner_shard::billing::kind::{Cause, Kind, Refund};
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::query::View;
@@ -144,16 +144,17 @@ async fn made(
         };
         // What was cut is taken back where its bills cannot be made.
         view.cycles(root)?.check_billable(cycle, view.stamp)?;
-        // Corrections that follow from these bills are waited for too, as long as there is time.
+        // Shortfall bills and corrections that follow from these bills are waited for too, as long as there is time.
         let cycles = view.cycles(root)?;
         let is_due =
             |(own, late): (&CycleId, &Late)| late.due && *own < cycles.open && !cycles.is_unbillable(*own, view.stamp);
+        let follows = |run: &BillingRun| matches!(run.cause, Cause::Late | Cause::Shortfall);
         let has_more =
-            cycles.late.iter().any(is_due) || cycles.run.as_ref().is_some_and(|run| run.cause == Cause::Late);
+            cycles.late.iter().any(is_due) || cycles.run.as_ref().is_some_and(follows) || view.owes_shortfall(root)?;
         if is_made && (!has_more || Instant::now() >= deadline) {
             let mut summaries = Vec::new();
             let mut bills = issued::of_cycle(context, view, root, cycle).await?;
-            bills.retain(|bill| bill.run == run);
+            bills.retain(|bill| bill.run == run || (run.is_none() && bill.kind == Kind::Shortfall));
             let later =
                 cycles.off_cycle.iter().map(|own| &own.run).filter(|own| own.cycle > cycle && own.cause == Cause::Late);
             let asked = cycles

@@ -10,7 +10,7 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::{BillBody, bill_number};
 use reckoner_shard::billing::codec::{self, CodecError};
-use reckoner_shard::billing::cycle::{BillingRun, IssuedBill};
+use reckoner_shard::billing::cycle::{BillingRun, IssuedBill, Status};
 use reckoner_shard::billing::kind::Kind;
 use reckoner_shard::billing::overview::Overview;
 use reckoner_shard::billing::pro_forma::{of_group, terms_of};
@@ -128,6 +128,16 @@ pub async fn estimate(
     payer: &str,
     cycle: Option<CycleId>,
 ) -> Result<Vec<(Kind, BillBody)>, ApiError> {
+    // A closed cycle is folded again only for what came late; a credit that became free meanwhile does not reopen it.
+    let cycles = read.view.cycles(root)?;
+    let is_final = |cycle: CycleId| {
+        let is_issued = cycles.status(cycle, read.view.stamp) == Status::Issued;
+        is_issued && !cycles.late.contains_key(&cycle) && !read.view.is_busy(root).unwrap_or(false)
+    };
+    if cycle.is_some_and(is_final) {
+        return Ok(Vec::new());
+    }
+
     let source = source_of(context, read, root, cycle).await?;
     let folded = workers::run(context.workers.as_ref(), move || source.estimates()).await;
     let folded = folded.map_err(|lost| ApiError::unavailable(lost.to_string()))?;

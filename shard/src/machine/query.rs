@@ -250,9 +250,14 @@ impl View {
 
     /// Whether bills of a hierarchy are being computed: others wait for a moment.
     pub fn is_busy(&self, root: &AccountId) -> Result<bool, Refusal> {
+        let cycles = &self.root_row(root)?.cycles;
+        Ok(cycles.closing().is_some() || cycles.run.is_some() || self.owes_shortfall(root)?)
+    }
+
+    /// Whether the latest close is still to be followed by the bills of what its contract years were short of.
+    pub fn owes_shortfall(&self, root: &AccountId) -> Result<bool, Refusal> {
         let row = self.root_row(root)?;
-        let cycles = &row.cycles;
-        Ok(cycles.closing().is_some() || cycles.run.is_some() || row.check_settled(cycles.open).is_err())
+        Ok(row.check_settled(row.cycles.open).is_err())
     }
 
     /// What a hierarchy counted in a cycle, sorted by account, dimensions and bucket. Counters of a closed cycle are

@@ -23,7 +23,10 @@ impl<I: Iterator<Item: Borrow<Exact>>> Total for I {}
 /// Reads `12.5`, `-0.000001`, `3`. Panics on anything else: the harness writes these strings itself.
 pub fn exact(text: &str) -> Exact {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let digits: IBig = format!("{whole}{fraction}").parse().unwrap_or_else(|_| panic!("'{text}' is no decimal number"));
+    if let Some(small) = whole.parse::<i64>().ok().filter(|_| fraction.is_empty()) {
+        return Exact::from(small);
+    }
+    let digits: IBig = [whole, fraction].concat().parse().unwrap_or_else(|_| panic!("'{text}' is no decimal number"));
     Exact::from_parts(digits, UBig::from(10u8).pow(fraction.len()))
 }
 

@@ -1,6 +1,7 @@
 //! What the encoding of bills is made of.
 
 use super::*;
+use crate::billing::wire::{narrow, stage_of};
 
 #[test]
 fn integers_of_any_size_and_sign_come_back() {

@@ -7,6 +7,7 @@ pub mod attribute;
 pub mod bill;
 pub mod billing_run;
 pub mod blend;
+mod body_reader;
 pub mod choose;
 pub mod codec;
 mod convert;

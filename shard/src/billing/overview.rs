@@ -2,8 +2,8 @@
 
 use prost::Message;
 
-use super::codec::{BODY_FORMAT, CodecError, narrow};
-use super::wire;
+use super::codec::{BODY_FORMAT, CodecError};
+use super::wire::{self, narrow};
 use crate::base::money::Money;
 
 /// A bill in a row.

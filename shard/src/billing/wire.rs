@@ -307,3 +307,18 @@ pub fn stage_number(stage: Stage) -> u32 {
 pub fn stage_of(number: u32) -> Option<Stage> {
     DEFAULT_ORDER.into_iter().find(|stage| stage_number(*stage) == number)
 }
+
+/// Pool keys from here on are attributes: the string's number plus this.
+pub(super) const ATTRIBUTE_KEY: u32 = 16;
+
+/// A number as two halves, with the sign in the lowest bit.
+pub(super) fn wide(value: i128) -> Wide {
+    let zigzag = ((value << 1) ^ (value >> 127)) as u128;
+    Wide { low: zigzag as u64, high: (zigzag >> 64) as u64 }
+}
+
+/// Reads what [`wide`] wrote.
+pub(super) fn narrow(wide: &Wide) -> i128 {
+    let zigzag = u128::from(wide.high) << 64 | u128::from(wide.low);
+    (zigzag >> 1) as i128 ^ -((zigzag & 1) as i128)
+}

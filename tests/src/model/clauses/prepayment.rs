@@ -67,7 +67,8 @@ pub fn apply(draft: &mut Draft<'_>, clause: &Value) {
     // A bill that draws again notes how much of the refunded usage is gone by then.
     draft.post(&forfeited, draft.drawn.get(&forfeited).cloned().unwrap_or_default());
     if drawn > whole(0) {
-        draft.post(&forfeited, (used - draft.posted_to(&balance_name) - draft.posted_to(&forfeited)).max(whole(0)));
+        let still_used = draft.posted_to(&balance_name).max(whole(0));
+        draft.post(&forfeited, (used - still_used - draft.posted_to(&forfeited)).max(whole(0)));
     }
     draft.post(&balance_name, drawn);
     draft.charge_missing(clause, &balance_name, &bought);

@@ -25,6 +25,9 @@ const TURN: Duration = Duration::from_millis(100);
 /// How often each may stand before the election timeout takes over.
 const ATTEMPTS: u32 = 3;
 
+/// How long the first election of a group may take before it is repeated: votes are flushed, on a busy disk too.
+const FIRST_ELECTION: Duration = Duration::from_millis(500);
+
 impl Host {
     /// A stream from `peer` broke. Elects other leaders where that was because its process has ended.
     pub(crate) async fn suspect(&self, peer: NodeId) {
@@ -71,6 +74,20 @@ impl Group {
     pub fn has_leader(&self, status: &Status) -> bool {
         let lately = Duration::from_millis(self.inner.raft.config().election_timeout_max);
         status.role == Role::Leader || self.inner.heard.lock().is_some_and(|at| at.elapsed() <= lately)
+    }
+
+    /// Repeats the first election of a new group. Members open the group one after the other, and a vote that was asked
+    /// for too early is lost; without this the group would wait a whole election timeout for its first leader.
+    pub(crate) async fn stand_until_led(&self) {
+        let raft = &self.inner.raft;
+        let mut pause = FIRST_ELECTION;
+        while pause < Duration::from_millis(raft.config().election_timeout_min) {
+            tokio::time::sleep(pause).await;
+            if self.status().role != Role::Candidate || raft.trigger().elect(true).await.is_err() {
+                return;
+            }
+            pause *= 2;
+        }
     }
 
     /// Stops protecting a leader that is gone, and stands for election when it is this node's turn.

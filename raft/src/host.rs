@@ -388,7 +388,9 @@ impl Host {
             }
             if let Err(error) = group.inner.raft.initialize(peers).await {
                 tracing::info!(group = %group.id(), %error, "not founded from here");
+                return;
             }
+            group.stand_until_led().await;
         };
         tokio::spawn(seeds.scope(founding));
     }

@@ -13,4 +13,5 @@ mod resolve;
 pub mod retry;
 pub mod routes;
 mod stubs;
+pub mod task;
 pub mod wire;

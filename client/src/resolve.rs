@@ -103,7 +103,7 @@ impl Client {
             let hash = blake3::Hash::from_bytes(*hash);
             Error::invalid(format!("catalogue {hash} cannot be used by this client: {why}; use a newer client"))
         };
-        let document: CatalogueDocument = serde_json::from_slice(&json).map_err(|error| broken(error.to_string()))?;
+        let document = CatalogueDocument::from_json(&json).map_err(|error| broken(error.to_string()))?;
         let catalogue = Catalogue::read(&document)
             .map_err(|problems| broken(problems.first().map(ToString::to_string).unwrap_or_default()))?;
         let catalogue = Arc::new(catalogue);

@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 use reckoner_client::cli::output::Out;
 use reckoner_client::cli::{self, Exit, Globals};
+use reckoner_client::task;
 use reckoner_node::base::config::{Config, Flags};
 use reckoner_node::base::datadir::DataDirError;
 use reckoner_node::base::{logging, memory};
@@ -215,7 +216,7 @@ async fn run(file: Option<PathBuf>, flags: Flags) -> anyhow::Result<()> {
     };
     let (context, end) = (node.context(), CancellationToken::new());
     let _ended = end.clone().drop_guard();
-    tokio::spawn(memory::watch(context.admission.clone(), context.config.memory_max_bytes, end));
+    task::spawn(memory::watch(context.admission.clone(), context.config.memory_max_bytes, end));
     say(&format!("listening on {}", node.address()));
     tokio::select! {
         () = until_ready(&node) => say(&format!("ready on {}", node.address())),

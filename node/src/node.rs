@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use ractor::{Actor, ActorRef};
 use reckoner_client::client::{Client, ClientConfig};
+use reckoner_client::task;
 use reckoner_raft::error::Error;
 use reckoner_raft::host::{Host, HostConfig};
 use reckoner_raft::store::disk::{Room, Space};
@@ -97,7 +98,7 @@ impl Node {
         identity_check::at_start(&config, &data, &own, listener.address, founding).await?;
         let node = Node::open_in(config, data, listener, |environment| environment).await?;
         let data = node.data.as_ref().map_or_else(Weak::new, Arc::downgrade);
-        tokio::spawn(identity_check::watch(Arc::downgrade(&node.context), data));
+        task::spawn(identity_check::watch(Arc::downgrade(&node.context), data));
         Ok(node)
     }
 
@@ -121,10 +122,10 @@ impl Node {
         data.write_address(&address)?;
         let data = Arc::new(data);
         match data.may_be_old() {
-            true => drop(tokio::spawn(become_original(node.context.clone(), Arc::downgrade(&data)))),
+            true => drop(task::spawn(become_original(node.context.clone(), Arc::downgrade(&data)))),
             false => data.write_fingerprint()?,
         }
-        tokio::spawn(upgrade::watch(Arc::downgrade(&node.context), Arc::downgrade(&data)));
+        task::spawn(upgrade::watch(Arc::downgrade(&node.context), Arc::downgrade(&data)));
         node.data = Some(data);
         Ok(node)
     }
@@ -149,11 +150,11 @@ impl Node {
             .await
             .map_err(|error| StartError::Actors(error.to_string()))?;
         let server = server::serve(&context, listener);
-        tokio::spawn(clock_watch::keep_asking(Arc::downgrade(&context)));
-        tokio::spawn(disk_watch::watch(Arc::downgrade(&context)));
-        tokio::spawn(document_sweep::keep_tidy(Arc::downgrade(&context)));
+        task::spawn(clock_watch::keep_asking(Arc::downgrade(&context)));
+        task::spawn(disk_watch::watch(Arc::downgrade(&context)));
+        task::spawn(document_sweep::keep_tidy(Arc::downgrade(&context)));
         if is_in_doubt {
-            tokio::spawn(replica_manager::find_lost_groups(Arc::downgrade(&context)));
+            task::spawn(replica_manager::find_lost_groups(Arc::downgrade(&context)));
         }
         Ok(Node { context, supervisor, server, data: None })
     }

@@ -167,7 +167,7 @@ async fn a_wrong_replica_is_found_named_and_rebuilt_under_load() -> anyhow::Resu
     assert_eq!(counted(&client).await?, (count, units_through(count)), "every record once");
     replicas_agree(&cluster, SHARD, 3).await?;
     let node = cluster.node(WRONG).context("it runs")?;
-    assert_eq!(node.context().counts.differences.load(Ordering::Relaxed), 1);
+    assert_eq!(node.context().counts.differences.get(), 1);
     status(&client, "healthy again", |status| status.health == "healthy").await?;
 
     // What it is now outlives its process.

@@ -187,13 +187,13 @@ impl Machine {
     /// What it found, as the product says it.
     pub fn equal(&self) -> Result<(), String> {
         let Some(context) = self.context() else { return Ok(()) };
-        if context.counts.mended.load(Ordering::Relaxed) > 0 && !self.has_spoilt_bills() {
+        if context.counts.mended.get() > 0 && !self.has_spoilt_bills() {
             return Err(format!("{} found a bill damaged or missing on its disk", self.victim.name));
         }
         if let Some((shard, index)) = context.rebuild_queue.panics().first() {
             return Err(format!("the machine panicked on {} at entry {index} of shard {shard}", self.victim.name));
         }
-        if context.counts.differences.load(Ordering::Relaxed) == 0 {
+        if context.counts.differences.get() == 0 {
             return Ok(());
         }
         let map = context.meta.map();

@@ -66,7 +66,7 @@ impl Backup {
         let mut catalogues = BTreeMap::new();
         self.catalogues(&mut |hash, json| {
             let path = self.folder.join(CATALOGUES);
-            let document: CatalogueDocument = serde_json::from_slice(&json).map_err(|error| damaged(&path, error))?;
+            let document = CatalogueDocument::from_json(&json).map_err(|error| damaged(&path, error))?;
             let problems = Catalogue::read(&document).err().unwrap_or_default();
             if let Some(problem) = problems.first() {
                 return Err(damaged(&path, format!("catalogue {}: {problem}", hex(&hash))));

@@ -44,6 +44,7 @@ use crate::client::Client;
 use crate::directory::HOME_RETENTION;
 use crate::error::Error;
 use crate::proto;
+use crate::task;
 
 /// Gathers and sends the usage of one producer. Clones share it; records of one clone keep their order. Dropping the
 /// last clone gives up what has no verdict: call [`Batcher::flush`] first.
@@ -117,7 +118,7 @@ impl Batcher {
 
         // The buffers are grouped by that map before the first record arrives.
         shared.regroup(&mut shared.open.lock());
-        tokio::spawn(Driver::new(shared.clone(), sink, inbox).run());
+        task::spawn(Driver::new(shared.clone(), sink, inbox).run());
         Ok(Batcher { shared, driver })
     }
 

@@ -27,6 +27,7 @@ use crate::error::Error;
 use crate::proto;
 use crate::retry::Waits;
 use crate::routes::REFRESH_INTERVAL;
+use crate::task;
 
 /// A batch ends before a record could take it over the limit: a definition has at most 5 names and 16 attributes of two
 /// names, 128 bytes each.
@@ -414,7 +415,7 @@ impl Driver {
         if self.map_is_old && !self.asking.swap(true, Ordering::AcqRel) {
             self.map_is_old = false;
             let (client, asking) = (self.shared.client.with_deadline(MAP_DEADLINE), self.asking.clone());
-            tokio::spawn(async move {
+            task::spawn(async move {
                 if let Err(error) = client.refresh_routes().await {
                     tracing::debug!(%error, "the shard map could not be asked for");
                 }

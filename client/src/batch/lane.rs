@@ -16,6 +16,7 @@ use crate::error::Error;
 use crate::proto;
 use crate::retry::Waits;
 use crate::stubs::usage;
+use crate::task;
 
 /// What happens on a stream.
 #[derive(Debug)]
@@ -108,7 +109,7 @@ impl Lane {
         let (requests, receiver) = mpsc::channel(in_flight_max.max(1));
         let mut calls = Request::new(ReceiverStream::new(receiver));
         client.routes().mark(&mut calls);
-        let task = tokio::spawn(async move {
+        let task = task::spawn(async move {
             let send = |event| events.send(LaneEvent { shard, stream: id, event }).is_ok();
             let replies = usage(channel).push(calls).await;
             let mut replies = match replies {

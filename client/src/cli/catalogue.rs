@@ -129,8 +129,7 @@ async fn show(arguments: &ShowArguments, globals: &Globals, out: &Out) -> Result
         out.json(&serde_json::json!({ "version": version, "document": document }));
         return Ok(Exit::Ok);
     }
-    let document: CatalogueDocument =
-        serde_json::from_slice(&reply.json).map_err(|error| unreadable(error.to_string()))?;
+    let document = CatalogueDocument::from_json(&reply.json).map_err(|error| unreadable(error.to_string()))?;
     let yaml = serde_saphyr::to_string(&document).map_err(|error| unreadable(error.to_string()))?;
     if let Some(version) = version {
         out.say(&format!(

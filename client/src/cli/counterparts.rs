@@ -34,7 +34,7 @@ pub(super) async fn warnings(documents: &[SourceDocument], client: &Client) -> R
             Some(hierarchy) => hierarchy.clone(),
             None => {
                 let Some(reply) = found(client.documents(&contract.root, None).await)? else { continue };
-                Hierarchy::create(&read::<HierarchyDocument>(&reply.hierarchy)?)
+                Hierarchy::create(&HierarchyDocument::from_json(&reply.hierarchy).map_err(unreadable)?)
             }
         };
         let name = &hierarchy.catalogue;
@@ -54,7 +54,7 @@ pub(super) async fn warnings(documents: &[SourceDocument], client: &Client) -> R
 /// The newest version of a price list in the cluster.
 async fn newest(client: &Client, name: &CatalogueName) -> Result<Option<Catalogue>, Error> {
     let Some(reply) = found(client.show_catalogue(name.as_str(), None).await)? else { return Ok(None) };
-    Ok(Catalogue::read(&read::<CatalogueDocument>(&reply.json)?).ok())
+    Ok(Catalogue::read(&CatalogueDocument::from_json(&reply.json).map_err(unreadable)?).ok())
 }
 
 /// An answer, or nothing where the cluster does not know what was asked for.
@@ -73,7 +73,6 @@ pub(super) fn found<T>(reply: Result<T, Error>) -> Result<Option<T>, Error> {
     }
 }
 
-fn read<D: serde::de::DeserializeOwned>(json: &[u8]) -> Result<D, Error> {
-    serde_json::from_slice(json)
-        .map_err(|error| Error::invalid(format!("the cluster's document cannot be read: {error}")))
+fn unreadable(error: serde_json::Error) -> Error {
+    Error::invalid(format!("the cluster's document cannot be read: {error}"))
 }

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
+use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::{AccountId, BadId};
 use reckoner_shard::base::money::{BadNumber, Money};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::contract::balance::BalanceKey;
+use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::document::CatalogueDocument;
 use serde::Serialize;
 
@@ -158,9 +160,9 @@ async fn fetch_once(
         true => client.documents_as_billed(customer, cycle).await?,
         false => client.documents(customer, Some(cycle)).await?,
     };
-    let hierarchy =
-        serde_json::from_slice(&documents.hierarchy).map_err(|error| unreadable("hierarchy", error.to_string()))?;
-    let contract = documents.contracts.first().map(|contract| serde_json::from_slice(&contract.json)).transpose();
+    let hierarchy = HierarchyDocument::from_json(&documents.hierarchy)
+        .map_err(|error| unreadable("hierarchy", error.to_string()))?;
+    let contract = documents.contracts.first().map(|contract| ContractDocument::from_json(&contract.json)).transpose();
     let version = documents.catalogue.ok_or_else(|| unreadable("catalogue", "no version is named".to_owned()))?;
     let catalogue = catalogue_of(client, &version).await?;
 
@@ -224,7 +226,7 @@ async fn catalogue_of(client: &Client, version: &proto::Version) -> Result<Catal
         let why = format!("version {} has another hash than the cycle names", version.version);
         return Err(unreadable("catalogue", why));
     }
-    serde_json::from_slice(&shown.json).map_err(|error| unreadable("catalogue", error.to_string()))
+    CatalogueDocument::from_json(&shown.json).map_err(|error| unreadable("catalogue", error.to_string()))
 }
 
 async fn bills(

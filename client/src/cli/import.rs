@@ -227,6 +227,6 @@ async fn applied_before(name: &CatalogueName, globals: &Globals) -> Result<Optio
         return Ok(None);
     }
     let reply = client.show_catalogue(name.as_str(), None).await?;
-    let document = serde_json::from_slice(&reply.json);
+    let document = CatalogueDocument::from_json(&reply.json);
     document.map(Some).map_err(|error| Error::invalid(format!("the catalogue of the cluster cannot be read: {error}")))
 }

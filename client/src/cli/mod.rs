@@ -70,6 +70,7 @@ use clap::{Args, Parser, Subcommand};
 
 use crate::client::{Client, ClientConfig};
 use crate::error::Error;
+use crate::task;
 use output::{Form, Out};
 
 /// What the process says when it ends.
@@ -127,7 +128,7 @@ impl Globals {
     pub fn client(&self) -> Result<Client, Error> {
         let deadline = Duration::from_secs(self.timeout);
         let client = Client::lazy(&self.endpoint, ClientConfig { deadline, ..ClientConfig::default() })?;
-        tokio::spawn(connect::tell_failure(client.clone(), deadline));
+        task::spawn(connect::tell_failure(client.clone(), deadline));
         Ok(client)
     }
 }

@@ -14,6 +14,7 @@ use crate::proto;
 use crate::retry::Waits;
 use crate::routes::REFRESH_INTERVAL;
 use crate::stubs::cluster;
+use crate::task;
 
 /// A node that takes longer to say who leads is not waited for.
 const MAP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -53,7 +54,7 @@ impl Client {
                     self.inner.routes.heard(&address, true);
                     if self.inner.routes.wants_refresh(REFRESH_INTERVAL) {
                         let client = self.clone();
-                        tokio::spawn(async move { client.learn_map().await });
+                        task::spawn(async move { client.learn_map().await });
                     }
                     return Ok(reply.into_inner());
                 }

@@ -26,7 +26,9 @@ use reckoner_shard::machine::fold_source::{FoldContract, FoldCounter, FoldSource
 use reckoner_shard::machine::state::{CatalogueVersion, MACHINE_VERSION};
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
 
 use super::compare::{Change, changes};
 use crate::error::Error;
@@ -47,11 +49,13 @@ pub struct Bundle {
     pub payer: Option<AccountId>,
     pub bills: Vec<BundledBill>,
     /// Payers and groups as of the cycle.
+    #[serde(deserialize_with = "hierarchy")]
     pub hierarchy: HierarchyDocument,
     /// The version that prices the cycle.
+    #[serde(deserialize_with = "catalogue")]
     pub catalogue: CatalogueDocument,
     /// The version that governs the cycle.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "contract")]
     pub contract: Option<ContractDocument>,
     /// What was used of the contract's lasting balances before the cycle.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -68,10 +72,25 @@ pub struct Bundle {
     pub archive: String,
 }
 
+// Documents are read by their own readers, so that these are not compiled a second time.
+fn hierarchy<'de, D: Deserializer<'de>>(from: D) -> Result<HierarchyDocument, D::Error> {
+    HierarchyDocument::from_json(<&RawValue>::deserialize(from)?.get().as_bytes()).map_err(D::Error::custom)
+}
+
+fn catalogue<'de, D: Deserializer<'de>>(from: D) -> Result<CatalogueDocument, D::Error> {
+    CatalogueDocument::from_json(<&RawValue>::deserialize(from)?.get().as_bytes()).map_err(D::Error::custom)
+}
+
+fn contract<'de, D: Deserializer<'de>>(from: D) -> Result<Option<ContractDocument>, D::Error> {
+    let raw = Option::<&RawValue>::deserialize(from)?;
+    raw.map(|raw| ContractDocument::from_json(raw.get().as_bytes())).transpose().map_err(D::Error::custom)
+}
+
 /// A price list of other cycles within the contract year.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BundledTerms {
+    #[serde(deserialize_with = "catalogue")]
     pub catalogue: CatalogueDocument,
     /// The first of these cycles.
     pub first: CycleId,

@@ -8,6 +8,12 @@ use jsonschema::Validator;
 use reckoner_client::files::finding::Source;
 use reckoner_client::files::schema::{Kind, schema};
 use reckoner_client::files::tree::{Kind as Form, Node, parse};
+use reckoner_shard::account::document::HierarchyDocument;
+use reckoner_shard::contract::document::ContractDocument;
+use reckoner_shard::pricing::document::CatalogueDocument;
+use schemars::generate::SchemaSettings;
+use schemars::transform::{Transform, transform_subschemas};
+use schemars::{JsonSchema, Schema};
 use serde_json::{Value, json};
 
 /// A YAML node as JSON, plain scalars as YAML reads them.
@@ -115,4 +121,44 @@ fn fields_are_described() {
     let catalogue = schema(Kind::Catalogue);
     assert!(described(&catalogue, "/properties/effective/description").contains("First cycle"), "{catalogue:#}");
     assert!(described(&catalogue, "/$defs/TierDocument/properties/up_to/description").contains("priced units"));
+}
+
+/// `RECKONER_DOCS=write` writes the files anew.
+#[test]
+fn the_files_are_the_schemas_of_the_types() {
+    for (name, schema) in [
+        ("catalogue", schema_of::<CatalogueDocument>()),
+        ("hierarchy", schema_of::<HierarchyDocument>()),
+        ("contract", schema_of::<ContractDocument>()),
+    ] {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("schemas/{name}.json"));
+        if std::env::var("RECKONER_DOCS").is_ok_and(|wish| wish == "write") {
+            std::fs::write(&path, format!("{schema:#}\n")).unwrap();
+        }
+        let written: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+        assert!(written == schema, "{} is old; run this test with RECKONER_DOCS=write", path.display());
+    }
+}
+
+fn schema_of<T: JsonSchema>() -> Value {
+    let settings = SchemaSettings::draft2020_12().with_transform(BareNumbers);
+    settings.into_generator().into_root_schema_for::<T>().to_value()
+}
+
+/// In files a number may stand where text is expected: its digits are read as they are written, so that `rate: 0.10`
+/// and an account's number need no quotes.
+#[derive(Clone, Debug)]
+struct BareNumbers;
+
+impl Transform for BareNumbers {
+    fn transform(&mut self, schema: &mut Schema) {
+        transform_subschemas(self, schema);
+        let text = schema.get("type").is_some_and(|kind| kind == "string");
+        let optional = schema.get("type").is_some_and(|kind| *kind == json!(["string", "null"]));
+        let open = ["enum", "const", "pattern", "format"].iter().all(|word| schema.get(*word).is_none());
+        if open && (text || optional) {
+            let kinds = if text { json!(["string", "number"]) } else { json!(["string", "number", "null"]) };
+            schema.insert("type".to_owned(), kinds);
+        }
+    }
 }

@@ -9,6 +9,7 @@ use futures::stream::BoxStream;
 use reckoner_client::proto::{
     BackupCatalogue, BackupReply, ContentsPart, ContentsRequest, ImageHead, ImagePart, ImageRequest, SlotRange,
 };
+use reckoner_client::task;
 use reckoner_raft::image::Image;
 use reckoner_raft::store::snapshot::PageSource;
 use reckoner_shard::base::id::ShardId;
@@ -92,7 +93,7 @@ pub async fn image(context: &Arc<Context>, request: ImageRequest) -> Result<Part
     let shard = shard_client::replica(context, ShardId(request.shard))?;
     let (give, parts) = mpsc::channel(PARTS_WAITING);
     let context = context.clone();
-    tokio::spawn(async move {
+    task::spawn(async move {
         let epoch = context.meta.state().epoch();
         let taken = async {
             shard_client::read_index(&context, &shard).await?;
@@ -200,7 +201,7 @@ pub async fn contents(context: &Arc<Context>, request: ContentsRequest) -> Resul
     let ids = request.ids.iter().map(|id| wire::content_in(id)).collect::<Result<Vec<ContentId>, ApiError>>()?;
     let (give, parts) = mpsc::channel(PARTS_WAITING);
     let context = context.clone();
-    tokio::spawn(async move {
+    task::spawn(async move {
         if let Err(error) = send_contents(&context, ids, &give).await {
             // Whoever asked may be gone.
             let _ = give.send(Err(error.into())).await;

@@ -66,7 +66,7 @@ impl CatalogueReader<'_> {
         let hash = hash_in(&row.hash)?;
         let unavailable = |why: String| ApiError::unavailable(format!("catalogue {}: {why}", row.name));
         let bytes = blobs::blob(self.0, &hash).await.map_err(unavailable)?;
-        let document: CatalogueDocument = serde_json::from_slice(&bytes).map_err(|why| unavailable(why.to_string()))?;
+        let document = CatalogueDocument::from_json(&bytes).map_err(|why| unavailable(why.to_string()))?;
         let mut shards = Vec::new();
         for shard in self.0.shards.all() {
             let read = shard.view(None).await.map_err(|error| ApiError::of_group(error, shard.id().0, 0))?;

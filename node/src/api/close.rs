@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reckoner_client::proto::{CloseLeft, CloseProgress, CloseReply, Freshness as WireFreshness, RefundRequest};
+use reckoner_client::task;
 use reckoner_raft::machine::Position;
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
@@ -206,7 +207,7 @@ fn grace_end(view: &View, root: &AccountId, cycle: CycleId) -> Option<i64> {
 /// Closes a cycle of every hierarchy that had begun by then; a message at the start, while it runs, and at the end.
 pub fn all(context: Arc<Context>, cycle: CycleId) -> ReceiverStream<Result<CloseProgress, ApiError>> {
     let (tell, told) = mpsc::channel(4);
-    tokio::spawn(async move {
+    task::spawn(async move {
         if let Err(error) = run(&context, cycle, &tell).await {
             // The caller may have gone; the run can be repeated.
             let _ = tell.send(Err(error)).await;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
 use prost::Message as _;
+use reckoner_client::task;
 use reckoner_raft::group::AppliedProposal;
 use reckoner_raft::machine::Position;
 use reckoner_raft::types::NodeId;
@@ -105,7 +106,7 @@ impl Internal for InternalService {
         }
         if !new.is_empty() {
             // A replica that waits for its disk must not hold up the leader, which asks again.
-            tokio::spawn(async move {
+            task::spawn(async move {
                 let Ok(Ok(read)) = tokio::time::timeout(calls::CALL_TIMEOUT, shard.view(None)).await else { return };
                 shard.folds().begin(&read.view, new.iter().map(|task| (&task.root, task.cycle)));
             });

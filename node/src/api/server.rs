@@ -14,6 +14,7 @@ use reckoner_client::proto::cluster_server::ClusterServer;
 use reckoner_client::proto::documents_server::DocumentsServer;
 use reckoner_client::proto::founding_server::FoundingServer;
 use reckoner_client::proto::usage_server::UsageServer;
+use reckoner_client::task;
 use reckoner_raft::service::PeerService;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -93,9 +94,9 @@ pub fn serve(context: &Arc<Context>, listener: Listener) -> Server {
         .accept_http1(true)
         .add_routes(routes)
         .serve_with_incoming_shutdown(incoming, closed);
-    tokio::spawn(tell_health(context.clone(), reporter, close.clone()));
+    task::spawn(tell_health(context.clone(), reporter, close.clone()));
     let fatal_error = context.fatal_error.clone();
-    let task = tokio::spawn(async move {
+    let task = task::spawn(async move {
         if let Err(error) = server.await {
             fatal_error.raise(&format!("the server stopped: {error}"));
         }

@@ -1,7 +1,6 @@
 //! The usage service: packed batches, rows, producers, counters.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -69,7 +68,7 @@ async fn push(context: Arc<Context>, shard: ShardId, batch: Bytes) -> Result<(By
     let (records, slot) = weigh(&read);
     let admitted = context.disks.admit(|| replica.voters());
     let permit = admitted.and_then(|()| context.admission.admit(records, batch.len(), slot)).inspect_err(|_| {
-        context.counts.full.fetch_add(1, Ordering::Relaxed);
+        context.counts.full.inc();
     })?;
 
     // The shard must know the epochs of new writers before it gets their usage.
@@ -89,9 +88,9 @@ async fn push(context: Arc<Context>, shard: ShardId, batch: Bytes) -> Result<(By
     };
     drop(permit);
 
-    context.counts.answered.record(begun.elapsed());
-    context.counts.batches.fetch_add(1, Ordering::Relaxed);
-    context.counts.records.fetch_add(records.into(), Ordering::Relaxed);
+    context.counts.answered.observe(begun.elapsed().as_secs_f64());
+    context.counts.batches.inc();
+    context.counts.records.inc_by(records.into());
     Ok((applied.outcome, applied.position))
 }
 

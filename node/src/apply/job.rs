@@ -98,9 +98,9 @@ impl ParsedDocument {
 pub fn content_of(kind: &str, json: &[u8]) -> Result<Content, String> {
     let words = |error: serde_json::Error| error.to_string();
     match kind {
-        "Catalogue" => serde_json::from_slice(json).map(Content::Catalogue).map_err(words),
-        "Hierarchy" => serde_json::from_slice(json).map(Content::Hierarchy).map_err(words),
-        "Contract" => serde_json::from_slice(json).map(Content::Contract).map_err(words),
+        "Catalogue" => CatalogueDocument::from_json(json).map(Content::Catalogue).map_err(words),
+        "Hierarchy" => HierarchyDocument::from_json(json).map(Content::Hierarchy).map_err(words),
+        "Contract" => ContractDocument::from_json(json).map(Content::Contract).map_err(words),
         ACCOUNT_MOVE => serde_json::from_slice(json).map(Content::Transfer).map_err(words),
         other => Err(format!("kind '{other}' is none of Catalogue, Hierarchy, Contract, {ACCOUNT_MOVE}")),
     }
@@ -292,7 +292,7 @@ async fn check_members(
 
 /// A hierarchy as its document tells it.
 fn tree_of(json: &[u8]) -> Result<Hierarchy, ApiError> {
-    let document: HierarchyDocument = serde_json::from_slice(json)
+    let document = HierarchyDocument::from_json(json)
         .map_err(|error| ApiError::unavailable(format!("a hierarchy's document cannot be read: {error}")))?;
     Ok(Hierarchy::create(&document))
 }

@@ -1,25 +1,47 @@
-//! What a node counts for its metrics.
+//! What a node counts on the way, for its metrics. What it knows anyway is read when the page is asked for.
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use prometheus::{Histogram, HistogramOpts, IntCounter, Registry, core::Collector};
 
-use super::histogram::Histogram;
+/// Upper bounds of the buckets of durations, in seconds: from a fast disk to an election.
+const BOUNDS: [f64; 12] = [0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0];
 
-/// What a node did since it started, for its metrics.
-#[derive(Default)]
+/// What a node did since it started. The help text of each says what it counts.
 pub struct Counts {
-    /// Batches that were answered with verdicts.
-    pub batches: AtomicU64,
-    /// Records in them, whatever their verdicts.
-    pub records: AtomicU64,
-    /// How long those batches took, from the admission to the verdicts.
+    pub registry: Registry,
+    pub batches: IntCounter,
+    pub records: IntCounter,
     pub answered: Histogram,
-    /// How long changes of the log waited for their flush.
-    pub flushes: Arc<Histogram>,
-    /// Batches that found no room.
-    pub full: AtomicU64,
-    /// Checks that found this node's replica different from the others.
-    pub differences: AtomicU64,
-    /// Bills and archives that were damaged or missing here.
-    pub mended: AtomicU64,
+    pub flushes: Histogram,
+    pub full: IntCounter,
+    pub differences: IntCounter,
+    pub mended: IntCounter,
+}
+
+impl Default for Counts {
+    fn default() -> Self {
+        let registry = Registry::new();
+        let counter = |name: &str, help: &str| register(&registry, IntCounter::new(name, help));
+        let durations = |name: &str, help: &str| HistogramOpts::new(name, help).buckets(BOUNDS.into());
+        let histogram = |name, help| register(&registry, Histogram::with_opts(durations(name, help)));
+        Counts {
+            batches: counter("reckoner_usage_batches_total", "batches answered with verdicts"),
+            records: counter("reckoner_usage_records_total", "records in those batches, whatever their verdicts"),
+            answered: histogram(
+                "reckoner_usage_batch_seconds",
+                "on the leader: from a batch's admission to its verdicts",
+            ),
+            flushes: histogram("reckoner_log_flush_seconds", "from a change of the log to the end of its flush"),
+            full: counter("reckoner_usage_batches_without_room_total", "batches refused since there was no room"),
+            differences: counter("reckoner_check_differences_total", "checks that found this node's replica different"),
+            mended: counter("reckoner_bills_mended_total", "bills and archives that were damaged or missing here"),
+            registry,
+        }
+    }
+}
+
+/// Names and labels are the program's own, so a refusal is a defect.
+pub fn register<M: Collector + Clone + 'static>(registry: &Registry, metric: prometheus::Result<M>) -> M {
+    let metric = metric.expect("a metric has a valid name");
+    registry.register(Box::new(metric.clone())).expect("a metric is registered once");
+    metric
 }

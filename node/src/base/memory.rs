@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use super::admission::Admission;
-use super::cgroup;
+use super::{cgroup, process};
 
 /// A full node at its fastest takes in some hundred MiB in this time.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -21,7 +21,7 @@ const DEFAULT_PERCENT: u64 = 85;
 pub async fn watch(admission: Admission, max: u64, end: CancellationToken) {
     let Some(max) = Some(max).filter(|max| *max > 0).or_else(default_max) else { return };
     while !end.is_cancelled() {
-        let Some(resident) = resident() else { return };
+        let Some(resident) = process::resident_bytes() else { return };
         let was_short = admission.memory_is_short();
         let is_short = resident > if was_short { max / 100 * EASES_AT_PERCENT } else { max };
         if is_short != was_short {
@@ -34,32 +34,14 @@ pub async fn watch(admission: Admission, max: u64, end: CancellationToken) {
 
 /// Bytes that may be used where nothing is said.
 fn default_max() -> Option<u64> {
-    let machine = field(&std::fs::read_to_string("/proc/meminfo").ok()?, "MemTotal:")?;
+    let machine = process::machine_bytes()?;
     let allowed = cgroup::memory_max().map_or(machine, |group| group.min(machine));
     Some(allowed / 100 * DEFAULT_PERCENT)
-}
-
-/// Bytes of this process that are in memory.
-fn resident() -> Option<u64> {
-    field(&std::fs::read_to_string("/proc/self/status").ok()?, "VmRSS:")
-}
-
-/// A field of a table of the kernel's, which counts in KiB.
-fn field(text: &str, name: &str) -> Option<u64> {
-    let line = text.lines().find_map(|line| line.strip_prefix(name))?;
-    Some(line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? << 10)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_kernel_tells() {
-        assert_eq!(field("VmPeak:\t 9 kB\nVmRSS:\t  2048 kB\n", "VmRSS:"), Some(2 << 20));
-        assert_eq!(field("VmRSS: many", "VmRSS:"), None);
-        assert!(resident().unwrap() > 1 << 20 && default_max().unwrap() > resident().unwrap());
-    }
 
     #[tokio::test]
     async fn usage_waits_for_memory() {

@@ -4,6 +4,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use reckoner_client::task;
 use tokio::sync::{Semaphore, oneshot};
 
 use reckoner_raft::machine::Workers;
@@ -34,7 +35,7 @@ impl ThreadWorkers {
 impl Workers for ThreadWorkers {
     fn run(&self, job: Box<dyn FnOnce() + Send>) {
         let room = self.room.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             // The semaphore is never closed.
             let _permit = room.acquire_owned().await;
             let _ = tokio::task::spawn_blocking(job).await;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use reckoner_client::task;
 use reckoner_raft::error::Error;
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::time::CycleId;
@@ -131,11 +132,11 @@ impl CycleClock {
         let (ended_levels, level_records) = found.levels;
         if !level_records.is_empty() && self.levels.as_ref().is_none_or(JoinHandle::is_finished) {
             let (context, shard) = (self.context.clone(), self.shard.clone());
-            self.levels = Some(tokio::spawn(levels::carry(context, shard, level_records)));
+            self.levels = Some(task::spawn(levels::carry(context, shard, level_records)));
         }
         if !found.thresholds.is_empty() {
             let (context, shard) = (self.context.clone(), self.shard.clone());
-            self.thresholds = Some(tokio::spawn(thresholds::start_run(context, shard, found.thresholds)));
+            self.thresholds = Some(task::spawn(thresholds::start_run(context, shard, found.thresholds)));
         }
 
         let mut commands: Vec<Command> = Vec::new();
@@ -157,7 +158,7 @@ impl CycleClock {
         }
         commands.extend(to_store.into_iter().take(PAGES_MAX).map(|(slot, cycle)| Command::StoreCycle { slot, cycle }));
         if !to_recall.is_empty() && self.recalls.as_ref().is_none_or(JoinHandle::is_finished) {
-            self.recalls = Some(tokio::spawn(recall_all(self.context.clone(), self.shard.clone(), to_recall)));
+            self.recalls = Some(task::spawn(recall_all(self.context.clone(), self.shard.clone(), to_recall)));
         }
 
         let is_done = !commands.is_empty() && self.propose(commands).await?;

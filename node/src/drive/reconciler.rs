@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, SpawnErr};
+use reckoner_client::task;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::timeout;
 
@@ -72,7 +73,7 @@ impl<R: Reconcile> Actor for Reconciler<R> {
 
     async fn pre_start(&self, myself: ActorRef<Look>, arguments: R::Arguments) -> Result<R, ActorProcessingErr> {
         let (state, mut wake) = R::begin(arguments);
-        tokio::spawn(async move {
+        task::spawn(async move {
             loop {
                 let (again, looked) = oneshot::channel();
                 if myself.send_message(Look { again }).is_err() {

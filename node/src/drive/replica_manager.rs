@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
+use reckoner_client::task;
 use reckoner_raft::error::Error;
 use reckoner_raft::group::Role;
 use reckoner_raft::types::{GroupId, NodeId};
@@ -100,7 +101,7 @@ impl Actor for ReplicaManager {
             context.host.close(group.id()).await?;
         }
         let (mut seen, told) = (context.meta.watch(), context.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             loop {
                 if myself.send_message(Message::Reconcile).is_err() {
                     return;
@@ -266,13 +267,13 @@ impl OpenReplicas {
                 let clock = self.start_clock(shard.clone(), myself).await?;
                 let completeness = shard.completeness().clone();
                 self.context.shards.put(shard);
-                tokio::spawn(backfill::complete(Arc::downgrade(&self.context), id, completeness));
+                task::spawn(backfill::complete(Arc::downgrade(&self.context), id, completeness));
                 self.open.insert(id, Open { machine, clock });
                 // What it applied while it was opened may have shown that its state is wrong.
                 if self.context.rebuild_queue.is_running(id) {
                     self.close(id).await;
                 } else if self.rebuilt.remove(&id) {
-                    tokio::spawn(rebuild::check_again(self.context.clone(), id));
+                    task::spawn(rebuild::check_again(self.context.clone(), id));
                 }
             }
 
@@ -318,7 +319,7 @@ impl OpenReplicas {
         for corrupt in self.context.rebuild_queue.begin() {
             self.close(corrupt.shard).await;
             self.rebuilt.insert(corrupt.shard);
-            tokio::spawn(rebuild::run(self.context.clone(), corrupt));
+            task::spawn(rebuild::run(self.context.clone(), corrupt));
         }
     }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use reckoner_client::task;
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::command::{Command, CommandOutcome};
@@ -137,7 +138,7 @@ impl SlotMigrator {
     /// Runs a step beside the actor, and looks again when it is over.
     fn spawn(&self, id: u64, shard: u32, step: impl Future<Output = Result<(), ApiError>> + Send + 'static) {
         let (running, wake) = (self.running.clone(), self.wake.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             let done = step.await;
             running.lock().remove(&(id, shard));
             match done {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -13,6 +13,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef};
+use reckoner_client::task;
 use reckoner_raft::machine::{ChunkSink, ChunkSource, CommittedEntry, Frozen, Halt, Machine, Position};
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::{AccountId, ShardId, Slot};
@@ -206,7 +207,7 @@ impl ActorState {
             self.act(effect, cut);
         }
         if has_contents {
-            tokio::spawn(write_contents(self.parts.resources.clone()));
+            task::spawn(write_contents(self.parts.resources.clone()));
         }
         Ok(applied.outcome.into())
     }
@@ -282,7 +283,7 @@ impl ActorState {
             Doubt::Differs(reason) => {
                 let resources = &self.parts.resources;
                 self.parts.registry.withdraw(self.id);
-                resources.counts.differences.fetch_add(1, Ordering::Relaxed);
+                resources.counts.differences.inc();
                 let corrupt = CorruptReplica {
                     shard: self.id,
                     wrong: Corruption::State,
@@ -350,7 +351,7 @@ impl ActorState {
                 // Ahead of the decision, so that nothing waits for them then.
                 if let Some(view) = self.state.arrived(id) {
                     let resources = self.parts.resources.clone();
-                    tokio::spawn(async move { contents::ensure_named(&resources, &Arc::new(view)).await });
+                    task::spawn(async move { contents::ensure_named(&resources, &Arc::new(view)).await });
                 }
             }
             Effect::ProducerFenced => self.parts.epochs.store(Arc::new(self.state.epochs().clone())),

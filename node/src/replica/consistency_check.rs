@@ -7,11 +7,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
 use parking_lot::Mutex;
+use reckoner_client::task;
 use reckoner_raft::group::Group;
 use reckoner_raft::types::NodeId;
 use reckoner_shard::base::hash::{Hash, hex};
@@ -107,7 +107,7 @@ impl ConsistencyCheck {
         }
         known.hashing = Some(index);
         drop(known);
-        tokio::spawn(self.clone().hash_all(view, index));
+        task::spawn(self.clone().hash_all(view, index));
     }
 
     /// Hashes one view after the other, for as long as there are any.
@@ -134,7 +134,7 @@ impl ConsistencyCheck {
                         }
                         known.last = Some(check.clone());
                     }
-                    tokio::spawn(self.clone().compare(digest, check));
+                    task::spawn(self.clone().compare(digest, check));
                     self.scrub(&view).await;
                 }
                 Err(reason) => tracing::warn!(shard = %self.shard, index, reason, "a state is not hashed"),
@@ -312,7 +312,7 @@ impl ConsistencyCheck {
         let address = |node: &u64| addresses.get(&NodeId(*node)).cloned();
         let sources = right.filter_map(|node| Some((node, address(&node)?))).collect();
         self.registry.withdraw(shard);
-        self.resources.counts.differences.fetch_add(1, Ordering::Relaxed);
+        self.resources.counts.differences.inc();
         self.resources.rebuild_queue.add(CorruptReplica { shard, wrong: Corruption::State, reason, sources });
         self.note(check);
     }
@@ -323,7 +323,7 @@ impl ConsistencyCheck {
         let reason = check.difference(shard).unwrap_or_default();
         tracing::error!(%shard, index, reason, "no majority of replicas is equal, this one stops");
         self.registry.withdraw(shard);
-        self.resources.counts.differences.fetch_add(1, Ordering::Relaxed);
+        self.resources.counts.differences.inc();
         self.note(check);
         group.halt(&reason).await;
     }
@@ -373,7 +373,7 @@ impl ConsistencyCheck {
             return 0;
         }
         let (name, cycle) = (hex(&id.hash), id.cycle);
-        self.resources.counts.mended.fetch_add(1, Ordering::Relaxed);
+        self.resources.counts.mended.inc();
         match contents::mend(&self.resources, id).await {
             Ok(()) => {
                 tracing::error!(shard = %self.shard, %cycle, name, "a bill or archive was damaged or missing and is mended")

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use reckoner_client::task;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::time::CycleId;
@@ -204,7 +205,7 @@ impl Folds {
     /// `size` is of the whole job: series and accounts.
     fn spawn(&self, view: &Arc<View>, job: Job, size: usize) {
         let (folds, view) = (self.clone(), view.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             // Turns are never closed.
             let _turn = folds.resources.fold_turns.of(size).acquire().await;
             folds.work(&view, job).await;

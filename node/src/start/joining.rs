@@ -13,6 +13,7 @@ use reckoner_client::error::NO_CLUSTER;
 use reckoner_client::proto::founding_server::{Founding, FoundingServer};
 use reckoner_client::proto::{InitReply, InitRequest};
 use reckoner_client::routes::Connector;
+use reckoner_client::task;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
@@ -88,7 +89,7 @@ pub async fn identity(
     let routes = Routes::from(guard::everything(routes, guard));
     let closed = close.clone().cancelled_owned();
     let server = tonic::transport::Server::builder().add_routes(routes).serve_with_incoming_shutdown(incoming, closed);
-    let mut server = tokio::spawn(server);
+    let mut server = task::spawn(server);
 
     // The identity comes from whichever succeeds first: `cluster init` here, or joining through a seed.
     let request = JoinRequest { address: address.to_owned(), ticket, format: data.formats()?.newest() };

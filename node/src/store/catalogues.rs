@@ -41,8 +41,8 @@ impl Catalogues {
         }
         let Some(bytes) = self.blobs.get(hash)? else { return Ok(None) };
         let damaged = |why: String| io::Error::new(io::ErrorKind::InvalidData, why);
-        let document: CatalogueDocument =
-            serde_json::from_slice(&bytes).map_err(|error| damaged(format!("catalogue document: {error}")))?;
+        let document =
+            CatalogueDocument::from_json(&bytes).map_err(|error| damaged(format!("catalogue document: {error}")))?;
         let compiled = Catalogue::read(&document).map_err(|problems| {
             let words: Vec<String> = problems.iter().map(ToString::to_string).collect();
             damaged(format!("catalogue document: {}", words.join("; ")))

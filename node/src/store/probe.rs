@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use reckoner_client::task;
 use reckoner_raft::machine::{Workers, on_worker};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -49,7 +50,7 @@ impl Probes {
     pub fn watch(self: &Arc<Self>, workers: &Arc<dyn Workers>, end: &CancellationToken) {
         for at in 0..self.0.len() {
             let (probes, workers, end) = (self.clone(), workers.clone(), end.clone());
-            tokio::spawn(async move {
+            task::spawn(async move {
                 while !end.is_cancelled() {
                     probes.0[at].ask(workers.as_ref()).await;
                     // Either way it is time to look again, or over.

@@ -9,12 +9,10 @@ use reckoner_raft::store::journal::{Change, Done, Journal, Record, StoredGroup};
 use reckoner_raft::types::GroupId;
 use tokio::time::Instant;
 
-use crate::base::histogram::Histogram;
-
 pub struct TimedJournal {
     pub inner: Arc<dyn Journal>,
     /// From the submission of changes to the end of the flush that carried them.
-    pub flushes: Arc<Histogram>,
+    pub flushes: prometheus::Histogram,
 }
 
 impl Journal for TimedJournal {
@@ -29,7 +27,7 @@ impl Journal for TimedJournal {
     fn submit(&self, group: GroupId, changes: Vec<Change>, done: Done) {
         let (begun, flushes) = (Instant::now(), self.flushes.clone());
         let timed = move |flushed| {
-            flushes.record(begun.elapsed());
+            flushes.observe(begun.elapsed().as_secs_f64());
             done(flushed);
         };
         self.inner.submit(group, changes, Box::new(timed));

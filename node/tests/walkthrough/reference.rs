@@ -102,6 +102,6 @@ fn every_setting_is_listed_with_its_default() {
 #[test]
 fn every_metric_is_listed() {
     // A healthy node does not show every metric, so the names come from the source.
-    let words = quoted_words("node/src/api/metrics.rs");
-    check_listed("docs/operate/metrics.md", words.into_iter().filter(|word| word.starts_with("reckoner_")));
+    let words = ["node/src/api/metrics.rs", "node/src/base/counts.rs"].into_iter().flat_map(quoted_words);
+    check_listed("docs/operate/metrics.md", words.filter(|word| word.starts_with("reckoner_")));
 }

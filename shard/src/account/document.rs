@@ -1,13 +1,11 @@
 //! The hierarchy document as a person writes it, and its checks. How it becomes a tree, and what a second document may
 //! change in one, lives in [`super::tree`].
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::base::id::{AccountId, BadId, CatalogueName, Currency, GroupName};
@@ -31,14 +29,16 @@ pub const GRACE_HOURS_MAX: u32 = 90 * 24;
 pub const INTERIM_DAYS: RangeInclusive<u8> = 2..=28;
 
 /// The only value of `kind` in a hierarchy document.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum HierarchyKind {
     #[default]
     Hierarchy,
 }
 
 /// A hierarchy: accounts billed together.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct HierarchyDocument {
     pub kind: HierarchyKind,
@@ -64,7 +64,8 @@ pub struct HierarchyDocument {
 }
 
 /// One account, or one period of its membership.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AccountDocument {
     pub id: AccountId,
@@ -92,7 +93,8 @@ impl AccountDocument {
 }
 
 /// When cycles begin and how they end.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CyclesDocument {
     /// The hierarchy's first cycle; earlier usage is refused.
@@ -107,7 +109,8 @@ pub struct CyclesDocument {
 }
 
 /// When interim bills are made unasked. One cycle has them at a time, the oldest that is not closed, until it ends.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Interim {
     /// Days of the month, from their beginning (UTC), ascending, 2 to 28.
@@ -115,7 +118,7 @@ pub struct Interim {
     pub days: Vec<u8>,
     /// Decimal: as soon as so much of a payer is not billed yet, in the price list's currency.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<String>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub spend: Option<Money>,
 }
 
@@ -126,7 +129,8 @@ impl Interim {
 }
 
 /// What ends the grace of a cycle.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Close {
     /// `cycles close` and nothing else.
@@ -183,19 +187,7 @@ impl FromStr for Grace {
     }
 }
 
-impl JsonSchema for Grace {
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn schema_name() -> Cow<'static, str> {
-        "grace".into()
-    }
-
-    fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({"type": "string", "pattern": "^[0-9]+[dh]$"})
-    }
-}
+crate::base::schema::written_as!(Grace, "grace", {"type": "string", "pattern": "^[0-9]+[dh]$"});
 
 impl Serialize for Grace {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -224,6 +216,11 @@ impl HierarchyDocument {
     /// Canonical bytes, for entries and hashes.
     pub fn canonical(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("a document of strings is always JSON")
+    }
+
+    /// Reads such bytes. Other crates call this, so that the reader is compiled once.
+    pub fn from_json(json: &[u8]) -> serde_json::Result<Self> {
+        serde_json::from_slice(json)
     }
 
     /// Everything that is wrong with the document by itself; what depends on usage already counted is found when it is

@@ -1,12 +1,10 @@
 //! Identifiers: a newtype each, checked when parsed, so that two plain strings or integers never stand side by side.
 //! What an id points at lives elsewhere.
 
-use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// Longest name in bytes that any id may have: it bounds what one series or one account costs in memory.
@@ -91,19 +89,7 @@ macro_rules! name_id {
             }
         }
 
-        impl JsonSchema for $name {
-            fn inline_schema() -> bool {
-                true
-            }
-
-            fn schema_name() -> Cow<'static, str> {
-                $kind.into()
-            }
-
-            fn json_schema(_: &mut SchemaGenerator) -> Schema {
-                json_schema!({"type": "string", "minLength": 1, "maxLength": NAME_BYTES_MAX})
-            }
-        }
+        crate::base::schema::written_as!($name, $kind, {"type": "string", "minLength": 1, "maxLength": NAME_BYTES_MAX});
     };
 }
 
@@ -211,19 +197,7 @@ impl FromStr for Currency {
     }
 }
 
-impl JsonSchema for Currency {
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn schema_name() -> Cow<'static, str> {
-        "currency".into()
-    }
-
-    fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({"type": "string", "pattern": "^[A-Z]{3}$"})
-    }
-}
+crate::base::schema::written_as!(Currency, "currency", {"type": "string", "pattern": "^[A-Z]{3}$"});
 
 impl Serialize for Currency {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -6,6 +6,7 @@ pub mod ladder_span;
 pub mod money;
 pub mod problem;
 pub mod refusal;
+pub(crate) mod schema;
 pub mod sorted_map;
 pub mod spelling;
 pub mod time;

@@ -2,7 +2,6 @@
 //! and scopes; checking and compiling live in `compile.rs` and its kin. The canonical form, for hashes and storage,
 //! is the compact JSON of these types.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::document_clause::{
@@ -17,14 +16,16 @@ use crate::base::time::{CycleId, Timestamp};
 use crate::pricing::order::Stage;
 
 /// The word `Contract` in the field `kind`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum ContractKind {
     #[default]
     Contract,
 }
 
 /// One version of a hierarchy's contract.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ContractDocument {
     pub kind: ContractKind,
@@ -64,7 +65,8 @@ pub struct ContractDocument {
 /// they used, at public prices changed by the group's rules. Nothing of the real bills' clauses, subscriptions, credits
 /// and taxes applies, and nothing of it counts in them. Who is in the group when a cycle ends was in it for the whole
 /// cycle.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ProFormaDocument {
     /// A billing group of the hierarchy.
@@ -83,7 +85,8 @@ pub struct ProFormaDocument {
 }
 
 /// A percentage on the public charge of each account's SKU.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ProFormaRuleDocument {
     /// Each rule and line its own within the group.
@@ -107,7 +110,8 @@ fn is_everything(scope: &ScopeDocument) -> bool {
 }
 
 /// Someone takes a fee of the catalogue, or one of its prices, for a time. A change is an end and another subscription.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SubscriptionDocument {
     /// Each its own within the contract.
@@ -141,7 +145,8 @@ pub struct SubscriptionDocument {
 }
 
 /// What credits are sorted by.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum CreditKey {
     /// Lower `priority` first.
@@ -156,7 +161,8 @@ pub enum CreditKey {
 
 /// One rule. Within a stage percentages come before fixed amounts, whatever the file's order; else clauses apply in
 /// file order, each on what the ones before left.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "mechanism", rename_all = "snake_case")]
 pub enum ClauseDocument {
     PrivateRate(PrivateRateDocument),
@@ -213,5 +219,10 @@ impl ContractDocument {
     /// The bytes that are stored and hashed.
     pub fn canonical(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("a document of strings serializes")
+    }
+
+    /// Reads such bytes. Other crates call this, so that the reader is compiled once.
+    pub fn from_json(json: &[u8]) -> serde_json::Result<Self> {
+        serde_json::from_slice(json)
     }
 }

@@ -1,7 +1,6 @@
 //! The clauses of a contract as people write them, one type a mechanism. Amounts are in the catalogue's currency with
 //! at most 12 decimals, 0 to 10^15; percentages are 0 to 100 with at most 16 decimals (`"12"` is 12 percent).
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::document_scope::{
@@ -16,7 +15,8 @@ use crate::pricing::document_fee::{Prorate, is_whole, whole};
 macro_rules! clause {
     ($(#[$about:meta])* $name:ident { $($(#[$field_about:meta])* $field:ident: $type:ty,)* }) => {
         $(#[$about])*
-        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
         #[serde(deny_unknown_fields)]
         pub struct $name {
             pub id: String,
@@ -436,7 +436,8 @@ clause!(
 );
 
 /// An exchange rate, from a day on.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExchangeRateDocument {
     /// First day of the rate, `2026-09-30`.
@@ -446,7 +447,8 @@ pub struct ExchangeRateDocument {
 }
 
 /// One row of a tax table.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TaxRateDocument {
     /// What the bill's reader sees: `VAT 19%`.
@@ -461,7 +463,8 @@ pub struct TaxRateDocument {
 }
 
 /// Which of the percent stages a clause belongs to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PercentKind {
     /// Lines chosen by sku, usage type, operation, region or attributes.
@@ -473,7 +476,8 @@ pub enum PercentKind {
 }
 
 /// How long an entitlement lasts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum WaiverPeriod {
     #[default]
@@ -482,7 +486,8 @@ pub enum WaiverPeriod {
 }
 
 /// What chooses a band.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Measure {
     #[default]
@@ -491,7 +496,8 @@ pub enum Measure {
 }
 
 /// When a credit is used.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum CreditStage {
     /// Before discounts over several services.
@@ -502,7 +508,8 @@ pub enum CreditStage {
 }
 
 /// What a percent fee is taken of.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FeeBase {
     #[default]
@@ -511,7 +518,8 @@ pub enum FeeBase {
 }
 
 /// Whose spend is one base of a percent fee.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FeePer {
     #[default]

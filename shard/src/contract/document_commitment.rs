@@ -1,7 +1,6 @@
 //! Clauses of what a customer commits to, as people write them: spend over a contract year, usage over several prices.
 //! What all clauses have is in `document_clause.rs`.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::document_clause::{clause, is_default, one, zero};

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::pricing::document::TierBound;
@@ -12,7 +11,8 @@ use crate::pricing::selector::PatternTexts;
 /// `*` stands for any run of characters. No field at all matches every line. What a clause itself charges (a fee, a
 /// true-up, a tax) has the clause's id as `sku` and `usage_type`, the clause's `service`, and no operation, region or
 /// attribute.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ScopeDocument {
     #[serde(default, skip_serializing_if = "PatternTexts::is_empty")]
@@ -36,7 +36,8 @@ pub struct ScopeDocument {
 }
 
 /// Whose lines count together.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Per {
     /// Each payer's own.
@@ -47,7 +48,8 @@ pub enum Per {
 }
 
 /// What a percentage is taken of.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PercentBase {
     /// What is left when the clause's turn comes: 10 and 20 percent take off 28.
@@ -58,7 +60,8 @@ pub enum PercentBase {
 }
 
 /// A threshold in another service, or in any scope.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TriggerDocument {
     pub scope: ScopeDocument,
@@ -77,7 +80,8 @@ pub struct TriggerDocument {
 }
 
 /// How a ladder of a contract is climbed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum TierModel {
     /// Each tier or band counts for what lies in it.
@@ -87,7 +91,8 @@ pub enum TierModel {
 }
 
 /// How long a ladder of a contract is climbed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LadderPeriod {
     /// It begins anew with each cycle.
@@ -100,7 +105,8 @@ pub enum LadderPeriod {
 }
 
 /// A tier of private rates.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PrivateTierDocument {
     /// Where the tier ends, in priced units of the clause's pool; on all but the last.
@@ -111,7 +117,8 @@ pub struct PrivateTierDocument {
 }
 
 /// A band of percentages.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct BandDocument {
     /// Where the band ends: an amount, or a quantity where quantity is measured; on all but the last.

@@ -89,6 +89,11 @@ impl CatalogueDocument {
     pub fn canonical(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("a document of strings serializes")
     }
+
+    /// Reads such bytes. Other crates call this, so that the reader is compiled once.
+    pub fn from_json(json: &[u8]) -> serde_json::Result<Self> {
+        serde_json::from_slice(json)
+    }
 }
 
 /// A document on its way to a catalogue. Its checks are spread over this file, `overlap.rs` and `cross.rs`.

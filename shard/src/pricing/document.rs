@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::document_fee::{FeeDocument, Prorate, is_whole, whole};
@@ -14,14 +13,16 @@ use crate::base::time::{CycleId, Timestamp};
 use crate::base::wide::Rounding;
 
 /// The word `Catalogue` in the field `kind`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum CatalogueKind {
     #[default]
     Catalogue,
 }
 
 /// One version of a catalogue.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CatalogueDocument {
     pub kind: CatalogueKind,
@@ -59,7 +60,8 @@ pub struct CatalogueDocument {
 }
 
 /// When and how amounts are rounded to what can be paid.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RoundingDocument {
     #[serde(default)]
@@ -71,7 +73,8 @@ pub struct RoundingDocument {
     pub decimals: Option<i32>,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum RoundingAt {
     /// Lines keep 12 decimals; the payable is rounded once.
@@ -82,7 +85,8 @@ pub enum RoundingAt {
 }
 
 /// What is measured. Nothing of a meter may change in a later version.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MeterDocument {
     pub id: String,
@@ -125,7 +129,8 @@ pub struct MeterDocument {
 }
 
 /// Where the quantity of a record counts that lasts some time.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Spread {
     /// All of it at its start.
@@ -140,7 +145,8 @@ pub enum Spread {
 
 /// What a counter makes of its records. A series is priced by what comes of all its buckets in the cycle, a pool by
 /// what comes of all its series.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Aggregation {
     /// The sum of their quantities.
@@ -169,7 +175,8 @@ pub enum Aggregation {
 }
 
 /// What of a record a meter counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum CountedOf {
     /// Its quantity; of `unique` a number that names something: a user, a device. A correction takes one record of its
@@ -180,7 +187,8 @@ pub enum CountedOf {
 }
 
 /// How the records of a `time_weighted` meter are read.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LevelDocument {
     #[serde(default)]
@@ -192,7 +200,8 @@ pub struct LevelDocument {
     pub carry: bool,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LevelRecords {
     /// The quantity is the level from the record's `start` on; of two at one instant the one with the greater id
@@ -215,7 +224,8 @@ impl LevelDocument {
     }
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LevelWeigh {
     /// By exact time.
@@ -226,7 +236,8 @@ pub enum LevelWeigh {
 }
 
 /// The period of one counter within a cycle.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Bucket {
     #[default]
@@ -238,7 +249,8 @@ pub enum Bucket {
 }
 
 /// What is priced: a selector over series, a unit and a price.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SkuDocument {
     pub id: String,
@@ -259,7 +271,8 @@ pub struct SkuDocument {
 }
 
 /// Which series a SKU prices: `*` stands for any run of characters, at the start, the end or between.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MatchDocument {
     #[serde(default = "any", skip_serializing_if = "is_any")]
@@ -280,7 +293,8 @@ pub struct MatchDocument {
 }
 
 /// From the meter's unit to the priced unit: the pool's total is divided once.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ConvertDocument {
     /// `1073741824` makes GB of bytes; default 1.
@@ -292,7 +306,8 @@ pub struct ConvertDocument {
 }
 
 /// A price, for one SKU or for several.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PriceDocument {
     pub id: String,
@@ -369,7 +384,8 @@ pub struct PriceDocument {
 }
 
 /// How a ladder is climbed by a level.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PriceProrate {
     /// By what the meter makes of the cycle.
@@ -385,7 +401,8 @@ pub enum PriceProrate {
 }
 
 /// The new rate or tiers of a price from a day on.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ChangeDocument {
     /// The first day, UTC: `2026-09-16`.
@@ -401,7 +418,8 @@ pub struct ChangeDocument {
 /// What a percentage does with records one by one: a pool's in order of time, then id (that of the producer, or
 /// `producer/number`), then account. A wholly free record costs nothing, and one that is free in part pays the
 /// percentage on the rest and `per_record` in full.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RecordsDocument {
     /// Records that are free.
@@ -421,7 +439,8 @@ pub struct RecordsDocument {
 
 /// A meter that chooses a price's tier by what the pool's owner (account, group, payer or customer, as the pool is
 /// split) used of it in the cycle, in the meter's own unit.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ReachedByDocument {
     /// Id of a meter.
@@ -431,7 +450,8 @@ pub struct ReachedByDocument {
 }
 
 /// How a quantity becomes an amount.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Model {
     /// Every unit at one rate.
@@ -453,7 +473,8 @@ pub enum Model {
 }
 
 /// One step of a ladder: from the tier before up to `up_to`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TierDocument {
     /// Where the tier ends, in priced units; absent only on the last.
@@ -476,7 +497,8 @@ pub struct TierDocument {
     pub cap: Option<String>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PackageDocument {
     /// Units in a package.
@@ -486,7 +508,8 @@ pub struct PackageDocument {
     pub round: PackageRounding,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PackageRounding {
     #[default]
@@ -495,7 +518,8 @@ pub enum PackageRounding {
 }
 
 /// Which tier holds a quantity that is exactly at a bound.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum TierBound {
     /// The tier that ends there: a tier holds (begin, end].
@@ -505,7 +529,8 @@ pub enum TierBound {
     Lower,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RoundUnitsDocument {
     /// -12 to 12; below zero for tens, hundreds, ...
@@ -514,7 +539,8 @@ pub struct RoundUnitsDocument {
     pub mode: Rounding,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PoolDocument {
     /// `account`, `group`, `payer`, `customer`, `region`, `service`, `sku`, `attribute:<name>`. If none of the first
@@ -527,7 +553,8 @@ pub struct PoolDocument {
 }
 
 /// How long a pool of a price lasts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PoolPeriod {
     /// The whole cycle.
@@ -543,7 +570,8 @@ pub enum PoolPeriod {
 }
 
 /// How a shared slice is divided among the accounts that used it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Attribution {
     /// Each account gets its share of every slice.
@@ -554,7 +582,8 @@ pub enum Attribution {
 }
 
 /// Free units shared by several SKUs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct FreePoolDocument {
     pub id: String,

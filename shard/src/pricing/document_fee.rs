@@ -1,10 +1,10 @@
 //! Fees of a catalogue as people write them. What of a fee is due lives in `fee.rs`.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// An amount that is due without any usage, from whom a contract subscribes to it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct FeeDocument {
     /// No SKU has the same: a bill shows the fee under it as it shows a SKU.
@@ -31,7 +31,8 @@ pub struct FeeDocument {
 }
 
 /// What a fee's amount is for: a part of the UTC calendar.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FeePeriod {
     /// Due once, in the cycle that holds the subscription's first day; never prorated.
@@ -45,7 +46,8 @@ pub enum FeePeriod {
 }
 
 /// In which cycle a period's fee is due.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FeeDue {
     /// In the cycle in which the period, or the subscription within it, ends.
@@ -57,7 +59,8 @@ pub enum FeeDue {
 }
 
 /// What of a fee, a minimum or a maximum is due for a period that a subscription does not fill.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Prorate {
     /// All of it, and nothing comes back.

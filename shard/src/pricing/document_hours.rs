@@ -1,12 +1,12 @@
 //! Named hours of the week as people write them. Reading them is up to `hours.rs`.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::time::Timestamp;
 
 /// Hours of the week: those of `at`, or all but those of `except`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct HoursDocument {
     /// In whose time: one of the catalogue's `zones`, or an offset of whole hours, `+01:00`, the same all year; default
@@ -22,7 +22,8 @@ pub struct HoursDocument {
 /// What the clocks of a place are set to, summer time and all. Where a file names an IANA zone in `hours`,
 /// `Europe/Berlin`, and does not list it here, whoever reads the file writes it down from a table of zones: what is
 /// stored and priced by holds its own rules, and no bill depends on which table a node has.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ZoneDocument {
     pub id: String,
@@ -31,7 +32,8 @@ pub struct ZoneDocument {
 }
 
 /// What clocks show from an instant on.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ZoneOffsetDocument {
     /// A whole hour: `2026-03-29T01:00:00Z`.
@@ -41,7 +43,8 @@ pub struct ZoneOffsetDocument {
 }
 
 /// The same hours of some weekdays.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct WeekSpanDocument {
     /// Default: all.
@@ -55,7 +58,8 @@ pub struct WeekSpanDocument {
     pub to: Option<u8>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Weekday {
     Mon,

@@ -1,11 +1,9 @@
 //! Patterns with `*` over names, and whether several of them can match one name. Used by meters, SKUs, pools and
 //! contract scopes alike. What is selected lives with those.
 
-use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -119,19 +117,7 @@ impl PatternTexts {
     }
 }
 
-impl JsonSchema for PatternTexts {
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn schema_name() -> Cow<'static, str> {
-        "patterns".into()
-    }
-
-    fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({"anyOf": [{"type": "string"}, {"type": "array", "items": {"type": "string"}}]})
-    }
-}
+crate::base::schema::written_as!(PatternTexts, "patterns", {"anyOf": [{"type": "string"}, {"type": "array", "items": {"type": "string"}}]});
 
 impl Serialize for PatternTexts {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -18,6 +18,7 @@ use super::Driver;
 use crate::batch::gather::{BatcherShared, Message, Open};
 use crate::batch::records::{AnsweredRecords, Body, PendingRecord, Records, ReroutedRecord, Run, Series};
 use crate::directory::Home;
+use crate::task;
 
 /// Between two questions to a directory that cannot be reached.
 const ASK_AGAIN: Duration = Duration::from_millis(200);
@@ -48,7 +49,7 @@ impl Driver {
     /// Has the homes of what went astray looked up, beside this task.
     pub(super) fn look_up(&mut self) {
         if !self.to_reroute.is_empty() {
-            tokio::spawn(find(self.shared.clone(), std::mem::take(&mut self.to_reroute)));
+            task::spawn(find(self.shared.clone(), std::mem::take(&mut self.to_reroute)));
         }
     }
 

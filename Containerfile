@@ -12,5 +12,6 @@ WORKDIR /data
 VOLUME /data
 EXPOSE 7400
 ENTRYPOINT ["reckoner"]
-# Serving beyond loopback needs --insecure. The operator decides that, not the image.
-CMD ["--help"]
+# A node alone makes its secret here, on the volume; commands in the container find it there.
+ENV XDG_CONFIG_HOME=/data/config
+CMD ["serve", "--data-dir", "/data/node", "--listen", "0.0.0.0:7400"]

@@ -1,11 +1,10 @@
 //! Generates the contract's types and services from `proto/`, without a protoc binary, and keeps the descriptor set
-//! that gRPC reflection serves.
+//! that reflection, the gate and the HTTP transcoder read.
 
 use std::path::PathBuf;
 
-use prost::Message as _;
-
-const FILES: [&str; 7] = [
+const FILES: [&str; 9] = [
+    "options.proto",
     "common.proto",
     "usage.proto",
     "accounts.proto",
@@ -13,15 +12,21 @@ const FILES: [&str; 7] = [
     "catalogue.proto",
     "documents.proto",
     "cluster.proto",
+    "access.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed=proto");
-    let descriptors = protox::compile(FILES, ["proto"])?;
+    let mut compiler = protox::Compiler::new(["proto"])?;
+    compiler.include_source_info(true).include_imports(true).open_files(FILES)?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
-    std::fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
+    // The compiler's own encoding keeps our options, which a `FileDescriptorSet` drops.
+    std::fs::write(out.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
     // Batches and blobs pass through as they came: `Bytes` shares the receive buffer instead of copying it.
     // Calls that a server leaves out answer UNIMPLEMENTED, so a new call changes no fake.
-    tonic_prost_build::configure().bytes(".").generate_default_stubs(true).compile_fds(descriptors)?;
+    tonic_prost_build::configure()
+        .bytes(".")
+        .generate_default_stubs(true)
+        .compile_fds(compiler.file_descriptor_set())?;
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::{Parser, Subcommand, ValueEnum};
 use reckoner_bench::nodes;
-use reckoner_bench::scenario::{closes, failover, folds, ingest, overload, read, rejoin, reshard};
+use reckoner_bench::scenario::{closes, failover, folds, ingest, overload, read, rejoin, reshard, rows};
 use reckoner_bench::workload::Shape;
 use reckoner_bench::{report, server};
 
@@ -50,10 +50,22 @@ enum Scenario {
         /// 10,000 counters instead of 1,000,000
         #[arg(long)]
         small: bool,
+        /// Producers send their token without TLS
+        #[arg(long)]
+        plain: bool,
         #[arg(long, default_value_t = 1)]
         seed: u64,
         #[arg(short = 'o', long, value_enum, default_value = "table")]
         output: Form,
+    },
+    /// Rows of JSON a second through POST /v1/usage, and what they cost the node
+    Rows {
+        /// Rows in all
+        #[arg(long, default_value_t = 2_000_000)]
+        rows: usize,
+        /// Rows of one request
+        #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u16).range(1..=10_000))]
+        batch: u16,
     },
     /// Time of an estimate, for customers of different size under 20 clauses
     Read {
@@ -258,11 +270,21 @@ async fn main() -> Result<()> {
             }
             Ok(())
         }
-        Scenario::Ingest { nodes, seconds, repeat, producers, shards, batch, small, seed, output } => {
+        Scenario::Rows { rows, batch } => rows::run(rows, batch.into()).await,
+        Scenario::Ingest { nodes, seconds, repeat, producers, shards, batch, small, plain, seed, output } => {
             let shape = if small { Shape::small() } else { Shape::w() };
             let age_max = Duration::from_millis(5);
-            let options =
-                ingest::Options { nodes: 1, shards, seconds, producers, batch_records: batch, age_max, shape, seed };
+            let options = ingest::Options {
+                nodes: 1,
+                shards,
+                seconds,
+                producers,
+                batch_records: batch,
+                age_max,
+                shape,
+                seed,
+                plain,
+            };
             let runs = ingest::run_all(&options, &nodes, repeat).await?;
             match output {
                 Form::Table => report::table(&runs),

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use reckoner_client::client::Client;
 use reckoner_node::base::config::Config;
+use reckoner_node::local;
 use reckoner_node::node::Node;
 
 /// The word that starts a node instead of a scenario.
@@ -22,7 +23,7 @@ pub async fn serve(folder: &Path, listen: &str, join: Vec<String>) -> Result<()>
     reckoner_node::base::logging::start("error");
     let config = Config { data_dir: folder.to_owned(), listen: listen.to_owned(), join, ..Config::default() };
     let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
-    let node = Node::open(config).await?;
+    let node = Node::open(config, local::secret()).await?;
     println!("{}", node.address());
     std::io::stdout().flush()?;
     tokio::select! {
@@ -64,6 +65,7 @@ impl Process {
 
     fn launch(mut command: Command, folder: PathBuf, listen: &str, join: &[String]) -> Result<Process> {
         command.arg(NODE).arg("--folder").arg(&folder).args(["--listen", listen]);
+        command.env(local::SECRET_VARIABLE, local::secret_text());
         if !join.is_empty() {
             command.args(["--join", &join.join(",")]);
         }

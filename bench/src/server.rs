@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Child, ChildStdin, Command, Stdio};
 
 use anyhow::{Context, Result, bail};
-use reckoner_node::local::{LocalCluster, LocalConfig};
+use reckoner_node::local::{self, LocalCluster, LocalConfig};
 
 /// The word that starts a server instead of a scenario.
 pub const SERVER: &str = "server";
@@ -34,6 +34,7 @@ impl Server {
         let mut child = Command::new(std::env::current_exe()?)
             .args([SERVER, "--nodes", &nodes.to_string(), "--shards", &shards.to_string(), "--folder"])
             .arg(folder)
+            .env(local::SECRET_VARIABLE, local::secret_text())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()

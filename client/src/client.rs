@@ -1,6 +1,7 @@
 //! The calls of the contract, typed, each inside a deadline: find the right node, follow redirects, try again. Usage at
 //! speed goes through [`crate::batch`], which shares the routes kept here.
 
+mod access;
 mod ask;
 
 use std::sync::Arc;
@@ -19,6 +20,7 @@ use crate::error::Error;
 use crate::proto;
 use crate::routes::{Connector, Routes};
 use crate::stubs::{bills, cluster, documents, founding, lasting, usage};
+use crate::trust::credentials::Credentials;
 
 /// Largest message in either direction, both sides: a bill of a large hierarchy is far above gRPC's usual 4 MiB.
 pub const MESSAGE_BYTES_MAX: usize = crate::stubs::MESSAGE_BYTES_MAX;
@@ -30,6 +32,8 @@ pub const ATTEMPT_DEFAULT: Duration = Duration::from_secs(10);
 /// What a client may be told.
 #[derive(Clone, Debug)]
 pub struct ClientConfig {
+    /// Who the client is.
+    pub credentials: Credentials,
     /// A call that has not succeeded by then fails with the last reason; tries in between are the client's matter.
     pub deadline: Duration,
     /// One try is given up after this, and another node is asked.
@@ -42,7 +46,19 @@ pub struct ClientConfig {
 
 impl Default for ClientConfig {
     fn default() -> Self {
-        ClientConfig { deadline: DEADLINE_DEFAULT, attempt: ATTEMPT_DEFAULT, connector: None, seed: None }
+        ClientConfig {
+            credentials: Credentials::None,
+            deadline: DEADLINE_DEFAULT,
+            attempt: ATTEMPT_DEFAULT,
+            connector: None,
+            seed: None,
+        }
+    }
+}
+
+impl From<Credentials> for ClientConfig {
+    fn from(credentials: Credentials) -> Self {
+        ClientConfig { credentials, ..ClientConfig::default() }
     }
 }
 
@@ -85,7 +101,7 @@ impl Client {
 
     /// A client that asks nobody before its first call.
     pub fn lazy(endpoints: &[String], config: ClientConfig) -> Result<Client, Error> {
-        let routes = Routes::new(endpoints, config.connector.clone())?;
+        let routes = Routes::new(endpoints, &config.credentials, config.connector.clone())?;
         let deadline = config.deadline;
         let (asking, greeted) = Default::default();
         let inner = Inner { routes, directory: Directory::default(), config, asking, greeted };
@@ -372,9 +388,9 @@ impl Client {
         .await
     }
 
-    /// What a backup keeps of the cluster itself, as of now.
-    pub async fn backup(&self) -> Result<proto::BackupReply, Error> {
-        self.ask(Target::Any, proto::BackupRequest {}, |channel, request| async move {
+    /// What a backup keeps of the cluster itself, as of now. `completed` says that one has just been written.
+    pub async fn backup(&self, completed: bool) -> Result<proto::BackupReply, Error> {
+        self.ask(Target::Any, proto::BackupRequest { completed }, |channel, request| async move {
             cluster(channel).backup(request).await
         })
         .await
@@ -407,6 +423,7 @@ impl Client {
         let deadline = Instant::now() + self.deadline;
         loop {
             let mut request = Request::new(proto::InitRequest { shards });
+            self.inner.routes.mark(&mut request);
             request.set_timeout(deadline.saturating_duration_since(Instant::now()));
             let error = match founding(self.inner.routes.channel(address)?).init(request).await {
                 Ok(reply) => return Ok(reply.into_inner()),

@@ -14,4 +14,5 @@ pub mod retry;
 pub mod routes;
 mod stubs;
 pub mod task;
+pub mod trust;
 pub mod wire;

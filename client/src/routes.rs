@@ -23,6 +23,7 @@ use tonic::transport::{Channel, Endpoint, Uri};
 
 use crate::error::Error;
 use crate::proto;
+use crate::trust::credentials::{Credentials, Tls};
 
 /// Slots that hierarchies hash to; fixed for ever.
 pub const SLOTS: usize = 4096;
@@ -63,6 +64,14 @@ impl Connector {
         Fut: Future<Output = io::Result<Box<dyn Io>>> + Send + 'static,
     {
         Connector(Arc::new(move |address| Box::pin(connect(address))))
+    }
+
+    /// TCP with TLS.
+    pub fn tls(tls: Tls) -> Connector {
+        Connector::new(move |address| {
+            let tls = tls.clone();
+            async move { Ok(Box::new(tls.connect(&address).await?) as Box<dyn Io>) }
+        })
     }
 }
 
@@ -114,6 +123,8 @@ pub struct Routes {
     /// In order, so that a client that goes says goodbye in the same order every time: simulations repeat.
     channels: Mutex<BTreeMap<String, Channel>>,
     connector: Option<Connector>,
+    /// The header with the token.
+    authorization: Option<AsciiMetadataValue>,
     turn: AtomicUsize,
     /// Nodes that did not answer, and when.
     silent: Mutex<BTreeMap<String, Instant>>,
@@ -124,11 +135,13 @@ pub struct Routes {
 }
 
 impl Routes {
-    /// Routes that know only where to ask first. Endpoints are `host:port`, with or without `http://`.
-    pub fn new(endpoints: &[String], connector: Option<Connector>) -> Result<Routes, Error> {
+    /// Routes that know only where to ask first. Endpoints are `host:port`. A token travels without TLS where they
+    /// all begin with `http://`, which a node answers only on its own machine.
+    pub fn new(endpoints: &[String], credentials: &Credentials, connector: Option<Connector>) -> Result<Routes, Error> {
         let mut seeds = Vec::new();
         for endpoint in endpoints {
-            let address = endpoint.trim().trim_start_matches("http://").trim_end_matches('/');
+            let address =
+                endpoint.trim().trim_start_matches("http://").trim_start_matches("https://").trim_end_matches('/');
             let known =
                 address.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
             if !known {
@@ -140,13 +153,22 @@ impl Routes {
         if seeds.is_empty() {
             return Err(Error::invalid("no endpoint given; name at least one node, like 127.0.0.1:7400"));
         }
+
+        let is_plain = credentials.token().is_some() && endpoints.iter().all(|own| own.starts_with("http://"));
+        let tls = if connector.is_some() || is_plain { None } else { credentials.tls()? };
+        let authorization = credentials.token().map(|token| format!("Bearer {token}").parse::<AsciiMetadataValue>());
+        let mut authorization =
+            authorization.transpose().map_err(|_| Error::invalid("the token is no line of text"))?;
+        authorization.iter_mut().for_each(|header| header.set_sensitive(true));
+
         let (leaders, nodes) = (BTreeMap::new(), BTreeMap::new());
         let table = Table { epoch: 0, shards: Arc::new([]), leaders, nodes, cluster: None };
         Ok(Routes {
             table: ArcSwap::from_pointee(table),
             seeds,
             channels: Mutex::new(BTreeMap::new()),
-            connector,
+            connector: connector.or(tls.map(Connector::tls)),
+            authorization,
             turn: AtomicUsize::new(0),
             silent: Mutex::new(BTreeMap::new()),
             asked: Mutex::new(None),
@@ -159,9 +181,12 @@ impl Routes {
         self.table.load().epoch
     }
 
-    /// Marks a call as one to the cluster that the first map came from: one that has taken its place, such as one that
-    /// was restored from a backup, refuses it rather than take what was meant for the other.
+    /// Gives a call the token, and marks it as one to the cluster that the first map came from: one that has taken its
+    /// place, such as one that was restored from a backup, refuses it rather than take what was meant for the other.
     pub fn mark<T>(&self, request: &mut Request<T>) {
+        if let Some(token) = &self.authorization {
+            request.metadata_mut().insert("authorization", token.clone());
+        }
         if let Some(cluster) = &self.table.load().cluster {
             request.metadata_mut().insert(CLUSTER_KEY, cluster.clone());
         }
@@ -355,7 +380,7 @@ mod tests {
     }
 
     fn routes() -> Routes {
-        Routes::new(&["seed:7400".to_owned()], None).unwrap()
+        Routes::new(&["seed:7400".to_owned()], &Credentials::None, None).unwrap()
     }
 
     #[test]
@@ -401,10 +426,10 @@ mod tests {
     #[test]
     fn endpoints_are_checked() {
         for bad in ["", "localhost", "localhost:", ":7400", "localhost:99999"] {
-            assert!(Routes::new(&[bad.to_owned()], None).is_err(), "{bad}");
+            assert!(Routes::new(&[bad.to_owned()], &Credentials::None, None).is_err(), "{bad}");
         }
-        assert!(Routes::new(&[], None).is_err());
-        let two = Routes::new(&["http://a:1/".to_owned(), "b:2".to_owned()], None).unwrap();
+        assert!(Routes::new(&[], &Credentials::None, None).is_err());
+        let two = Routes::new(&["http://a:1/".to_owned(), "b:2".to_owned()], &Credentials::None, None).unwrap();
         assert_eq!([two.any(), two.any(), two.any()], ["a:1", "b:2", "a:1"]);
         two.heard("a:1", false);
         assert_eq!([two.any(), two.any()], ["b:2", "b:2"]);

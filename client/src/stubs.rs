@@ -1,9 +1,10 @@
-//! The generated clients of the five services with their message limits, one a call: a channel is cheap to clone. Which
+//! The generated clients of the services with their message limits, one a call: a channel is cheap to clone. Which
 //! node is asked, and how often, is [`crate::client`]'s.
 
 use tonic::Request;
 use tonic::transport::Channel;
 
+use crate::proto::access_client::AccessClient;
 use crate::proto::bills_client::BillsClient;
 use crate::proto::cluster_client::ClusterClient;
 use crate::proto::documents_client::DocumentsClient;
@@ -31,6 +32,7 @@ macro_rules! stub {
         }
     };
 }
+stub!(access, AccessClient);
 stub!(usage, UsageClient);
 stub!(documents, DocumentsClient);
 stub!(bills, BillsClient);

@@ -3,6 +3,7 @@
 //! Each folder imports only those above it in this list:
 //!
 //! - [`base`]: settings, clock, workers, errors, limits of disk and memory.
+//! - [`contract`]: the public calls as their options describe them, and their messages as JSON.
 //! - [`store`]: documents and bills on disk.
 //! - [`tables`]: what the cluster knows of itself.
 //! - [`peers`]: shared resources, and what is fetched from other nodes.
@@ -10,7 +11,9 @@
 //! - [`routing`]: the open shards, and the way to any other.
 //! - [`apply`]: documents that become jobs.
 //! - [`drive`]: loops that make things what the tables say.
-//! - [`api`]: the services, health and metrics.
+//! - [`gate`]: who calls, whether it may, and the audit log.
+//! - [`http`]: JSON under `/v1`.
+//! - [`api`]: the services, health, metrics, and the server of all these.
 //! - [`start`]: how a process becomes a node.
 //! - [`offline`]: restore and recovery of a stopped node.
 //!
@@ -23,8 +26,12 @@
 pub mod api;
 pub mod apply;
 pub mod base;
+pub mod contract;
 pub mod demo;
+pub mod doctor;
 pub mod drive;
+pub mod gate;
+pub mod http;
 pub mod local;
 pub mod node;
 pub mod offline;

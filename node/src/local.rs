@@ -2,10 +2,12 @@
 //! bench and tests. Faults beyond stopping and killing a node are the tests' own.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use reckoner_client::client::{Client, ClientConfig};
+use reckoner_client::trust::credentials::Credentials;
+use reckoner_client::trust::secret::Secret;
 use reckoner_shard::base::id::ShardId;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
@@ -13,6 +15,7 @@ use tokio::time::{Instant, sleep};
 use crate::base::clock::Clock;
 use crate::base::config::{Config, Member};
 use crate::base::datadir::{DataDir, DataDirError};
+use crate::base::net::Listener;
 use crate::node::{Node, StartError, listen};
 use crate::start::environment::Environment;
 
@@ -21,6 +24,26 @@ const READY_PATIENCE: Duration = Duration::from_secs(30);
 
 /// How long files of a killed node may take to close.
 const CLOSE_PATIENCE: Duration = Duration::from_secs(10);
+
+/// The variable by which a process hands [`secret_text`] to those that it starts.
+pub const SECRET_VARIABLE: &str = "RECKONER_LOCAL_SECRET";
+
+/// The text of [`secret`].
+pub fn secret_text() -> &'static str {
+    static TEXT: LazyLock<String> = LazyLock::new(|| std::env::var(SECRET_VARIABLE).unwrap_or_else(|_| Secret::draw()));
+    &TEXT
+}
+
+/// The secret of all local clusters of this process; no file holds it.
+pub fn secret() -> Secret {
+    static SECRET: LazyLock<Secret> = LazyLock::new(|| Secret::new(secret_text()));
+    SECRET.clone()
+}
+
+/// For a client that administers such a cluster.
+pub fn administrator() -> ClientConfig {
+    Credentials::Secret(secret()).into()
+}
 
 /// Puts other parts in place of a node's own.
 pub type Change = Arc<dyn Fn(u64, Environment) -> Environment + Send + Sync>;
@@ -82,7 +105,7 @@ impl LocalCluster {
         let mut members = Vec::new();
         let mut listeners = Vec::new();
         for id in 1..=config.nodes.max(1) {
-            let listener = listen(address_of(&folder, id)).await?;
+            let listener = listen_at(address_of(&folder, id), &config.settings).await?;
             members.push(Member { id, address: listener.address.to_string() });
             listeners.push(listener);
         }
@@ -91,7 +114,7 @@ impl LocalCluster {
         for (at, listener) in listeners.into_iter().enumerate() {
             let config = cluster.config_of(at);
             let data = cluster.directory(at)?;
-            let node = Node::open_in(config, data, listener, cluster.change_of(at)).await?;
+            let node = Node::open_in(config, secret(), data, listener, cluster.change_of(at)).await?;
             cluster.nodes.push(Some(node));
         }
         cluster.ready(READY_PATIENCE).await?;
@@ -149,7 +172,7 @@ impl LocalCluster {
 
     /// A client that knows every node.
     pub fn client(&self) -> Client {
-        Client::lazy(&self.endpoints(), ClientConfig::default()).expect("addresses of bound listeners are addresses")
+        Client::lazy(&self.endpoints(), administrator()).expect("addresses of bound listeners are addresses")
     }
 
     /// A running node by its id.
@@ -221,9 +244,9 @@ impl LocalCluster {
         loop {
             let config = self.config_of(at);
             let started = async {
-                let listener = listen(config.listen_address()?).await?;
+                let listener = listen(&config, &secret()).await?;
                 let data = self.directory(at)?;
-                Node::open_in(config, data, listener, self.change_of(at)).await
+                Node::open_in(config, secret(), data, listener, self.change_of(at)).await
             };
             match started.await {
                 Ok(node) => {
@@ -241,7 +264,7 @@ impl LocalCluster {
 
     /// Starts a node again on its directory, under another address.
     pub async fn restart_elsewhere(&mut self, id: u64) -> Result<(), StartError> {
-        let free = listen(std::net::SocketAddr::from(([127, 0, 0, 1], 0))).await?.address;
+        let free = listen_at(([127, 0, 0, 1], 0).into(), &self.config.settings).await?.address;
         if let Some(member) = self.members.iter_mut().find(|member| member.id == id) {
             member.address = free.to_string();
         }
@@ -251,11 +274,11 @@ impl LocalCluster {
     /// Starts one more node, which joins the others; answers its id. Replicas come to it by themselves.
     pub async fn join(&mut self) -> Result<u64, StartError> {
         let id = self.members.len() as u64 + 1;
-        let listener = listen(address_of(&self.folder, id)).await?;
+        let listener = listen_at(address_of(&self.folder, id), &self.config.settings).await?;
         self.members.push(Member { id, address: listener.address.to_string() });
         let at = self.members.len() - 1;
         let data = self.directory(at)?;
-        let node = Node::open_in(self.config_of(at), data, listener, self.change_of(at)).await?;
+        let node = Node::open_in(self.config_of(at), secret(), data, listener, self.change_of(at)).await?;
         assert!(node.id() == id, "nodes of a local cluster join one after the other");
         node.ready(READY_PATIENCE).await?;
         self.nodes.push(Some(node));
@@ -267,6 +290,10 @@ impl LocalCluster {
         let nodes: Vec<Node> = self.nodes.iter_mut().filter_map(Option::take).collect();
         futures::future::join_all(nodes.into_iter().map(Node::stop)).await;
     }
+}
+
+async fn listen_at(address: std::net::SocketAddr, settings: &Config) -> Result<Listener, StartError> {
+    listen(&Config { listen: address.to_string(), ..settings.clone() }, &secret()).await
 }
 
 fn node_folder(folder: &Path, id: u64) -> PathBuf {

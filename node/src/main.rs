@@ -5,17 +5,19 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use reckoner_client::cli::output::Out;
 use reckoner_client::cli::{self, Exit, Globals};
 use reckoner_client::task;
 use reckoner_node::base::config::{Config, Flags};
 use reckoner_node::base::datadir::DataDirError;
 use reckoner_node::base::{logging, memory};
+use reckoner_node::doctor;
 use reckoner_node::node::{Node, StartError};
 use reckoner_node::offline::command::{self, NodeCommand};
 use reckoner_node::routing::identity_check::Fenced;
 use reckoner_node::start::joining::JoinError;
+use sd_notify::NotifyState;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -54,6 +56,13 @@ enum Verb {
     /// Work on the data directory of a node that does not run: restore a backup, recover from a lost majority
     #[command(subcommand)]
     Node(NodeCommand),
+    /// Check this machine before it serves: settings, secret, disk, limits, other nodes and their clocks
+    Doctor(Serve),
+    /// Print what a shell needs to complete commands: source <(reckoner completions bash)
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
     /// Print the version of this program
     Version,
     #[command(flatten)]
@@ -92,16 +101,13 @@ struct Serve {
     /// Nodes of the cluster to join, or that wait for `cluster init` like this one; asked at the first start only.
     #[arg(long, value_name = "SEED,...", value_delimiter = ',')]
     join: Vec<String>,
-    /// Listen beyond this machine although nothing authenticates callers.
-    #[arg(long)]
-    insecure: bool,
 }
 
 impl Serve {
     /// The file, and what the command line says beside it.
-    fn parts(self) -> (Option<PathBuf>, Flags) {
-        let Serve { data_dir, listen, advertise, shards, config, join, insecure } = self;
-        (config, Flags { data_dir, listen, advertise, shards, insecure, join })
+    fn parts(self, globals: &Globals) -> (Option<PathBuf>, Flags) {
+        let Serve { data_dir, listen, advertise, shards, config, join } = self;
+        (config, Flags { data_dir, listen, advertise, shards, secret_file: globals.secret.clone(), join })
     }
 }
 
@@ -119,9 +125,19 @@ fn main() -> ExitCode {
     };
     let code = match arguments.verb {
         Verb::Demo => runtime.block_on(demo()),
-        Verb::Serve(flags) => runtime.block_on(serve(flags)),
+        Verb::Serve(flags) => runtime.block_on(serve(flags, &arguments.globals)),
         Verb::Config(ConfigVerb::Show { serve, origin }) => show_config(serve, origin, &arguments.globals),
         Verb::Node(command) => command::run(command, &arguments.globals).into(),
+        Verb::Doctor(serve) => {
+            let (file, flags) = serve.parts(&arguments.globals);
+            runtime.block_on(doctor::run(file.as_deref(), flags, &Out::new(arguments.globals.output))).into()
+        }
+        Verb::Completions { shell } => {
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut Arguments::command(), "reckoner", &mut script);
+            Out::new(cli::output::Form::Table).line(&String::from_utf8_lossy(&script));
+            ExitCode::SUCCESS
+        }
         Verb::Version => show_version(&arguments.globals),
         Verb::Client(command) => runtime.block_on(cli::run(command, &arguments.globals)).into(),
     };
@@ -152,9 +168,9 @@ async fn demo() -> ExitCode {
     }
 }
 
-async fn serve(flags: Serve) -> ExitCode {
+async fn serve(flags: Serve, globals: &Globals) -> ExitCode {
     logging::start(LOG_DEFAULT);
-    let (file, stated) = flags.parts();
+    let (file, stated) = flags.parts(globals);
     match run(file, stated).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -179,7 +195,7 @@ fn ended(node: &Node, reason: String) -> anyhow::Error {
 }
 
 fn show_config(serve: Serve, origin: bool, globals: &Globals) -> ExitCode {
-    let (file, flags) = serve.parts();
+    let (file, flags) = serve.parts(globals);
     let out = Out::new(globals.output);
     let settings = match Config::origins(file.as_deref(), &flags) {
         Ok(settings) => settings,
@@ -204,13 +220,12 @@ fn show_config(serve: Serve, origin: bool, globals: &Globals) -> ExitCode {
 
 async fn run(file: Option<PathBuf>, flags: Flags) -> anyhow::Result<()> {
     let config = Config::load(file.as_deref(), flags)?;
-    let address = config.listen_address()?;
-    if !address.ip().is_loopback() {
-        tracing::warn!(%address, "INSECURE: whoever reaches this address can read and change everything");
-    }
+    let secret = config.secret()?;
+    // A node may wait for others for as long as they take; systemd must not end it meanwhile.
+    let _ = sd_notify::notify(&[NotifyState::Ready, NotifyState::Status("waits for its cluster")]);
     let mut signals = Signals::new()?;
     let node = tokio::select! {
-        node = Node::open(config) => node?,
+        node = Node::open(config, secret) => node?,
         // It waits for its cluster; nothing is there to be stopped.
         () = signals.next() => return Ok(()),
     };
@@ -218,6 +233,9 @@ async fn run(file: Option<PathBuf>, flags: Flags) -> anyhow::Result<()> {
     let _ended = end.clone().drop_guard();
     task::spawn(memory::watch(context.admission.clone(), context.config.memory_max_bytes, end));
     say(&format!("listening on {}", node.address()));
+    if context.config.secret_file.is_none() {
+        tracing::info!("commands of this user are its administrator; for curl: eval \"$(reckoner env)\"");
+    }
     tokio::select! {
         () = until_ready(&node) => say(&format!("ready on {}", node.address())),
         () = signals.next() => {
@@ -250,9 +268,10 @@ async fn until_ready(node: &Node) {
     }
 }
 
-/// One line on standard output. Whoever listened may have gone, which is no reason to stop serving.
+/// One line on standard output, and for systemd. Whoever listened may have gone, which is no reason to stop serving.
 fn say(line: &str) {
     let _ = writeln!(std::io::stdout(), "{line}");
+    let _ = sd_notify::notify(&[NotifyState::Status(line)]);
 }
 
 /// SIGTERM and Ctrl-C.

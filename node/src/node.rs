@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use ractor::{Actor, ActorRef};
 use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::task;
+use reckoner_client::trust::secret::Secret;
 use reckoner_raft::error::Error;
 use reckoner_raft::host::{Host, HostConfig};
 use reckoner_raft::store::disk::{Room, Space};
@@ -21,14 +22,17 @@ use crate::api::health;
 use crate::api::server::{self, Server};
 use crate::apply::job::DOCUMENT_BYTES_MAX;
 use crate::base::admission::Admission;
+use crate::base::clock::SystemClock;
 use crate::base::config::{BadSetting, Config, SHARDS};
 use crate::base::counts::Counts;
 use crate::base::datadir::{DataDir, DataDirError, Identity};
 use crate::base::disk::Disks;
 use crate::base::draws::Draws;
 use crate::base::net::Listener;
+use crate::base::tls;
 use crate::drive::supervisor::{self, Supervisor};
 use crate::drive::{clock_watch, disk_watch, document_sweep, replica_manager, upgrade};
+use crate::peers::channel::connector;
 use crate::peers::check_results::AllChecks;
 use crate::peers::cluster_time::ClusterTime;
 use crate::peers::rebuild_queue::RebuildQueue;
@@ -87,16 +91,15 @@ pub struct Node {
 
 impl Node {
     /// Starts a node on its data directory, listening where the settings say.
-    pub async fn open(config: Config) -> Result<Node, StartError> {
+    pub async fn open(config: Config, secret: Secret) -> Result<Node, StartError> {
         config.check()?;
-        let address = config.listen_address()?;
         let data = DataDir::open(&config.data_dir)?;
-        let listener = listen(address).await?;
+        let listener = listen(&config, &secret).await?;
         let own = config.advertised(listener.address);
         let founders = config.founders(&own);
         let founding = (config.members.len() > 1).then(|| (new_cluster(&config, &founders), config.own_id()));
-        identity_check::at_start(&config, &data, &own, listener.address, founding).await?;
-        let node = Node::open_in(config, data, listener, |environment| environment).await?;
+        identity_check::at_start(&config, &secret, &data, &own, listener.address, founding).await?;
+        let node = Node::open_in(config, secret, data, listener, |environment| environment).await?;
         let data = node.data.as_ref().map_or_else(Weak::new, Arc::downgrade);
         task::spawn(identity_check::watch(Arc::downgrade(&node.context), data));
         Ok(node)
@@ -106,6 +109,7 @@ impl Node {
     /// other parts in place of those that serve.
     pub async fn open_in(
         config: Config,
+        secret: Secret,
         data: DataDir,
         listener: Listener,
         change: impl FnOnce(Environment) -> Environment,
@@ -113,11 +117,13 @@ impl Node {
         let address = config.advertised(listener.address);
         let mut listener = listener;
         let identity = match data.identity()? {
-            None if !config.join.is_empty() => joining::identity(&config, &data, &address, &mut listener, None).await?,
+            None if !config.join.is_empty() => {
+                joining::identity(&config, &data, &address, &mut listener, connector(&secret)).await?
+            }
             known => identity(known, &config, &data, &address)?,
         };
         check_disk(&config, &data)?;
-        let environment = Environment::on_disk(&data, config.disk_free_min_bytes, listener)?;
+        let environment = Environment::on_disk(&data, config.disk_free_min_bytes, listener, secret)?;
         let mut node = Node::start(config, identity, change(environment)).await?;
         data.write_address(&address)?;
         let data = Arc::new(data);
@@ -282,10 +288,14 @@ fn check_disk(config: &Config, data: &DataDir) -> Result<(), BadSetting> {
     }
 }
 
-/// Binds an address; the error names the setting.
-pub async fn listen(address: std::net::SocketAddr) -> Result<Listener, StartError> {
+/// Listens where the settings say; the error names the setting.
+pub async fn listen(config: &Config, secret: &Secret) -> Result<Listener, StartError> {
+    let address = config.listen_address()?;
     let failed = |source| StartError::Listen { address: address.to_string(), source };
-    Listener::bind(address).await.map_err(failed)
+    let socket = tokio::net::TcpListener::bind(address).await.map_err(failed)?;
+    let advertised = config.advertised(socket.local_addr().map_err(failed)?);
+    let tls = tls::server(config, &advertised, secret, Arc::new(SystemClock))?;
+    Listener::new(socket, tls, !config.tls_always).map_err(failed)
 }
 
 /// The identity in the directory, or a new one at the first start. What is fixed for good must not be asked otherwise.
@@ -390,7 +400,8 @@ fn share(
     environment: Environment,
 ) -> Result<(Arc<Context>, Listener), StartError> {
     // The client connects lazily, because its endpoint is this node, which does not serve yet.
-    let settings = ClientConfig { connector: environment.connector, seed: environment.seed, ..ClientConfig::default() };
+    let settings =
+        ClientConfig { connector: Some(environment.connector), seed: environment.seed, ..ClientConfig::default() };
     let client = Client::lazy(std::slice::from_ref(&address), settings)
         .map_err(|error| StartError::Setting(BadSetting { setting: "advertise", message: error.to_string() }))?;
 
@@ -406,6 +417,7 @@ fn share(
         admission: Admission::new(config.records_in_flight_max, config.bytes_in_flight_max),
         admission_of_rows: Admission::new(config.records_in_flight_max, config.bytes_in_flight_max),
         config,
+        secret: environment.secret,
         address,
         host,
         meta,

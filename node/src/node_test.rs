@@ -17,7 +17,6 @@ use reckoner_client::proto::{
     BillForm, Document, ExplainRequest, PushRequest, PushRowsRequest, ShowBillsRequest, UsageRow, VerdictKind,
 };
 use reckoner_raft::machine::InPlaceWorkers;
-use reckoner_raft::net::peer::GrpcTransport;
 use reckoner_raft::store::disk::Room;
 use reckoner_raft::store::memory::MemoryDisk;
 use reckoner_raft::timings::Limits;
@@ -36,10 +35,11 @@ use crate::base::clock::{ManualClock, SystemClock};
 use crate::base::config::{Config, Member};
 use crate::base::datadir::{DataDirError, Identity};
 use crate::base::fatal_error::FatalError;
-use crate::local::{LocalCluster, LocalConfig};
+use crate::local::{LocalCluster, LocalConfig, administrator, secret};
 use crate::node::{Node, StartError, listen};
+use crate::peers::channel::connector;
 use crate::replica::actor::fault;
-use crate::start::environment::Environment;
+use crate::start::environment::{Environment, transport};
 use crate::store::bills::MemoryBills;
 use crate::store::blobs::MemoryBlobs;
 
@@ -308,7 +308,7 @@ async fn three_nodes_lose_a_leader_and_count_once() {
     }
     for node in cluster.running() {
         // Every replica keeps the bill itself.
-        let only = Client::lazy(&[node.address().to_owned()], Default::default()).unwrap();
+        let only = Client::lazy(&[node.address().to_owned()], administrator()).unwrap();
         assert_eq!(only.list_bills(&account("acme"), None, None).await.unwrap()[0].payable, "81.00");
     }
     cluster.stop().await;
@@ -328,9 +328,9 @@ async fn whoever_pushes_during_a_leadership_transfer_is_told_who_leads_next() {
         let (over, answers) = (CancellationToken::new(), Arc::new([AtomicU64::new(0), AtomicU64::new(0)]));
         let pushing = [first, next.0].into_iter().enumerate().map(|(at, id)| {
             let (over, answers) = (over.clone(), answers.clone());
-            let address = cluster.node(id).unwrap().address().to_owned();
+            let mut client =
+                UsageClient::new(cluster.client().routes().channel(cluster.node(id).unwrap().address()).unwrap());
             tokio::spawn(async move {
-                let mut client = UsageClient::connect(format!("http://{address}")).await.unwrap();
                 let mut seen = Vec::new();
                 while !over.is_cancelled() {
                     let batch = Writer::new().finish().into();
@@ -382,16 +382,16 @@ async fn what_is_fixed_at_the_first_start_stays() {
         shards,
         ..Config::default()
     };
-    let node = Node::open(config(Some(3))).await.unwrap();
+    let node = Node::open(config(Some(3)), secret()).await.unwrap();
     node.ready(PATIENCE).await.unwrap();
-    let second = Node::open(config(Some(3))).await.err().unwrap();
+    let second = Node::open(config(Some(3)), secret()).await.err().unwrap();
     assert!(matches!(second, StartError::DataDir(DataDirError::InUse { .. })), "{second}");
     let address = std::fs::read_to_string(folder.path().join("data/address")).unwrap();
     assert_eq!(address.trim(), node.address());
     node.stop().await;
-    let other = Node::open(config(Some(4))).await.err().unwrap();
+    let other = Node::open(config(Some(4)), secret()).await.err().unwrap();
     assert!(other.to_string().starts_with("--shards: 4 shards are asked for"), "{other}");
-    let node = Node::open(config(None)).await.unwrap();
+    let node = Node::open(config(None), secret()).await.unwrap();
     node.ready(PATIENCE).await.unwrap();
     assert_eq!(node.context().shards.all().len(), 3);
     node.stop().await;
@@ -403,14 +403,15 @@ async fn a_refused_flush_stops_the_node() {
     let disk = MemoryDisk::new();
     let fatal_error = FatalError::default();
     let raised = fatal_error.clone();
-    let listener = listen(([127, 0, 0, 1], 0).into()).await.unwrap();
+    let listener = listen(&Config { listen: "127.0.0.1:0".into(), ..Config::default() }, &secret()).await.unwrap();
     let address = listener.address.to_string();
     let environment = Environment {
         journal: Arc::new(disk.journal(Arc::new(move |reason: &str| raised.raise(reason)))),
         snapshots: Arc::new(disk.snapshots()),
         room: Room::new(Arc::new(disk.clone()), 0),
-        transport: Arc::new(GrpcTransport::tcp()),
-        connector: None,
+        transport: transport(connector(&secret())),
+        connector: connector(&secret()),
+        secret: secret(),
         bills: Arc::new(MemoryBills::default()),
         blobs: Arc::new(MemoryBlobs::default()),
         small_reads: Vec::new(),
@@ -431,7 +432,7 @@ async fn a_refused_flush_stops_the_node() {
     node.ready(PATIENCE).await.unwrap();
 
     // A write succeeds while the disk works.
-    let client = Client::lazy(&[address], Default::default()).unwrap().with_deadline(Duration::from_secs(3));
+    let client = Client::lazy(&[address], administrator()).unwrap().with_deadline(Duration::from_secs(3));
     let producer = ProducerId::new("meter").unwrap();
     client.open_producer(&producer, None, None).await.unwrap();
 

@@ -20,7 +20,8 @@ struct VerbResult {
 
 fn program() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_reckoner"));
-    command.stdin(Stdio::null()).env_remove("RECKONER_ENDPOINT");
+    command.stdin(Stdio::null()).env_remove("RECKONER_ENDPOINT").env_remove("RECKONER_TOKEN");
+    command.env("XDG_CONFIG_HOME", env!("CARGO_TARGET_TMPDIR"));
     command
 }
 
@@ -118,7 +119,7 @@ fn exit_codes_and_words() {
     check(&["bills", "estimate"], 64, "--customer");
     check(&["validate", "-f", &misspelt], 1, "did you mean 'scale'?");
     check(&["validate", "-f", &at("none.yaml")], 1, "cannot be read");
-    check(&["serve", "--data-dir", &at("open"), "--listen", "0.0.0.0:0"], 1, "--insecure");
+    check(&["serve", "--data-dir", &at("open"), "--listen", "192.0.2.1:1", "--join", "a:1"], 1, "--secret");
     // A port on which nobody listens any more.
     let nobody = std::net::TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a port");
     check(&["--endpoint", &nobody.to_string(), "--timeout", "1", "cluster", "status"], 4, "");

@@ -33,6 +33,16 @@ fn a_bill_is_corrected_and_refunded() {
 }
 
 #[test]
+fn curl_alone_signs_a_customer_up_and_sees_its_amount() {
+    check_page("docs/start/http.md", Comparison::Lines);
+}
+
+#[test]
+fn tokens_are_made_used_revoked_and_audited() {
+    check_page("docs/operate/access.md", Comparison::Lines);
+}
+
+#[test]
 fn recipes_come_to_their_amounts() {
     check_page("docs/pricing/recipes.md", Comparison::Lines);
 }

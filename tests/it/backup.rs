@@ -11,9 +11,9 @@ use anyhow::ensure;
 use reckoner_client::backup::check::Backup;
 use reckoner_client::backup::layout::{MANIFEST, Manifest, UNFINISHED};
 use reckoner_client::backup::take::{BackupEvent, take};
-use reckoner_client::client::{Client, ClientConfig};
+use reckoner_client::client::Client;
 use reckoner_node::base::config::Config;
-use reckoner_node::local::{LocalCluster, LocalConfig};
+use reckoner_node::local::{self, LocalCluster, LocalConfig};
 use reckoner_node::node::Node;
 use reckoner_node::offline::restore::restore;
 use reckoner_tests::roots::{Pusher, apply, bills, close, counted, estimates, expected, hierarchy, set_up};
@@ -31,9 +31,9 @@ async fn backup(client: &Client, to: &Path) -> anyhow::Result<Manifest> {
 async fn node(data_dir: &Path, listen: &str, join: &[String]) -> anyhow::Result<(Node, Client)> {
     let (data_dir, listen, join) = (data_dir.to_owned(), listen.to_owned(), join.to_vec());
     let config = Config { data_dir, listen, join, ..Config::default() };
-    let node = Node::open(config).await?;
+    let node = Node::open(config, local::secret()).await?;
     node.ready(PATIENCE).await?;
-    let client = Client::connect(&[node.address().to_owned()], ClientConfig::default()).await?;
+    let client = Client::connect(&[node.address().to_owned()], local::administrator()).await?;
     Ok((node, client))
 }
 

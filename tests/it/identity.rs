@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use reckoner_client::proto::SetNodeRequest;
 use reckoner_node::base::config::Config;
-use reckoner_node::local::{LocalCluster, LocalConfig};
+use reckoner_node::local::{self, LocalCluster, LocalConfig};
 use reckoner_node::node::{Node, StartError};
 use reckoner_raft::types::NodeId;
 use reckoner_tests::push::{Producer, counted, set_up, units_through};
@@ -30,7 +30,7 @@ fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
 }
 
 async fn refused(config: Config, words: &[&str]) -> anyhow::Result<()> {
-    match Node::open(config).await {
+    match Node::open(config, local::secret()).await {
         Ok(node) => {
             node.kill().await;
             anyhow::bail!("it started, it should say {words:?}");
@@ -102,7 +102,7 @@ async fn nobody_comes_back_under_an_identity_that_is_not_its_own() -> anyhow::Re
         join: vec![first.listen.clone()],
         ..Config::default()
     };
-    let fresh = Node::open(fresh).await?;
+    let fresh = Node::open(fresh, local::secret()).await?;
     fresh.ready(PATIENCE).await?;
     let first_node = cluster.node(1).context("it runs")?.context().clone();
     let begin = Instant::now();
@@ -133,7 +133,7 @@ async fn a_copy_of_a_node_alone_ends_itself() -> anyhow::Result<()> {
     cluster.restart(1).await?;
     cluster.ready(PATIENCE).await?;
     let (data_dir, listen) = (at("copy"), "127.0.0.1:0".to_owned());
-    let duplicate = Node::open(Config { data_dir, listen, ..Config::default() }).await;
+    let duplicate = Node::open(Config { data_dir, listen, ..Config::default() }, local::secret()).await;
     let said = match duplicate {
         Ok(duplicate) => {
             let reason = tokio::time::timeout(PATIENCE, duplicate.failed()).await?;

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use reckoner_client::client::{Client, ClientConfig};
+use reckoner_node::local;
 use reckoner_tests::push::{Producer, counted, set_up, units_through};
 
 /// Kills of one push.
@@ -36,6 +37,7 @@ impl Drop for Process {
 fn command(folder: &Path, listen: &str, extra: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_reckoner-tests"));
     command.arg("serve").arg("--data-dir").arg(folder).args(["--listen", listen]).args(extra);
+    command.env(local::SECRET_VARIABLE, local::secret_text());
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
@@ -85,7 +87,7 @@ fn refused(folder: &Path, listen: &str) -> String {
 }
 
 fn client(address: &str) -> Client {
-    let config = ClientConfig { deadline: PATIENCE, attempt: Duration::from_secs(3), ..ClientConfig::default() };
+    let config = ClientConfig { deadline: PATIENCE, attempt: Duration::from_secs(3), ..local::administrator() };
     Client::lazy(&[address.to_owned()], config).expect("an address")
 }
 

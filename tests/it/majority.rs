@@ -6,9 +6,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use reckoner_client::client::{Client, ClientConfig};
+use reckoner_client::client::Client;
 use reckoner_node::base::config::Config;
-use reckoner_node::local::{LocalCluster, LocalConfig};
+use reckoner_node::local::{self, LocalCluster, LocalConfig};
 use reckoner_node::node::Node;
 use reckoner_node::offline::recover::{examine, recover};
 use reckoner_shard::base::id::ShardId;
@@ -20,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// A node on its directory.
 async fn node(data_dir: &Path, listen: &str, join: &[String]) -> anyhow::Result<Node> {
     let (data_dir, listen, join) = (data_dir.to_owned(), listen.to_owned(), join.to_vec());
-    let node = Node::open(Config { data_dir, listen, join, ..Config::default() }).await?;
+    let node = Node::open(Config { data_dir, listen, join, ..Config::default() }, local::secret()).await?;
     node.ready(PATIENCE).await?;
     Ok(node)
 }
@@ -65,7 +65,7 @@ async fn one_of_three_goes_on_when_the_others_are_lost() -> anyhow::Result<()> {
     cluster.kill(2).await;
     cluster.kill(3).await;
     // It says so itself, although it may have led until now.
-    let alone = Client::connect(std::slice::from_ref(&address), ClientConfig::default()).await?;
+    let alone = Client::connect(std::slice::from_ref(&address), local::administrator()).await?;
     let status = alone.status().await?;
     assert_eq!(status.health, "unavailable", "{status:?}");
     for word in ["node 2 at", "node 3 at", "shard 1 has no majority: nodes [2, 3]"] {
@@ -108,7 +108,7 @@ async fn one_of_three_goes_on_when_the_others_are_lost() -> anyhow::Result<()> {
     assert_eq!(counted(&client, "2024-09").await?, expected(401..=900));
 
     // New ones take the places of the lost; one of which comes back.
-    let fresh = Client::connect(std::slice::from_ref(&address), ClientConfig::default()).await?;
+    let fresh = Client::connect(std::slice::from_ref(&address), local::administrator()).await?;
     let seeds = [address.clone()];
     let four = node(&at("four"), "127.0.0.1:0", &seeds).await?;
     let five = node(&at("five"), "127.0.0.1:0", &seeds).await?;
@@ -116,7 +116,7 @@ async fn one_of_three_goes_on_when_the_others_are_lost() -> anyhow::Result<()> {
     until_stable(&fresh, 3).await?;
     fresh.refresh_routes().await?;
     let lost = Config { data_dir: two, listen: "127.0.0.1:0".into(), ..Config::default() };
-    let refused = Node::open(lost).await.err().map(|error| error.to_string()).unwrap_or_default();
+    let refused = Node::open(lost, local::secret()).await.err().map(|error| error.to_string()).unwrap_or_default();
     assert!(refused.contains("lost its majority") && refused.contains(&recovered.cluster), "{refused}");
     survivor.kill().await;
     assert_eq!(counted(&fresh, "2024-09").await?, expected(401..=900), "it was on the new ones, too");

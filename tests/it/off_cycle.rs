@@ -94,7 +94,7 @@ async fn bills_outside_the_close_come_to_the_one_bill() -> anyhow::Result<()> {
     assert_eq!(reckoner(&cluster, &line).await, Exit::Ok);
 
     let issue = format!("bills issue --customer {ROOT} --cycle {CYCLE}");
-    assert_eq!(reckoner(&cluster, &issue).await, Exit::Failed, "nothing came late");
+    assert_eq!(reckoner(&cluster, &issue).await, Exit::Ok, "nothing came late, which is no failure");
     push(&client, 450).await?;
     assert_eq!(reckoner(&cluster, &issue).await, Exit::Ok);
     // What comes late is billed with the next close, unasked.

@@ -28,8 +28,8 @@ const SHARD_FLOORS: &[&str] = &["base", "placement", "account", "usage", "pricin
 
 /// The same inside node.
 const NODE_FLOORS: &[&str] = &[
-    "base", "store", "tables", "peers", "replica", "routing", "apply", "drive", "api", "start", "offline", "node",
-    "local", "demo",
+    "base", "contract", "store", "tables", "peers", "replica", "routing", "apply", "drive", "gate", "http", "api",
+    "start", "offline", "node", "local", "demo", "doctor",
 ];
 
 /// Single words that look like participles and are nouns or adjectives of the field.

@@ -2,6 +2,7 @@
 
 use clap::Parser;
 use reckoner_client::cli::{Command, Exit, Globals, parse_from, run};
+use reckoner_node::local;
 
 #[derive(Parser, Debug)]
 #[command(name = "reckoner")]
@@ -16,7 +17,9 @@ struct Cli {
 pub async fn reckoner(endpoint: &str, line: &str) -> Exit {
     let words = ["reckoner", "--endpoint", endpoint].into_iter().chain(line.split_whitespace());
     match parse_from::<Cli, &str>(words) {
-        Ok(cli) => run(cli.command, &cli.globals).await,
+        Ok(cli) => {
+            run(cli.command, &Globals { credentials: Some(local::administrator().credentials), ..cli.globals }).await
+        }
         Err(exit) => exit,
     }
 }

@@ -11,11 +11,13 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use parking_lot::Mutex;
 use reckoner_client::routes;
+use reckoner_client::trust::secret::Secret;
 use reckoner_node::base::clock::Clock;
 use reckoner_node::base::config::{Config, Member};
 use reckoner_node::base::datadir::{DataDir, Identity};
 use reckoner_node::base::fatal_error::FatalError;
-use reckoner_node::base::net::{AcceptedConnection, Listener};
+use reckoner_node::base::net::{AcceptedConnection, Listener, Peer};
+use reckoner_node::base::tls::Proof;
 use reckoner_node::node::Node;
 use reckoner_node::routing::context::Context;
 use reckoner_node::start::environment::Environment;
@@ -48,6 +50,8 @@ const CHECK_INTERVAL_MS: u64 = 2_000;
 /// The node that reads other prices than the rest, or whose sums are others, where that is injected.
 const MISREADS: u64 = 2;
 
+static SECRET: std::sync::LazyLock<Secret> = std::sync::LazyLock::new(|| Secret::new("simulation"));
+
 /// Name of a node's machine.
 pub fn name(node: u64) -> String {
     format!("node{node}")
@@ -64,6 +68,13 @@ pub fn connector() -> routes::Connector {
         let stream = TcpStream::connect(host_and_port(&address)?).await?;
         Ok(Box::new(stream) as Box<dyn routes::Io>)
     })
+}
+
+/// The simulated network has no TLS, whose random numbers no seed could repeat: a machine's name stands for its
+/// certificate.
+fn peer(address: std::net::IpAddr) -> Peer {
+    let is_node = turmoil::reverse_lookup(address).is_some_and(|name| name.starts_with("node"));
+    Peer::new(address, if is_node { Proof::Node } else { Proof::Secret })
 }
 
 fn host_and_port(address: &str) -> io::Result<(String, u16)> {
@@ -261,10 +272,11 @@ impl Machine {
         let listener = TcpListener::bind(("0.0.0.0", PORT)).await?;
         let bound = listener.local_addr()?;
         let incoming = futures::stream::unfold(listener, |listener| async move {
-            let accepted = listener.accept().await.map(|(stream, _)| AcceptedConnection::new(stream));
+            let accepted =
+                listener.accept().await.map(|(stream, from)| AcceptedConnection::new(stream, peer(from.ip())));
             Some((accepted, listener))
         });
-        let mut listener = Listener { address: bound, incoming: incoming.boxed() };
+        let mut listener = Listener { address: bound, incoming: incoming.boxed(), failures: Default::default() };
         let others = members.iter().filter(|member| member.id != self.number);
         let others = others.map(|member| (member.id, member.address.clone())).collect();
         let identity = match &self.joining {
@@ -298,7 +310,8 @@ impl Machine {
             snapshots: Arc::new(FaultySnapshots::open(disk, life.clone(), of_snapshots)),
             room,
             transport: Arc::new(FaultyTransport::new(Arc::new(peers), settings.wire.clone())),
-            connector: Some(connector()),
+            connector: connector(),
+            secret: SECRET.clone(),
             bills: Arc::new(bills),
             blobs: Arc::new(FaultyBlobs::open(self.blobs.clone(), life, bug, misreads)),
             small_reads: Vec::new(),
@@ -339,7 +352,7 @@ impl LateMachine {
         }
         let data = DataDir::open(self.folder.path())?;
         let address = config.advertise.clone().unwrap_or_default();
-        let identity = joining::identity(config, &data, &address, listener, Some(connector())).await?;
+        let identity = joining::identity(config, &data, &address, listener, connector()).await?;
         *self.identity.lock() = Some(identity.clone());
         Ok(identity)
     }

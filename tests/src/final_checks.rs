@@ -216,13 +216,18 @@ async fn verify_snapshots(world: &World) {
     for machine in &world.machines {
         let Some(context) = machine.context() else { continue };
         for group in context.host.groups() {
-            let status = group.status();
-            let applied = status.applied.map(|at| at.index);
-            let is_kept = |status: &Status| status.snapshot.map(|at| at.index) >= applied;
-            let mut seen = group.watch();
-            if !matches!(timeout(SNAPSHOTS_MAX, seen.wait_for(is_kept)).await, Ok(Ok(_))) {
-                let (node, group) = (&machine.victim.name, group.id());
-                world.violated(format!("{node} took no snapshot of group {group} in {SNAPSHOTS_MAX:?}: {status:?}"));
+            let (id, applied) = (group.id(), group.status().applied.map(|at| at.index));
+            // The node may end in that very snapshot: whichever process runs is asked.
+            let status = || Some(machine.context()?.host.find(id)?.status());
+            let is_kept = |status: Status| status.snapshot.map(|at| at.index) >= applied;
+            let waiting = async {
+                while !status().is_some_and(is_kept) {
+                    tokio::time::sleep(Duration::from_millis(50)).await;
+                }
+            };
+            if timeout(SNAPSHOTS_MAX, waiting).await.is_err() {
+                let (node, status) = (&machine.victim.name, status());
+                world.violated(format!("{node} took no snapshot of group {id} in {SNAPSHOTS_MAX:?}: {status:?}"));
             }
         }
     }

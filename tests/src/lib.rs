@@ -41,6 +41,7 @@ pub mod soak;
 pub mod soak_command;
 pub mod soak_log;
 pub mod table;
+pub mod token_holder;
 pub mod world;
 pub mod wrong_machine;
 pub mod year_checks;

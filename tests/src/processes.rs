@@ -19,6 +19,7 @@ use rand::{Rng as _, SeedableRng as _};
 use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::proto;
 use reckoner_node::base::clock::{Clock as _, SystemClock};
+use reckoner_node::local;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::Timestamp;
 use serde_json::json;
@@ -121,6 +122,9 @@ impl Cluster {
     fn start(binary: &Path, folder: &Path) -> anyhow::Result<Cluster> {
         let network = NodeNetwork::make()?;
         let members: Vec<_> = (1..=NODES).map(|id| json!({ "id": id, "address": network.address(id) })).collect();
+        let secret = folder.join("secret");
+        fs::write(&secret, local::secret_text())?;
+        fs::set_permissions(&secret, std::os::unix::fs::PermissionsExt::from_mode(0o600))?;
         for id in 1..=NODES {
             let data = folder.join(format!("node-{id}"));
             if id == SMALL {
@@ -129,10 +133,10 @@ impl Cluster {
             let members: Vec<String> =
                 members.iter().map(|own| format!("{{ id = {}, address = {} }}", own["id"], own["address"])).collect();
             let text = format!(
-                "data_dir = {:?}\nlisten = {:?}\nshards = 2\nnode_id = {id}\ninsecure = {}\nmembers = [{}]\n",
+                "data_dir = {:?}\nlisten = {:?}\nshards = 2\nnode_id = {id}\nsecret_file = {:?}\nmembers = [{}]\n",
                 data.display().to_string(),
                 network.address(id),
-                network.has_spaces(),
+                secret.display().to_string(),
                 members.join(", ")
             );
             fs::write(folder.join(format!("node-{id}.toml")), text)?;
@@ -179,7 +183,7 @@ impl Cluster {
 
     fn client(&self) -> anyhow::Result<Client> {
         let endpoints: Vec<String> = (1..=NODES).map(|id| self.network.address(id)).collect();
-        let config = ClientConfig { deadline: PATIENCE, attempt: Duration::from_secs(2), ..ClientConfig::default() };
+        let config = ClientConfig { deadline: PATIENCE, attempt: Duration::from_secs(2), ..local::administrator() };
         Ok(Client::lazy(&endpoints, config)?)
     }
 

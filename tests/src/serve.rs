@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use reckoner_node::base::config::{Config, Flags};
 use reckoner_node::base::datadir::{DataDir, Identity};
+use reckoner_node::local;
 use reckoner_node::node::{Node, listen};
 use reckoner_node::start::environment::Environment;
 
@@ -45,7 +46,8 @@ pub async fn run(serve: Serve) -> anyhow::Result<()> {
     };
     config.check()?;
     let data = DataDir::open(&config.data_dir)?;
-    let listener = listen(config.listen_address()?).await?;
+    let secret = if config.secret_file.is_some() { config.secret()? } else { local::secret() };
+    let listener = listen(&config, &secret).await?;
     let address = config.advertised(listener.address);
     let identity = match data.identity()? {
         Some(known) => known,
@@ -56,7 +58,7 @@ pub async fn run(serve: Serve) -> anyhow::Result<()> {
             identity
         }
     };
-    let mut environment = Environment::on_disk(&data, config.disk_free_min_bytes, listener)?;
+    let mut environment = Environment::on_disk(&data, config.disk_free_min_bytes, listener, secret)?;
     if let Some(bytes) = serve.snapshot_bytes {
         environment.limits.snapshot_log_bytes = bytes;
     }

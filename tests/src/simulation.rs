@@ -33,6 +33,7 @@ use crate::oracle::Oracle;
 use crate::producers::Producer;
 use crate::report::{self, Failure, Plan, Report, Run};
 use crate::row_caller::RowCaller;
+use crate::token_holder;
 use crate::world::{CYCLE, CYCLE_END, ROOTS, SharedWorld, World, hierarchy, is_automatic, root};
 
 /// A step of the simulation.
@@ -306,6 +307,8 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     let caller = RowCaller::new(world.clone(), SEQUENCED + BY_ID + 2);
     bystanders.push(caller.name.clone());
     sim.client(caller.name.clone(), caller.work());
+    bystanders.push(token_holder::NAME.to_owned());
+    sim.client(token_holder::NAME, token_holder::work(world.clone()));
 
     let victims: Vec<Victim> = world.machines.iter().map(|machine| machine.victim.clone()).collect();
     let groups = (0..=world.settings.shards).map(GroupId).collect();

@@ -12,6 +12,7 @@ use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::error::Error;
+use reckoner_client::trust::credentials::Credentials;
 use reckoner_shard::base::time::Timestamp;
 use serde_json::json;
 
@@ -102,14 +103,20 @@ impl World {
         }
     }
 
-    /// A client of its own, by number.
+    /// An administrator's client of its own, by number.
     pub fn client(&self, number: u64) -> Client {
+        self.client_with(number, Credentials::None)
+    }
+
+    /// The same with a token, which a node goes by where there is one.
+    pub fn client_with(&self, number: u64, credentials: Credentials) -> Client {
         let endpoints: Vec<String> = self.machines.iter().map(|machine| cluster::address(machine.number)).collect();
         let config = ClientConfig {
             deadline: Duration::from_secs(10),
             attempt: Duration::from_secs(2),
             connector: Some(cluster::connector()),
             seed: Some(self.seed ^ number << 40),
+            credentials,
         };
         Client::lazy(&endpoints, config).expect("addresses of nodes are addresses")
     }

@@ -8,7 +8,8 @@ use reckoner_shard::base::money::{Money, Quantity};
 use reckoner_shard::billing::bill::{BillBody, PricePart, Source};
 use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::pricing::catalogue::{Catalogue, Price};
-use reckoner_shard::pricing::document::{CatalogueDocument, PoolPeriod, RoundingAt};
+use reckoner_shard::pricing::document::{CatalogueDocument, RoundingAt};
+use reckoner_shard::pricing::document_pool::PoolPeriod;
 use reckoner_shard::pricing::pool::SplitKey;
 use serde_json::Value;
 

@@ -14,6 +14,7 @@ use reckoner_client::batch::gather::BatchSettings;
 use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::proto::GetUsageRequest;
+use reckoner_node::local;
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::machine::command::Verdict;
@@ -77,7 +78,7 @@ pub async fn run(options: &Options) -> Result<FailoverRun> {
         nodes.push(Process::start(folder.path().join(format!("node-{at}")), "127.0.0.1:0", &join)?);
     }
     let endpoints: Vec<String> = nodes.iter().map(|node| node.address.clone()).collect();
-    let config = ClientConfig { deadline: RETURN_MAX, ..ClientConfig::default() };
+    let config = ClientConfig { deadline: RETURN_MAX, ..local::administrator() };
     let client = Client::connect(&endpoints, config).await?;
     until_stable(&client, NODES).await?;
     apply(&client, "failover", DOCUMENTS.to_owned()).await?;

@@ -17,6 +17,8 @@ use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::files::documents::read_source;
 use reckoner_client::files::finding::Source;
 use reckoner_client::proto;
+use reckoner_client::trust::credentials::Credentials;
+use reckoner_node::local;
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::money::parse_scaled;
 use reckoner_shard::base::time::{CycleId, SECOND, Timestamp};
@@ -40,6 +42,8 @@ pub struct Options {
     pub age_max: Duration,
     pub shape: Shape,
     pub seed: u64,
+    /// Producers speak no TLS; nodes always do.
+    pub plain: bool,
 }
 
 /// Records that a producer draws once and then repeats: enough that its pattern does not fit a cache.
@@ -61,16 +65,20 @@ pub async fn run(options: &Options) -> Result<IngestRun> {
 }
 
 async fn measure(options: &Options, server: &Server) -> Result<IngestRun> {
-    let config = ClientConfig { deadline: Duration::from_secs(120), ..ClientConfig::default() };
+    let config = ClientConfig { deadline: Duration::from_secs(120), ..local::administrator() };
     let client = Client::connect(&server.endpoints, config).await?;
     let progress = Progress::start(options.nodes);
     progress.say(&format!("{} hierarchies are applied", options.shape.roots));
     set_up(&client, &options.shape).await?;
 
     progress.say(&format!("{} producers define {} series", options.producers, options.shape.counters()));
+    let scheme = if options.plain { "http" } else { "https" };
+    let endpoints: Vec<String> = server.endpoints.iter().map(|address| format!("{scheme}://{address}")).collect();
+    let credentials = Credentials::Token(producer_token(&client).await?);
+    let producing = Client::connect(&endpoints, ClientConfig { credentials, ..client.config().clone() }).await?;
     let mut producers = Vec::new();
     for index in 0..options.producers {
-        producers.push(Producer::open(&client, options, index).await?);
+        producers.push(Producer::open(&producing, options, index).await?);
     }
     // Series are defined by their first record: one pass over the draws takes that out of the measured time.
     for producer in &mut producers {
@@ -153,6 +161,12 @@ impl Progress {
     fn say(&self, what: &str) {
         eprintln!("ingest, {} node(s), {:6.1} s: {what}", self.nodes, self.started.elapsed().as_secs_f64());
     }
+}
+
+/// A token as producers have it.
+pub(super) async fn producer_token(client: &Client) -> Result<String> {
+    let grant = Some(proto::Grant { roles: vec![proto::Role::Producer.into()], ..proto::Grant::default() });
+    Ok(client.create_token(proto::CreateTokenRequest { name: "bench".into(), grant, ..Default::default() }).await?.text)
 }
 
 /// Applies the catalogue and all hierarchies.

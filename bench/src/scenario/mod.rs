@@ -8,4 +8,5 @@ pub mod overload;
 pub mod read;
 pub mod rejoin;
 pub mod reshard;
+pub mod rows;
 pub mod steady;

@@ -11,6 +11,7 @@ use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::BatchSettings;
 use reckoner_client::batch::records::{AnsweredRecords, Series};
 use reckoner_client::client::{Client, ClientConfig};
+use reckoner_node::local;
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::placement::slot_of;
@@ -49,12 +50,13 @@ pub async fn run(options: &Options) -> Result<OverloadRun> {
 }
 
 async fn measure(options: &Options, server: &Server) -> Result<OverloadRun> {
-    let config = ClientConfig { deadline: Duration::from_secs(120), ..ClientConfig::default() };
+    let config = ClientConfig { deadline: Duration::from_secs(120), ..local::administrator() };
     let client = Client::connect(&server.endpoints, config).await?;
     let shape = Shape::small();
     set_up(&client, &shape).await?;
     let quiet = Quiet::begin(&client, &shape).await?;
     let own = ingest::Options {
+        plain: false,
         nodes: options.nodes,
         shards: 8,
         seconds: options.seconds,

@@ -13,6 +13,7 @@ use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::proto::BillForm;
 use reckoner_client::wire::bills::body_of;
+use reckoner_node::local;
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::BillBody;
@@ -55,7 +56,7 @@ pub async fn run(options: &Options) -> Result<Vec<ReadRun>> {
 }
 
 async fn measure_all(options: &Options, server: &Server) -> Result<Vec<ReadRun>> {
-    let config = ClientConfig { deadline: Duration::from_secs(120), ..ClientConfig::default() };
+    let config = ClientConfig { deadline: Duration::from_secs(120), ..local::administrator() };
     let client = Client::connect(&server.endpoints, config).await?;
     apply(&client, "read-catalogue", catalogue()).await?;
     let mut runs = Vec::new();

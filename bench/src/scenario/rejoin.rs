@@ -13,6 +13,7 @@ use reckoner_client::batch::gather::BatchSettings;
 use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::proto::{GetUsageRequest, SetNodeRequest};
+use reckoner_node::local;
 use reckoner_shard::base::id::ProducerId;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::placement::slot_of;
@@ -81,7 +82,7 @@ pub async fn run(options: &Options) -> Result<RejoinRun> {
 }
 
 pub(super) fn config() -> ClientConfig {
-    ClientConfig { deadline: RETURN_MAX, ..ClientConfig::default() }
+    ClientConfig { deadline: RETURN_MAX, ..local::administrator() }
 }
 
 pub(super) fn start() -> Timestamp {

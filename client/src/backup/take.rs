@@ -79,7 +79,10 @@ pub async fn take(
             return Err(Error::invalid(format!("cluster {} answers, it began with {}", after.cluster, before.cluster)));
         }
         if after.mark == before.mark {
-            return end(client, folder, after, shards, files, packs).await;
+            let manifest = end(client, folder, after, shards, files, packs).await?;
+            // The backup is good whether the cluster hears of it or not.
+            let _ = client.with_deadline(WAIT * 10).backup(true).await;
+            return Ok(manifest);
         }
         if round == ROUNDS_MAX {
             let why = format!("slots moved or documents were applied during each of {ROUNDS_MAX} rounds");
@@ -101,7 +104,7 @@ async fn idle(
 ) -> Result<proto::BackupReply, Error> {
     let mut said = String::new();
     loop {
-        let reply = client.backup().await?;
+        let reply = client.backup(false).await?;
         if reply.format != FORMAT {
             let found = reply.format;
             return Err(Error::invalid(format!("the cluster makes backups of format {found}, this version {FORMAT}")));

@@ -219,7 +219,8 @@ const TRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Whether asking again cannot help: the call itself was refused.
 fn is_final(status: &tonic::Status) -> bool {
     use tonic::Code;
-    [Code::InvalidArgument, Code::FailedPrecondition, Code::NotFound, Code::Unimplemented].contains(&status.code())
+    let refusals = [Code::InvalidArgument, Code::FailedPrecondition, Code::NotFound, Code::Unimplemented];
+    refusals.contains(&status.code()) || matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied)
 }
 
 async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, Error> {

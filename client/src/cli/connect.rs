@@ -35,6 +35,8 @@ enum AddressProbe {
     NoCluster,
     /// Nobody, or somebody who is no node.
     Nobody(String),
+    /// Somebody whose certificate is not trusted.
+    Stranger(String),
 }
 
 /// Learns the routes.
@@ -79,8 +81,13 @@ fn absent(endpoints: &[String], seen: &[AddressProbe]) -> Error {
              {endpoint}"
         ));
     }
+    for (endpoint, seen) in endpoints.iter().zip(seen) {
+        if let AddressProbe::Stranger(why) = seen {
+            return Error::invalid(format!("{endpoint} is not trusted: {why}; check --secret or RECKONER_TOKEN"));
+        }
+    }
     let why = endpoints.iter().zip(seen).map(|(endpoint, seen)| match seen {
-        AddressProbe::Nobody(why) => format!("{endpoint}: {why}"),
+        AddressProbe::Nobody(why) | AddressProbe::Stranger(why) => format!("{endpoint}: {why}"),
         AddressProbe::Node | AddressProbe::NoCluster => endpoint.clone(),
     });
     let why = why.collect::<Vec<_>>().join(", ");
@@ -92,7 +99,9 @@ fn absent(endpoints: &[String], seen: &[AddressProbe]) -> Error {
 async fn look(client: &Client, endpoint: &str) -> AddressProbe {
     let Ok(channel) = client.routes().channel(endpoint) else { return AddressProbe::Node };
     let mut cluster = cluster(channel);
-    let asked = cluster.routes(Request::new(RoutesRequest {}));
+    let mut request = Request::new(RoutesRequest {});
+    client.routes().mark(&mut request);
+    let asked = cluster.routes(request);
     match timeout(LOOK_TIMEOUT, asked).await {
         Ok(Err(status)) => seen_by(&status),
         Ok(Ok(_)) | Err(_) => AddressProbe::Node,
@@ -110,6 +119,7 @@ fn seen_by(status: &Status) -> AddressProbe {
     }
     match cause.downcast_ref::<io::Error>().map(io::Error::kind) {
         Some(io::ErrorKind::ConnectionRefused) => AddressProbe::Nobody("connection refused".to_owned()),
+        Some(io::ErrorKind::PermissionDenied) => AddressProbe::Stranger(cause.to_string()),
         _ => AddressProbe::Nobody(cause.to_string()),
     }
 }

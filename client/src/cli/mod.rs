@@ -31,6 +31,7 @@
 //! # }
 //! ```
 
+pub mod access;
 pub mod accounts;
 mod accounts_move;
 pub mod against;
@@ -62,6 +63,7 @@ mod survey;
 mod table;
 pub mod usage;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -71,6 +73,8 @@ use clap::{Args, Parser, Subcommand};
 use crate::client::{Client, ClientConfig};
 use crate::error::Error;
 use crate::task;
+use crate::trust::credentials::Credentials;
+use crate::trust::secret::Secret;
 use output::{Form, Out};
 
 /// What the process says when it ends.
@@ -114,6 +118,12 @@ pub struct Globals {
     #[arg(long, global = true, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     #[arg(value_name = "SECONDS", help_heading = "Global options")]
     pub timeout: u64,
+    /// File with the cluster's secret; by default ~/.config/reckoner/secret. Callers without it set RECKONER_TOKEN
+    #[arg(long, global = true, env = "RECKONER_SECRET_FILE", value_name = "FILE", help_heading = "Global options")]
+    pub secret: Option<PathBuf>,
+    /// Wins over files and the environment; for programs that embed the command line.
+    #[arg(skip)]
+    pub credentials: Option<Credentials>,
 }
 
 impl Globals {
@@ -127,9 +137,25 @@ impl Globals {
     /// A client that has asked nobody yet, and tells what it waits for.
     pub fn client(&self) -> Result<Client, Error> {
         let deadline = Duration::from_secs(self.timeout);
-        let client = Client::lazy(&self.endpoint, ClientConfig { deadline, ..ClientConfig::default() })?;
+        let client = Client::lazy(&self.endpoint, ClientConfig { deadline, ..self.credentials()?.into() })?;
         task::spawn(connect::tell_failure(client.clone(), deadline));
         Ok(client)
+    }
+
+    /// A token comes first, so that nobody acts with more rights than he meant to. It is no flag: those show in `ps`.
+    fn credentials(&self) -> Result<Credentials, Error> {
+        let set = |name| std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|own| !own.is_empty());
+        Ok(match (&self.credentials, set("RECKONER_TOKEN"), set("RECKONER_CA")) {
+            (Some(given), ..) => given.clone(),
+            (None, Some(token), Some(file)) => Credentials::TokenAndAuthority(token, file.into()),
+            (None, Some(token), None) => Credentials::Token(token),
+            (None, None, _) => Credentials::Secret(self.read_secret()?),
+        })
+    }
+
+    /// The secret that is named, or that of this user. A command may run before the node that it asks has made it.
+    pub fn read_secret(&self) -> Result<Secret, Error> {
+        self.secret.as_deref().map_or_else(Secret::of_this_user, Secret::read)
     }
 }
 
@@ -162,6 +188,18 @@ pub enum Command {
     /// The state of nodes and shards
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
+    /// Who may come in: make, list, rotate and revoke tokens
+    #[command(subcommand, alias = "tokens")]
+    Token(access::TokenCommand),
+    /// Who did what: export and verify the audit log
+    #[command(subcommand)]
+    Audit(access::AuditCommand),
+    /// Print a new secret for a cluster: reckoner secret > cluster.secret
+    Secret,
+    /// Print the certificate of the cluster's authority, for curl and other programs
+    Authority,
+    /// Print an address and a token of 12 hours for curl and Python: eval "$(reckoner env)"
+    Env,
     /// Compute bills from files, with the function that computes them in the cluster: of usage in a file, or of what a
     /// cycle really counted
     Simulate(simulate::Simulate),
@@ -200,6 +238,11 @@ pub async fn run(command: Command, globals: &Globals) -> Exit {
         Command::Accounts(command) => accounts::run(command, globals, &out).await,
         Command::Catalogue(command) => catalogue::run(command, globals, &out).await,
         Command::Cluster(command) => cluster::run(command, globals, &out).await,
+        Command::Token(command) => access::token(command, globals, &out).await,
+        Command::Audit(command) => access::audit(command, globals, &out).await,
+        Command::Secret => access::secret(&out),
+        Command::Authority => access::authority(globals, &out).await,
+        Command::Env => access::env(globals, &out).await,
         Command::Simulate(arguments) => simulate::run(&arguments, globals, &out).await,
     };
     result.unwrap_or_else(|error| {

@@ -27,7 +27,7 @@ use crate::files::usage::{Row, UsageReader};
 use crate::proto;
 
 /// Whose records those are that nobody names a producer for: the same for all files, so that a record is known in each.
-const PRODUCER: &str = "usage-push";
+pub const PRODUCER: &str = "usage-push";
 /// Rows whose accounts are looked up together.
 const WINDOW: usize = 4_096;
 

@@ -18,7 +18,7 @@ use reckoner_shard::pricing::document::CatalogueDocument;
 use super::clauses::read_contract;
 use super::finding::{Finding, Source};
 use super::input::{Input, STANDARD_INPUT};
-use super::tree::{Node, parse};
+use super::tree::{Kind, Node, parse};
 use super::typed::read;
 use super::zones::list_zones;
 use crate::error::Error;
@@ -176,6 +176,59 @@ pub fn read_source(source: &Arc<Source>) -> (Vec<SourceDocument>, Vec<Finding>) 
         }
     }
     (placed, findings)
+}
+
+/// One document that may leave out what its reader knows already, such as its kind.
+pub struct Draft {
+    source: Arc<Source>,
+    node: Node,
+}
+
+impl Draft {
+    /// Reads a text that holds one document.
+    pub fn parse(source: Arc<Source>) -> Result<Draft, Finding> {
+        match <[Node; 1]>::try_from(parse(&source)?) {
+            Ok([node]) if matches!(node.kind, Kind::Map(_)) => Ok(Draft { source, node }),
+            _ => Err(Finding::error(&source, None, "expected one document, an object with fields")),
+        }
+    }
+
+    /// What a field at the top says.
+    pub fn text(&self, field: &str) -> Option<&str> {
+        self.node.get(field).and_then(Node::text)
+    }
+
+    /// The document with `defaults` for the fields that it leaves out.
+    pub fn complete(mut self, defaults: &serde_json::Value) -> Result<SourceDocument, Finding> {
+        fill(&mut self.node, defaults);
+        let document = read_node(&self.source, &self.node)?;
+        Ok(SourceDocument { document, source: self.source, node: self.node })
+    }
+}
+
+fn fill(node: &mut Node, defaults: &serde_json::Value) {
+    let (Kind::Map(entries), Some(defaults)) = (&mut node.kind, defaults.as_object()) else { return };
+    for (name, default) in defaults {
+        match entries.iter_mut().find(|(key, _)| key.text() == Some(name)) {
+            Some((_, value)) => fill(value, default),
+            None => entries.push((node_of(&name.as_str().into()), node_of(default))),
+        }
+    }
+}
+
+/// A value that stands nowhere in the text.
+fn node_of(value: &serde_json::Value) -> Node {
+    use serde_json::Value;
+    let kind = match value {
+        Value::Null => Kind::Null,
+        Value::String(text) => Kind::Quoted(text.as_str().into()),
+        Value::Array(items) => Kind::List(items.iter().map(node_of).collect()),
+        Value::Object(fields) => {
+            Kind::Map(fields.iter().map(|(name, value)| (node_of(&name.as_str().into()), node_of(value))).collect())
+        }
+        Value::Bool(_) | Value::Number(_) => Kind::Plain(value.to_string().into()),
+    };
+    Node { span: 0..0, kind }
 }
 
 fn read_node(source: &Arc<Source>, node: &Node) -> Result<Document, Finding> {

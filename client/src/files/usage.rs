@@ -11,6 +11,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
 use csv::{StringRecord, Terminator, Trim};
+use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::usage::record::UsageRecord;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
@@ -177,7 +178,7 @@ struct JsonRecord<'a> {
 /// A text, or a number with the digits that were written: none of them passes through binary floating point. `null` is
 /// an absent field, as many programs write it.
 #[derive(Default)]
-struct Value<'a>(Cow<'a, str>);
+pub struct Value<'a>(pub Cow<'a, str>);
 
 impl<'de: 'a, 'a> Deserialize<'de> for Value<'a> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Value<'a>, D::Error> {
@@ -216,6 +217,55 @@ impl JsonRecord<'_> {
     }
 }
 
+/// A record that passed all checks which need no catalogue; or its id, if it has one, and its verdict.
+pub type RecordOrRefusal = Result<UsageRecord, (String, Refusal)>;
+
+/// Reads one JSON object as a record.
+pub fn json_record(text: &str) -> RecordOrRefusal {
+    if !text.starts_with('{') {
+        return Err(unreadable("expected an object, like {\"account\":\"acme\",...}".to_owned()));
+    }
+    let record: JsonRecord<'_> = serde_json::from_str(text).map_err(|error| unreadable(json_words(&error)))?;
+    record.written().checked().map_err(|refusal| (record.id.0.to_string(), refusal))
+}
+
+/// Reads a whole CSV text that is in memory; an error where its header is wrong.
+pub fn csv_records(text: &str) -> Result<impl Iterator<Item = RecordOrRefusal>, String> {
+    let mut reader = csv_form().from_reader(text.as_bytes());
+    let header = reader.headers().map_err(|error| error.to_string())?.clone();
+    let columns = Columns::of(&header, &[])?;
+    let rows = reader.into_records().filter(|row| !row.as_ref().is_ok_and(|row| row.iter().all(str::is_empty)));
+    Ok(rows.map(move |row| {
+        let row = row.map_err(|error| unreadable(error.to_string()))?;
+        let record = csv_record(&columns, header.len(), &row, |written| Ok(written.checked())).map_err(unreadable)?;
+        record.map_err(|refusal| (columns.written(&row).id.to_owned(), refusal))
+    }))
+}
+
+fn unreadable(why: String) -> (String, Refusal) {
+    (String::new(), Refusal::new(Reason::InvalidValue, why))
+}
+
+/// A carriage return before a line feed is white space, which is trimmed.
+fn csv_form() -> csv::ReaderBuilder {
+    let mut form = csv::ReaderBuilder::new();
+    form.trim(Trim::All).flexible(true).terminator(Terminator::Any(b'\n'));
+    form
+}
+
+fn csv_record<T>(
+    columns: &Columns,
+    cells: usize,
+    row: &StringRecord,
+    take: impl FnOnce(RecordTexts<'_>) -> Result<T, String>,
+) -> Result<T, String> {
+    if row.len() != cells {
+        return Err(format!("the row has {} cells, the header {cells}", row.len()));
+    }
+    columns.check(row)?;
+    take(columns.written(row))
+}
+
 impl Source {
     fn json(input: &Input) -> Result<Source, Error> {
         if input.first_letter() == Some(b'[') {
@@ -230,10 +280,7 @@ impl Source {
     fn csv(input: &Input, renamed: &[ColumnName]) -> Result<Source, Error> {
         let failed = |why: String| Error::invalid(format!("{}: line 1: {why}", input.name));
         let (is_complete, length) = (input.ends_with_line_feed()?, input.length()?);
-        // A carriage return before a line feed is white space, which is trimmed.
-        let mut form = csv::ReaderBuilder::new();
-        form.trim(Trim::All).flexible(true).terminator(Terminator::Any(b'\n'));
-        let mut reader = form.from_reader(input.text()?);
+        let mut reader = csv_form().from_reader(input.text()?);
         let header = reader.headers().map_err(|error| failed(error.to_string()))?.clone();
         let columns = Columns::of(&header, renamed).map_err(failed)?;
         let (cells, row) = (header.len(), StringRecord::new());
@@ -309,7 +356,7 @@ impl CsvSource {
                 Ok(true) if is_cut_off => {
                     Next::CutOff(line, "it has no line feed at its end; add one if it is complete".to_owned())
                 }
-                Ok(true) => Next::Row(Row { line, record: self.record(take) }),
+                Ok(true) => Next::Row(Row { line, record: csv_record(&self.columns, self.cells, &self.row, take) }),
                 Err(error) => match csv_words(error) {
                     Err(error) => Next::Failed(error),
                     Ok(why) if is_cut_off => Next::CutOff(line, why),
@@ -324,14 +371,6 @@ impl CsvSource {
     fn first_line(&self, is_cut_off: bool) -> u64 {
         let inside = self.row.iter().map(|cell| cell.matches('\n').count() as u64).sum::<u64>();
         self.reader.position().line().saturating_sub(inside + u64::from(!is_cut_off)).max(1)
-    }
-
-    fn record<T>(&self, take: impl FnOnce(RecordTexts<'_>) -> Result<T, String>) -> Result<T, String> {
-        if self.row.len() != self.cells {
-            return Err(format!("the row has {} cells, the header {}", self.row.len(), self.cells));
-        }
-        self.columns.check(&self.row)?;
-        take(self.columns.written(&self.row))
     }
 }
 

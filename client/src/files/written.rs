@@ -1,6 +1,8 @@
 //! The fields of a usage record as a file has them, in JSON or CSV, and what they make.
 
 use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::money::{BadNumber, Quantity};
+use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::usage::record::UsageRecord;
 
@@ -22,6 +24,14 @@ pub struct RecordTexts<'r> {
 }
 
 impl RecordTexts<'_> {
+    /// The record after all checks that need no catalogue, or its verdict.
+    pub fn checked(self) -> Result<UsageRecord, Refusal> {
+        let quantity = self.quantity;
+        let reason = || quantity.parse::<Quantity>().map_or_else(|bad| reason_of(&bad), |_| Reason::InvalidValue);
+        let record = self.record().map_err(|why| Refusal::new(reason(), why))?;
+        record.check().map(|()| record)
+    }
+
     /// The record, or which field is wrong.
     pub fn record(self) -> Result<UsageRecord, String> {
         fn needed<'v>(name: &str, value: &'v str) -> Result<&'v str, String> {
@@ -46,5 +56,14 @@ impl RecordTexts<'_> {
             amount: some(self.amount).map(|value| read("amount", &value)).transpose()?,
             corrects: some(self.corrects),
         })
+    }
+}
+
+/// Why a record with such a quantity is refused. Digits that no meter keeps tell a caller about its floats.
+pub fn reason_of(quantity: &BadNumber) -> Reason {
+    match quantity {
+        BadNumber::Form { .. } => Reason::InvalidValue,
+        BadNumber::TooFine { .. } => Reason::QuantityTooFine,
+        BadNumber::TooLarge { .. } => Reason::QuantityTooLarge,
     }
 }

@@ -7,6 +7,7 @@ use reckoner_shard::machine::command::Verdict;
 use reckoner_shard::usage::record::UsageRecord;
 
 use super::refusals::refusal;
+use crate::files::written::reason_of;
 use crate::proto;
 
 /// A record as a row of strings; `sequence` is 0 for a producer by id.
@@ -44,7 +45,7 @@ pub fn record(row: &proto::UsageRow) -> Result<UsageRecord, Refusal> {
         usage_type: row.usage_type.clone(),
         operation: row.operation.clone(),
         region: row.region.clone(),
-        quantity: row.quantity.parse().map_err(|bad| invalid("quantity", format!("{bad}")))?,
+        quantity: row.quantity.parse().map_err(|bad| Refusal::new(reason_of(&bad), format!("quantity: {bad}")))?,
         start: Timestamp(row.start_ns),
         end: row.end_ns.map(Timestamp),
         attributes,

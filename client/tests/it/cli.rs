@@ -7,6 +7,7 @@ use clap::Parser;
 use reckoner_client::cli::{Command, Exit, Globals, parse_from, run};
 use reckoner_client::files::documents::{Document, read_files};
 use reckoner_client::files::usage::UsageReader;
+use reckoner_client::trust::credentials::Credentials;
 use reckoner_shard::machine::simulate::{Simulation, simulate};
 use reckoner_shard::usage::record::UsageRecord;
 
@@ -24,7 +25,7 @@ struct Cli {
 pub async fn reckoner(arguments: &[&str]) -> Exit {
     let words = std::iter::once("reckoner").chain(arguments.iter().copied());
     match parse_from::<Cli, &str>(words) {
-        Ok(cli) => run(cli.command, &cli.globals).await,
+        Ok(cli) => run(cli.command, &Globals { credentials: Some(Credentials::None), ..cli.globals }).await,
         Err(exit) => exit,
     }
 }

@@ -27,6 +27,7 @@ use reckoner_shard::placement::slot_of;
 use super::{counters, wire};
 use crate::base::error::ApiError;
 use crate::base::workers;
+use crate::gate::caller::Caller;
 use crate::peers::history;
 use crate::replica::billing;
 use crate::routing::context::Context;
@@ -41,14 +42,15 @@ const RESOLVE_ACCOUNTS_MAX: usize = 1_000;
 pub struct AccountReader<'a>(pub &'a Arc<Context>);
 
 impl AccountReader<'_> {
-    pub async fn resolve(&self, request: ResolveRequest) -> Result<ResolveReply, ApiError> {
+    pub async fn resolve(&self, caller: &Caller, request: ResolveRequest) -> Result<ResolveReply, ApiError> {
         if request.accounts.len() > RESOLVE_ACCOUNTS_MAX {
             let asked = request.accounts.len();
             return Err(ApiError::invalid(format!("{asked} accounts asked for, at most {RESOLVE_ACCOUNTS_MAX}")));
         }
         let ids: Vec<AccountId> =
             request.accounts.iter().map(|account| wire::account_in(account)).collect::<Result<_, _>>()?;
-        let known = directory::memberships(self.0, &ids, request.fresh).await?;
+        let mut known = directory::memberships(self.0, &ids, request.fresh).await?;
+        known.iter_mut().for_each(|all| all.retain(|own| caller.may_see(own.root.as_str())));
         let roots: BTreeSet<AccountId> = known.iter().flatten().map(|own| own.root.clone()).collect();
         let catalogues = self.newest_catalogues(roots, request.fresh).await?;
         let mut accounts = Vec::with_capacity(ids.len());
@@ -68,14 +70,19 @@ impl AccountReader<'_> {
         Ok(ResolveReply { accounts })
     }
 
-    pub async fn list(&self, request: ListAccountsRequest) -> Result<ListAccountsReply, ApiError> {
-        if request.customer.is_empty() { self.list_roots(request).await } else { self.list_of(request).await }
+    pub async fn list(&self, caller: &Caller, request: ListAccountsRequest) -> Result<ListAccountsReply, ApiError> {
+        if !request.customer.is_empty() {
+            caller.check_customer(&request.customer)?;
+            return self.list_of(request).await;
+        }
+        if caller.is_confined() { self.list_own_roots(caller, request).await } else { self.list_roots(request).await }
     }
 
-    pub async fn show(&self, request: ShowAccountRequest) -> Result<ShowAccountReply, ApiError> {
+    pub async fn show(&self, caller: &Caller, request: ShowAccountRequest) -> Result<ShowAccountReply, ApiError> {
         let id = wire::account_in(&request.account)?;
         let known = directory::memberships(self.0, std::slice::from_ref(&id), true).await?;
         let mut roots: Vec<AccountId> = known.into_iter().flatten().map(|own| own.root).collect();
+        roots.retain(|root| caller.may_see(root.as_str()));
         roots.dedup();
         if roots.is_empty() {
             let detail = format!("account '{id}' is in no hierarchy; apply one that lists it");
@@ -117,6 +124,28 @@ impl AccountReader<'_> {
             newest.extend(part.rows.into_iter().filter_map(|row| Some((row.root, row.catalogue?))));
         }
         Ok(newest)
+    }
+
+    /// Goes through the pages of all customers: neither a row nor a page token may name another's.
+    async fn list_own_roots(
+        &self,
+        caller: &Caller,
+        mut request: ListAccountsRequest,
+    ) -> Result<ListAccountsReply, ApiError> {
+        let (rows, mut own) = (wire::page_rows(request.page_size), ListAccountsReply::default());
+        request.page_size = u32::MAX;
+        loop {
+            let page = self.list_roots(request.clone()).await?;
+            own.customers.extend(page.customers.into_iter().filter(|row| caller.may_see(&row.customer)));
+            (own.positions, request.page_token) = (page.positions, page.next_page_token);
+            if own.customers.len() > rows {
+                own.customers.truncate(rows);
+                own.next_page_token = own.customers[rows - 1].customer.clone();
+            }
+            if request.page_token.is_empty() || !own.next_page_token.is_empty() {
+                return Ok(own);
+            }
+        }
     }
 
     async fn list_roots(&self, request: ListAccountsRequest) -> Result<ListAccountsReply, ApiError> {
@@ -262,15 +291,18 @@ impl AccountReader<'_> {
 
     async fn list_of(&self, request: ListAccountsRequest) -> Result<ListAccountsReply, ApiError> {
         let root = wire::account_in(&request.customer)?;
-        let (rows, first) = wire::page(request.page_size, &request.page_token)?;
+        let (rows, after) = (wire::page_rows(request.page_size), request.page_token.as_str());
         let (shard, read) = wire::read_of(self.0, &root, request.freshness).await?;
         let tree = read.view.hierarchy(&root)?;
         let at = running(&read.view, &root, self.0.clock.now())?;
-        let page = tree.accounts().iter().skip(first).take(rows);
+
+        // The token is the last id of the page before, so accounts that are added meanwhile move no page.
+        let rest = &tree.accounts()[tree.accounts().partition_point(|account| account.id.as_str() <= after)..];
+        let page = rest.iter().take(rows);
         Ok(ListAccountsReply {
             customers: vec![roster::hierarchy(self.0, &read.view, &root, shard)?],
             accounts: page.flat_map(|account| account_out(&tree, account, at)).collect(),
-            next_page_token: wire::next_page(first, rows, tree.accounts().len()),
+            next_page_token: if rest.len() > rows { rest[rows - 1].id.to_string() } else { String::new() },
             positions: vec![wire::position_out(shard, read.position, self.0.meta.state().epoch())],
         })
     }

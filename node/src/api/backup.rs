@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
+use prost::Message as _;
 use reckoner_client::proto::{
     BackupCatalogue, BackupReply, ContentsPart, ContentsRequest, ImageHead, ImagePart, ImageRequest, SlotRange,
 };
@@ -21,10 +22,12 @@ use tonic::Status;
 use super::wire;
 use crate::base::error::ApiError;
 use crate::base::workers;
+use crate::gate::{audit, caller};
 use crate::peers::{calls, contents};
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
 use crate::routing::shard_client;
+use crate::tables::access_rows::Change;
 use crate::tables::state::MetaState;
 
 /// Format of what is told here.
@@ -43,7 +46,10 @@ const PARTS_WAITING: usize = 2;
 type Parts<T> = BoxStream<'static, Result<T, Status>>;
 
 /// What a backup keeps of the cluster itself, as of now.
-pub async fn tables(context: &Arc<Context>) -> Result<BackupReply, ApiError> {
+pub async fn tables(context: &Arc<Context>, completed: bool) -> Result<BackupReply, ApiError> {
+    if completed {
+        audit::change(context, Change::Backup(caller::now(context).0)).await?;
+    }
     calls::latest_map(context).await?;
     let state = context.meta.state();
     let Some(cluster) = state.cluster() else {
@@ -72,6 +78,7 @@ pub async fn tables(context: &Arc<Context>) -> Result<BackupReply, ApiError> {
         busy: busy(&state).unwrap_or_default(),
         mark: Bytes::copy_from_slice(&state.mark()),
         version: env!("CARGO_PKG_VERSION").to_owned(),
+        access: state.access().tables(state.access().entries().saturating_sub(1)).encode_to_vec().into(),
     })
 }
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use reckoner_client::proto::bills_server::Bills;
 use reckoner_client::proto::{
-    Bill, BillsReply, CloseAllRequest, CloseProgress, CloseReply, CloseRequest, EstimateRequest, ExplainReply,
-    ExplainRequest, GetUsageReply, GetUsageRequest, ListBillsReply, ListBillsRequest, RefundRequest, ShowBillsRequest,
+    AllowanceReply, AllowanceRequest, Bill, BillsReply, CloseAllRequest, CloseProgress, CloseReply, CloseRequest,
+    EstimateRequest, ExplainReply, ExplainRequest, GetUsageReply, GetUsageRequest, ListBillsReply, ListBillsRequest,
+    QueryUsageReply, QueryUsageRequest, RefundRequest, ShowBillsRequest,
 };
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -24,8 +25,9 @@ use super::issued::{
     IssuedBillRow, body_of, by_number, cycles_of, estimate, estimate_out, issued_out, lost_cycle, number_of, of_cycle,
     page, pro_forma, summary,
 };
-use super::{close, explain, wire};
+use super::{allowance, close, explain, usage_query, wire};
 use crate::base::error::ApiError;
+use crate::gate::caller;
 use crate::replica::actor::Read;
 use crate::routing::context::Context;
 
@@ -107,10 +109,11 @@ impl Bills for BillsService {
     }
 
     async fn close_all(&self, request: Request<CloseAllRequest>) -> Result<Response<BoxStream<CloseProgress>>, Status> {
-        let cycle = wire::cycle_named(&request.into_inner().cycle)?;
+        let (caller, request) = caller::split(request)?;
+        let cycle = wire::cycle_named(&request.cycle)?;
         let progress = close::all(self.0.clone(), cycle);
         let stream = progress.map(|step| step.map_err(Status::from));
-        Ok(Response::new(Box::pin(stream)))
+        Ok(Response::new(caller.while_valid(&self.0, Box::pin(stream))))
     }
 
     async fn show(&self, request: Request<ShowBillsRequest>) -> Result<Response<BillsReply>, Status> {
@@ -192,6 +195,14 @@ impl Bills for BillsService {
 
     async fn get_usage(&self, request: Request<GetUsageRequest>) -> Result<Response<GetUsageReply>, Status> {
         Ok(Response::new(super::counters::get(&self.0, request.into_inner()).await?))
+    }
+
+    async fn query_usage(&self, request: Request<QueryUsageRequest>) -> Result<Response<QueryUsageReply>, Status> {
+        Ok(Response::new(usage_query::query(&self.0, request.into_inner()).await?))
+    }
+
+    async fn allowance(&self, request: Request<AllowanceRequest>) -> Result<Response<AllowanceReply>, Status> {
+        Ok(Response::new(allowance::allowance(&self.0, request.into_inner()).await?))
     }
 }
 

@@ -66,7 +66,13 @@ pub async fn extra(
     deadline: Instant,
 ) -> Result<CloseReply, ApiError> {
     let run = Command::StartBillingRun { root: root.clone(), cycle, cause: Cause::Asked };
-    made(context, root, cycle, &run, deadline).await
+    match made(context, root, cycle, &run, deadline).await {
+        // Nothing is left to bill. A call that is repeated after its answer was lost must not look like a failure.
+        Err(ApiError::Refused(refusal)) if refusal.reason == Reason::CycleClosed => {
+            Ok(CloseReply { state: "issued".to_owned(), ..CloseReply::default() })
+        }
+        made => made,
+    }
 }
 
 /// Pays back of a bill and waits for the document until `deadline`; without one, nothing of the bill is left.

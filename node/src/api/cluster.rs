@@ -24,6 +24,7 @@ use super::{backup, nodes, shards};
 use crate::base::error::ApiError;
 use crate::base::internal::internal_client::InternalClient;
 use crate::base::internal::{DescribeRequest, HealthRequest};
+use crate::gate::caller;
 use crate::peers::calls::{self, channel};
 use crate::routing::context::Context;
 use crate::routing::shard_client;
@@ -238,16 +239,18 @@ impl Cluster for ClusterService {
         Ok(Response::new(shards::set_layout(&self.0, request.into_inner()).await?))
     }
 
-    async fn backup(&self, _request: Request<BackupRequest>) -> Result<Response<BackupReply>, Status> {
-        Ok(Response::new(backup::tables(&self.0).await?))
+    async fn backup(&self, request: Request<BackupRequest>) -> Result<Response<BackupReply>, Status> {
+        Ok(Response::new(backup::tables(&self.0, request.into_inner().completed).await?))
     }
 
     async fn image(&self, request: Request<ImageRequest>) -> Result<Response<BoxStream<ImagePart>>, Status> {
-        Ok(Response::new(backup::image(&self.0, request.into_inner()).await?))
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(caller.while_valid(&self.0, backup::image(&self.0, request).await?)))
     }
 
     async fn contents(&self, request: Request<ContentsRequest>) -> Result<Response<BoxStream<ContentsPart>>, Status> {
-        Ok(Response::new(backup::contents(&self.0, request.into_inner()).await?))
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(caller.while_valid(&self.0, backup::contents(&self.0, request).await?)))
     }
 
     async fn check_shards(&self, request: Request<CheckShardsRequest>) -> Result<Response<CheckShardsReply>, Status> {

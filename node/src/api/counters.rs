@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use reckoner_client::files::bundle::unhex;
 use reckoner_client::proto::{GetUsageReply, GetUsageRequest, UsageCounter};
 use reckoner_client::wire::usage::attributes;
-use reckoner_shard::base::hash::Hash;
+use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::print_scaled;
 use reckoner_shard::base::time::{CycleId, DAY, HOUR, Timestamp};
@@ -15,6 +16,7 @@ use reckoner_shard::machine::query::{UsageLine, View};
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::{Aggregation, Bucket};
+use reckoner_shard::usage::series::SeriesKey;
 
 use super::wire;
 use crate::base::error::ApiError;
@@ -25,42 +27,75 @@ use crate::routing::context::Context;
 /// Reads counters of one cycle: on time first, what came late beside it.
 pub async fn get(context: &Arc<Context>, request: GetUsageRequest) -> Result<GetUsageReply, ApiError> {
     let root = wire::account_in(&request.customer)?;
-    let (rows, first) = wire::page(request.page_size, &request.page_token)?;
+    let (rows, after) = (wire::page_rows(request.page_size), key_in(&request.page_token)?);
     let (shard, read) = wire::read_of(context, &root, request.freshness).await?;
     let cycle = match wire::cycle_in(&request.cycle)? {
         Some(cycle) => cycle,
         None => read.view.cycles(&root)?.open,
     };
     let (view, account) = (read.view.clone(), request.account);
-    let archived = archive_of(context, &view, &root, cycle).await?;
-    let (counters, total) = workers::run(context.workers.as_ref(), move || {
+    let (counters, next_page_token) = with_lines(context, &read.view, root.clone(), cycle, move |lines| {
+        let is_left = |line: &&UsageLine| {
+            after.as_ref().is_none_or(|(series, bucket, _)| (&line.series, line.bucket) >= (series, *bucket))
+        };
+        let wanted =
+            lines.iter().filter(is_left).filter(|line| account.is_empty() || line.series.account.as_str() == account);
+
+        // Only what is on the page is put into words: a customer may have a million counters.
+        let all =
+            wanted.flat_map(|line| counters_out(line, cycle, kind_of(&view, &root, line)).map(move |own| (line, own)));
+        let key = |(line, counter): &(&UsageLine, UsageCounter)| (line.series.clone(), line.bucket, counter.late);
+        let mut page: Vec<_> = all.skip_while(|own| Some(key(own)) <= after).take(rows + 1).collect();
+        let next = if page.len() > rows { key_out(key(&page[rows - 1])) } else { String::new() };
+        page.truncate(rows);
+        (page.into_iter().map(|(_, counter)| counter).collect(), next)
+    })
+    .await?;
+    Ok(GetUsageReply {
+        counters,
+        next_page_token,
+        cycle: cycle.to_string(),
+        position: Some(wire::position_out(shard, read.position, context.meta.state().epoch())),
+    })
+}
+
+/// Hands all counters of a cycle to a worker, those of its archives too.
+pub(super) async fn with_lines<T: Send + 'static>(
+    context: &Arc<Context>,
+    view: &Arc<View>,
+    root: AccountId,
+    cycle: CycleId,
+    work: impl FnOnce(Vec<UsageLine>) -> T + Send + 'static,
+) -> Result<T, ApiError> {
+    let (view, archived) = (view.clone(), archive_of(context, view, &root, cycle).await?);
+    let done = workers::run(context.workers.as_ref(), move || {
         let mut lines = view.usage(&root, cycle)?;
         if let Some((archives, catalogue)) = archived {
             for (at, bytes) in archives.iter().enumerate() {
                 put_back(&mut lines, bytes, &catalogue, at > 0)?;
             }
         }
-        let wanted = lines.iter().filter(|line| account.is_empty() || line.series.account.as_str() == account);
-        // Only what is on the page is put into words: a customer may have a million counters.
-        let (mut counters, mut total) = (Vec::new(), 0);
-        for line in wanted {
-            let own = usize::from(line.records > 0) + usize::from(line.late_records > 0);
-            if total + own > first && total < first + rows {
-                let shown = (total..).zip(counters_out(line, cycle, kind_of(&view, &root, line)));
-                counters.extend(shown.filter(|(at, _)| (first..first + rows).contains(at)).map(|(_, counter)| counter));
-            }
-            total += own;
-        }
-        Ok::<_, ApiError>((counters, total))
-    })
-    .await
-    .map_err(|lost| ApiError::unavailable(lost.to_string()))??;
-    Ok(GetUsageReply {
-        counters,
-        next_page_token: wire::next_page(first, rows, total),
-        cycle: cycle.to_string(),
-        position: Some(wire::position_out(shard, read.position, context.meta.state().epoch())),
-    })
+        Ok(work(lines))
+    });
+    done.await.map_err(|lost| ApiError::unavailable(lost.to_string()))?
+}
+
+/// Where a counter stands among all: series, bucket, and whether it is late. A page token is that of the page's last
+/// counter, so that counters which appear meanwhile move no page.
+type CounterKey = (SeriesKey, Option<u16>, bool);
+
+fn key_out((series, bucket, late): CounterKey) -> String {
+    let names = [&series.service, &series.usage_type, &series.operation, &series.region];
+    hex(serde_json::json!([series.account, names, series.attributes, bucket, late]).to_string().as_bytes())
+}
+
+fn key_in(token: &str) -> Result<Option<CounterKey>, ApiError> {
+    let read = || {
+        let (account, [service, usage_type, operation, region], attributes, bucket, late): (_, [String; 4], _, _, _) =
+            serde_json::from_slice(&unhex(token)?).ok()?;
+        Some((SeriesKey::new(account, service, usage_type, operation, region, attributes), bucket, late))
+    };
+    if token.is_empty() { Ok(None) } else { read().map(Some).ok_or_else(|| wire::no_token(token)) }
 }
 
 /// The archives of a closed cycle, that of its close before those of late usage, and the catalogue to read them.
@@ -175,7 +210,7 @@ fn counter(line: &UsageLine, start: Timestamp, value: i128, records: u64, late: 
 }
 
 /// First instant of a bucket, which counts hours or days from the cycle's start as its meter says.
-fn bucket_start(cycle: CycleId, bucket: Option<u16>, kind: Bucket) -> Timestamp {
+pub(super) fn bucket_start(cycle: CycleId, bucket: Option<u16>, kind: Bucket) -> Timestamp {
     let step = match kind {
         Bucket::Month => 0,
         Bucket::Day => DAY,

@@ -7,6 +7,7 @@ use reckoner_client::proto::{ExplainEntry, ExplainReply, ExplainRequest, UsageBe
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::billing::bill::{BillBody, Line, Source};
+use reckoner_shard::billing::explain;
 use reckoner_shard::billing::kind::Kind;
 use serde_json::Value;
 
@@ -62,7 +63,9 @@ pub async fn explain(context: &Arc<Context>, request: ExplainRequest) -> Result<
         }
     };
     let lines = lines_of(&body, request.line)?;
+    let steps = request.line.and_then(|line| explain::explain(&body, line)).map(|own| own.steps);
     Ok(ExplainReply {
+        why: steps.into_iter().flatten().map(|step| step.text).collect(),
         bill: Some(bill),
         entries: entries(context, &read, &body, &lines).await?,
         counters: counters(&body, &lines),

@@ -1,7 +1,6 @@
 //! Which requests are carried out at all. Whoever has a browser on this machine, or within reach of it, lets every page
 //! that he looks at send requests to the node; so what a browser could send for a stranger is turned away before a
-//! service sees it. This is no authentication: a program that reaches the port, knows the contract and says who it
-//! wants to be is served.
+//! service sees it. Who a caller is and what it may do is the matter of `gate`.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -18,6 +17,7 @@ use tonic::{Code, Status};
 
 use crate::base::config::Config;
 use crate::base::error::ApiError;
+use crate::http::problem::Problem;
 use crate::peers::channel::NODE_KEY;
 use crate::routing::context::Context;
 use crate::tables::command::NodeState;
@@ -93,8 +93,11 @@ pub fn everything(all: Router, guard: Guard) -> Router {
 
 /// The answer to a path that is nobody's.
 pub async fn nothing_here(request: Request) -> Response {
-    let message = format!("there is nothing at {}, and nothing was stored", request.uri().path());
-    refusal(request.headers(), StatusCode::NOT_FOUND, Code::Unimplemented, &message)
+    refusal(
+        request.headers(),
+        Code::Unimplemented,
+        Problem::unknown_path(request.method().as_str(), request.uri().path()),
+    )
 }
 
 /// Refuses what was not meant for this node, and what a page of a stranger wants to change.
@@ -109,13 +112,13 @@ async fn of_no_stranger(State(guard): State<Guard>, request: Request, next: Next
     if let Some(foreign) = named.iter().find(|named| !is_own(named)) {
         let message =
             format!("'{foreign}' is no name of this node; if it is, add it to `hosts` in the settings of the node");
-        return refusal(headers, StatusCode::MISDIRECTED_REQUEST, Code::PermissionDenied, &message);
+        return refusal(headers, Code::PermissionDenied, Problem::unknown_host(message));
     }
 
     let changes = !matches!(*request.method(), Method::GET | Method::HEAD);
     if let Some(page) = foreign_page(headers, &named).filter(|_| changes) {
         let message = format!("{page} may not change anything here, and nothing was stored");
-        return refusal(headers, StatusCode::FORBIDDEN, Code::PermissionDenied, &message);
+        return refusal(headers, Code::PermissionDenied, ApiError::forbidden(message).into());
     }
     next.run(request).await
 }
@@ -139,13 +142,13 @@ async fn only_grpc(request: Request, next: Next) -> Response {
     let headers = request.headers();
     if request.method() != Method::POST {
         let message = "a call is a POST of content type application/grpc; nothing was stored";
-        let mut response = refusal(headers, StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented, message);
+        let mut response = refusal(headers, Code::Unimplemented, Problem::method_not_allowed(message));
         response.headers_mut().insert(header::ALLOW, HeaderValue::from_static("POST"));
         return response;
     }
     if !is_grpc(headers) {
         let message = "services here speak gRPC: content type application/grpc; nothing was stored";
-        return refusal(headers, StatusCode::UNSUPPORTED_MEDIA_TYPE, Code::InvalidArgument, message);
+        return refusal(headers, Code::InvalidArgument, Problem::unknown_type(message));
     }
     let mut response = next.run(request).await;
     // A service without such a method says so in gRPC alone.
@@ -163,12 +166,12 @@ fn is_grpc(headers: &HeaderMap) -> bool {
 }
 
 /// A refusal that is understood as plain HTTP and, where the caller speaks it, as gRPC.
-fn refusal(headers: &HeaderMap, status: StatusCode, code: Code, message: &str) -> Response {
+fn refusal(headers: &HeaderMap, code: Code, problem: Problem) -> Response {
     if !is_grpc(headers) {
-        return (status, format!("{message}\n")).into_response();
+        return problem.into_response();
     }
-    let mut response: Response = Status::new(code, message).into_http();
-    *response.status_mut() = status;
+    let mut response: Response = Status::new(code, problem.detail).into_http();
+    *response.status_mut() = problem.status;
     response
 }
 
@@ -197,9 +200,9 @@ fn check_cluster(context: &Context, path: &str, headers: &HeaderMap) -> Result<(
     Err(Status::failed_precondition(message))
 }
 
-/// Nodes say who they are when they call each other. Nobody proves it: this keeps out a client that took the wrong
-/// service, a node of another cluster, one that was removed, and every browser; not a program that lies. What such a
-/// one could ask for that would stop a node is refused by itself, see the machine's `admissible`.
+/// Nodes say who they are when they call each other. The gate has seen that they hold the secret; this keeps out a
+/// node of another cluster with the same secret, and one that was removed. What a holder could ask for that would stop
+/// a node is refused by itself, see the machine's `admissible`.
 fn check_member(context: &Context, cluster: Option<u128>, node: Option<&str>) -> Result<(), ApiError> {
     let node = node.and_then(|node| node.parse::<u64>().ok());
     let (Some(node), true) = (node, cluster == Some(context.cluster)) else {

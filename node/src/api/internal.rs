@@ -1,5 +1,5 @@
 //! The service between nodes: commands for a shard's leader, read indexes, fold hashes, ids for new nodes, leaders that
-//! hand over. Who may call it is checked in `guard.rs`; here nobody is trusted to ask for what makes sense.
+//! hand over. Who may call it is checked in `gate`; here nobody is trusted to ask for what makes sense.
 
 use std::sync::Arc;
 
@@ -36,6 +36,7 @@ use crate::routing::context::Context;
 use crate::routing::roster::{self, Page, RosterQuery};
 use crate::routing::shard_client::{self, Freshness};
 use crate::routing::{directory, epochs, identity_check};
+use crate::tables::access_rows::AccessChange;
 use crate::tables::command::{self as meta, Command as MetaCommand, NodeState};
 use crate::tables::survival::Former;
 
@@ -78,8 +79,18 @@ fn tasks_in(asked: &[FoldId]) -> Result<Vec<FoldTask>, ApiError> {
 
 /// What nodes that do not lead the meta group have to tell it. All else follows from what its leader knows.
 fn is_for_any_node(command: &MetaCommand) -> bool {
-    use MetaCommand::{ConfirmVoters, Decide, Finished, Join, PutNode, SetLayout, SetNode};
-    matches!(command, Join(_) | PutNode(_) | SetNode(_) | SetLayout(_) | ConfirmVoters(_) | Decide(_) | Finished(_))
+    use MetaCommand::{Access, ConfirmVoters, Decide, Finished, Join, PutNode, SetLayout, SetNode};
+    matches!(
+        command,
+        Access(AccessChange { change: Some(_) })
+            | Join(_)
+            | PutNode(_)
+            | SetNode(_)
+            | SetLayout(_)
+            | ConfirmVoters(_)
+            | Decide(_)
+            | Finished(_)
+    )
 }
 
 #[async_trait]

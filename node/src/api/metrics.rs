@@ -2,26 +2,39 @@
 //! anyway is read here, when the page is asked for; what it counts on the way is in `base::counts`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use prometheus::{CounterVec, GaugeVec, Opts, Registry, TextEncoder};
 use reckoner_raft::group::{Group, Role};
 use reckoner_raft::store::disk::Space;
+use reckoner_shard::base::time::DAY;
 use reckoner_shard::machine::limits::Limit;
 
 use super::health;
+use super::survey::{STATES, Survey, Surveys};
 use crate::base::counts::register;
-use crate::base::process;
+use crate::base::{memory, process};
+use crate::gate::caller;
 use crate::peers::clock_sync;
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
+use crate::tables::access::TOKENS_MAX;
+use crate::tables::state::REPLICAS_MAX;
 
 /// The page.
-pub fn page(context: &Context) -> String {
+pub(super) fn page(context: &Arc<Context>, surveys: &Arc<Surveys>) -> String {
     let mut page = Page::default();
     node(&mut page, context);
     cluster(&mut page, context);
+    reach(&mut page, context);
+    access(&mut page, context);
     context.host.groups().iter().for_each(|found| group(&mut page, found));
     context.shards.all().iter().for_each(|found| shard(&mut page, context, found));
+    for (id, found) in
+        surveys.read(context).iter().filter(|(id, _)| context.shards.get(**id).is_some_and(|own| own.leads()))
+    {
+        survey(&mut page, &id.to_string(), found);
+    }
     for (name, help, value) in process::metrics().into_iter().flatten() {
         page.set(name, help, &[], value);
     }
@@ -67,6 +80,8 @@ fn node(page: &mut Page, context: &Context) {
 
     let Space { free, total } = context.disks.space();
     set("reckoner_memory_short", "1 while usage is refused for memory", number(context.admission.memory_is_short()));
+    let memory = memory::limit(context.config.memory_max_bytes).unwrap_or(0);
+    set("reckoner_memory_limit_bytes", "memory beyond which usage is refused", memory as f64);
     set("reckoner_disk_short", "1 while usage and documents are refused for disk", number(context.disks.is_short()));
     set("reckoner_disk_free_bytes", "free on the disk of the data directory", free as f64);
     set("reckoner_disk_total_bytes", "size of that disk", total as f64);
@@ -79,12 +94,77 @@ fn cluster(page: &mut Page, context: &Context) {
     set("reckoner_map_epoch", "epoch of the map of slots, replicas and nodes", state.epoch() as f64);
     set("reckoner_nodes", "nodes of the cluster", state.nodes().count() as f64);
     set("reckoner_shards_moving", "shards whose replicas are on their way", moving.count() as f64);
+    set("reckoner_slots_to_move", "slots that are not in the shard where they should be", state.slots_to_move().into());
+    set("reckoner_moves_halted", "1 while moves of slots wait for an operator", number(!state.halted().is_empty()));
 
     let Some(reading) = clock_sync::read(context, &context.voters()) else { return };
     set("reckoner_clocks_trusted", "1 while a majority of clocks agrees", number(reading.is_trusted));
     for (node, ahead) in reading.off {
         let help = "how far a node's clock is ahead of the median, where that is more than 5 s";
         page.set("reckoner_clock_off_seconds", help, &[("node", &node.to_string())], ahead as f64 / 1e9);
+    }
+}
+
+/// The cluster as this node sees it: a node that is lost exports nothing, so the others must say it.
+fn reach(page: &mut Page, context: &Context) {
+    let state = context.meta.state();
+    let answers = |node: u64| node == context.node || context.cluster_time.has_heard(node);
+    let wanted = state.nodes().count().min(REPLICAS_MAX);
+    let groups = context.host.groups();
+    let statuses = || groups.iter().map(|group| (group, group.status())).filter(|(_, status)| status.group.0 != 0);
+    let short = statuses().filter(|(_, status)| status.voters.iter().filter(|node| answers(node.0)).count() < wanted);
+    let leaderless = statuses().filter(|(group, status)| !group.has_leader(status));
+
+    let mut set = |name, help, value: usize| page.set(name, help, &[], value as f64);
+    set(
+        "reckoner_nodes_unreachable",
+        "nodes that did not answer for 5 s",
+        state.nodes().filter(|node| !answers(node.id)).count(),
+    );
+    set("reckoner_shards_short_of_replicas", "shards here of which too few voters answer", short.count());
+    set("reckoner_shards_without_leader", "shards here that hear no leader", leaderless.count());
+}
+
+fn access(page: &mut Page, context: &Context) {
+    let (state, now) = (context.meta.state(), caller::now(context).0);
+    let (access, seconds) = (state.access(), |ns: i64| ns as f64 / 1e9);
+    let mut set = |name, help, value| page.set(name, help, &[], value);
+    set(
+        "reckoner_audit_entries_total",
+        "entries of the audit log since the cluster was founded",
+        access.entries() as f64,
+    );
+    set("reckoner_tokens", "tokens that are kept", access.tokens().count() as f64);
+    set("reckoner_tokens_max", "how many may be", TOKENS_MAX as f64);
+    if let Some(at) = access.backup_ns() {
+        set("reckoner_backup_age_seconds", "since the latest backup was completed", seconds(now - at));
+    }
+
+    // A token that has a successor, or that was made for two weeks or less, is meant to end.
+    let mut ends: BTreeMap<&str, i64> = BTreeMap::new();
+    for token in access.tokens().map(|row| &row.token) {
+        let end =
+            token.expires_at_ns.filter(|end| end - token.created_at_ns.unwrap_or(0) > 14 * DAY).unwrap_or(i64::MAX);
+        ends.entry(&token.name).and_modify(|latest| *latest = end.max(*latest)).or_insert(end);
+    }
+    if let Some(soonest) = ends.into_values().filter(|end| (now..i64::MAX).contains(end)).min() {
+        set(
+            "reckoner_token_expires_seconds",
+            "until the next token ends that has no successor",
+            seconds(soonest - now),
+        );
+    }
+}
+
+fn survey(page: &mut Page, shard: &str, survey: &Survey) {
+    let mut set = |name, help, value: u64| page.set(name, help, &[("shard", shard)], value as f64);
+    set("reckoner_customers", "on the leader: customers", survey.totals.hierarchies);
+    set("reckoner_series", "on the leader: series", survey.totals.counters);
+    set("reckoner_ids_bytes", "on the leader: memory that ids of records take", survey.totals.ids_bytes_used);
+    set("reckoner_unpriced_series", "on the leader: series that count and that no SKU prices", survey.unpriced);
+    for (state, customers) in STATES.into_iter().zip(survey.cycles) {
+        let help = "on the leader: customers by the state of their oldest cycle that is not issued";
+        page.set("reckoner_cycles", help, &[("shard", shard), ("state", state)], customers as f64);
     }
 }
 

@@ -1,6 +1,8 @@
 //! The services: each takes calls from the wire, asks, and answers on the wire. Health and metrics are among them.
 
+mod access;
 pub mod accounts;
+mod allowance;
 pub mod backup;
 pub mod bills;
 pub mod catalogue;
@@ -11,14 +13,19 @@ pub mod documents;
 mod explain;
 pub mod guard;
 pub mod health;
-mod http;
 pub mod internal;
 pub mod issued;
+mod jobs;
 pub mod metrics;
 pub mod nodes;
+mod pages;
 pub mod server;
 mod shards;
+mod sign_up;
 #[cfg(test)]
 mod strangers_test;
+mod survey;
+mod texts;
 pub mod usage;
+mod usage_query;
 mod wire;

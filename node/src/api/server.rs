@@ -1,4 +1,4 @@
-//! The server: services, health, reflection and plain pages on one listener, with limits on everything that a
+//! The server: services, `/v1`, health, reflection and plain pages on one listener, with limits on everything that a
 //! caller can make grow.
 
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use futures::StreamExt as _;
 use parking_lot::Mutex;
 use reckoner_client::client::MESSAGE_BYTES_MAX as REPLY_BYTES_MAX;
 use reckoner_client::proto;
+use reckoner_client::proto::access_server::AccessServer;
 use reckoner_client::proto::bills_server::BillsServer;
 use reckoner_client::proto::cluster_server::ClusterServer;
 use reckoner_client::proto::documents_server::DocumentsServer;
@@ -23,9 +24,13 @@ use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
 use super::guard::{self, Guard, Hosts};
-use super::{bills, cluster, documents, health, http, internal, usage};
+use super::{access, bills, cluster, documents, health, internal, pages, usage};
+use crate::base::error::ApiError;
 use crate::base::internal::internal_server::InternalServer;
 use crate::base::net::{CONNECTION_WINDOW_BYTES, KEEPALIVE, Listener, STREAM_WINDOW_BYTES};
+use crate::gate::check::Gate;
+use crate::gate::grpc;
+use crate::http::router;
 use crate::peers::calls::MESSAGE_BYTES_MAX;
 use crate::routing::context::Context;
 
@@ -80,10 +85,19 @@ impl Server {
 /// Serves everything on `listener`.
 pub fn serve(context: &Arc<Context>, listener: Listener) -> Server {
     let (close, cut) = (CancellationToken::new(), CancellationToken::new());
+    let gate = Arc::new(Gate::new(context.clone()));
+    let watching = Arc::downgrade(&gate);
+    listener.failures.get_or_init(|| {
+        Box::new(move |from, why| {
+            let error = ApiError::unauthenticated(format!("{why}; a node with another secret gets no further"));
+            watching.upgrade().inspect(|gate| gate.refuse_stranger(from, "TLS", &error));
+        })
+    });
+
     let cut_each = cut.clone();
     let incoming = listener.incoming.map(move |accepted| accepted.map(|io| io.until(cut_each.clone())));
     let closed = close.clone().cancelled_owned();
-    let (routes, reporter) = routes(context);
+    let (routes, reporter) = routes(context, gate);
     let server = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE))
         .http2_keepalive_timeout(Some(KEEPALIVE))
@@ -115,7 +129,7 @@ async fn tell_health(context: Arc<Context>, reporter: HealthReporter, close: Can
     }
 }
 
-fn routes(context: &Arc<Context>) -> (Routes, HealthReporter) {
+fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
     let (reporter, health) = tonic_health::server::health_reporter();
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(proto::DESCRIPTORS)
@@ -132,13 +146,17 @@ fn routes(context: &Arc<Context>) -> (Routes, HealthReporter) {
         .add_service(reflection)
         .add_service(PeerService::new(context.host.clone()).into_server())
         .add_service(limited!(InternalServer, internal::InternalService(context.clone())))
+        .add_service(limited!(AccessServer, access::AccessService(context.clone())))
         .add_service(limited!(UsageServer, usage::UsageService(context.clone())))
         .add_service(limited!(DocumentsServer, documents::DocumentsService(context.clone())))
         .add_service(limited!(BillsServer, bills::BillsService(context.clone())))
         .add_service(limited!(FoundingServer, cluster::ClusterService(context.clone())))
         .add_service(limited!(ClusterServer, cluster::ClusterService(context.clone())));
+
+    // A request meets the layer first that is added last.
     let services = routes.into_axum_router().route_layer(from_fn_with_state(context.clone(), guard::of_this_cluster));
-    let all = http::with_pages(guard::services(services), context);
+    let services = guard::services(services.route_layer(from_fn_with_state(gate.clone(), grpc::layer)));
+    let all = services.merge(router::routes(gate.clone())).merge(pages::routes(gate)).fallback(guard::nothing_here);
     let guard = Guard { hosts: Hosts::new(&context.config, &context.address), context: Some(context.clone()) };
     (Routes::from(guard::everything(all, guard)), reporter)
 }

@@ -3,6 +3,9 @@
 
 use std::time::Duration;
 
+use reckoner_client::client::Client;
+use reckoner_client::trust::credentials::Credentials;
+use reckoner_client::trust::secret::Secret;
 use reckoner_raft::machine::Position;
 use reckoner_shard::base::id::{AccountId, CatalogueName, ShardId, Slot};
 use reckoner_shard::base::time::{CycleId, Timestamp};
@@ -16,7 +19,7 @@ use tonic::transport::Channel;
 
 use crate::base::internal::internal_client::InternalClient;
 use crate::base::internal::{ExecuteRequest, HelloRequest, ProposeRequest, StageBlobRequest};
-use crate::local::{LocalCluster, LocalConfig};
+use crate::local::{LocalCluster, LocalConfig, secret};
 use crate::peers::channel::{CallerIdentity, PeerChannel};
 use crate::replica::shard::outcomes_of;
 use crate::tables::command as meta;
@@ -42,7 +45,8 @@ async fn requests_that_are_no_calls_are_turned_away() {
     const JSON: &str = "content-type: application/json";
     let at = |host: &str| format!("host: {host}:{port}");
     let rows: &[(&str, &str, &[&str], u16, &str)] = &[
-        ("POST", LIST, &[GRPC, &at("127.0.0.1")], 200, ""),
+        ("POST", LIST, &[GRPC, &at("127.0.0.1")], 200, "grpc-status: 16"),
+        ("POST", "/reckoner.raft.v1.Peers/Exchange", &[GRPC, &at("127.0.0.1")], 200, "grpc-status: 7"),
         ("POST", LIST, &["content-type: application/grpc+proto; x=y", &at("localhost")], 200, ""),
         ("POST", LIST, &[GRPC, &at("reckoner.billing.svc.cluster.local")], 200, ""),
         ("POST", LIST, &[GRPC, &at("127.0.0.1"), &format!("origin: http://127.0.0.1:{port}")], 200, ""),
@@ -83,6 +87,11 @@ async fn requests_that_are_no_calls_are_turned_away() {
     cluster.stop().await;
 }
 
+fn channel(cluster: &LocalCluster, credentials: Credentials) -> Channel {
+    let endpoints = cluster.endpoints();
+    Client::lazy(&endpoints, credentials.into()).unwrap().routes().channel(&endpoints[0]).unwrap()
+}
+
 /// The whole answer to one request, headers included.
 async fn ask(address: &str, method: &str, path: &str, headers: &[&str]) -> String {
     let mut stream = TcpStream::connect(address).await.unwrap();
@@ -99,7 +108,22 @@ async fn ask(address: &str, method: &str, path: &str, headers: &[&str]) -> Strin
 async fn whoever_is_no_node_of_the_cluster_does_not_call_as_one() {
     let cluster = cluster().await;
     let own = cluster.node(1).unwrap().context().cluster;
-    let channel = Channel::from_shared(format!("http://{}", cluster.endpoints()[0])).unwrap().connect_lazy();
+
+    // Neither a stranger, nor a token of all roles, nor an administrator; another secret gets no connection.
+    let grant = cluster.client().who_am_i().await.unwrap().token.unwrap().grant;
+    let request = reckoner_client::proto::CreateTokenRequest { name: "all".into(), grant, ..Default::default() };
+    let token = Credentials::Token(cluster.client().create_token(request).await.unwrap().text);
+    for credentials in
+        [Credentials::None, token, Credentials::Secret(secret()), Credentials::Node(Secret::new("other"))]
+    {
+        let is_other = matches!(credentials, Credentials::Node(_));
+        let mut caller =
+            InternalClient::new(PeerChannel::new(channel(&cluster, credentials), CallerIdentity::new(own, 1)));
+        let expected = if is_other { Code::Unavailable } else { Code::PermissionDenied };
+        assert_eq!(caller.hello(HelloRequest {}).await.unwrap_err().code(), expected);
+    }
+
+    let channel = channel(&cluster, Credentials::Node(secret()));
     let stage = || StageBlobRequest { hash: vec![0; 32].into(), json: Default::default() };
 
     // A node asks who somebody is before it belongs to anything.
@@ -119,7 +143,7 @@ async fn whoever_is_no_node_of_the_cluster_does_not_call_as_one() {
 async fn no_call_between_nodes_stops_one() {
     let cluster = cluster().await;
     let own = cluster.node(1).unwrap().context().cluster;
-    let channel = Channel::from_shared(format!("http://{}", cluster.endpoints()[0])).unwrap().connect_lazy();
+    let channel = channel(&cluster, Credentials::Node(secret()));
     let mut caller = InternalClient::new(PeerChannel::new(channel, CallerIdentity::new(own, 1)));
 
     let (root, cycle) = (AccountId::new("acme").unwrap(), "2025-09".parse::<CycleId>().unwrap());

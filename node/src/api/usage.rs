@@ -9,13 +9,16 @@ use reckoner_client::proto::push_reply::Result as Pushed;
 use reckoner_client::proto::usage_server::Usage;
 use reckoner_client::proto::{
     FileMark, OpenProducerReply, OpenProducerRequest, PushReply, PushRequest, PushRowsReply, PushRowsRequest,
-    ResolveReply, ResolveRequest,
+    ResolveReply, ResolveRequest, UsageRow,
 };
+use reckoner_client::wire::usage::{RowVerdicts, record};
 use reckoner_raft::error::Error;
 use reckoner_raft::machine::Position;
 use reckoner_shard::base::id::{ProducerId, ShardId, Slot};
-use reckoner_shard::machine::command::{Command, CommandOutcome, Done, FileProgress};
+use reckoner_shard::machine::codec::decode_outcome;
+use reckoner_shard::machine::command::{Command, CommandOutcome, Done, FileProgress, Outcome, Verdict, VerdictRange};
 use reckoner_shard::placement::slot_of;
+use reckoner_shard::usage::record::UsageRecord;
 use reckoner_shard::usage::segment::Batch;
 use tokio::time::Instant;
 use tonic::codegen::BoxStream;
@@ -24,7 +27,10 @@ use tonic::{Request, Response, Status, Streaming, async_trait};
 use super::accounts::AccountReader;
 use super::wire;
 use crate::base::error::{ApiError, STOPPING, UNAVAILABLE_RETRY};
+use crate::gate::caller::{self, Caller};
+use crate::gate::usage;
 use crate::routing::context::Context;
+use crate::routing::rows::Row;
 use crate::routing::{epochs, shard_client};
 
 /// Batches of one stream that are under way at once: enough to keep the log busy over a round trip, little enough that
@@ -44,7 +50,13 @@ pub struct UsageService(pub Arc<Context>);
 /// handed over, unless a writer is new to the shard; so batches of one stream enter the log in the order in which they
 /// came, and a slot keeps their numbers as one range. One that came to a replica that does not lead is never proposed
 /// here.
-async fn push(context: Arc<Context>, shard: ShardId, batch: Bytes) -> Result<(Bytes, Position), ApiError> {
+async fn push(
+    context: Arc<Context>,
+    caller: &Caller,
+    shard: ShardId,
+    batch: Bytes,
+) -> Result<(Bytes, Position), ApiError> {
+    caller.check_valid(&context)?;
     let replica = shard_client::replica(&context, shard).map_err(|error| stopping(&context).unwrap_or(error))?;
     let elsewhere = |leader: Option<(u64, String)>| {
         let error = if leader.is_none() { stopping(&context) } else { None };
@@ -66,6 +78,8 @@ async fn push(context: Arc<Context>, shard: ShardId, batch: Bytes) -> Result<(By
     // Admission bounds the work in flight: the permit is held until the proposal has an answer.
     let read = Batch::read(&batch)?;
     let (records, slot) = weigh(&read);
+    read.segments.iter().try_for_each(|segment| caller.check_producer(segment.producer))?;
+    caller.take_records(records)?;
     let admitted = context.disks.admit(|| replica.voters());
     let permit = admitted.and_then(|()| context.admission.admit(records, batch.len(), slot)).inspect_err(|_| {
         context.counts.full.inc();
@@ -90,8 +104,30 @@ async fn push(context: Arc<Context>, shard: ShardId, batch: Bytes) -> Result<(By
 
     context.counts.answered.observe(begun.elapsed().as_secs_f64());
     context.counts.batches.inc();
+    count_verdicts(&context, &read, &applied.outcome);
     context.counts.records.inc_by(records.into());
     Ok((applied.outcome, applied.position))
+}
+
+/// An outcome lists only the segments of which not all was accepted on time.
+fn count_verdicts(context: &Context, batch: &Batch<'_>, outcome: &[u8]) {
+    let Ok(Outcome::Usage(verdict)) = decode_outcome(outcome) else { return };
+    let mut rest = batch.records as u64;
+    for segment in &verdict.segments {
+        let all = batch.segments.get(segment.at as usize).map_or(0, |own| own.records);
+        let whole = segment.whole.clone().map(|refusal| VerdictRange {
+            first: 0,
+            count: all,
+            verdict: Verdict::Refused(refusal),
+        });
+        for range in
+            whole.iter().chain(&segment.ranges).filter(|range| range.verdict != Verdict::Accepted { late: false })
+        {
+            context.counts.add_verdicts(&range.verdict, range.count.into());
+            rest = rest.saturating_sub(range.count.into());
+        }
+    }
+    context.counts.add_verdicts(&verdict.refused.map_or(Verdict::Accepted { late: false }, Verdict::Refused), rest);
 }
 
 /// What a node that goes down says.
@@ -110,10 +146,10 @@ fn weigh(batch: &Batch<'_>) -> (u32, Option<Slot>) {
     (u32::try_from(batch.records).unwrap_or(u32::MAX), most.map(|segment| segment.slot))
 }
 
-async fn answer(context: Arc<Context>, request: PushRequest) -> PushReply {
+async fn answer(context: Arc<Context>, caller: Caller, request: PushRequest) -> PushReply {
     let shard = ShardId(request.shard);
     let epoch = context.meta.state().epoch();
-    match push(context, shard, request.batch).await {
+    match push(context, &caller, shard, request.batch).await {
         Ok((outcome, position)) => PushReply {
             tag: request.tag,
             result: Some(Pushed::Outcome(outcome)),
@@ -126,21 +162,20 @@ async fn answer(context: Arc<Context>, request: PushRequest) -> PushReply {
 #[async_trait]
 impl Usage for UsageService {
     async fn push(&self, request: Request<Streaming<PushRequest>>) -> Result<Response<BoxStream<PushReply>>, Status> {
-        let context = self.0.clone();
-        let replies = request
-            .into_inner()
+        let (context, (caller, requests)) = (self.0.clone(), caller::split(request)?);
+        let replies = requests
             .map_ok(move |request| {
-                let context = context.clone();
-                async move { Ok(answer(context, request).await) }
+                let (context, caller) = (context.clone(), caller.clone());
+                async move { Ok(answer(context, caller, request).await) }
             })
             .try_buffered(BATCHES_IN_FLIGHT);
         Ok(Response::new(replies.boxed()))
     }
 
     async fn push_batch(&self, request: Request<PushRequest>) -> Result<Response<PushReply>, Status> {
-        let request = request.into_inner();
+        let (caller, request) = caller::split(request)?;
         let (shard, epoch) = (ShardId(request.shard), self.0.meta.state().epoch());
-        let (outcome, position) = push(self.0.clone(), shard, request.batch).await?;
+        let (outcome, position) = push(self.0.clone(), &caller, shard, request.batch).await?;
         Ok(Response::new(PushReply {
             tag: request.tag,
             result: Some(Pushed::Outcome(outcome)),
@@ -149,18 +184,32 @@ impl Usage for UsageService {
     }
 
     async fn push_rows(&self, request: Request<PushRowsRequest>) -> Result<Response<PushRowsReply>, Status> {
-        let request = request.into_inner();
-        let rows = u32::try_from(request.rows.len()).unwrap_or(u32::MAX);
-        let bytes = prost::Message::encoded_len(&request);
-        let _permit = self.0.admission_of_rows.admit(rows, bytes, None).map_err(ApiError::from)?;
-        Ok(Response::new(crate::routing::rows::push(&self.0, request).await?))
+        let (caller, request) = caller::split(request)?;
+        usage::admit(&caller, request.rows.len())?;
+        let row = |row: &UsageRow| {
+            let record = record(row)
+                .map(|own| if request.epoch.is_some() { UsageRecord { id: String::new(), ..own } } else { own });
+            Row { sequence: row.sequence, record }
+        };
+        let (rows, bytes) = (request.rows.iter().map(row).collect(), prost::Message::encoded_len(&request));
+        let (verdicts, positions) =
+            usage::push(&self.0, &caller, (&request.producer, request.epoch), rows, bytes).await?;
+        let mut ranges = RowVerdicts::default();
+        verdicts.iter().for_each(|verdict| ranges.push(verdict));
+        Ok(Response::new(PushRowsReply { verdicts: ranges.finish(), positions }))
     }
 
     async fn open_producer(
         &self,
         request: Request<OpenProducerRequest>,
     ) -> Result<Response<OpenProducerReply>, Status> {
-        let request = request.into_inner();
+        let (caller, request) = caller::split(request)?;
+        caller.check_producer(&request.producer)?;
+        if caller.is_confined() && caller.grant().producers.is_empty() {
+            let message =
+                "an epoch fences a producer for all customers; give this token producers of its own, or send ids";
+            return Err(ApiError::forbidden(message).into());
+        }
         let producer = ProducerId::new(&request.producer).map_err(|error| ApiError::invalid(error.to_string()))?;
         let slot = slot_of(producer.as_str());
         let file = request.file.as_ref().map(file_in).transpose()?;
@@ -184,7 +233,8 @@ impl Usage for UsageService {
     }
 
     async fn resolve(&self, request: Request<ResolveRequest>) -> Result<Response<ResolveReply>, Status> {
-        Ok(Response::new(AccountReader(&self.0).resolve(request.into_inner()).await?))
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(AccountReader(&self.0).resolve(&caller, request).await?))
     }
 }
 

@@ -67,12 +67,6 @@ pub async fn read_of(
     Ok((shard, read))
 }
 
-/// The bounds of a page: how many rows, and from which one on. A token is the number of the first row.
-pub fn page(size: u32, token: &str) -> Result<(usize, usize), ApiError> {
-    let first = if token.is_empty() { 0 } else { token.parse().map_err(|_| no_token(token))? };
-    Ok((page_rows(size), first))
-}
-
 /// How many rows a page has, at least one.
 pub fn page_rows(size: u32) -> usize {
     (if size == 0 { PAGE_DEFAULT } else { size.min(PAGE_MAX) }) as usize
@@ -81,12 +75,6 @@ pub fn page_rows(size: u32) -> usize {
 /// The page token was not made here.
 pub fn no_token(token: &str) -> ApiError {
     ApiError::invalid(format!("'{token}' is not a page token of this service"))
-}
-
-/// The token of the next page, empty after the last.
-pub fn next_page(first: usize, rows: usize, total: usize) -> String {
-    let next = first.saturating_add(rows);
-    if next < total { next.to_string() } else { String::new() }
 }
 
 /// The open start or end of a membership is left out.

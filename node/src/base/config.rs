@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
 use config::Source as _;
+use reckoner_client::trust::secret::Secret;
 use serde::{Deserialize, Serialize};
 
 use super::admission;
@@ -42,8 +43,24 @@ pub struct Config {
     pub advertise: Option<String>,
     /// Number of shards of a new cluster, fixed at its first start.
     pub shards: Option<u32>,
-    /// Whether listening beyond this machine is wanted, although nothing authenticates callers yet.
-    pub insecure: bool,
+    /// File with the cluster's secret; by default that of this user, which is made where it is missing.
+    pub secret_file: Option<PathBuf>,
+    /// A chain of certificates, PEM, for callers that trust no authority of ours; it is read again every minute.
+    pub tls_cert_file: Option<PathBuf>,
+    /// Its key, PEM.
+    pub tls_key_file: Option<PathBuf>,
+    /// Whether callers on this machine must speak TLS too.
+    pub tls_always: bool,
+    /// The identity provider whose JWTs are taken, as their claim `iss` names it.
+    pub jwt_issuer: Option<String>,
+    /// What their claim `aud` must name.
+    pub jwt_audience: Option<String>,
+    /// Its public keys as a JWK set: a file, or an `https://` address.
+    pub jwt_keys: Option<String>,
+    /// The claim that holds roles.
+    pub jwt_roles_claim: String,
+    /// The claim that holds the customers which a caller is held to; absent: callers are held to none.
+    pub jwt_customers_claim: Option<String>,
     /// This node's id among `members`; 1 when alone.
     pub node_id: Option<u64>,
     /// The founding members of a new cluster, alike on every one of them; empty: this node alone.
@@ -85,7 +102,15 @@ impl Default for Config {
             listen: LISTEN.to_owned(),
             advertise: None,
             shards: None,
-            insecure: false,
+            secret_file: None,
+            tls_cert_file: None,
+            tls_key_file: None,
+            tls_always: false,
+            jwt_issuer: None,
+            jwt_audience: None,
+            jwt_keys: None,
+            jwt_roles_claim: "roles".to_owned(),
+            jwt_customers_claim: None,
             node_id: None,
             members: Vec::new(),
             join: Vec::new(),
@@ -110,7 +135,7 @@ pub struct Flags {
     pub listen: Option<String>,
     pub advertise: Option<String>,
     pub shards: Option<u32>,
-    pub insecure: bool,
+    pub secret_file: Option<PathBuf>,
     pub join: Vec<String>,
 }
 
@@ -165,7 +190,7 @@ impl Config {
         config.listen = flags.listen.unwrap_or(config.listen);
         config.advertise = flags.advertise.or(config.advertise);
         config.shards = flags.shards.or(config.shards);
-        config.insecure |= flags.insecure;
+        config.secret_file = flags.secret_file.or(config.secret_file);
         if !flags.join.is_empty() {
             config.join = flags.join;
         }
@@ -183,7 +208,7 @@ impl Config {
             ("listen", flags.listen.is_some()),
             ("advertise", flags.advertise.is_some()),
             ("shards", flags.shards.is_some()),
-            ("insecure", flags.insecure),
+            ("secret_file", flags.secret_file.is_some()),
             ("join", !flags.join.is_empty()),
         ];
         let values = serde_json::to_value(&config).map_err(|error| bad("--config", error.to_string()))?;
@@ -204,17 +229,7 @@ impl Config {
 
     /// Checks every setting by itself and against the others.
     pub fn check(&self) -> Result<(), BadSetting> {
-        // Callers are not authenticated, so listening beyond loopback needs explicit consent.
         let address = self.listen_address()?;
-        if !address.ip().is_loopback() && !self.insecure {
-            return Err(bad(
-                "--listen",
-                format!(
-                    "{address} can be reached from other machines and callers are not authenticated; listen on \
-                     127.0.0.1, or add --insecure if the network is trusted"
-                ),
-            ));
-        }
 
         // Each of these settings must be valid by itself.
         if let Some(shards) = self.shards
@@ -246,7 +261,37 @@ impl Config {
 
         // The settings for joining and founding a cluster depend on each other.
         self.check_join(address)?;
-        self.check_members()
+        self.check_members()?;
+        self.check_access(address)
+    }
+
+    fn check_access(&self, address: SocketAddr) -> Result<(), BadSetting> {
+        // Each machine would make a secret of its own, and the nodes would never trust each other.
+        let has_peers = !self.join.is_empty() || self.members.len() > 1;
+        if has_peers && !address.ip().is_loopback() && self.secret_file.is_none() {
+            let message = "nodes on several machines need the same secret; make one with 'reckoner secret > FILE'";
+            return Err(bad("--secret", message));
+        }
+        if self.tls_cert_file.is_some() != self.tls_key_file.is_some() {
+            return Err(bad("tls_cert_file", "it goes together with tls_key_file; set both or neither"));
+        }
+        let jwt = [&self.jwt_issuer, &self.jwt_audience, &self.jwt_keys].map(Option::is_some);
+        if jwt.contains(&true) && jwt.contains(&false) {
+            return Err(bad("jwt_issuer", "it goes together with jwt_audience and jwt_keys; set all or none"));
+        }
+        if self.jwt_keys.as_ref().is_some_and(|keys| keys.starts_with("http://")) {
+            return Err(bad(
+                "jwt_keys",
+                "whoever is on the way could change keys that come by http; use https or a file",
+            ));
+        }
+        Ok(())
+    }
+
+    /// The cluster's secret.
+    pub fn secret(&self) -> Result<Secret, BadSetting> {
+        let secret = self.secret_file.as_deref().map_or_else(Secret::of_this_user, Secret::read);
+        secret.map_err(|error| bad("--secret", error.to_string()))
     }
 
     fn check_join(&self, address: SocketAddr) -> Result<(), BadSetting> {
@@ -353,16 +398,11 @@ mod tests {
     fn settings_are_checked() {
         check(|_| (), None);
 
-        // The listen address needs a host, and `insecure` unless that host is loopback.
+        // The listen address needs a host; nodes on several machines need a secret.
         check(|c| c.listen = "127.0.0.1:0".into(), None);
-        check(|c| c.listen = "0.0.0.0:7400".into(), Some("--listen"));
-        check(
-            |c| {
-                c.listen = "0.0.0.0:7400".into();
-                c.insecure = true;
-            },
-            None,
-        );
+        check(|c| c.listen = "0.0.0.0:7400".into(), None);
+        check(|c| (c.listen, c.join) = ("10.0.0.1:7400".into(), vec!["a:1".into()]), Some("--secret"));
+        check(|c| c.jwt_issuer = Some("i".into()), Some("jwt_issuer"));
         check(|c| c.listen = "7400".into(), Some("--listen"));
 
         check(|c| c.shards = Some(0), Some("--shards"));
@@ -401,7 +441,7 @@ mod tests {
         );
         check(
             |c| {
-                (c.listen, c.insecure) = ("0.0.0.0:7400".into(), true);
+                c.listen = "0.0.0.0:7400".into();
                 c.join = vec!["a:1".into()];
             },
             Some("--advertise"),

@@ -1,6 +1,7 @@
 //! What a node counts on the way, for its metrics. What it knows anyway is read when the page is asked for.
 
-use prometheus::{Histogram, HistogramOpts, IntCounter, Registry, core::Collector};
+use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts, Registry, core::Collector};
+use reckoner_shard::machine::command::Verdict;
 
 /// Upper bounds of the buckets of durations, in seconds: from a fast disk to an election.
 const BOUNDS: [f64; 12] = [0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0];
@@ -15,6 +16,10 @@ pub struct Counts {
     pub full: IntCounter,
     pub differences: IntCounter,
     pub mended: IntCounter,
+    pub verdicts: IntCounterVec,
+    pub calls: IntCounterVec,
+    pub call_seconds: HistogramVec,
+    pub bills: IntCounter,
 }
 
 impl Default for Counts {
@@ -23,7 +28,19 @@ impl Default for Counts {
         let counter = |name: &str, help: &str| register(&registry, IntCounter::new(name, help));
         let durations = |name: &str, help: &str| HistogramOpts::new(name, help).buckets(BOUNDS.into());
         let histogram = |name, help| register(&registry, Histogram::with_opts(durations(name, help)));
+        let labelled =
+            |name: &str, help: &str, labels| register(&registry, IntCounterVec::new(Opts::new(name, help), labels));
+        let calls =
+            HistogramVec::new(durations("reckoner_call_seconds", "until a call begins to be answered"), &["call"]);
         Counts {
+            verdicts: labelled(
+                "reckoner_usage_verdicts_total",
+                "records by what became of them",
+                &["verdict", "reason"],
+            ),
+            calls: labelled("reckoner_calls_total", "public calls, by gRPC and HTTP", &["call", "status", "who"]),
+            call_seconds: register(&registry, calls),
+            bills: counter("reckoner_bills_issued_total", "bills that were issued while this node led their shard"),
             batches: counter("reckoner_usage_batches_total", "batches answered with verdicts"),
             records: counter("reckoner_usage_records_total", "records in those batches, whatever their verdicts"),
             answered: histogram(
@@ -36,6 +53,14 @@ impl Default for Counts {
             mended: counter("reckoner_bills_mended_total", "bills and archives that were damaged or missing here"),
             registry,
         }
+    }
+}
+
+impl Counts {
+    /// So many records got this verdict.
+    pub fn add_verdicts(&self, verdict: &Verdict, records: u64) {
+        let reason = if let Verdict::Refused(refusal) = verdict { refusal.reason.code() } else { String::new() };
+        self.verdicts.with_label_values(&[verdict.word(), &reason]).inc_by(records);
     }
 }
 

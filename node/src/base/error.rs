@@ -5,7 +5,8 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use reckoner_client::error::{
-    META_LEADER_ADDRESS, META_LEADER_NODE, META_MAP_EPOCH, META_SHARD, NOT_LEADER, WRONG_SHARD,
+    Error as ClientError, META_LEADER_ADDRESS, META_LEADER_NODE, META_MAP_EPOCH, META_SHARD, NOT_LEADER, WRONG_SHARD,
+    reason_of,
 };
 use reckoner_client::proto::{self, ERROR_DOMAIN, Failure, Redirect};
 use reckoner_raft::error::Error;
@@ -36,6 +37,8 @@ pub enum ApiError {
     Broken { message: String },
     /// The caller's message makes no sense.
     Invalid { message: String },
+    /// The node says no, and the domain was not asked.
+    Denied { code: Code, reason: &'static str, message: String },
 }
 
 impl From<Refusal> for ApiError {
@@ -58,6 +61,50 @@ impl ApiError {
     /// A request that cannot be read: what, why, what next.
     pub fn invalid(message: impl Into<String>) -> ApiError {
         ApiError::Invalid { message: message.into() }
+    }
+
+    /// Nobody knows who the caller is.
+    pub fn unauthenticated(message: impl Into<String>) -> ApiError {
+        ApiError::Denied { code: Code::Unauthenticated, reason: "UNAUTHENTICATED", message: message.into() }
+    }
+
+    /// The caller is known and may not do this.
+    pub fn forbidden(message: impl Into<String>) -> ApiError {
+        ApiError::Denied { code: Code::PermissionDenied, reason: "FORBIDDEN", message: message.into() }
+    }
+
+    /// The caller has used up what it may do in a second.
+    pub fn rate_limited(message: String, retry_after: Duration) -> ApiError {
+        ApiError::Unavailable { reason: "RATE_LIMITED", message, retry_after }
+    }
+
+    /// The node cannot tell whether a token is valid now.
+    pub fn access_unsure(message: String) -> ApiError {
+        ApiError::Unavailable { reason: "ACCESS_UNSURE", message, retry_after: UNAVAILABLE_RETRY }
+    }
+
+    /// Counters cannot tell usage by such windows.
+    pub fn window_too_fine(message: String) -> ApiError {
+        ApiError::Denied { code: Code::InvalidArgument, reason: "WINDOW_TOO_FINE", message }
+    }
+
+    /// What the client library says, where this node is the client.
+    pub fn of_client(error: ClientError) -> ApiError {
+        match error {
+            ClientError::Refused { code, detail } => match reason_of(&code) {
+                Some(reason) => Refusal::new(reason, detail).into(),
+                None => ApiError::unavailable(format!("{code}: {detail}")),
+            },
+            ClientError::Invalid { message } => ApiError::Invalid { message },
+            ClientError::Unavailable { message, unknown: true, .. } => ApiError::Unknown { message },
+            ClientError::Unavailable { message, .. } => ApiError::unavailable(message),
+        }
+    }
+
+    /// The stable code and the sentence that a caller is told.
+    pub fn words(&self) -> (String, String) {
+        let told = ErrorReply::of(self.clone());
+        (told.reason, told.message)
     }
 
     /// Nobody can do it now.
@@ -164,7 +211,11 @@ impl ErrorReply {
                 redirect: Some(redirect),
             },
             ApiError::Unavailable { reason, message, retry_after } => ErrorReply {
-                code: if reason == "RESOURCE_EXHAUSTED" { Code::ResourceExhausted } else { Code::Unavailable },
+                code: if matches!(reason, "RESOURCE_EXHAUSTED" | "RATE_LIMITED") {
+                    Code::ResourceExhausted
+                } else {
+                    Code::Unavailable
+                },
                 reason: reason.to_owned(),
                 message,
                 retry_after: Some(retry_after),
@@ -186,6 +237,9 @@ impl ErrorReply {
             },
 
             // An invalid request would fail again.
+            ApiError::Denied { code, reason, message } => {
+                ErrorReply { code, reason: reason.to_owned(), message, retry_after: None, redirect: None }
+            }
             ApiError::Invalid { message } => ErrorReply {
                 code: Code::InvalidArgument,
                 reason: "INVALID_REQUEST".to_owned(),

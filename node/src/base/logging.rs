@@ -1,12 +1,24 @@
-//! The log of a process: standard error, filtered by `RECKONER_LOG`.
+//! The log of a process: standard error, filtered by `RECKONER_LOG`; and traces by OTLP where `OTEL_*` says so.
 
 use anstream::{AutoStream, ColorChoice};
+use opentelemetry::propagation::TextMapPropagator as _;
+use opentelemetry::trace::TracerProvider as _;
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::propagation::TraceContextPropagator;
+use opentelemetry_sdk::trace::SdkTracerProvider;
+use tracing::{Level, Span};
+use tracing_opentelemetry::OpenTelemetrySpanExt as _;
+use tracing_subscriber::Layer as _;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
+/// The target of the spans that leave the process.
+const TRACES: &str = "reckoner_traces";
+
 /// Begins to log what `RECKONER_LOG` asks for, else what `default` does. Both are levels, each for all or for one
-/// module: `warn,reckoner_raft=debug`. Colours are used on a terminal, unless `NO_COLOR` is set.
+/// module: `warn,reckoner_raft=debug`. Colours are used on a terminal, unless `NO_COLOR` is set. Must be called inside
+/// a tokio runtime.
 pub fn start(default: &str) {
     let asked = std::env::var("RECKONER_LOG").ok().and_then(|asked| asked.parse::<Targets>().ok());
     let filter = asked.or_else(|| default.parse().ok()).unwrap_or_default();
@@ -14,5 +26,36 @@ pub fn start(default: &str) {
 
     // Standard error may be gone: that must not end the process either.
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr).log_internal_errors(false);
-    tracing_subscriber::registry().with(lines.with_ansi(colours)).with(filter).init();
+    let traces = exporter().map(|provider| {
+        let layer = tracing_opentelemetry::layer().with_tracer(provider.tracer("reckoner"));
+        layer.with_filter(Targets::new().with_target(TRACES, Level::INFO))
+    });
+    tracing_subscriber::registry().with(lines.with_ansi(colours).with_filter(filter)).with(traces).init();
+}
+
+/// The span of one call, within the caller's trace if it names one.
+pub fn span_of(call: &str, headers: &http::HeaderMap) -> Span {
+    let span = tracing::info_span!(target: TRACES, "call", otel.name = call, otel.kind = "server");
+    if let Some(parent) =
+        headers.get("traceparent").and_then(|value| value.to_str().ok()).filter(|_| !span.is_disabled())
+    {
+        let carrier = std::collections::HashMap::from([("traceparent".to_owned(), parent.to_owned())]);
+        // It fails where only the log wants the span.
+        let _ = span.set_parent(TraceContextPropagator::new().extract(&carrier));
+    }
+    span
+}
+
+/// Sends spans by OTLP over gRPC. The library reads the other `OTEL_*` variables itself.
+fn exporter() -> Option<SdkTracerProvider> {
+    let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    let is_wanted = is_set("OTEL_EXPORTER_OTLP_ENDPOINT") || is_set("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT");
+    if !is_wanted || std::env::var("OTEL_SDK_DISABLED").is_ok_and(|value| value == "true") {
+        return None;
+    }
+    let exporter = opentelemetry_otlp::SpanExporter::builder().with_tonic().build();
+    let exporter = exporter.inspect_err(|error| eprintln!("reckoner: no traces are sent: {error}")).ok()?;
+    let resource = Resource::builder();
+    let resource = if is_set("OTEL_SERVICE_NAME") { resource } else { resource.with_service_name("reckoner") };
+    Some(SdkTracerProvider::builder().with_resource(resource.build()).with_batch_exporter(exporter).build())
 }

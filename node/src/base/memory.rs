@@ -19,7 +19,7 @@ const DEFAULT_PERCENT: u64 = 85;
 
 /// Watches until `end`; `max`: bytes, 0 for the default. Does nothing where the system does not tell.
 pub async fn watch(admission: Admission, max: u64, end: CancellationToken) {
-    let Some(max) = Some(max).filter(|max| *max > 0).or_else(default_max) else { return };
+    let Some(max) = limit(max) else { return };
     while !end.is_cancelled() {
         let Some(resident) = process::resident_bytes() else { return };
         let was_short = admission.memory_is_short();
@@ -32,8 +32,11 @@ pub async fn watch(admission: Admission, max: u64, end: CancellationToken) {
     }
 }
 
-/// Bytes that may be used where nothing is said.
-fn default_max() -> Option<u64> {
+/// Bytes that may be used by a setting of so many, 0 for the default.
+pub fn limit(setting: u64) -> Option<u64> {
+    if setting > 0 {
+        return Some(setting);
+    }
     let machine = process::machine_bytes()?;
     let allowed = cgroup::memory_max().map_or(machine, |group| group.min(machine));
     Some(allowed / 100 * DEFAULT_PERCENT)

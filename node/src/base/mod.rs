@@ -15,4 +15,5 @@ pub mod logging;
 pub mod memory;
 pub mod net;
 pub(crate) mod process;
+pub mod tls;
 pub mod workers;

@@ -1,21 +1,46 @@
 //! Connections that are accepted, behind a listener, so that a simulation brings its own network. What is said over
 //! them is in `api`; connections to other nodes are made by the client library and the peer transport.
 
+use std::collections::BTreeMap;
 use std::future::Future as _;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::stream::{BoxStream, StreamExt as _};
+use parking_lot::Mutex;
 use reckoner_client::routes::Io;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpListener;
+use reckoner_client::task;
+use rustls::ServerConfig;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Sleep, sleep, timeout};
+use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tonic::transport::server::Connected;
+
+use super::tls::Proof;
+
+/// Connections from one other machine on which nobody has said yet who he is.
+const STRANGERS_MAX: usize = 64;
+
+/// Such a connection ends after this, so that strangers cannot hold all there are.
+const PROBATION: Duration = Duration::from_secs(10);
+
+/// From a connection's beginning to the end of its TLS handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The first byte of TLS; no request of HTTP begins with it.
+const TLS_HANDSHAKE: u8 = 0x16;
+
+/// What a caller without TLS is told.
+const UPGRADE: &str = "HTTP/1.1 426 Upgrade Required\r\nupgrade: TLS/1.3\r\nconnection: close\r\ncontent-length: 34\r\n\r\n\
+                       this port speaks TLS; use https.\r\n";
 
 /// Connections at once; each costs buffers of some hundred KiB when busy. More wait in the system's queue.
 pub const CONNECTIONS_MAX: usize = 4_096;
@@ -27,18 +52,52 @@ pub const KEEPALIVE: Duration = Duration::from_secs(10);
 pub const STREAM_WINDOW_BYTES: u32 = 8 << 20;
 pub const CONNECTION_WINDOW_BYTES: u32 = 32 << 20;
 
+/// Who is at the other end of a connection.
+#[derive(Clone, Debug)]
+pub struct Peer {
+    pub address: IpAddr,
+    /// It is this machine.
+    pub is_local: bool,
+    pub proof: Proof,
+    probation: Arc<Probation>,
+}
+
+#[derive(Debug, Default)]
+struct Probation {
+    is_over: AtomicBool,
+    /// Its place among the connections of strangers.
+    permit: Mutex<Option<OwnedSemaphorePermit>>,
+}
+
+impl Peer {
+    /// A peer on a network of a simulation, which says itself what it proves.
+    pub fn new(address: IpAddr, proof: Proof) -> Peer {
+        Peer { address, is_local: false, proof, probation: Arc::default() }
+    }
+
+    /// Somebody who may call has done so on this connection.
+    pub fn end_probation(&self) {
+        if !self.probation.is_over.swap(true, Ordering::Relaxed) {
+            self.probation.permit.lock().take();
+        }
+    }
+}
+
 /// An accepted connection.
 pub struct AcceptedConnection {
     io: Box<dyn Io>,
+    peer: Peer,
     /// Its place among the connections; given back when it ends.
-    _place: Option<OwnedSemaphorePermit>,
+    _permit: Option<OwnedSemaphorePermit>,
     /// Ends the connection at once, whatever is under way on it.
     cut: Option<Pin<Box<WaitForCancellationFutureOwned>>>,
+    /// Ends it unless its probation is over by then.
+    deadline: Option<Pin<Box<Sleep>>>,
 }
 
 impl AcceptedConnection {
-    pub fn new(io: impl Io) -> Self {
-        Self { io: Box::new(io), _place: None, cut: None }
+    pub fn new(io: impl Io, peer: Peer) -> Self {
+        Self { io: Box::new(io), peer, _permit: None, cut: None, deadline: None }
     }
 
     /// The same connection, ended when `cut` is cancelled.
@@ -48,7 +107,10 @@ impl AcceptedConnection {
     }
 
     fn is_cut(&mut self, cx: &mut Context<'_>) -> bool {
+        let probation = &self.peer.probation;
+        self.deadline.take_if(|_| probation.is_over.load(Ordering::Relaxed));
         self.cut.as_mut().is_some_and(|cut| cut.as_mut().poll(cx).is_ready())
+            || self.deadline.as_mut().is_some_and(|deadline| deadline.as_mut().poll(cx).is_ready())
     }
 }
 
@@ -57,8 +119,11 @@ fn cut_off() -> Poll<io::Result<()>> {
 }
 
 impl Connected for AcceptedConnection {
-    type ConnectInfo = ();
-    fn connect_info(&self) {}
+    type ConnectInfo = Peer;
+
+    fn connect_info(&self) -> Peer {
+        self.peer.clone()
+    }
 }
 
 impl AsyncRead for AcceptedConnection {
@@ -96,28 +161,95 @@ impl AsyncWrite for AcceptedConnection {
     }
 }
 
+/// Hears of handshakes that failed: from where, and why. It is set once the node has an audit log.
+pub type HandshakeWatch = Arc<OnceLock<Box<dyn Fn(IpAddr, String) + Send + Sync>>>;
+
 /// Where connections arrive.
 pub struct Listener {
     /// The address that was bound.
     pub address: SocketAddr,
     pub incoming: BoxStream<'static, io::Result<AcceptedConnection>>,
+    pub failures: HandshakeWatch,
+}
+
+/// What all connections of a listener share.
+struct Acceptor {
+    tls: TlsAcceptor,
+    is_plain_allowed: bool,
+    strangers: Mutex<BTreeMap<IpAddr, Arc<Semaphore>>>,
+    failures: HandshakeWatch,
 }
 
 impl Listener {
-    /// Listens on TCP; port 0 takes a free one.
-    pub async fn bind(address: SocketAddr) -> io::Result<Listener> {
-        let listener = TcpListener::bind(address).await?;
-        let address = listener.local_addr()?;
+    /// Takes TLS from anybody, and plain connections from this machine if they are allowed.
+    pub fn new(listener: TcpListener, tls: ServerConfig, is_plain_allowed: bool) -> io::Result<Listener> {
+        let (address, failures) = (listener.local_addr()?, HandshakeWatch::default());
+        let (tls, strangers) = (Arc::new(tls).into(), Mutex::default());
+        let acceptor = Arc::new(Acceptor { tls, is_plain_allowed, strangers, failures: failures.clone() });
         let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-        let incoming = futures::stream::unfold((listener, permits), |(listener, permits)| async move {
+        let streams = futures::stream::unfold((listener, permits), |(listener, permits)| async move {
             // The semaphore is never closed.
             let permit = permits.clone().acquire_owned().await.ok();
-            let accepted = listener.accept().await.and_then(|(stream, _)| {
-                stream.set_nodelay(true)?;
-                Ok(AcceptedConnection { _place: permit, ..AcceptedConnection::new(stream) })
-            });
-            Some((accepted, (listener, permits)))
+            Some(((listener.accept().await, permit), (listener, permits)))
         });
-        Ok(Listener { address, incoming: incoming.boxed() })
+
+        // Each handshake has a task of its own; one that fails is nobody else's matter.
+        let handshakes = streams.map(move |(accepted, permit)| {
+            let acceptor = acceptor.clone();
+            task::spawn(async move {
+                let (stream, from) = match accepted {
+                    Ok(accepted) => accepted,
+                    Err(error) => return Some(Err(error)),
+                };
+                let connection = timeout(HANDSHAKE_TIMEOUT, acceptor.greet(stream, from.ip())).await.ok()??;
+                Some(Ok(AcceptedConnection { _permit: permit, ..connection }))
+            })
+        });
+        let incoming = handshakes.buffer_unordered(CONNECTIONS_MAX).filter_map(|done| async { done.ok()? });
+        Ok(Listener { address, incoming: incoming.boxed(), failures })
+    }
+}
+
+impl Acceptor {
+    async fn greet(&self, mut stream: TcpStream, from: IpAddr) -> Option<AcceptedConnection> {
+        let address = from.to_canonical();
+        let is_local = address.is_loopback() || stream.local_addr().ok()?.ip().to_canonical() == address;
+        let permit = if is_local { None } else { Some(self.strangers_of(address).try_acquire_owned().ok()?) };
+        let probation = Arc::new(Probation { permit: Mutex::new(permit), ..Probation::default() });
+        let mut peer = Peer { address, is_local, proof: Proof::None, probation };
+
+        stream.set_nodelay(true).ok()?;
+        let mut first = [0];
+        stream.peek(&mut first).await.ok().filter(|read| *read > 0)?;
+        if first != [TLS_HANDSHAKE] {
+            if is_local && self.is_plain_allowed {
+                return Some(AcceptedConnection::new(stream, peer));
+            }
+            // What was sent is read, or the system would reset the connection before the answer arrives.
+            stream.write_all(UPGRADE.as_bytes()).await.ok()?;
+            stream.shutdown().await.ok()?;
+            tokio::io::copy(&mut stream.take(1 << 20), &mut tokio::io::sink()).await.ok()?;
+            return None;
+        }
+
+        let stream = self.tls.accept(stream).await.inspect_err(|error| {
+            if let (Some(tell), io::ErrorKind::InvalidData) = (self.failures.get(), error.kind()) {
+                tell(address, error.to_string());
+            }
+        });
+        let stream = stream.ok()?;
+        peer.proof = Proof::of(stream.get_ref().1);
+        if is_local || peer.proof != Proof::None {
+            peer.end_probation();
+        }
+        Some(AcceptedConnection { deadline: Some(Box::pin(sleep(PROBATION))), ..AcceptedConnection::new(stream, peer) })
+    }
+
+    fn strangers_of(&self, address: IpAddr) -> Arc<Semaphore> {
+        let mut strangers = self.strangers.lock();
+        if strangers.len() >= 2 * CONNECTIONS_MAX {
+            strangers.retain(|_, permits| permits.available_permits() < STRANGERS_MAX);
+        }
+        strangers.entry(address).or_insert_with(|| Arc::new(Semaphore::new(STRANGERS_MAX))).clone()
     }
 }

@@ -214,7 +214,9 @@ impl CycleClock {
 
         let mut is_done = false;
         for part in entries(folded.iter().enumerate().filter(|(at, own)| answers.agree(*at, own)).map(|(_, own)| own)) {
-            is_done |= self.propose(billed_by_slot(&part)).await?;
+            let is_taken = self.propose(billed_by_slot(&part)).await?;
+            is_done |= is_taken;
+            self.context.counts.bills.inc_by(part.iter().filter(|_| is_taken).map(|own| own.bills.len() as u64).sum());
             for BilledRoot { root, cycle, run, .. } in part {
                 self.due.billed(&FoldTask { root: root.clone(), cycle: *cycle, run: *run });
             }

@@ -6,16 +6,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use reckoner_client::proto::{PushRowsRequest, VerdictKind};
-use reckoner_client::wire::usage::row;
 use reckoner_shard::base::id::Slot;
-use reckoner_shard::machine::command::Command;
+use reckoner_shard::machine::command::{Command, Verdict};
 use reckoner_shard::machine::level_outbox::LevelRecord;
 use tokio::time::timeout;
 
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
-use crate::routing::rows;
+use crate::routing::rows::{self, Row};
 
 /// Whose records they are.
 const PRODUCER: &str = "reckoner/levels";
@@ -25,29 +23,26 @@ const CARRY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Carries records, and lets those be forgotten that need not come again.
 pub async fn carry(context: Arc<Context>, shard: Shard, records: Vec<LevelRecord>) {
-    let rows = records.iter().map(|own| row(&own.record, 0)).collect();
-    let request = PushRowsRequest { producer: PRODUCER.to_owned(), epoch: None, rows };
-    let reply = match timeout(CARRY_TIMEOUT, rows::push(&context, request)).await {
-        Ok(Ok(reply)) => reply,
+    let rows: Vec<Row> = records.iter().map(|own| Row { sequence: 0, record: Ok((*own.record).clone()) }).collect();
+    let verdicts = match timeout(CARRY_TIMEOUT, rows::push(&context, PRODUCER, None, &rows)).await {
+        Ok(Ok((verdicts, _))) => verdicts,
         Ok(Err(error)) => return tracing::info!(shard = %shard.id(), ?error, "levels of moved accounts wait"),
         Err(_) => return tracing::info!(shard = %shard.id(), "levels of moved accounts wait: no answer in time"),
     };
 
     let mut settled: BTreeMap<Slot, Vec<u64>> = BTreeMap::new();
-    for verdict in &reply.verdicts {
-        if verdict.kind() == VerdictKind::Retry {
-            continue;
-        }
-        for own in records.iter().skip(verdict.first as usize).take(verdict.count as usize) {
-            if let Some(refusal) = &verdict.refusal {
-                let (record, reason) = (&own.record, &refusal.reason);
-                tracing::warn!(
-                    account = %record.account, usage_type = record.usage_type, at = %record.start, reason,
-                    detail = refusal.detail, "a level ends with its account's move"
-                );
+    for (own, verdict) in records.iter().zip(&verdicts) {
+        if let Verdict::Refused(refusal) = verdict {
+            if refusal.reason.heals() {
+                continue;
             }
-            settled.entry(own.slot).or_default().push(own.number);
+            let (record, reason) = (&own.record, refusal.reason.code());
+            tracing::warn!(
+                account = %record.account, usage_type = record.usage_type, at = %record.start, reason,
+                detail = refusal.detail, "a level ends with its account's move"
+            );
         }
+        settled.entry(own.slot).or_default().push(own.number);
     }
     let forget = settled.into_iter().map(|(slot, numbers)| Command::ForgetLevelRecords { slot, numbers });
     let forget: Vec<Command> = forget.collect();

@@ -1,7 +1,9 @@
 //! The way to another node of the cluster: a channel whose calls say for which cluster they are meant and which node
 //! makes them. What the receiver does with it is in `api::guard`.
 
-use reckoner_client::routes::CLUSTER_KEY;
+use reckoner_client::routes::{CLUSTER_KEY, Connector};
+use reckoner_client::trust::credentials::Credentials;
+use reckoner_client::trust::secret::Secret;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
@@ -13,6 +15,11 @@ pub const NODE_KEY: &str = "reckoner-node";
 
 /// A channel to another node.
 pub type PeerChannel = InterceptedService<Channel, CallerIdentity>;
+
+/// TLS in which both sides show that they hold the secret.
+pub fn connector(secret: &Secret) -> Connector {
+    Connector::tls(Credentials::Node(secret.clone()).tls().ok().flatten().expect("a secret needs nothing else"))
+}
 
 /// What is added to each call.
 #[derive(Clone, Debug)]

@@ -161,6 +161,11 @@ impl ClusterTime {
         heard.extend(said.iter().copied());
     }
 
+    /// Whether a node has answered lately.
+    pub fn has_heard(&self, node: u64) -> bool {
+        self.heard.lock().get(&node).is_some_and(|heard| heard.at.elapsed() <= FRESH)
+    }
+
     /// Whether the others may be asked at once; then they are.
     pub fn may_ask(&self) -> bool {
         let (mut asked, now) = (self.asked.lock(), Instant::now());

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use reckoner_client::client::Client;
+use reckoner_client::trust::secret::Secret;
 use reckoner_raft::host::Host;
 use reckoner_raft::machine::Workers;
 use reckoner_shard::base::id::ShardId;
@@ -38,6 +39,7 @@ pub struct Resources {
     /// The founding members.
     pub members: Vec<Member>,
     pub config: Config,
+    pub secret: Secret,
     /// The address that others are told.
     pub address: String,
     pub host: Host,

@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use reckoner_client::client::{Client, ClientConfig};
+use reckoner_client::client::Client;
+use reckoner_client::trust::credentials::Credentials;
+use reckoner_client::trust::secret::Secret;
 use tokio::time::{sleep, timeout};
 
 use super::context::Context;
@@ -59,6 +61,7 @@ enum MembershipAnswer {
 /// Where another node says that it may not, or another process serves under its identity.
 pub async fn at_start(
     config: &Config,
+    secret: &Secret,
     data: &DataDir,
     address: &str,
     bound: SocketAddr,
@@ -80,7 +83,7 @@ pub async fn at_start(
     others.extend(before.clone());
     others.remove(address);
     let others: Vec<String> = others.into_iter().collect();
-    let Ok(client) = Client::lazy(&others, ClientConfig::default()) else { return Ok(()) };
+    let Ok(client) = Client::lazy(&others, Credentials::Node(secret.clone()).into()) else { return Ok(()) };
 
     // Whoever answers there is not this process, which does not serve yet: its settings were copied with the directory.
     if bound.to_string() != address {

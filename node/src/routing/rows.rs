@@ -1,6 +1,7 @@
 //! Rows of simple callers: taken by any node, packed and routed by the client library inside it, so that there is one
 //! path for usage and one place for retries.
 
+use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
@@ -8,9 +9,7 @@ use parking_lot::Mutex;
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::BatchSettings;
 use reckoner_client::batch::records::AnsweredRecords;
-use reckoner_client::error::Error;
-use reckoner_client::proto::{PushRowsReply, PushRowsRequest, UsageRow};
-use reckoner_client::wire::usage::{RowVerdicts, record};
+use reckoner_client::proto::Position;
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::machine::command::Verdict;
@@ -20,138 +19,153 @@ use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
 use super::context::Context;
 use crate::base::error::ApiError;
 
-/// What a verdict is found by.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Name {
-    Number(u64),
-    Id(String),
+const ACCEPTED: Verdict = Verdict::Accepted { late: false };
+
+/// A record, or why what was sent is none.
+pub struct Row {
+    /// Of a producer with an epoch.
+    pub sequence: u64,
+    pub record: Result<UsageRecord, Refusal>,
 }
 
-type Verdicts = Arc<Mutex<HashMap<Name, Verdict>>>;
+/// What the batcher has answered. Most records are accepted on time; only the others are noted one by one.
+#[derive(Default)]
+struct Answers {
+    records: usize,
+    by_number: HashMap<u64, Verdict>,
+    by_id: HashMap<String, Verdict>,
+}
 
-/// Pushes the rows of one producer and gathers a verdict for each.
-pub async fn push(context: &Arc<Context>, request: PushRowsRequest) -> Result<PushRowsReply, ApiError> {
-    let producer = ProducerId::new(&request.producer).map_err(|error| ApiError::invalid(error.to_string()))?;
-    check(&request)?;
+/// What became of a row before anything was answered.
+enum Dispatch<'r> {
+    Pushed,
+    /// It is the same as an earlier row of the call.
+    Repeat(&'r str),
+    Refused(Refusal),
+}
 
-    // The sink collects the verdicts by sequence number or by id.
-    let verdicts: Verdicts = Arc::default();
-    let told = verdicts.clone();
-    let sink = move |answered: AnsweredRecords<'_>| {
-        let mut verdicts = told.lock();
-        verdicts.extend(answered.numbers().map(|number| (Name::Number(number), answered.verdict.clone())));
-        verdicts.extend(answered.ids().map(|id| (Name::Id(id.to_owned()), answered.verdict.clone())));
-    };
+/// A call has few enough rows.
+pub fn check_count(rows: usize) -> Result<(), Refusal> {
+    let detail = || format!("more than {BATCH_RECORDS_MAX} rows in one call; split it");
+    (rows <= BATCH_RECORDS_MAX).then_some(()).ok_or_else(|| Refusal::new(Reason::BatchTooLarge, detail()))
+}
+
+/// Pushes the rows of one producer. Answers a verdict for each, in order, and one position a shard.
+pub async fn push(
+    context: &Arc<Context>,
+    producer: &str,
+    epoch: Option<u64>,
+    rows: &[Row],
+) -> Result<(Vec<Verdict>, Vec<Position>), ApiError> {
+    let producer = ProducerId::new(producer).map_err(|error| ApiError::invalid(error.to_string()))?;
+    let answers: Arc<Mutex<Answers>> = Arc::default();
+    let told = answers.clone();
+    let sink = move |answered: AnsweredRecords<'_>| told.lock().note(&answered);
 
     // With an epoch the shards detect duplicates by number, without one by id.
     let client = context.client.clone();
-    let batcher = match request.epoch {
+    let batcher = match epoch {
         Some(epoch) => {
+            check_numbers(rows)?;
             // A caller whose call timed out may send later rows first.
-            let resume_after = request.rows.first().map(|row| row.sequence.saturating_sub(1));
+            let resume_after = rows.first().map(|row| row.sequence.saturating_sub(1));
             let config = BatchSettings { resume_after, unordered: true, ..BatchSettings::default() };
             Batcher::sequenced(client, producer, epoch, config, sink).await
         }
         None => Batcher::by_id(client, producer, BatchSettings::default(), sink).await,
     };
-    let batcher = batcher.map_err(unavailable)?;
+    let batcher = batcher.map_err(ApiError::of_client)?;
 
     // All accounts are looked up together, and the flush waits for every verdict.
-    let accounts: Vec<AccountId> = request.rows.iter().filter_map(|row| AccountId::new(&row.account).ok()).collect();
-    batcher.look_up(&accounts).await.map_err(unavailable)?;
-    let names = send(&batcher, &request).await?;
-    batcher.flush().await.map_err(unavailable)?;
+    let accounts: HashSet<&AccountId> = rows.iter().flat_map(|row| &row.record).map(|record| &record.account).collect();
+    let mut accounts: Vec<AccountId> = accounts.into_iter().cloned().collect();
+    accounts.sort_unstable(); // the same rows make the same calls, which a simulation relies on
+    batcher.look_up(&accounts).await.map_err(ApiError::of_client)?;
+    let dispatches = send(&batcher, epoch.is_some(), rows).await?;
+    batcher.flush().await.map_err(ApiError::of_client)?;
 
-    // The reply lists the verdicts in the order of the request's rows.
-    let mut rows = RowVerdicts::default();
-    let verdicts = verdicts.lock();
-    let mut told = HashSet::new();
-    for name in &names {
-        match name {
-            // The same row twice counts once.
-            Ok(name) => match verdicts.get(name) {
-                Some(Verdict::Accepted { .. }) if !told.insert(name) => rows.push(&Verdict::Duplicate),
-                verdict => rows.push(verdict.unwrap_or(&missing())),
+    let answers = answers.lock();
+    if answers.records != dispatches.iter().filter(|own| matches!(own, Dispatch::Pushed)).count() {
+        return Err(ApiError::Unknown { message: "not every row got a verdict; send them again".to_owned() });
+    }
+    let verdicts = rows.iter().zip(dispatches).map(|(row, dispatch)| {
+        // Shards count the verdicts that they give; these two kinds are given here.
+        let is_own = matches!(dispatch, Dispatch::Refused(_));
+        let verdict = answers.verdict(row, epoch.is_some(), dispatch);
+        if is_own || matches!(&verdict, Verdict::Refused(refusal) if refusal.reason == Reason::QuantityTooFine) {
+            context.counts.add_verdicts(&verdict, 1);
+        }
+        verdict
+    });
+    Ok((verdicts.collect(), batcher.positions()))
+}
+
+impl Answers {
+    fn note(&mut self, answered: &AnsweredRecords<'_>) {
+        self.records += answered.numbers().count().max(answered.ids().count());
+        if *answered.verdict != ACCEPTED {
+            self.by_number.extend(answered.numbers().map(|number| (number, answered.verdict.clone())));
+            self.by_id.extend(answered.ids().map(|id| (id.to_owned(), answered.verdict.clone())));
+        }
+    }
+
+    fn verdict(&self, row: &Row, is_sequenced: bool, dispatch: Dispatch<'_>) -> Verdict {
+        let noted = match (dispatch, &row.record) {
+            (Dispatch::Refused(refusal), _) => return Verdict::Refused(refusal),
+            (Dispatch::Repeat(id), _) => match self.by_id.get(id) {
+                refused @ Some(Verdict::Refused(_)) => refused,
+                _ => return Verdict::Duplicate,
             },
-            Err(refusal) => rows.push(&Verdict::Refused(refusal.clone())),
-        }
-    }
-    Ok(PushRowsReply { verdicts: rows.finish(), positions: batcher.positions() })
-}
-
-fn missing() -> Verdict {
-    Verdict::Refused(Refusal::new(Reason::ResourceExhausted, "no verdict came for this row; send it again"))
-}
-
-fn unavailable(error: Error) -> ApiError {
-    match error {
-        Error::Refused { code, detail } => match reckoner_client::error::reason_of(&code) {
-            Some(reason) => Refusal::new(reason, detail).into(),
-            None => ApiError::unavailable(format!("{code}: {detail}")),
-        },
-        Error::Invalid { message } => ApiError::Invalid { message },
-        Error::Unavailable { message, unknown: true, .. } => ApiError::Unknown { message },
-        Error::Unavailable { message, .. } => ApiError::unavailable(message),
+            (Dispatch::Pushed, Ok(record)) if !is_sequenced => self.by_id.get(&record.id),
+            (Dispatch::Pushed, _) => self.by_number.get(&row.sequence),
+        };
+        noted.cloned().unwrap_or(ACCEPTED)
     }
 }
 
-/// Numbers must rise, and ids must differ, before any row is sent.
-fn check(request: &PushRowsRequest) -> Result<(), ApiError> {
-    if request.rows.len() > BATCH_RECORDS_MAX {
-        let detail = format!("{} rows in one call, at most {BATCH_RECORDS_MAX} are taken", request.rows.len());
-        return Err(Refusal::new(Reason::BatchTooLarge, detail).into());
+/// Numbers must rise before any row is sent.
+fn check_numbers(rows: &[Row]) -> Result<(), ApiError> {
+    if rows.first().is_some_and(|row| row.sequence == 0) {
+        return Err(ApiError::invalid("row 0 has sequence 0; a sequenced producer counts from 1"));
     }
-    if request.epoch.is_some() {
-        if request.rows.first().is_some_and(|row| row.sequence == 0) {
-            return Err(ApiError::invalid("row 0 has sequence 0; a sequenced producer counts from 1"));
-        }
-        let falls = request.rows.windows(2).position(|pair| pair[1].sequence <= pair[0].sequence);
-        if let Some(at) = falls {
-            let (one, next) = (request.rows[at].sequence, request.rows[at + 1].sequence);
-            let message = format!("row {} has sequence {next} after {one}; numbers must rise within a call", at + 1);
-            return Err(ApiError::invalid(message));
-        }
-    }
-    Ok(())
+    let Some(at) = rows.windows(2).position(|pair| pair[1].sequence <= pair[0].sequence) else { return Ok(()) };
+    let (one, next) = (rows[at].sequence, rows[at + 1].sequence);
+    Err(ApiError::invalid(format!("row {} has sequence {next} after {one}; numbers must rise within a call", at + 1)))
 }
 
-/// Hands every row to the batcher and answers by which name its verdict will come.
-async fn send(batcher: &Batcher, request: &PushRowsRequest) -> Result<Vec<Result<Name, Refusal>>, ApiError> {
-    let sequenced = request.epoch.is_some();
-    let mut names = Vec::with_capacity(request.rows.len());
-    let mut seen: HashMap<&str, UsageRecord> = HashMap::new();
-    for row in &request.rows {
-        names.push(match parsed(row, sequenced) {
-            Err(refusal) => Err(refusal),
+/// Hands every row to the batcher that can be told from the others.
+async fn send<'r>(batcher: &Batcher, is_sequenced: bool, rows: &'r [Row]) -> Result<Vec<Dispatch<'r>>, ApiError> {
+    let mut dispatches = Vec::with_capacity(rows.len());
+    let mut seen: HashMap<&str, &UsageRecord> = HashMap::with_capacity(rows.len());
+    for row in rows {
+        let dispatch = match &row.record {
+            Err(refusal) => Dispatch::Refused(refusal.clone()),
+            Ok(_) if is_sequenced => Dispatch::Pushed,
+            Ok(record) if record.id.is_empty() => {
+                let detail =
+                    "the row has no id and its producer no epoch; give it an id, or open an epoch and number the rows";
+                Dispatch::Refused(Refusal::new(Reason::InvalidValue, detail))
+            }
             // The same id twice in one call: one verdict could not serve two bodies.
-            Ok(record) => match seen.get(row.id.as_str()).filter(|_| !sequenced) {
-                Some(first) if *first != record => Err(Refusal::new(
-                    Reason::IdReused,
-                    format!("id '{}' stands twice in this call with different records; give each its own", row.id),
-                )),
-                Some(_) => Ok(Name::Id(row.id.clone())),
-                None => {
-                    let number = sequenced.then_some(row.sequence);
-                    batcher.push_record(number, &record).await.map_err(unavailable)?;
-                    let name = number.map_or_else(|| Name::Id(row.id.clone()), Name::Number);
-                    if !sequenced {
-                        seen.insert(&row.id, record);
-                    }
-                    Ok(name)
+            Ok(record) => match seen.entry(&record.id) {
+                Entry::Occupied(first) if *first.get() == record => Dispatch::Repeat(&record.id),
+                Entry::Occupied(_) => {
+                    let detail = format!(
+                        "id '{}' stands twice in this call with different records; give each its own",
+                        record.id
+                    );
+                    Dispatch::Refused(Refusal::new(Reason::IdReused, detail))
+                }
+                Entry::Vacant(free) => {
+                    free.insert(record);
+                    Dispatch::Pushed
                 }
             },
-        });
+        };
+        if let (Dispatch::Pushed, Ok(record)) = (&dispatch, &row.record) {
+            batcher.push_record(is_sequenced.then_some(row.sequence), record).await.map_err(ApiError::of_client)?;
+        }
+        dispatches.push(dispatch);
     }
-    Ok(names)
-}
-
-fn parsed(row: &UsageRow, sequenced: bool) -> Result<UsageRecord, Refusal> {
-    let mut record = record(row)?;
-    if sequenced {
-        record.id.clear();
-    } else if record.id.is_empty() {
-        let detail = "the row has no id and its producer no epoch; give it an id, or open an epoch and number the rows";
-        return Err(Refusal::new(Reason::InvalidValue, detail));
-    }
-    Ok(record)
+    Ok(dispatches)
 }

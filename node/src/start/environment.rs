@@ -6,6 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 use reckoner_client::routes::Connector;
+use reckoner_client::trust::secret::Secret;
 use reckoner_raft::formats::Formats;
 use reckoner_raft::machine::{BlockingWorkers, Workers};
 use reckoner_raft::net::peer::GrpcTransport;
@@ -24,6 +25,7 @@ use crate::base::datadir::{DataDir, DataDirError};
 use crate::base::fatal_error::FatalError;
 use crate::base::net::Listener;
 use crate::base::workers::ThreadWorkers;
+use crate::peers::channel::connector;
 use crate::store::bills::{BillStore, DiskBills};
 use crate::store::blobs::{BlobStore, SledBlobs};
 use crate::store::database::DiskAccess;
@@ -41,8 +43,9 @@ pub struct Environment {
     pub room: Room,
     /// The way of replication to peers.
     pub transport: Arc<dyn Transport>,
-    /// The way of everything else to other nodes; TCP when absent.
-    pub connector: Option<Connector>,
+    /// The way of everything else to other nodes.
+    pub connector: Connector,
+    pub secret: Secret,
     pub bills: Arc<dyn BillStore>,
     pub blobs: Arc<dyn BlobStore>,
     /// A small read of each store that may hang or fail, by its name as in "the store of bills".
@@ -71,11 +74,16 @@ pub struct Environment {
 }
 
 impl Environment {
-    /// What serves: files in `data`, on whose disk `free_min` bytes stay free, TCP, the system's clock, threads.
+    /// What serves: files in `data`, on whose disk `free_min` bytes stay free, TLS, the system's clock, threads.
     ///
     /// # Errors
     /// A disk that refuses; a damaged log of a node that knows no others.
-    pub fn on_disk(data: &DataDir, free_min: u64, listener: Listener) -> Result<Environment, DataDirError> {
+    pub fn on_disk(
+        data: &DataDir,
+        free_min: u64,
+        listener: Listener,
+        secret: Secret,
+    ) -> Result<Environment, DataDirError> {
         let (folder, others, formats) = (data.path(), data.others()?, data.formats()?);
         let open = |name: &str| folder.join(name);
         let failed = |name: &str| {
@@ -115,8 +123,9 @@ impl Environment {
             journal: Arc::new(journal),
             snapshots: Arc::new(snapshots),
             room,
-            transport: Arc::new(GrpcTransport::tcp()),
-            connector: None,
+            transport: transport(connector(&secret)),
+            connector: connector(&secret),
+            secret,
             bills: Arc::new(DiskBills::open(&open("bills"), disk.clone()).map_err(failed("bills"))?),
             blobs: Arc::new(SledBlobs::open(&open("blobs"), disk).map_err(failed("blobs"))?),
             clock: Arc::new(SystemClock),
@@ -132,6 +141,14 @@ impl Environment {
             seed: None,
         })
     }
+}
+
+/// Replication by that way to other nodes.
+pub fn transport(connector: Connector) -> Arc<dyn Transport> {
+    Arc::new(GrpcTransport::new(move |endpoint| {
+        let connector = connector.clone();
+        async move { endpoint.connect_with_connector(connector).await }
+    }))
 }
 
 /// Opens the log of all groups. Where it is damaged as a whole or gone, and other nodes have what was in it, a new one

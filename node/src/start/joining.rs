@@ -9,11 +9,12 @@ use futures::channel::mpsc as connections;
 use futures::future::join_all;
 use futures::{SinkExt as _, StreamExt as _};
 use reckoner_client::client::{Client, ClientConfig};
-use reckoner_client::error::NO_CLUSTER;
+use reckoner_client::error::{Error, NO_CLUSTER};
 use reckoner_client::proto::founding_server::{Founding, FoundingServer};
 use reckoner_client::proto::{InitReply, InitRequest};
 use reckoner_client::routes::Connector;
 use reckoner_client::task;
+use reckoner_client::trust::credentials::OTHER_AUTHORITY;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
@@ -27,7 +28,8 @@ use crate::base::datadir::{DataDir, DataDirError, Identity};
 use crate::base::error::{ApiError, UNAVAILABLE_RETRY};
 use crate::base::internal::internal_client::InternalClient;
 use crate::base::internal::{HelloRequest, JoinRequest};
-use crate::base::net::Listener;
+use crate::base::net::{Listener, Peer};
+use crate::base::tls::Proof;
 
 /// Between two rounds of asking.
 const ASK_INTERVAL: Duration = Duration::from_millis(300);
@@ -61,7 +63,7 @@ pub enum JoinError {
 }
 
 /// The identity that a new node gets, from an operator or from a cluster; kept in the data directory. `connector` is
-/// the way to the nodes that are asked, TCP when absent.
+/// the way to the nodes that are asked.
 ///
 /// # Errors
 /// When the cluster refuses the node for good, or the directory cannot be written.
@@ -70,7 +72,7 @@ pub async fn identity(
     data: &DataDir,
     address: &str,
     listener: &mut Listener,
-    connector: Option<Connector>,
+    connector: Connector,
 ) -> Result<Identity, JoinError> {
     let ticket = Bytes::copy_from_slice(&data.ticket()?);
     let seeds: Vec<String> = config.join.iter().filter(|seed| *seed != address).cloned().collect();
@@ -134,7 +136,7 @@ async fn founded(
     address: &str,
     request: &InitRequest,
     seeds: &[String],
-    connector: &Option<Connector>,
+    connector: &Connector,
 ) -> Result<Identity, ApiError> {
     let shards = match request.shards {
         0 => config.shards.unwrap_or(SHARDS),
@@ -153,8 +155,8 @@ async fn founded(
 }
 
 /// The first of the seeds that serves in a cluster, with a majority of it or without.
-async fn member_of_a_cluster(seeds: &[String], connector: &Option<Connector>) -> Option<String> {
-    let config = ClientConfig { connector: connector.clone(), ..ClientConfig::default() };
+async fn member_of_a_cluster(seeds: &[String], connector: &Connector) -> Option<String> {
+    let config = ClientConfig { connector: Some(connector.clone()), ..ClientConfig::default() };
     let client = Client::lazy(seeds, config).ok()?;
     let hello = async |seed: &String| {
         let channel = client.routes().channel(seed).ok()?;
@@ -165,13 +167,14 @@ async fn member_of_a_cluster(seeds: &[String], connector: &Option<Connector>) ->
 }
 
 /// Asks the seeds in turn until one gives an id.
-async fn ask(seeds: &[String], request: JoinRequest, connector: Option<Connector>) -> Result<Identity, JoinError> {
+async fn ask(seeds: &[String], request: JoinRequest, connector: Connector) -> Result<Identity, JoinError> {
     if seeds.is_empty() {
         // Only an operator can help.
         return std::future::pending().await;
     }
-    let config = ClientConfig { connector, ..ClientConfig::default() };
+    let config = ClientConfig { connector: Some(connector), ..ClientConfig::default() };
     let client = Client::lazy(seeds, config).map_err(|error| JoinError::Refused(error.to_string()))?;
+    let mut is_told = false;
     loop {
         for seed in seeds {
             let Ok(channel) = client.routes().channel(seed) else { continue };
@@ -187,6 +190,11 @@ async fn ask(seeds: &[String], request: JoinRequest, connector: Option<Connector
                     let why = format!("{seed} refuses: {}", status.message());
                     let is_full = status.code() == tonic::Code::ResourceExhausted;
                     return Err(if is_full { JoinError::Refused(why) } else { JoinError::Fenced(why) });
+                }
+                // It is asked on: the other side may be the one that is started again with the right secret.
+                Ok(Err(status)) if !is_told && Error::from_status(&status).to_string().contains(OTHER_AUTHORITY) => {
+                    tracing::error!("{seed} is not joined: {OTHER_AUTHORITY}; give all nodes the same --secret");
+                    is_told = true;
                 }
                 Ok(Err(status)) => tracing::debug!(seed, message = status.message(), "no id yet"),
                 Err(_) => tracing::debug!(seed, "no answer yet"),
@@ -212,6 +220,9 @@ fn waiting(address: &str) -> Status {
 #[async_trait]
 impl Founding for JoiningService {
     async fn init(&self, request: Request<InitRequest>) -> Result<Response<InitReply>, Status> {
+        if request.extensions().get::<Peer>().is_none_or(|peer| peer.proof == Proof::None) {
+            return Err(ApiError::unauthenticated("a cluster is founded with its secret; give it by --secret").into());
+        }
         let (answer, answered) = oneshot::channel();
         if self.found.send((request.into_inner(), answer)).await.is_err() {
             return Err(waiting(&self.address));

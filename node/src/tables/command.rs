@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message as _;
 
+use super::access_rows::{AccessChange, AccessTables};
+
 /// Steps that are carried out together: enough to fill a flush of the log, few enough for one node's connections.
 pub const WAVE_MAX: usize = 64;
 
@@ -305,6 +307,8 @@ pub struct Tables {
     /// Ids of the last changes for a layout, oldest first.
     #[prost(string, repeated, tag = "16")]
     pub changes: Vec<String>,
+    #[prost(message, optional, tag = "17")]
+    pub access: Option<AccessTables>,
 }
 
 /// An identity that this cluster had, or that of the cluster whose backup it was made of.
@@ -525,12 +529,14 @@ pub enum Command {
     Recover(Recover),
     #[prost(message, tag = "17")]
     Seen(NodeSeen),
+    #[prost(message, tag = "18")]
+    Access(AccessChange),
 }
 
 /// One entry of the meta group's log.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Entry {
-    #[prost(oneof = "Command", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17")]
+    #[prost(oneof = "Command", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18")]
     pub command: Option<Command>,
 }
 
@@ -551,6 +557,9 @@ pub struct Outcome {
     /// The id that a node has.
     #[prost(uint64, tag = "5")]
     pub node: u64,
+    /// Number of the newest entry of the audit log.
+    #[prost(uint64, tag = "6")]
+    pub audit_entry: u64,
 }
 
 /// The bytes of an entry.

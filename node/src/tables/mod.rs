@@ -1,5 +1,7 @@
 //! What the cluster knows of itself: nodes, shard map, catalogue versions, jobs. Pure, but for the meta group.
 
+pub mod access;
+pub mod access_rows;
 pub mod command;
 pub mod group;
 pub mod layout;

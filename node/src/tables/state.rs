@@ -7,6 +7,8 @@ use bytes::Bytes;
 use prost::Message as _;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 
+use super::access::AccessState;
+use super::access_rows::AccessChange;
 use super::command::{
     CatalogueRow, Command, ConfirmVoters, EndSteps, Entry, FoundCluster, JobRow, Join, NodeRow, NodeSeen, NodeState,
     OpenJob, Outcome, PlaceReplicas, RangeRow, Register, ReplicasRow, SetNode, StepState, Tables,
@@ -33,10 +35,11 @@ pub const CATALOGUE_VERSIONS_MAX: usize = 10_000;
 /// The state of the meta group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MetaState {
-    /// Without the jobs.
+    /// Without the jobs, the tokens and the audit log.
     pub(super) tables: Tables,
     /// Copies of the state share them: they are most of its bytes, and every entry makes a copy.
     pub(super) jobs: Vec<Arc<JobRow>>,
+    pub(super) access: AccessState,
 }
 
 impl MetaState {
@@ -44,12 +47,13 @@ impl MetaState {
     pub fn decode(bytes: &[u8]) -> Result<Self, String> {
         let mut tables = Tables::decode(bytes).map_err(|error| format!("meta tables: {error}"))?;
         let jobs = tables.jobs.drain(..).map(Arc::new).collect();
-        Ok(Self { tables, jobs })
+        let access = AccessState::of_tables(tables.access.take().unwrap_or_default());
+        Ok(Self { tables, jobs, access })
     }
 
     /// All tables; equal states give equal bytes.
     pub fn encode(&self) -> Vec<u8> {
-        self.with_jobs().encode_to_vec()
+        Tables { access: Some(self.access.tables(0)), ..self.with_jobs() }.encode_to_vec()
     }
 
     fn with_jobs(&self) -> Tables {
@@ -79,6 +83,10 @@ impl MetaState {
             Command::Retire(retire) => self.retire(&retire),
             Command::Recover(recover) => self.recover(recover),
             Command::Seen(seen) => self.see(seen),
+            Command::Access(AccessChange { change }) => {
+                let applied = self.access.apply(change.ok_or("meta entry without a change of access")?);
+                applied.map(|()| Outcome { audit_entry: self.access.entries(), ..Outcome::default() })
+            }
         };
         Ok(result.unwrap_or_else(|refusal| Outcome {
             refusal: u32::from(refusal.reason.number()),
@@ -128,6 +136,11 @@ impl MetaState {
     pub fn mark(&self) -> [u8; 32] {
         let tables = Tables { nodes: Vec::new(), replicas: Vec::new(), epoch: 0, last_node: 0, ..self.with_jobs() };
         *blake3::hash(&tables.encode_to_vec()).as_bytes()
+    }
+
+    /// Tokens and the audit log.
+    pub fn access(&self) -> &AccessState {
+        &self.access
     }
 
     pub fn ranges(&self) -> &[RangeRow] {

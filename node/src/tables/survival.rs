@@ -3,9 +3,12 @@
 //! Pure; what it takes on disk is in [`crate::offline::restore`] and [`crate::offline::recover`].
 
 use bytes::Bytes;
+use prost::Message as _;
 use reckoner_client::proto;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 
+use super::access::AccessState;
+use super::access_rows::{AccessTables, Change};
 use super::command::{CatalogueRow, FormerRow, NodeRow, NodeState, Outcome, RangeRow, Recover, ReplicasRow, Tables};
 use super::state::{MetaState, unchanged};
 
@@ -50,7 +53,12 @@ impl MetaState {
             former: vec![FormerRow { cluster: id(from), is_restored: true }],
             ..Tables::default()
         };
-        (MetaState { tables, jobs: Vec::new() }, node)
+
+        // Producers go on with their tokens. The audit log goes on from the backup's last entry, and says so.
+        let mut access = AccessState::of_tables(AccessTables::decode(backup.access.clone()).unwrap_or_default());
+        let entry = format!(r#""call":"restore","about":{{"from":"{from:032x}","cluster":"{cluster:032x}"}}"#);
+        access.apply(Change::Audit(entry)).expect("an entry is never refused");
+        (MetaState { tables, jobs: Vec::new(), access }, node)
     }
 
     /// What became of `cluster`, where it is an older identity of this one.

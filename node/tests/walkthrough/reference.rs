@@ -81,7 +81,8 @@ fn fields_are_those_of_the_schemas() {
 #[test]
 fn every_reason_is_listed() {
     let refusals = (0..=u8::MAX).filter_map(Reason::from_number).map(Reason::code);
-    let sources = ["node/src/base/error.rs", "client/src/error.rs", "client/src/cli/problems.rs"];
+    let sources =
+        ["node/src/base/error.rs", "client/src/error.rs", "client/src/cli/problems.rs", "node/src/http/problem.rs"];
     let errors = sources.into_iter().flat_map(quoted_words).filter(|word| *word == word.to_uppercase());
     check_listed("docs/reference/refusals.md", refusals.chain(errors));
 }

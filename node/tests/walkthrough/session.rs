@@ -108,6 +108,8 @@ fn run(steps: &[Step], folder: &Path, default_address: &str) -> String {
         .args(["--kill-after=10", &PATIENCE.to_string(), "bash", "-c", &format!("{{ {script} }} 2>&1")])
         .current_dir(folder)
         .env("PATH", path)
+        .env("XDG_CONFIG_HOME", folder)
+        .env_remove("RECKONER_TOKEN")
         .env("RECKONER_ENDPOINT", default_address)
         .env("RECKONER_NODE_LISTEN", default_address)
         .output()

@@ -19,7 +19,7 @@ use crate::base::time::{CycleId, Period, Timestamp};
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::year::{PoolYear, pool_balance};
 use crate::pricing::catalogue::{Price, PriceIndex};
-use crate::pricing::document::PoolPeriod;
+use crate::pricing::document_pool::PoolPeriod;
 use crate::pricing::pool::SplitKey;
 
 /// Whose pool of a price's is meant: a payer's, or that of all together.

@@ -14,7 +14,8 @@ use crate::base::id::PriceId;
 use crate::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE, checked_sum};
 use crate::base::wide::power_of_ten;
 use crate::pricing::catalogue::{Price, PriceIndex, ReachedBy};
-use crate::pricing::document::{Attribution, RoundingAt, TierBound};
+use crate::pricing::document::{RoundingAt, TierBound};
+use crate::pricing::document_pool::Attribution;
 use crate::pricing::pool::{SplitBy, SplitKey};
 use crate::pricing::rate::{Ladder, Slice};
 

@@ -13,7 +13,8 @@ use super::usage_stage::{ChargeReason, Members, UsageStage};
 use crate::base::money::{Money, Quantity, SCALE};
 use crate::base::wide::{Rounding, divide, power_of_ten};
 use crate::pricing::catalogue::{Convert, Price};
-use crate::pricing::document::{Aggregation, Attribution, Bucket, PoolPeriod};
+use crate::pricing::document::{Aggregation, Bucket};
+use crate::pricing::document_pool::{Attribution, PoolPeriod};
 use crate::usage::observation::{RECORDS_MAX, UNIQUE_MAX};
 
 /// What series counted as (hour of the cycle, value), in order of time, by their places.

@@ -22,7 +22,7 @@ use crate::contract::balance::BalanceKey;
 use crate::contract::year::PoolYear;
 use crate::pricing::active::{Span, prorated};
 use crate::pricing::catalogue::{Catalogue, Price, PriceIndex, SkuIndex};
-use crate::pricing::document::{Attribution, PoolPeriod};
+use crate::pricing::document_pool::{Attribution, PoolPeriod};
 use crate::pricing::pool::{SplitBy, SplitKey};
 use crate::usage::series::SeriesKey;
 

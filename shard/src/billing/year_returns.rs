@@ -20,7 +20,7 @@ use crate::base::time::Period;
 use crate::base::wide::{Rounding, multiply_divide};
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::pricing::catalogue::Price;
-use crate::pricing::document::PoolPeriod;
+use crate::pricing::document_pool::PoolPeriod;
 
 /// What earlier cycles were charged for a pool, by the balances that say so, without what was taken back.
 pub(super) struct EarlierCharges(pub Vec<(BalanceKey, i128)>);

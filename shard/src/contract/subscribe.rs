@@ -11,8 +11,8 @@ use crate::base::problem::DocumentPath;
 use crate::pricing::active::Span;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::compile_ladder::number;
-use crate::pricing::document::PoolPeriod;
 use crate::pricing::document_fee::{FeeDue, FeePeriod, Prorate};
+use crate::pricing::document_pool::PoolPeriod;
 use crate::pricing::limits::{FEE_QUANTITY_MAX, SUBSCRIPTIONS_MAX};
 use crate::pricing::pool::SplitKey;
 

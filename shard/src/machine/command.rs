@@ -262,6 +262,19 @@ pub enum Verdict {
     Refused(Refusal),
 }
 
+impl Verdict {
+    /// What callers and metrics call it; a refusal that heals is `retry`.
+    pub fn word(&self) -> &'static str {
+        match self {
+            Verdict::Accepted { late: false } => "accepted",
+            Verdict::Accepted { late: true } => "late",
+            Verdict::Duplicate => "duplicate",
+            Verdict::Refused(refusal) if refusal.reason.heals() => "retry",
+            Verdict::Refused(_) => "refused",
+        }
+    }
+}
+
 /// What every replica has to do beside the state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {

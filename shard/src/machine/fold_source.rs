@@ -20,7 +20,7 @@ use crate::billing::year_terms::YearTerms;
 use crate::contract::balance::BalanceKey;
 use crate::contract::terms::Contract;
 use crate::pricing::catalogue::{Catalogue, MeterIndex};
-use crate::pricing::document::PoolPeriod;
+use crate::pricing::document_pool::PoolPeriod;
 use crate::usage::observation::Entry;
 use crate::usage::series::SeriesKey;
 

@@ -17,8 +17,8 @@ use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::contract::year::{ends_year, year_of};
 use crate::pricing::active::Span;
 use crate::pricing::catalogue::{Catalogue, Price};
-use crate::pricing::document::PoolPeriod;
 use crate::pricing::document_fee::FeePeriod;
+use crate::pricing::document_pool::PoolPeriod;
 
 /// Bytes of the contract versions of one hierarchy that are read when another comes in: some 50 milliseconds.
 const GOVERNING_BYTES_MAX: usize = 4 << 20;

@@ -10,10 +10,10 @@ use hashbrown::HashMap;
 
 use super::compile_ladder;
 use super::document::{
-    Aggregation, Attribution, Bucket, CatalogueDocument, CountedOf, LevelDocument, MeterDocument, PoolPeriod,
-    RoundingAt, Spread,
+    Aggregation, Bucket, CatalogueDocument, CountedOf, LevelDocument, MeterDocument, RoundingAt, Spread,
 };
 use super::document_fee::{FeeDue, FeePeriod, Prorate};
+use super::document_pool::{Attribution, PoolPeriod};
 use super::hours::WeekHours;
 use super::limits::{COUNTER_MAX, CYCLE_HOURS_MIN, LOT_COST_MAX, LOT_UNITS_MAX};
 use super::order::Stage;

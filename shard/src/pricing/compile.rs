@@ -13,9 +13,10 @@ use super::catalogue::{
 use super::compile_ladder::{self, units};
 use super::document::{
     Aggregation, Bucket, CatalogueDocument, ConvertDocument, CountedOf, LevelDocument, MatchDocument, MeterDocument,
-    PoolPeriod, PriceDocument, Spread,
+    PriceDocument, Spread,
 };
 use super::document_hours::HoursDocument;
+use super::document_pool::PoolPeriod;
 use super::hours::WeekHours;
 use super::limits::{
     ATTRIBUTES_MAX, COUNTER_MAX, DIVISOR_MAX, DIVISOR_MIN, ITEMS_MAX, LEVEL_MAX, NOT_FOR_MAX, SOURCES_MAX,

@@ -97,6 +97,6 @@ fn is_one_fee(value: &str) -> bool {
     value == "fee"
 }
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

@@ -11,6 +11,7 @@ mod cross;
 pub mod document;
 pub mod document_fee;
 pub mod document_hours;
+pub mod document_pool;
 pub mod fee;
 pub mod hours;
 pub mod limits;

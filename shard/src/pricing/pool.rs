@@ -4,7 +4,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::document::Attribution;
+use super::document_pool::Attribution;
 use super::limits::SPLIT_KEYS_MAX;
 use crate::base::id::{PriceId, check_name};
 use crate::base::money::Quantity;

@@ -8,10 +8,11 @@ use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::problem::Problem;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::pricing::document::{
-    Aggregation, Attribution, Bucket, CatalogueDocument, CatalogueKind, FreePoolDocument, LevelDocument, MatchDocument,
-    MeterDocument, Model, PriceDocument, PriceProrate, RoundingDocument, SkuDocument, Spread, TierBound, TierDocument,
+    Aggregation, Bucket, CatalogueDocument, CatalogueKind, LevelDocument, MatchDocument, MeterDocument, Model,
+    PriceDocument, PriceProrate, RoundingDocument, SkuDocument, Spread, TierBound, TierDocument,
 };
 use reckoner_shard::pricing::document_fee::Prorate;
+use reckoner_shard::pricing::document_pool::{Attribution, FreePoolDocument};
 use reckoner_shard::pricing::limits::BOUND_MAX;
 
 use super::apart::tell_apart;

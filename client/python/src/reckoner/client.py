@@ -1,0 +1,237 @@
+"""The client: records usage in the background, and makes all other calls while its caller waits."""
+
+import asyncio
+import atexit
+import json
+import os
+import threading
+import uuid
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime, timezone
+from decimal import Decimal
+from pathlib import Path
+from urllib.parse import quote, urlencode
+
+from ._api import AllowanceRow, Api, BillDetail, BillSummary, UsageWindow
+from .buffer import Buffer, log
+from .errors import Refusal, Unavailable
+from .transport import Transport
+from .values import encode, exact, instant
+
+# Seconds that the buffer gets when its process ends.
+EXIT_PATIENCE = 10
+
+# Bytes of one event; a larger one could hold its whole batch up.
+EVENT_BYTES_MAX = 64 << 10
+
+OnRefused = Callable[[Refusal], None]
+
+
+class Reckoner:
+    """A connection to a cluster; threads may share it.
+
+    `url` and `token` come from RECKONER_URL and RECKONER_TOKEN where they are left out, or from `reckoner env`. Ids of
+    records are unique within `producer`. A call is tried again for `patience` seconds; records are, until they have a
+    verdict.
+    """
+
+    def __init__(
+        self,
+        url: str | list[str] | None = None,
+        token: str | None = None,
+        *,
+        producer: str = "python",
+        on_refused: OnRefused | None = None,
+        spool: str | Path | None = None,
+        buffer: int = 100_000,
+        when_full: str = "wait",
+        patience: float = 30,
+    ):
+        url = url or os.environ.get("RECKONER_URL") or "http://127.0.0.1:7400"
+        token = token or os.environ.get("RECKONER_TOKEN") or os.environ.get("RECKONER_AUTH", "").rpartition(" ")[2]
+        if not token:
+            raise ValueError('there is no token; set RECKONER_TOKEN, or run: eval "$(reckoner env)"')
+        if when_full not in ("wait", "raise") or buffer < 1:
+            raise ValueError('when_full is "wait" or "raise", and the buffer holds one record at least')
+        urls = [own.strip() for own in url.split(",")] if isinstance(url, str) else url
+        self._transport = Transport(urls, token.strip(), os.environ.get("RECKONER_CA"))
+        self._producer, self._patience = producer, patience
+        self._settings = (on_refused, Path(spool).absolute() if spool else None, buffer, when_full == "wait")
+        self._lock, self._buffer = threading.Lock(), None
+        self.api = Api(self._call)
+        if spool:
+            Path(spool).mkdir(parents=True, exist_ok=True, mode=0o700)
+
+    def record(
+        self,
+        meter: str,
+        account: str,
+        quantity: int | Decimal | str | None = None,
+        *,
+        id: str | int | None = None,
+        time: datetime | None = None,
+        on_refused: OnRefused | None = None,
+        **data,
+    ) -> str:
+        """Takes a record and returns its id at once. `data`: operation, region, end, amount, corrects, attributes."""
+        event = {
+            "specversion": "1.0",
+            "id": uuid.uuid4().hex if id is None else str(id),
+            "source": self._producer,
+            "type": str(meter),
+            "subject": str(account),
+            "time": instant(time or datetime.now(timezone.utc)),
+            "data": encode({**data, "quantity": None if quantity is None else exact(quantity)}),
+        }
+        line = json.dumps(event, separators=(",", ":"), ensure_ascii=False).encode()
+        if len(line) > EVENT_BYTES_MAX:
+            raise ValueError(f"the record has {len(line)} bytes, at most {EVENT_BYTES_MAX} are taken")
+        self._own_buffer().add(line, on_refused)
+        return event["id"]
+
+    def flush(self, timeout: float | None = None):
+        """Waits until all that was recorded has its verdict. After `timeout` seconds it raises; the records stay."""
+        buffer = self._own_buffer()
+        if missing := buffer.flush(timeout):
+            raise Unavailable(503, "UNAVAILABLE", f"{missing} records have no verdict yet: {buffer.failure}")
+
+    def close(self, timeout: float = EXIT_PATIENCE):
+        """Flushes for so many seconds, and ends the thread."""
+        if buffer := self._buffer:
+            if missing := buffer.flush(timeout):
+                fate = "stay in the spool" if self._settings[1] else "are lost"
+                log.error("%d records without a verdict %s: %s", missing, fate, buffer.failure)
+            buffer.close()
+            self._buffer = None
+            _running.discard(self)
+
+    def customer(self, customer: str) -> "Customer":
+        """A handle; nobody is asked."""
+        return Customer(self.api, customer)
+
+    def signup(self, customer: str, *, catalogue: str, accounts: list[str] = (), **fields) -> "Customer":
+        """Makes a customer, or replaces its hierarchy. `fields` are those of a document of kind Hierarchy."""
+        rows = [{"id": own} if isinstance(own, str) else own for own in accounts]
+        answer = self.api.documents_put_customer(customer, {"catalogue": catalogue, "accounts": rows, **fields})
+        if answer.verdict == "running" and self.api.documents_job(answer.job).state != "done":
+            raise Unavailable(202, "OUTCOME_UNKNOWN", f"job {answer.job} has not ended yet; sign up again")
+        return self.customer(customer)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.close()
+
+    def _own_buffer(self) -> Buffer:
+        with self._lock:
+            if self._buffer is None:
+                self._buffer = Buffer(self._transport, *self._settings)
+                _running.add(self)
+            return self._buffer
+
+    def _call(self, verb, template, path, query, body=None, kind="application/json"):
+        target = template.format(**{name: quote(str(value), safe="") for name, value in path.items()})
+        target += "?" * bool(encode(query)) + urlencode(encode(query), doseq=True)
+        if isinstance(body, str):
+            kind = kind.replace("application/json", "application/yaml")
+        elif body is not None:
+            body = "\n".join(json.dumps(encode(own), ensure_ascii=False) for own in (body if isinstance(body, list) else [body]))
+        headers = {} if body is None else {"content-type": kind}
+        # A layout that is asked for twice would be carried out twice, unless the request has a name.
+        if template.endswith("/layout") and '"id"' not in body:
+            headers["idempotency-key"] = uuid.uuid4().hex
+        return self._transport.call(verb, target, body and body.encode(), headers, self._patience)
+
+
+@dataclass(frozen=True)
+class Estimate:
+    """The bills that will be issued if no more usage arrives, one a payer and currency."""
+
+    bills: list[BillDetail]
+
+    @property
+    def payable(self) -> Decimal:
+        """Their sum."""
+        if len({bill.currency for bill in self.bills}) > 1:
+            raise ValueError("the bills are in several currencies; look at each of `bills`")
+        return sum((bill.payable for bill in self.bills), Decimal(0))
+
+
+@dataclass(frozen=True)
+class Customer:
+    """What is asked about one customer. Reads see all that was flushed before them."""
+
+    _api: Api
+    id: str
+
+    def estimate(self, cycle: str | None = None, payer: str | None = None) -> Estimate:
+        """Of a cycle such as "2026-09"; by default of the oldest that still counts."""
+        return Estimate([bill.detail for bill in self._api.bills_estimate(self.id, cycle=cycle, payer=payer).bills])
+
+    def allowance(self, sku: str | None = None) -> list[AllowanceRow]:
+        """What is left this month of a SKU's free units, and of credits and prepayments."""
+        return self._api.bills_allowance(self.id, sku=sku).allowances
+
+    def usage(self, meter: str, **query) -> list[UsageWindow]:
+        """`query`: from_, to, window, zone, group_by and filters."""
+        return self._api.bills_query_usage(self.id, meter=meter, **query).rows
+
+    def bills(self) -> list[BillSummary]:
+        """All that were issued, newest cycle first."""
+        bills, token = [], None
+        while token != "":
+            page = self._api.bills_list(self.id, page_token=token)
+            bills, token = bills + page.bills, page.next_page_token
+        return bills
+
+
+class _InThreads:
+    """The methods of an object, each run in a thread."""
+
+    def __init__(self, inner):
+        self._inner = inner
+
+    def __getattr__(self, name):
+        member = getattr(self._inner, name)
+
+        async def call(*arguments, **named):
+            answer = await asyncio.to_thread(member, *arguments, **named)
+            return _InThreads(answer) if isinstance(answer, Customer) else answer
+
+        return call if callable(member) else member
+
+
+class AsyncReckoner(_InThreads):
+    """The same for asyncio. `record` and `customer` are not awaited, and a full buffer raises rather than waits."""
+
+    def __init__(self, *arguments, **named):
+        super().__init__(Reckoner(*arguments, **{"when_full": "raise", **named}))
+        self.record, self.api = self._inner.record, _InThreads(self._inner.api)
+
+    def customer(self, customer: str):
+        return _InThreads(self._inner.customer(customer))
+
+    async def __aenter__(self):
+        return self
+
+    async def __aexit__(self, *_):
+        await self.close()
+
+
+# The clients that have a buffer in this process.
+_running: set[Reckoner] = set()
+
+
+def _after_fork():
+    """A child has no thread of its parent's, so it begins anew; else its records would vanish."""
+    for client in _running:
+        if client._buffer:
+            client._buffer.disown()
+        client._lock, client._buffer = threading.Lock(), None
+    _running.clear()
+
+
+os.register_at_fork(after_in_child=_after_fork)
+atexit.register(lambda: [client.close() for client in list(_running)])

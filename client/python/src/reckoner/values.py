@@ -1,0 +1,66 @@
+"""Numbers and instants on their way in and out. No number passes through a float."""
+
+import dataclasses
+import functools
+import re
+import types
+import typing
+from datetime import date, datetime, timezone
+from decimal import Decimal, InvalidOperation
+
+
+def exact(number: int | Decimal | str) -> str:
+    """The digits of a number, without an exponent."""
+    if isinstance(number, float):
+        raise TypeError(f'{number!r} is no exact number; write Decimal("{number!r}")')
+    if isinstance(number, bool) or not isinstance(number, (int, Decimal, str)):
+        raise TypeError(f"{number!r} is no number; give an int or a Decimal")
+    try:
+        value = Decimal(number)
+    except InvalidOperation:
+        value = Decimal("NaN")
+    if not value.is_finite() or abs(value.adjusted()) > 99:
+        raise ValueError(f"{number!r} is no decimal number; write it like 12.5")
+    digits = format(value, "f")
+    return digits.rstrip("0").rstrip(".") if "." in digits else digits
+
+
+def instant(at: datetime) -> str:
+    """RFC 3339 in UTC."""
+    if at.utcoffset() is None:
+        raise ValueError(f"{at} has no time zone, and the month depends on it; use datetime.now(timezone.utc)")
+    return at.astimezone(timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.%f").rstrip("0").rstrip(".") + "Z"
+
+
+def parse_instant(text: str) -> datetime:
+    """Python keeps microseconds; further digits are cut off."""
+    text = re.sub(r"\.(\d+)", lambda digits: "." + digits[1][:6].ljust(6, "0"), text)
+    return datetime.fromisoformat(text.replace("Z", "+00:00"))
+
+
+def encode(value):
+    """A value as JSON has it."""
+    if isinstance(value, (float, Decimal)):
+        return exact(value)
+    if isinstance(value, date):
+        return instant(value) if isinstance(value, datetime) else value.isoformat()
+    if isinstance(value, dict):
+        return {name: encode(own) for name, own in value.items() if own is not None}
+    return [encode(own) for own in value] if isinstance(value, (list, tuple)) else value
+
+
+def decode(kind, value):
+    """JSON as a value of that type. Fields that a newer node has added are passed over."""
+    if isinstance(kind, types.UnionType) or typing.get_origin(kind) is typing.Union:
+        kind = typing.get_args(kind)[0]
+    if typing.get_origin(kind) is list:
+        return [decode(typing.get_args(kind)[0], own) for own in value]
+    if dataclasses.is_dataclass(kind):
+        fields = ((name, own, name.rstrip("_")) for name, own in _hints(kind).items())
+        return kind(**{name: decode(own, value[key]) for name, own, key in fields if key in value})
+    if kind is Decimal:
+        return Decimal(value) if value else None
+    return parse_instant(value) if kind is datetime else value
+
+
+_hints = functools.cache(typing.get_type_hints)

@@ -1,0 +1,50 @@
+//! The calls about tokens and the audit log.
+
+use super::{Client, Target};
+use crate::error::Error;
+use crate::proto;
+use crate::stubs::access;
+use crate::trust::secret::Secret;
+
+impl Client {
+    /// Who this client is, and the certificate of the cluster's authority.
+    pub async fn who_am_i(&self) -> Result<proto::WhoAmIReply, Error> {
+        let call = |channel, request| async move { access(channel).who_am_i(request).await };
+        self.ask(Target::Any, proto::WhoAmIRequest {}, call).await
+    }
+
+    /// Makes a token. The seed is drawn here where it is empty, so that a call that is repeated makes no second one.
+    pub async fn create_token(&self, mut request: proto::CreateTokenRequest) -> Result<proto::NewToken, Error> {
+        if request.seed.is_empty() {
+            request.seed = Secret::draw();
+        }
+        self.ask(Target::Any, request, |channel, request| async move { access(channel).create_token(request).await })
+            .await
+    }
+
+    /// Makes another token of that name; the old one goes on for `overlap`, such as `24h`.
+    pub async fn rotate_token(&self, name: &str, overlap: &str) -> Result<proto::NewToken, Error> {
+        let request = proto::RotateTokenRequest { name: name.into(), overlap: overlap.into(), seed: Secret::draw() };
+        self.ask(Target::Any, request, |channel, request| async move { access(channel).rotate_token(request).await })
+            .await
+    }
+
+    /// Ends the tokens of a name or id, and answers which these were.
+    pub async fn revoke_token(&self, name: &str) -> Result<Vec<proto::Token>, Error> {
+        let call = |channel, request| async move { access(channel).revoke_token(request).await };
+        Ok(self.ask(Target::Any, proto::RevokeTokenRequest { name: name.into() }, call).await?.tokens)
+    }
+
+    /// The tokens that may do no more than this client.
+    pub async fn list_tokens(&self) -> Result<Vec<proto::Token>, Error> {
+        let call = |channel, request| async move { access(channel).list_tokens(request).await };
+        Ok(self.ask(Target::Any, proto::ListTokensRequest {}, call).await?.tokens)
+    }
+
+    /// A page of the audit log, after the entry of that number.
+    pub async fn audit(&self, after: u64) -> Result<proto::AuditReply, Error> {
+        let request = proto::ReadAuditRequest { after, page_size: 0 };
+        self.ask(Target::Any, request, |channel, request| async move { access(channel).read_audit(request).await })
+            .await
+    }
+}

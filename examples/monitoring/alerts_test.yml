@@ -1,0 +1,104 @@
+# promtool test rules alerts_test.yml: each alert is silent while all is well for two hours, and fires when it is not.
+rule_files: [alerts.yml]
+evaluation_interval: 30s
+tests:
+  - input_series:
+      - { series: 'reckoner_shards_without_leader', values: 0x120 1x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &NoLeader 'count(ALERTS{alertname="ReckonerNoLeader", alertstate="firing", severity="page"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *NoLeader, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_nodes_unreachable', values: 0x120 1x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &NodeUnreachable 'count(ALERTS{alertname="ReckonerNodeUnreachable", alertstate="firing", severity="page"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *NodeUnreachable, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_shards_short_of_replicas', values: 0x120 8x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &ReplicasShort 'count(ALERTS{alertname="ReckonerReplicasShort", alertstate="firing", severity="page"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *ReplicasShort, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_check_unequal', values: 0x120 1x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &ReplicasDiffer 'count(ALERTS{alertname="ReckonerReplicasDiffer", alertstate="firing", severity="page"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *ReplicasDiffer, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_log_flush_seconds_bucket{le="0.1"}', values: 0+100x120 12000+50x90 }
+      - { series: 'reckoner_log_flush_seconds_bucket{le="1"}', values: 0+100x211 }
+      - { series: 'reckoner_log_flush_seconds_bucket{le="+Inf"}', values: 0+100x211 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &FlushSlow 'count(ALERTS{alertname="ReckonerFlushSlow", alertstate="firing", severity="page"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *FlushSlow, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_disk_free_bytes', values: 11x120 9x90 }
+      - { series: 'reckoner_disk_total_bytes', values: 100x211 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &DiskLow 'count(ALERTS{alertname="ReckonerDiskLow", alertstate="firing", severity="page"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *DiskLow, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_usage_verdicts_total{verdict="accepted"}', values: 0+1000x211 }
+      - { series: 'reckoner_usage_verdicts_total{verdict="refused"}', values: 0+5x120 600+20x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &UsageRefused 'count(ALERTS{alertname="ReckonerUsageRefused", alertstate="firing", severity="page"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *UsageRefused, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_memory_short', values: 0x120 1x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &MemoryShort 'count(ALERTS{alertname="ReckonerMemoryShort", alertstate="firing", severity="page"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *MemoryShort, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_ready', values: 1x120 stale }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &NoNodeScraped 'count(ALERTS{alertname="ReckonerNoNodeScraped", alertstate="firing", severity="page"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *NoNodeScraped, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_clock_off_seconds', values: 0x120 -60x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &ClocksOff 'count(ALERTS{alertname="ReckonerClocksOff", alertstate="firing", severity="ticket"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *ClocksOff, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_cycles{state="overdue"}', values: 0x120 3x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &MonthOverdue 'count(ALERTS{alertname="ReckonerMonthOverdue", alertstate="firing", severity="ticket"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *MonthOverdue, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_bills_waiting_seconds', values: 5x120 601x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &BillsWaiting 'count(ALERTS{alertname="ReckonerBillsWaiting", alertstate="firing", severity="ticket"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *BillsWaiting, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_unpriced_series', values: 0x120 2x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &UsageUnpriced 'count(ALERTS{alertname="ReckonerUsageUnpriced", alertstate="firing", severity="ticket"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *UsageUnpriced, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_backup_age_seconds', values: 90000x120 94000x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &BackupOld 'count(ALERTS{alertname="ReckonerBackupOld", alertstate="firing", severity="ticket"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *BackupOld, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_token_expires_seconds', values: 1300000x120 1200000x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &TokenEnds 'count(ALERTS{alertname="ReckonerTokenEnds", alertstate="firing", severity="ticket"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *TokenEnds, exp_samples: [{ value: 1 }] }
+  - input_series:
+      - { series: 'reckoner_moves_halted', values: 0x120 1x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &MovesHalted 'count(ALERTS{alertname="ReckonerMovesHalted", alertstate="firing", severity="ticket"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *MovesHalted, exp_samples: [{ value: 1 }] }

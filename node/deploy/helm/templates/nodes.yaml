@@ -1,0 +1,62 @@
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ .Release.Name }}
+spec:
+  serviceName: {{ .Release.Name }}-nodes
+  replicas: {{ .Values.replicas }}
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- include "reckoner.labels" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "reckoner.labels" . | nindent 8 }}
+    spec:
+      {{- include "reckoner.pod" . | nindent 6 }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "reckoner.labels" . | nindent 14 }}
+      containers:
+        - name: node
+          image: {{ .Values.image }}
+          args:
+            - serve
+            - --data-dir=/data/node
+            - --listen=0.0.0.0:7400
+            - --advertise=$(POD).{{ include "reckoner.domain" . }}
+            - --join={{ range $at := until 3 }}{{ if $at }},{{ end }}{{ $.Release.Name }}-{{ $at }}.{{ include "reckoner.domain" $ }}{{ end }}
+          env:
+            - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            - { name: RECKONER_SECRET_FILE, value: /secret/secret }
+            - name: RECKONER_NODE_HOSTS
+              value: {{ concat (list .Release.Name (printf "%s.%s" .Release.Name .Release.Namespace) (printf "%s.%s.svc" .Release.Name .Release.Namespace)) .Values.hosts | join "," | quote }}
+          ports: [{ name: reckoner, containerPort: 7400 }]
+          # No liveness probe: a node that cannot go on ends by itself, and one that reads a long log must be left alone.
+          readinessProbe:
+            httpGet: { path: /readyz, port: reckoner, scheme: HTTPS }
+            periodSeconds: 5
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: secret, mountPath: /secret, readOnly: true }
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources: { requests: { storage: {{ .Values.storage.size }} } }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .Release.Name }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "reckoner.labels" . | nindent 6 }}

@@ -1,0 +1,68 @@
+//! Pages for tools that speak plain HTTP, on the port of the gRPC services: `/metrics`, `/healthz` (the process
+//! answers), `/readyz` (it serves all it should; what else is wrong with it follows as lines).
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::IntoResponse;
+use axum::routing::get;
+use axum::{Extension, Router};
+
+use super::survey::Surveys;
+use super::{health, metrics};
+use crate::base::net::Peer;
+use crate::contract::calls::Call;
+use crate::gate::check::Gate;
+use crate::http::problem::Problem;
+use crate::routing::context::Context;
+
+/// Prometheus' text form.
+const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+/// The pages.
+pub fn routes(gate: Arc<Gate>) -> Router {
+    let metrics = Router::new().route("/metrics", get(page)).with_state((gate.clone(), Arc::default()));
+    let alive = Router::new().route("/healthz", get(alive)).with_state(gate.context.clone());
+    Router::new().route("/readyz", get(ready)).with_state(gate).merge(metrics).merge(alive)
+}
+
+/// From another machine, the state of the cluster is for those who may ask for its status.
+async fn check_reader(gate: &Gate, peer: &Peer, headers: &HeaderMap) -> Result<(), Problem> {
+    if !peer.is_local {
+        gate.enter(peer, headers, Call::named("Cluster.Status")).await?;
+    }
+    Ok(())
+}
+
+async fn page(
+    State((gate, surveys)): State<(Arc<Gate>, Arc<Surveys>)>,
+    Extension(peer): Extension<Peer>,
+    headers: HeaderMap,
+) -> Result<impl IntoResponse, Problem> {
+    check_reader(&gate, &peer, &headers).await?;
+    Ok(([(header::CONTENT_TYPE, METRICS_TYPE)], metrics::page(&gate.context, &surveys)))
+}
+
+async fn alive(State(context): State<Arc<Context>>) -> (StatusCode, String) {
+    match context.fatal_error.reason() {
+        None => (StatusCode::OK, "alive\n".to_owned()),
+        Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("stopping: {reason}\n")),
+    }
+}
+
+/// Findings name customers and addresses, so a stranger gets the status alone.
+async fn ready(
+    State(gate): State<Arc<Gate>>,
+    Extension(peer): Extension<Peer>,
+    headers: HeaderMap,
+) -> (StatusCode, String) {
+    let is_probe = !peer.is_local && !headers.contains_key(header::AUTHORIZATION);
+    let is_told = !is_probe && check_reader(&gate, &peer, &headers).await.is_ok();
+    let findings = gate.context.findings();
+    let lines: String = findings.iter().filter(|_| is_told).map(|finding| format!("{finding}\n")).collect();
+    match health::is_ready(&findings) {
+        true => (StatusCode::OK, format!("ready\n{lines}")),
+        false => (StatusCode::SERVICE_UNAVAILABLE, lines),
+    }
+}

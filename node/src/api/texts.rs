@@ -1,0 +1,126 @@
+//! Documents as people write them, JSON or YAML, and moves of accounts: each becomes the canonical documents of a job.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use reckoner_client::files::documents::{self, Draft, SourceDocument};
+use reckoner_client::files::finding::{Finding, Source};
+use reckoner_client::proto::{Document, MoveAccountRequest};
+use reckoner_shard::account::transfer::AccountTransferDocument;
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::Timestamp;
+use serde_json::{Value, json};
+
+use super::wire;
+use crate::apply::job::ACCOUNT_MOVE;
+use crate::base::error::ApiError;
+use crate::base::workers;
+use crate::gate::caller::Caller;
+use crate::gate::usage::unknown_account;
+use crate::routing::context::Context;
+use crate::routing::directory;
+
+/// What findings call a request's text.
+pub const BODY: &str = "the body";
+
+/// Findings that are told, and characters of each: all of them travel in a header.
+const FINDINGS_MAX: usize = 8;
+const FINDING_CHARS_MAX: usize = 400;
+
+/// All documents of a text.
+pub async fn all(context: &Context, text: Bytes) -> Result<Vec<Document>, ApiError> {
+    on_worker(context, move || {
+        let (read, findings) = documents::read_source(&source(BODY, &text)?);
+        checked(&read, findings)
+    })
+    .await
+}
+
+/// The one document of a text, which is of this kind and has this name in its field `key`, or leaves them out.
+pub async fn one(
+    context: &Context,
+    text: Bytes,
+    kind: &'static str,
+    key: &'static str,
+    name: String,
+) -> Result<Vec<Document>, ApiError> {
+    on_worker(context, move || Ok(vec![complete(draft(BODY, &text)?, kind, (key, &name), json!({}))?])).await
+}
+
+/// Reads a text that holds one document.
+pub fn draft(name: &str, text: &[u8]) -> Result<Draft, Refusal> {
+    Draft::parse(source(name, text)?).map_err(|finding| refusal(&[finding]))
+}
+
+/// A draft with its kind, its name and these other defaults, checked by itself.
+pub fn complete(draft: Draft, kind: &str, (key, name): (&str, &str), mut defaults: Value) -> Result<Document, Refusal> {
+    for (field, expected) in [("kind", kind), (key, name)] {
+        if let Some(other) = draft.text(field).filter(|stated| *stated != expected) {
+            let detail =
+                format!("the document's {field} is '{other:.128}', and '{expected}' is expected here; leave it out");
+            return Err(Refusal::new(Reason::InvalidDocument, detail));
+        }
+        defaults[field] = expected.into();
+    }
+    let document = draft.complete(&defaults).map_err(|finding| refusal(&[finding]))?;
+    Ok(checked(&[document], Vec::new())?.remove(0))
+}
+
+/// Reading and checking a document may take a second, in which this thread serves others.
+pub async fn on_worker<T: Send + 'static>(
+    context: &Context,
+    read: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
+) -> Result<T, ApiError> {
+    Ok(workers::run(context.workers.as_ref(), read).await.map_err(|lost| ApiError::unavailable(lost.to_string()))??)
+}
+
+/// The document that moves an account; `None` where it is there already.
+pub async fn transfer(
+    context: &Arc<Context>,
+    caller: &Caller,
+    request: &MoveAccountRequest,
+) -> Result<Option<Document>, ApiError> {
+    let (account, to, at) =
+        (wire::account_in(&request.account)?, wire::account_in(&request.to)?, Timestamp(request.at_ns));
+    let known = directory::memberships(context, std::slice::from_ref(&account), true).await?;
+    let owner = known.into_iter().flatten().find(|own| own.period.contains(at) && caller.may_see(own.root.as_str()));
+    let from = owner.ok_or_else(|| unknown_account(account.as_str(), at))?.root;
+    if from == to {
+        return Ok(None);
+    }
+    let payer =
+        Some(&request.payer).filter(|payer| !payer.is_empty()).map(|payer| wire::account_in(payer)).transpose()?;
+    let group =
+        Some(&request.group).filter(|group| !group.is_empty()).map(|group| wire::group_in(group)).transpose()?;
+    let source = format!("move of {account}");
+    let json = serde_json::to_vec(&AccountTransferDocument { account, from, to, at, payer, group });
+    let json = json.map_err(|error| ApiError::invalid(error.to_string()))?.into();
+    Ok(Some(Document { kind: ACCOUNT_MOVE.to_owned(), json, source }))
+}
+
+fn source(name: &str, text: &[u8]) -> Result<Arc<Source>, Refusal> {
+    let text =
+        std::str::from_utf8(text).map_err(|_| Refusal::new(Reason::InvalidDocument, format!("{name} is no UTF-8")))?;
+    Ok(Arc::new(Source { name: name.to_owned(), text: text.to_owned() }))
+}
+
+fn checked(read: &[SourceDocument], mut findings: Vec<Finding>) -> Result<Vec<Document>, Refusal> {
+    findings.extend(documents::check(read));
+    findings.retain(Finding::is_error);
+    if !findings.is_empty() {
+        return Err(refusal(&findings));
+    }
+    Ok(read.iter().map(|own| own.document.wire(&own.source.name)).collect())
+}
+
+/// One line for each finding.
+fn refusal(findings: &[Finding]) -> Refusal {
+    let line = |finding: &Finding| {
+        let at = finding.line_and_column().map(|(line, column)| format!("line {line}, column {column}: "));
+        let help = finding.help.as_ref().map(|help| format!("; {help}"));
+        format!("{}{:.FINDING_CHARS_MAX$}{}", at.unwrap_or_default(), finding.message, help.unwrap_or_default())
+    };
+    let more = (findings.len() > FINDINGS_MAX).then(|| format!("and {} more", findings.len() - FINDINGS_MAX));
+    let lines: Vec<String> = findings.iter().take(FINDINGS_MAX).map(line).chain(more).collect();
+    Refusal::new(Reason::InvalidDocument, lines.join("\n"))
+}

@@ -1,0 +1,8 @@
+//! The public contract as data: its calls with their options, its messages as JSON, and the OpenAPI file of both.
+//! All of it is read off the descriptors of `client/proto`.
+
+pub mod calls;
+pub mod fields;
+pub mod json_in;
+pub mod json_out;
+pub mod openapi;

@@ -1,0 +1,147 @@
+//! Who makes a call, as the gate found out; services ask it what the caller may see.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use futures::StreamExt as _;
+use reckoner_client::proto::{Grant, Token};
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::Timestamp;
+use tonic::codegen::BoxStream;
+use tonic::{Request, Status};
+
+use super::grant::{ROLES, allows};
+use super::rates::Rate;
+use crate::base::error::ApiError;
+use crate::peers::clock_sync;
+use crate::routing::context::Context;
+
+/// The header in which a node passes on whose call it makes.
+pub const ON_BEHALF_KEY: &str = "reckoner-caller-bin";
+
+/// How a caller proved who it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CallerKind {
+    /// A node. Where it calls for somebody else, its own gate has checked and recorded the call.
+    Node,
+    /// An administrator with the cluster's secret.
+    Secret,
+    Token,
+    Jwt,
+}
+
+/// Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    pub kind: CallerKind,
+    pub from: IpAddr,
+    pub(super) account: Arc<CallerAccount>,
+}
+
+/// What all calls of one token share on this node.
+#[derive(Debug)]
+pub(super) struct CallerAccount {
+    pub token: Token,
+    pub grant: Grant,
+    pub calls: Rate,
+    pub records: Rate,
+}
+
+impl CallerAccount {
+    pub fn new(token: Token) -> Arc<CallerAccount> {
+        let grant = token.grant.clone().unwrap_or_default();
+        let (calls, records) = (Rate::new(grant.calls_per_second), Rate::new(grant.records_per_second));
+        Arc::new(CallerAccount { token, grant, calls, records })
+    }
+
+    /// Of whoever holds the secret.
+    pub fn of_secret() -> Arc<CallerAccount> {
+        let grant = Grant { roles: ROLES.map(|role| role as i32).into(), ..Grant::default() };
+        CallerAccount::new(Token { name: "the cluster's secret".to_owned(), grant: Some(grant), ..Token::default() })
+    }
+}
+
+/// The caller and the message of a request that has passed the gate.
+pub fn split<T>(request: Request<T>) -> Result<(Caller, T), ApiError> {
+    let (_, mut extensions, message) = request.into_parts();
+    Ok((extensions.remove().ok_or_else(|| ApiError::unauthenticated("the call did not pass the gate"))?, message))
+}
+
+/// The time by which tokens end: one wrong clock must not end them all on its node.
+pub fn now(context: &Context) -> Timestamp {
+    clock_sync::read(context, &context.voters()).map_or_else(|| context.clock.now(), |reading| reading.now)
+}
+
+impl Caller {
+    /// Its token, or what stands for one.
+    pub fn token(&self) -> &Token {
+        &self.account.token
+    }
+
+    pub fn grant(&self) -> &Grant {
+        &self.account.grant
+    }
+
+    /// As the audit log and refusals name it.
+    pub fn name(&self) -> String {
+        let Token { id, name, .. } = self.token();
+        match id.as_str() {
+            "" => name.clone(),
+            _ if id.starts_with("jwt:") => format!("JWT of {name}"),
+            _ => format!("token {name} ({id})"),
+        }
+    }
+
+    /// Whether it is held to some customers.
+    pub fn is_confined(&self) -> bool {
+        !self.grant().customers.is_empty()
+    }
+
+    pub fn may_see(&self, customer: &str) -> bool {
+        allows(&self.grant().customers, customer)
+    }
+
+    /// Whether another's customer exists is none of the caller's business, so the answer is the same either way.
+    pub fn check_customer(&self, customer: &str) -> Result<(), Refusal> {
+        let unknown =
+            || Refusal::new(Reason::UnknownCustomer, format!("there is no customer '{customer}' for this token"));
+        self.may_see(customer).then_some(()).ok_or_else(unknown)
+    }
+
+    pub fn check_producer(&self, producer: &str) -> Result<(), ApiError> {
+        let (name, own) = (|| self.name(), &self.grant().producers);
+        let other = || ApiError::forbidden(format!("{} may send as {}, not as '{producer}'", name(), own.join(", ")));
+        allows(own, producer).then_some(()).ok_or_else(other)
+    }
+
+    /// Counts records against the caller's rate.
+    pub fn take_records(&self, records: u32) -> Result<(), ApiError> {
+        self.account.records.take(records).map_err(|wait| {
+            let (name, rate) = (self.name(), self.account.records.per_second);
+            ApiError::rate_limited(format!("{name} may send {rate} records a second; send these again later"), wait)
+        })
+    }
+
+    /// Whether its token has not ended and is not revoked, as far as this node knows.
+    pub fn check_valid(&self, context: &Context) -> Result<(), ApiError> {
+        let ended = |how: &str| Err(ApiError::unauthenticated(format!("{} {how}; get a new one", self.name())));
+        let end = match self.kind {
+            CallerKind::Node | CallerKind::Secret => None,
+            CallerKind::Jwt => self.token().expires_at_ns,
+            CallerKind::Token => match context.meta.state().access().token(&self.token().id) {
+                Some(row) => row.token.expires_at_ns,
+                None => return ended("was revoked"),
+            },
+        };
+        match end.filter(|end| now(context).0 >= *end) {
+            Some(end) => ended(&format!("ended at {}", Timestamp(end))),
+            None => Ok(()),
+        }
+    }
+
+    /// The same stream, which ends with an error once the token has.
+    pub fn while_valid<T: Send + 'static>(self, context: &Arc<Context>, stream: BoxStream<T>) -> BoxStream<T> {
+        let context = context.clone();
+        stream.map(move |item| self.check_valid(&context).map_err(Status::from).and(item)).boxed()
+    }
+}

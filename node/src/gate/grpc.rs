@@ -1,0 +1,92 @@
+//! The gate as a layer before all gRPC services.
+
+use std::sync::Arc;
+
+use axum::body::{Body, to_bytes};
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::Response;
+use prost_reflect::DynamicMessage;
+use tokio::time::Instant;
+use tonic::{Code, Status};
+use tonic_types::StatusExt as _;
+use tracing::Instrument as _;
+
+use super::caller::Caller;
+use super::check::Gate;
+use crate::base::error::ApiError;
+use crate::base::logging;
+use crate::base::net::Peer;
+use crate::base::tls::Proof;
+use crate::contract::calls::{CALLS, Call};
+use crate::peers::calls::MESSAGE_BYTES_MAX;
+
+/// The services that anybody may ask.
+const OPEN: [&str; 2] = ["/grpc.health.v1.Health/", "/grpc.reflection.v1.ServerReflection/"];
+
+/// A message stands behind a byte that says whether it is compressed, and four of its length.
+const FRAME_BYTES: usize = 5;
+
+/// Public calls pass by their rule; all others are for nodes alone.
+pub async fn layer(State(gate): State<Arc<Gate>>, request: Request, next: Next) -> Response {
+    let path = request.uri().path();
+    let Some(peer) = request.extensions().get::<Peer>().cloned() else {
+        return Status::internal("the connection has no peer").into_http();
+    };
+    let Some(call) = CALLS.iter().find(|call| call.path == path) else {
+        if peer.proof == Proof::Node || OPEN.iter().any(|service| path.starts_with(service)) {
+            return next.run(request).await;
+        }
+        if path.starts_with("/reckoner.v1.") {
+            return Status::unimplemented(format!("there is no call {path}")).into_http();
+        }
+        let error = ApiError::forbidden("nodes of one cluster call this among themselves, with their certificates");
+        gate.refuse_stranger(peer.address, path, &error);
+        return error.status().into_http();
+    };
+
+    let (begun, span) = (Instant::now(), logging::span_of(&call.name, request.headers()));
+    let caller = gate.enter(&peer, request.headers(), call).await;
+    let response = match &caller {
+        Ok(caller) => pass(&gate, caller, call, request, next).instrument(span).await,
+        Err(error) => Err(error.clone()),
+    };
+    let response = response.unwrap_or_else(|error| error.status().into_http());
+    gate.count(&call.name, caller.as_ref().ok(), &result_of(&response), begun);
+    response
+}
+
+async fn pass(
+    gate: &Gate,
+    caller: &Caller,
+    call: &Call,
+    mut request: Request,
+    next: Next,
+) -> Result<Response, ApiError> {
+    request.extensions_mut().insert(caller.clone());
+    if !Gate::reads_request(caller, call) {
+        return Ok(next.run(request).await);
+    }
+
+    // The service gets exactly the one message that the gate has seen.
+    let (parts, body) = request.into_parts();
+    let unreadable = || ApiError::invalid(format!("a call is one plain message of at most {MESSAGE_BYTES_MAX} bytes"));
+    let frame = to_bytes(body, FRAME_BYTES + MESSAGE_BYTES_MAX).await.map_err(|_| unreadable())?;
+    let length = frame.len().checked_sub(FRAME_BYTES).ok_or_else(unreadable)?;
+    if frame[0] != 0 || frame[1..FRAME_BYTES] != (length as u32).to_be_bytes() {
+        return Err(unreadable());
+    }
+    let message = DynamicMessage::decode(call.method.input(), frame.slice(FRAME_BYTES..)).map_err(|_| unreadable())?;
+
+    let entry = gate.admit(caller, call, &message).await?;
+    let response = next.run(Request::from_parts(parts, Body::from(frame))).await;
+    gate.leave(entry, &result_of(&response)).await;
+    Ok(response)
+}
+
+/// A call that fails before its first message says so in its headers.
+fn result_of(response: &Response) -> String {
+    let failure = Status::from_header_map(response.headers()).filter(|status| status.code() != Code::Ok);
+    let reason = |status: Status| status.get_details_error_info().map_or("FAILED".to_owned(), |info| info.reason);
+    failure.map_or("ok".to_owned(), reason)
+}

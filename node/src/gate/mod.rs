@@ -1,0 +1,13 @@
+//! The one gate before every call, by gRPC or HTTP: who calls, whether it may, how often, and what is written down.
+//! What each call needs is said by its option `(access)` in the contract. [`check::Gate`] is the place to begin.
+
+pub mod audit;
+pub mod caller;
+pub mod check;
+pub mod grant;
+pub mod grpc;
+mod jwt;
+mod rates;
+#[cfg(test)]
+mod roles_test;
+pub mod usage;

@@ -1,0 +1,14 @@
+//! JSON under `/v1`. A request becomes the message of a gRPC call, passes the same gate, and is carried out by the same
+//! service; only usage and streams of changes have code of their own. [`router::answer`] is the place to begin.
+
+mod body;
+mod changes;
+mod events;
+mod forward;
+pub mod problem;
+pub mod router;
+mod transcode;
+mod usage;
+#[cfg(test)]
+mod vectors_test;
+mod verdicts;

@@ -1,0 +1,122 @@
+//! From method and path to what answers them, and through the gate.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::request::Parts;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::any;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use tracing::Instrument as _;
+
+use super::body::{self, JSON};
+use super::problem::Problem;
+use super::{changes, events, transcode, usage};
+use crate::base::error::ApiError;
+use crate::base::logging;
+use crate::base::net::Peer;
+use crate::contract::calls::{CALLS, Call, Route};
+use crate::contract::openapi;
+use crate::gate::caller::Caller;
+use crate::gate::check::Gate;
+
+/// What answers a path.
+#[derive(Clone, Copy)]
+enum Handler {
+    Contract(&'static Call, &'static Route),
+    Events,
+    Rows,
+    Changes,
+    OpenApi,
+    Authority,
+}
+
+/// The paths that have code of their own.
+const BY_HAND: [(&str, &str, Handler); 5] = [
+    ("POST", "/v1/events", Handler::Events),
+    ("POST", "/v1/usage", Handler::Rows),
+    ("GET", "/v1/changes", Handler::Changes),
+    ("GET", "/v1/openapi.json", Handler::OpenApi),
+    ("GET", "/v1/authority", Handler::Authority),
+];
+
+/// What all requests share.
+#[derive(Clone)]
+pub struct Door {
+    gate: Arc<Gate>,
+    /// Room for topics of streams.
+    watches: Arc<Semaphore>,
+}
+
+/// Everything under `/v1`.
+pub fn routes(gate: Arc<Gate>) -> Router {
+    let door = Door { gate, watches: Arc::new(Semaphore::new(changes::WATCHES_MAX)) };
+    Router::new().route("/v1/{*path}", any(answer)).with_state(door)
+}
+
+/// Answers one request.
+pub async fn answer(State(door): State<Door>, request: Request) -> Response {
+    let (parts, body) = request.into_parts();
+    let handlers = handlers_of(parts.uri.path());
+    let Some((_, handler)) = handlers.iter().find(|(verb, _)| parts.method == *verb) else {
+        let verbs: Vec<&str> = handlers.iter().map(|(verb, _)| *verb).collect();
+        if verbs.is_empty() {
+            return Problem::unknown_path(parts.method.as_str(), parts.uri.path()).into_response();
+        }
+        let problem =
+            Problem::method_not_allowed(format!("this path takes {}; nothing was stored", verbs.join(" or ")));
+        return ([(header::ALLOW, verbs.join(", "))], problem).into_response();
+    };
+    let public = |kind, text: String| body::respond(&parts, StatusCode::OK, kind, text.into(), &[]);
+    let (name, call) = match *handler {
+        Handler::OpenApi => return public(JSON, openapi::TEXT.clone()),
+        Handler::Authority => return public("application/x-pem-file", door.gate.context.secret.authority_pem()),
+        Handler::Contract(call, _) => (call.name.as_str(), Some(call)),
+        Handler::Events => ("Usage.Events", Some(Call::named("Usage.PushRows"))),
+        Handler::Rows => ("Usage.Rows", Some(Call::named("Usage.PushRows"))),
+        // Each topic is admitted as the call that it stands for.
+        Handler::Changes => ("Changes", None),
+    };
+
+    let (gate, begun, span) = (&door.gate, Instant::now(), logging::span_of(name, &parts.headers));
+    let caller = match (parts.extensions.get::<Peer>(), call) {
+        (None, _) => Err(ApiError::unauthenticated("the connection has no peer")),
+        (Some(peer), Some(call)) => gate.enter(peer, &parts.headers, call).await,
+        (Some(peer), None) => gate.identify(peer, &parts.headers, name).await,
+    };
+    let answer = match &caller {
+        Ok(caller) => carry_out(&door, caller, *handler, &parts, body).instrument(span).await,
+        Err(error) => Err(error.clone().into()),
+    };
+    gate.count(name, caller.as_ref().ok(), answer.as_ref().map_or_else(|problem| &*problem.reason, |_| "ok"), begun);
+    answer.unwrap_or_else(Problem::into_response)
+}
+
+async fn carry_out(
+    door: &Door,
+    caller: &Caller,
+    handler: Handler,
+    parts: &Parts,
+    body: Body,
+) -> Result<Response, Problem> {
+    let gate = &door.gate;
+    match handler {
+        Handler::Contract(call, route) => transcode::answer(gate, caller, (call, route), parts, body).await,
+        Handler::Events => events::push(&gate.context, caller, parts, body).await,
+        Handler::Rows => usage::push(&gate.context, caller, parts, body).await,
+        Handler::Changes => changes::open(gate, &door.watches, caller.clone(), parts).await,
+        Handler::OpenApi | Handler::Authority => unreachable!("these need no caller"),
+    }
+}
+
+/// The methods of a path.
+fn handlers_of(path: &str) -> Vec<(&'static str, Handler)> {
+    let by_hand = BY_HAND.into_iter().filter(|(_, own, _)| *own == path).map(|(verb, _, handler)| (verb, handler));
+    let routes = CALLS.iter().flat_map(|call| call.routes.iter().map(move |route| (call, route)));
+    let routes = routes.filter(|(_, route)| route.values(path).is_some());
+    by_hand.chain(routes.map(|(call, route)| (route.verb.as_str(), Handler::Contract(call, route)))).collect()
+}

@@ -1,0 +1,97 @@
+//! The answer to usage: a verdict for each record, and the worst of them as the status. Whoever looks at nothing but
+//! the status loses nothing.
+
+use std::collections::BTreeMap;
+
+use axum::http::StatusCode;
+use axum::http::request::Parts;
+use axum::response::Response;
+use reckoner_client::proto::Position;
+use reckoner_shard::machine::command::Verdict;
+use serde::Serialize;
+
+use super::body::{self, JSON};
+use super::problem::Problem;
+use crate::contract::json_in::Faults;
+
+/// Bytes of usage in one call, unpacked.
+pub const BYTES_MAX: usize = 4 << 20;
+
+/// What the query says.
+#[derive(Default)]
+pub struct Options {
+    only_problems: bool,
+    is_always_ok: bool,
+    pub is_strict: bool,
+    pub producer: Option<String>,
+}
+
+/// What is told of a record beside its verdict.
+#[derive(Default)]
+pub struct Label {
+    pub id: String,
+    /// Fields of an event that its meter does not keep.
+    pub ignored: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct Answer<'a> {
+    counts: BTreeMap<&'static str, u32>,
+    events: Vec<Entry<'a>>,
+}
+
+#[derive(Serialize)]
+struct Entry<'a> {
+    index: usize,
+    id: &'a str,
+    verdict: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    detail: Option<&'a str>,
+    #[serde(skip_serializing_if = "<[String]>::is_empty")]
+    ignored: &'a [String],
+}
+
+impl Options {
+    /// `own` is the parameter that only this path has.
+    pub fn of(parts: &Parts, own: &str) -> Result<Options, Problem> {
+        let (mut options, mut faults) = (Options::default(), Faults::default());
+        for (name, value) in body::parameters(parts) {
+            match (name.as_str(), value.as_str()) {
+                ("verdicts", "all" | "problems") => options.only_problems = value == "problems",
+                ("verdicts", _) => faults.add(&name, "expected all or problems"),
+                ("status", "200") => options.is_always_ok = true,
+                ("status", _) => faults.add(&name, "expected 200"),
+                _ if name != own => faults.add_unknown(&name, ["verdicts", "status", own].into_iter()),
+                ("strict", "true" | "false") => options.is_strict = value == "true",
+                ("strict", _) => faults.add(&name, "expected true or false"),
+                _ => options.producer = Some(value),
+            }
+        }
+        Problem::check(faults).map(|()| options)
+    }
+
+    /// The answer for these records.
+    pub fn respond(&self, parts: &Parts, labels: &[Label], verdicts: &[Verdict], positions: &[Position]) -> Response {
+        let mut answer = Answer { counts: BTreeMap::new(), events: Vec::new() };
+        for (index, (Label { id, ignored }, verdict)) in labels.iter().zip(verdicts).enumerate() {
+            let refusal = if let Verdict::Refused(refusal) = verdict { Some(refusal) } else { None };
+            *answer.counts.entry(verdict.word()).or_default() += 1;
+            if refusal.is_some() || !ignored.is_empty() || !self.only_problems {
+                let (reason, detail) = refusal.map(|refusal| (refusal.reason.code(), refusal.detail.as_str())).unzip();
+                answer.events.push(Entry { index, id, verdict: verdict.word(), reason, detail, ignored });
+            }
+        }
+
+        // What must be sent again wins over what needs a look: only that can still be lost.
+        let status = match (answer.counts.contains_key("retry"), answer.counts.contains_key("refused")) {
+            (true, _) => StatusCode::SERVICE_UNAVAILABLE,
+            (false, true) if !self.is_always_ok => StatusCode::UNPROCESSABLE_ENTITY,
+            (false, _) => StatusCode::OK,
+        };
+        let mut json = serde_json::to_vec(&answer).expect("it is plain data");
+        json.push(b'\n');
+        body::respond(parts, status, JSON, json, positions)
+    }
+}

@@ -96,6 +96,10 @@ async fn check_all(config: &Config) -> Vec<Check> {
         Ok(secret) => {
             checks.push(Check::new("secret", Grade::Ok, format!("its authority is {}", secret.fingerprint())));
             let others = config.join.iter().chain(config.members.iter().map(|member| &member.address));
+            if others.clone().next().is_none() {
+                let detail = "none was asked, since --join names none; 'reckoner cluster status' tells of a cluster";
+                checks.push(Check::new("other nodes", Grade::Ok, detail.to_owned()));
+            }
             for address in others {
                 checks.extend(peer(address, &secret).await);
             }

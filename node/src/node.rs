@@ -430,6 +430,7 @@ fn share(
         cluster_time: ClusterTime::new(environment.trusts_own_clock),
         workers: environment.workers,
         fold_turns: crate::base::workers::FoldTurns::default(),
+        text_room: tokio::sync::Semaphore::new(crate::peers::resources::TEXT_ROOM_BYTES),
         backfill_turns: tokio::sync::Semaphore::new(crate::drive::backfill::TURNS),
         machine: environment.machine,
         draws: Draws::new(environment.seed),

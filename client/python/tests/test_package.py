@@ -7,6 +7,7 @@ import time
 import unittest
 from decimal import Decimal
 from pathlib import Path
+from unittest import mock
 
 HERE = Path(__file__).resolve().parent.parent
 sys.path[:0] = [str(HERE), str(HERE / "src")]
@@ -71,6 +72,13 @@ class Records(unittest.TestCase):
             id = reckoner.record("m", "a", Decimal("1.50"))
         self.assertEqual(script.bodies, script.bodies[:1] * 4)
         self.assertEqual([(own.event["id"], own.event["data"]) for own in refusals], [(id, {"quantity": "1.5"})])
+
+    def test_a_process_that_ends_does_not_sleep_through_its_last_seconds(self):
+        script = Script(503, 200)
+        with mock.patch("reckoner.buffer.pause", return_value=3_600), client(script) as reckoner:
+            reckoner.record("m", "a", 1)
+            reckoner.flush(20)
+        self.assertEqual(len(script.bodies), 2)
 
     def test_a_batch_leaves_by_size_or_by_time(self):
         script = Script(200)

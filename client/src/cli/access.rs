@@ -261,7 +261,7 @@ pub async fn env(globals: &Globals, out: &Out) -> Result<Exit, Error> {
         }
     };
 
-    let address = client.routes().first();
+    let address = super::connect::answering(&client).await;
     let is_here = address.parse::<std::net::SocketAddr>().is_ok_and(|address| address.ip().is_loopback());
     let url = format!("{}://{address}", if is_here { "http" } else { "https" });
     let header = format!("authorization: Bearer {token}");

@@ -55,6 +55,16 @@ pub async fn found(client: &Client, shards: u32) -> Result<InitReply, Error> {
     }
 }
 
+/// The first endpoint at which a node is seen now.
+pub async fn answering(client: &Client) -> &str {
+    for endpoint in client.routes().seeds() {
+        if look(client, endpoint).await == AddressProbe::Node {
+            return endpoint;
+        }
+    }
+    client.routes().first()
+}
+
 /// Returns once it is sure that waiting does not help; never where a node is seen.
 async fn absence(client: &Client, endpoints: &[String], founds: bool) -> Error {
     let begun = Instant::now();
@@ -77,13 +87,14 @@ fn absent(endpoints: &[String], seen: &[AddressProbe]) -> Error {
     if let Some(at) = seen.iter().position(|seen| *seen == AddressProbe::NoCluster) {
         let endpoint = &endpoints[at];
         return Error::unavailable(format!(
-            "{endpoint} waits for its cluster; found one, on one of its nodes and once: reckoner cluster init --endpoint \
-             {endpoint}"
+            "{endpoint} waits for its cluster; found one, once and with the secret of its nodes: reckoner cluster init \
+             --endpoint {endpoint}"
         ));
     }
     for (endpoint, seen) in endpoints.iter().zip(seen) {
         if let AddressProbe::Stranger(why) = seen {
-            return Error::invalid(format!("{endpoint} is not trusted: {why}; check --secret or RECKONER_TOKEN"));
+            let next = "set RECKONER_TOKEN to a token of that cluster, or name its secret with --secret";
+            return Error::invalid(format!("{endpoint} is not trusted: {why}; {next}"));
         }
     }
     let why = endpoints.iter().zip(seen).map(|(endpoint, seen)| match seen {

@@ -145,7 +145,8 @@ impl Globals {
     /// A token comes first, so that nobody acts with more rights than he meant to. It is no flag: those show in `ps`.
     fn credentials(&self) -> Result<Credentials, Error> {
         let set = |name| std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|own| !own.is_empty());
-        Ok(match (&self.credentials, set("RECKONER_TOKEN"), set("RECKONER_CA")) {
+        let token = set("RECKONER_TOKEN").map(|token| token.trim_start_matches("Bearer ").to_owned());
+        Ok(match (&self.credentials, token, set("RECKONER_CA")) {
             (Some(given), ..) => given.clone(),
             (None, Some(token), Some(file)) => Credentials::TokenAndAuthority(token, file.into()),
             (None, Some(token), None) => Credentials::Token(token),

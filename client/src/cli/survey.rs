@@ -153,7 +153,12 @@ impl Ids {
         let most = input.length()? / RECORD_BYTES_MIN;
         let mut room = BTreeMap::new();
         if input.length()? > SMALL_BYTES {
-            let shards = client.status().await?.shards.into_iter().filter(|shard| shard.ids_bytes_max > 0);
+            // A producer's token may not see the status. It learns of a full shard by its verdicts.
+            let shards = match client.status().await {
+                Err(Error::Refused { code, .. }) if code == "FORBIDDEN" => Vec::new(),
+                status => status?.shards,
+            };
+            let shards = shards.into_iter().filter(|shard| shard.ids_bytes_max > 0);
             let left = |shard: &proto::ShardStatus| shard.ids_bytes_max.saturating_sub(shard.ids_bytes_used);
             room.extend(shards.map(|shard| {
                 let of = Room { all: shard.ids_bytes_max / ID_BYTES, left: left(&shard) / ID_BYTES };

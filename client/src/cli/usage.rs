@@ -18,8 +18,8 @@ const PAGE: u32 = 5_000;
 /// `usage ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum UsageCommand {
-    /// Push usage records (JSON lines, or CSV with a header); each counts once, however often and in how many files it
-    /// comes
+    /// Push usage records (JSON lines, or CSV with a header); under one --producer each counts once, however often
+    /// and in how many files it comes
     Push(PushArguments),
     /// Read the counters of a hierarchy
     Get(GetArguments),

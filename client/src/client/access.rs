@@ -29,10 +29,14 @@ impl Client {
             .await
     }
 
-    /// Ends the tokens of a name or id, and answers which these were.
+    /// Ends the tokens of a name or id, and answers which these were; none where there is no such token now.
     pub async fn revoke_token(&self, name: &str) -> Result<Vec<proto::Token>, Error> {
         let call = |channel, request| async move { access(channel).revoke_token(request).await };
-        Ok(self.ask(Target::Any, proto::RevokeTokenRequest { name: name.into() }, call).await?.tokens)
+        match self.ask(Target::Any, proto::RevokeTokenRequest { name: name.into() }, call).await {
+            // An earlier try may have ended them.
+            Err(Error::Refused { code, .. }) if code == "NOT_FOUND" => Ok(Vec::new()),
+            answer => Ok(answer?.tokens),
+        }
     }
 
     /// The tokens that may do no more than this client.

@@ -106,8 +106,7 @@ impl Access for AccessService {
         let (caller, RotateTokenRequest { name, overlap, seed }) = caller::split(request)?;
         let overlap = if overlap.is_empty() { DAY } else { duration_in(&overlap)? };
         let newest = self.visible(&caller).await?.into_iter().rfind(|token| token.name == name);
-        let unknown = || Refusal::new(Reason::NotFound, format!("there is no token '{name}'; list the tokens"));
-        let old = newest.ok_or_else(unknown).map_err(ApiError::from)?;
+        let old = newest.ok_or_else(|| unknown_token(&name))?;
         let lifetime = old.expires_at_ns.zip(old.created_at_ns).map(|(end, begin)| end - begin);
         self.add(&caller, (name, old.grant.unwrap_or_default()), &seed, lifetime, Some(overlap)).await
     }
@@ -116,10 +115,11 @@ impl Access for AccessService {
         let (caller, RevokeTokenRequest { name }) = caller::split(request)?;
         let mut tokens = self.visible(&caller).await?;
         tokens.retain(|token| token.name == name || token.id == name);
-        if !tokens.is_empty() {
-            let ids = tokens.iter().map(|token| token.id.clone()).collect();
-            audit::change(&self.0, Change::Revoke(TokenIds { ids })).await?;
+        if tokens.is_empty() {
+            return Err(unknown_token(&name).into());
         }
+        let ids = tokens.iter().map(|token| token.id.clone()).collect();
+        audit::change(&self.0, Change::Revoke(TokenIds { ids })).await?;
         Ok(Response::new(TokensReply { tokens }))
     }
 
@@ -135,6 +135,10 @@ impl Access for AccessService {
         let lines = lines.take(wire::page_rows(page_size)).map(str::to_owned).collect();
         Ok(Response::new(AuditReply { lines, first, newest: state.access().entries() }))
     }
+}
+
+fn unknown_token(name: &str) -> ApiError {
+    Refusal::new(Reason::NotFound, format!("there is no token '{name:.NAME_BYTES_MAX$}' now; list the tokens")).into()
 }
 
 /// `90d`, `12h`, `15m` or `30s` in nanoseconds; a hundred years at most.

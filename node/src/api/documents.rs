@@ -29,29 +29,34 @@ impl Documents for DocumentsService {
 
     async fn apply_text(&self, request: Request<ApplyTextRequest>) -> Result<Response<JobReply>, Status> {
         let (caller, ApplyTextRequest { text, job, wait_ms }) = caller::split(request)?;
+        let _room = texts::room(&self.0, &text)?;
         let documents = texts::all(&self.0, text).await?;
         Ok(Response::new(jobs::run(&self.0, &caller, job, documents, wait_ms).await?))
     }
 
     async fn put_catalogue(&self, request: Request<PutCatalogueRequest>) -> Result<Response<JobReply>, Status> {
         let (caller, PutCatalogueRequest { name, text, job, wait_ms }) = caller::split(request)?;
+        let _room = texts::room(&self.0, &text)?;
         let documents = texts::one(&self.0, text, "Catalogue", "name", name).await?;
         Ok(Response::new(jobs::run(&self.0, &caller, job, documents, wait_ms).await?))
     }
 
     async fn put_contract(&self, request: Request<PutDocumentRequest>) -> Result<Response<JobReply>, Status> {
         let (caller, PutDocumentRequest { customer, text, job, wait_ms }) = caller::split(request)?;
+        let _room = texts::room(&self.0, &text)?;
         let documents = texts::one(&self.0, text, "Contract", "customer", customer).await?;
         Ok(Response::new(jobs::run(&self.0, &caller, job, documents, wait_ms).await?))
     }
 
     async fn put_customer(&self, request: Request<PutDocumentRequest>) -> Result<Response<PutCustomerReply>, Status> {
         let (caller, request) = caller::split(request)?;
+        let _room = texts::room(&self.0, &request.text)?;
         Ok(Response::new(sign_up::one(&self.0, &caller, request).await?))
     }
 
     async fn sign_up(&self, request: Request<ApplyTextRequest>) -> Result<Response<SignUpReply>, Status> {
         let (caller, request) = caller::split(request)?;
+        let _room = texts::room(&self.0, &request.text)?;
         Ok(Response::new(sign_up::many(&self.0, &caller, request).await?))
     }
 

@@ -39,25 +39,37 @@ pub async fn start(context: &Arc<Context>, caller: &Caller, request: ApplyReques
     request.documents.iter().try_for_each(|document| check_grant(caller, document))?;
     let (reply, request) =
         (ApplyReply { job: request.job.clone() }, ApplyRequest { job: own_id(caller, request.job), ..request });
+    match open_at_leader(context, request).await {
+        Err(ApiError::Refused(refusal)) => {
+            Err(Refusal::new(refusal.reason, caller.hide_others(&refusal.detail)).into())
+        }
+        opened => opened.map(|()| reply),
+    }
+}
+
+async fn open_at_leader(context: &Arc<Context>, request: ApplyRequest) -> Result<(), ApiError> {
     if let Some(mut leader) = meta_elsewhere(context)? {
         let mut forwarded = Request::new(request);
         forwarded.set_timeout(FORWARD_TIMEOUT);
-        leader.apply(forwarded).await.map_err(of_leader)?;
-    } else {
-        let voters = || context.meta.group().status().voters.iter().map(|node| node.0).collect();
-        context.disks.admit(voters)?;
-        open_job(context, request).await?;
+        return leader.apply(forwarded).await.map(drop).map_err(of_leader);
     }
-    Ok(reply)
+    let voters = || context.meta.group().status().voters.iter().map(|node| node.0).collect();
+    context.disks.admit(voters)?;
+    open_job(context, request).await
 }
 
 /// How far a job is, once it has ended or the wait has.
 pub async fn wait(context: &Arc<Context>, caller: &Caller, request: JobRequest) -> Result<JobReply, ApiError> {
     let (job, request) = (request.job.clone(), JobRequest { job: own_id(caller, request.job), ..request });
-    let reply = match meta_elsewhere(context)? {
+    let mut reply = match meta_elsewhere(context)? {
         Some(mut leader) => leader.job(request).await.map_err(of_leader)?.into_inner(),
         None => wait_here(context, request).await?,
     };
+    for step in &mut reply.steps {
+        for detail in step.refusal.iter_mut().map(|refusal| &mut refusal.detail).chain([&mut step.detail]) {
+            *detail = caller.hide_others(detail);
+        }
+    }
     Ok(JobReply { job, ..reply })
 }
 

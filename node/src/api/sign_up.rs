@@ -1,5 +1,5 @@
-//! Customers that sign up, one or many in a call. What a document leaves out of `cycles` stays as it is, or is this
-//! month for a new customer; so the same call means the same tomorrow.
+//! Customers that sign up, one or many in a call. What a document leaves out stays as it is, and a new customer's first
+//! cycle is this month; so the same call means the same tomorrow, and takes no account away that came meanwhile.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -120,10 +120,9 @@ fn split_refusal<T>(result: Result<T, ApiError>) -> Result<Result<T, Refusal>, A
 
 async fn prepare(context: &Arc<Context>, customer: String, draft: Draft) -> Result<Candidate, ApiError> {
     let before = hierarchy_of(context, &customer).await?;
-    let cycles =
-        before.as_ref().map_or_else(|| json!({ "first": caller::now(context).cycle() }), |own| own["cycles"].clone());
+    let defaults = before.clone().unwrap_or_else(|| json!({ "cycles": { "first": caller::now(context).cycle() } }));
     texts::on_worker(context, move || {
-        let document = texts::complete(draft, "Hierarchy", ("customer", &customer), json!({ "cycles": cycles }))?;
+        let document = texts::complete(draft, "Hierarchy", ("customer", &customer), defaults)?;
         Ok(Candidate { customer, document, before })
     })
     .await

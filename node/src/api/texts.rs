@@ -1,6 +1,7 @@
 //! Documents as people write them, JSON or YAML, and moves of accounts: each becomes the canonical documents of a job.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use reckoner_client::files::documents::{self, Draft, SourceDocument};
@@ -10,6 +11,7 @@ use reckoner_shard::account::transfer::AccountTransferDocument;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
 use serde_json::{Value, json};
+use tokio::sync::SemaphorePermit;
 
 use super::wire;
 use crate::apply::job::ACCOUNT_MOVE;
@@ -17,6 +19,7 @@ use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::gate::caller::Caller;
 use crate::gate::usage::unknown_account;
+use crate::peers::resources::TEXT_ROOM_BYTES;
 use crate::routing::context::Context;
 use crate::routing::directory;
 
@@ -26,6 +29,15 @@ pub const BODY: &str = "the body";
 /// Findings that are told, and characters of each: all of them travel in a header.
 const FINDINGS_MAX: usize = 8;
 const FINDING_CHARS_MAX: usize = 400;
+
+/// Room for a text for as long as its call lasts. Being read, it takes up to a hundred times its size.
+pub fn room<'c>(context: &'c Context, text: &[u8]) -> Result<SemaphorePermit<'c>, ApiError> {
+    let busy = |_| {
+        let message = "the node reads other large documents now; send this one again";
+        ApiError::rate_limited(message.to_owned(), Duration::from_secs(1))
+    };
+    context.text_room.try_acquire_many(text.len().min(TEXT_ROOM_BYTES * 2 / 3) as u32).map_err(busy)
+}
 
 /// All documents of a text.
 pub async fn all(context: &Context, text: Bytes) -> Result<Vec<Document>, ApiError> {

@@ -205,11 +205,7 @@ impl Usage for UsageService {
     ) -> Result<Response<OpenProducerReply>, Status> {
         let (caller, request) = caller::split(request)?;
         caller.check_producer(&request.producer)?;
-        if caller.is_confined() && caller.grant().producers.is_empty() {
-            let message =
-                "an epoch fences a producer for all customers; give this token producers of its own, or send ids";
-            return Err(ApiError::forbidden(message).into());
-        }
+        caller.check_numbering()?;
         let producer = ProducerId::new(&request.producer).map_err(|error| ApiError::invalid(error.to_string()))?;
         let slot = slot_of(producer.as_str());
         let file = request.file.as_ref().map(file_in).transpose()?;

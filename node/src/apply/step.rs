@@ -238,7 +238,7 @@ async fn activate(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Resul
 
 async fn put(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Result<String, ApiError> {
     let (content, document) = content(context, job, step).await?;
-    let name = format!("{}/{}", job.id, step.document);
+    let name = name_in_shards(job, step);
     let command = match content {
         Content::Hierarchy(_) => Command::PutHierarchy { document, job: name },
         Content::Contract(_) => Command::PutContract { document, job: name },
@@ -309,7 +309,7 @@ async fn transfer_account(context: &Arc<Context>, job: &JobRow, step: &StepRow) 
         at: transfer.at,
         payer: transfer.payer,
         group: transfer.group,
-        job: format!("{}/{}", job.id, step.document),
+        job: name_in_shards(job, step),
     };
     go(context, TransferStep::End, &transfer).await?;
     if let Err(error) = go(context, TransferStep::Begin, &transfer).await {
@@ -338,4 +338,11 @@ async fn go(context: &Arc<Context>, step: TransferStep, transfer: &AccountTransf
         Some(CommandOutcome::Refused(refusal)) => Err(refusal.into()),
         None => Err(ApiError::unavailable("the shard answered nothing")),
     }
+}
+
+/// What shards remember a step by. They remember longer than the meta group, so a job's id may come again with another
+/// document: its hash tells them apart.
+fn name_in_shards(job: &JobRow, step: &StepRow) -> String {
+    let hash = job.documents.get(step.document as usize).map(|row| hex(&row.hash)).unwrap_or_default();
+    format!("{}/{}/{hash:.32}", job.id, step.document)
 }

@@ -7,6 +7,7 @@ use futures::StreamExt as _;
 use reckoner_client::proto::{Grant, Token};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
+use tokio::sync::Semaphore;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Status};
 
@@ -18,6 +19,9 @@ use crate::routing::context::Context;
 
 /// The header in which a node passes on whose call it makes.
 pub const ON_BEHALF_KEY: &str = "reckoner-caller-bin";
+
+/// Topics that one token watches on a node: a quarter of all.
+pub const CALLER_WATCHES_MAX: usize = 128;
 
 /// How a caller proved who it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,13 +49,14 @@ pub(super) struct CallerAccount {
     pub grant: Grant,
     pub calls: Rate,
     pub records: Rate,
+    watches: Arc<Semaphore>,
 }
 
 impl CallerAccount {
     pub fn new(token: Token) -> Arc<CallerAccount> {
         let grant = token.grant.clone().unwrap_or_default();
         let (calls, records) = (Rate::new(grant.calls_per_second), Rate::new(grant.records_per_second));
-        Arc::new(CallerAccount { token, grant, calls, records })
+        Arc::new(CallerAccount { token, grant, calls, records, watches: Arc::new(Semaphore::new(CALLER_WATCHES_MAX)) })
     }
 
     /// Of whoever holds the secret.
@@ -112,6 +117,31 @@ impl Caller {
         let (name, own) = (|| self.name(), &self.grant().producers);
         let other = || ApiError::forbidden(format!("{} may send as {}, not as '{producer}'", name(), own.join(", ")));
         allows(own, producer).then_some(()).ok_or_else(other)
+    }
+
+    /// A producer's epochs and numbers are shared by all customers, so a caller that is held to some needs its own.
+    pub fn check_numbering(&self) -> Result<(), ApiError> {
+        let next = "send ids, or use a token that is held to producers of its own";
+        let shared = || ApiError::forbidden(format!("a producer's numbers concern all customers; {next}"));
+        (!self.is_confined() || !self.grant().producers.is_empty()).then_some(()).ok_or_else(shared)
+    }
+
+    /// A refusal's text without the names of other customers.
+    pub fn hide_others(&self, detail: &str) -> String {
+        let mut parts = detail.split("belongs to '");
+        let mut told = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            match part.split_once('\'').filter(|(customer, _)| !self.may_see(customer)) {
+                Some((_, rest)) => told.extend(["belongs to another customer", rest]),
+                None => told.extend(["belongs to '", part]),
+            }
+        }
+        told
+    }
+
+    /// Room for the topics of its streams on this node.
+    pub fn watches(&self) -> &Arc<Semaphore> {
+        &self.account.watches
     }
 
     /// Counts records against the caller's rate.

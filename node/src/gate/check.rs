@@ -221,6 +221,10 @@ fn check_rule(caller: &Caller, call: &Call) -> Result<(), ApiError> {
             if roles.is_empty() { "the cluster's secret".into() } else { format!("the role {}", roles.join(" or ")) };
         return forbidden(format!("that needs {needed}"));
     }
+    let kinds = &caller.grant().documents;
+    if !kinds.is_empty() && rule.audited && call.name.starts_with("Bills.") {
+        return forbidden(format!("the token is held to documents of kind {}, and issues no bill", kinds.join(", ")));
+    }
     if caller.is_confined() && rule.reach() == Reach::AllCustomers {
         let next = if call.name.starts_with("Usage.") { "; send usage to /v1/events or /v1/usage" } else { "" };
         return forbidden(format!("that concerns all customers, and the token is held to some{next}"));

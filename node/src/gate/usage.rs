@@ -31,6 +31,9 @@ pub async fn push(
     bytes: usize,
 ) -> Result<(Vec<Verdict>, Vec<Position>), ApiError> {
     caller.check_producer(producer)?;
+    if epoch.is_some() {
+        caller.check_numbering()?;
+    }
     let _permit = context.admission_of_rows.admit(rows.len() as u32, bytes, None)?;
     if caller.is_confined() {
         refuse_foreign(context, caller, &mut rows).await?;

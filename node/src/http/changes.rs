@@ -20,7 +20,7 @@ use crate::base::error::ApiError;
 use crate::contract::calls::Call;
 use crate::contract::json_in::Faults;
 use crate::contract::json_out;
-use crate::gate::caller::Caller;
+use crate::gate::caller::{CALLER_WATCHES_MAX, Caller};
 use crate::gate::check::Gate;
 
 /// Each topic: its word, its call, and the field that stands behind the colon.
@@ -65,6 +65,11 @@ pub async fn open(
     }
     let full =
         || ApiError::rate_limited(format!("this node watches {WATCHES_MAX} topics already; ask another"), INTERVAL);
+    let spent = || {
+        let message = format!("{} watches {CALLER_WATCHES_MAX} topics here already; close a stream", caller.name());
+        ApiError::rate_limited(message, INTERVAL)
+    };
+    let share = caller.watches().clone().try_acquire_many_owned(topics.len() as u32).map_err(|_| spent())?;
     let permit = watches.clone().try_acquire_many_owned(topics.len() as u32).map_err(|_| full())?;
 
     let (events, stream) = mpsc::channel(TOPICS_MAX);
@@ -76,7 +81,7 @@ pub async fn open(
             () = events.closed() => (),
             () = sleep(LIFETIME) => (),
         }
-        drop((gate, permit));
+        drop((gate, permit, share));
         // Whoever does not read any more needs no word.
         let _ = timeout(INTERVAL, events.send(event("again", &json!({})))).await;
     });

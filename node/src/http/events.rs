@@ -21,7 +21,8 @@ use reckoner_shard::machine::command::Verdict;
 use reckoner_shard::pricing::catalogue::{Catalogue, Meter};
 use reckoner_shard::pricing::document::Aggregation;
 use reckoner_shard::usage::record::UsageRecord;
-use serde::Deserialize;
+use serde::de::{MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
 use super::body::{self, JSON, header_of};
@@ -62,9 +63,33 @@ struct Event<'a> {
     #[serde(borrow)]
     time: Cow<'a, str>,
     #[serde(borrow)]
-    data: Option<BTreeMap<String, &'a RawValue>>,
+    data: Option<Data<'a>>,
     #[serde(borrow)]
     data_base64: Option<&'a RawValue>,
+}
+
+/// The members of `data` as they come: a map would let the last of two win in silence.
+struct Data<'a>(Vec<(String, &'a RawValue)>);
+
+impl<'de: 'a, 'a> Deserialize<'de> for Data<'a> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Data(Vec::new()))
+    }
+}
+
+impl<'de: 'a, 'a> Visitor<'de> for Data<'a> {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<M: MapAccess<'de>>(mut self, mut members: M) -> Result<Self, M::Error> {
+        while let Some(member) = members.next_entry()? {
+            self.0.push(member);
+        }
+        Ok(self)
+    }
 }
 
 /// By account: when it belongs to a customer of the caller's, and that customer's newest catalogue.
@@ -179,11 +204,13 @@ fn record_of(
 ) -> Result<UsageRecord, Refusal> {
     let (catalogue, meter) = meter_of(event, catalogues)?;
     let mut data = BTreeMap::new();
-    for (name, raw) in event.data.iter().flatten() {
+    for (name, raw) in event.data.iter().flat_map(|data| &data.0) {
         if FIELDS.contains(&name.as_str()) || meter.attributes.iter().any(|kept| **kept == **name) {
             let value: Value =
                 serde_json::from_str(raw.get()).map_err(|_| invalid(format!("{name}: expected a text or a number")))?;
-            data.insert(name.as_str(), value.0);
+            if data.insert(name.as_str(), value.0).is_some() {
+                return Err(invalid(format!("{name} stands twice in the data; give it once")));
+            }
         } else if is_strict {
             return Err(Refusal::new(
                 Reason::UnknownAttribute,

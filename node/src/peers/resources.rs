@@ -30,6 +30,9 @@ use crate::store::write_behind::WriteBehind;
 use crate::tables::group::Meta;
 use crate::tables::waits::{Turns, Waits};
 
+/// One document of the largest size, and small ones beside it.
+pub const TEXT_ROOM_BYTES: usize = 6 << 20;
+
 /// What all parts of a node share, but its shards: a shard holds this, so this must hold no shard.
 pub struct Resources {
     pub node: u64,
@@ -65,6 +68,8 @@ pub struct Resources {
     pub fold_turns: FoldTurns,
     /// Who may go through a month of bills now. Shards take turns, so that they stay in the same few files.
     pub backfill_turns: Semaphore,
+    /// Bytes of written documents that calls may hold now, of [`TEXT_ROOM_BYTES`].
+    pub text_room: Semaphore,
     /// Shards of which a bill was found damaged or missing since their last search began.
     pub damaged_shards: watch::Sender<BTreeSet<ShardId>>,
     /// The newest version of the shards' machine that this node supports.

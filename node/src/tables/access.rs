@@ -11,6 +11,9 @@ use super::access_rows::{AccessTables, AddToken, Change, TokenRow};
 /// Tokens at once: every node holds them all, and a change copies their index.
 pub const TOKENS_MAX: usize = 10_000;
 
+/// Of these, tokens that are held to some customers.
+const CONFINED_MAX: usize = 9_000;
+
 /// Lines of a page of the audit log. Copies of the state share pages, so an entry copies one of them.
 const PAGE_LINES: usize = 256;
 
@@ -102,6 +105,13 @@ impl AccessState {
         if self.tokens().filter(|own| is_live(own)).count() >= TOKENS_MAX {
             let detail =
                 format!("the cluster has {TOKENS_MAX} tokens, the most that it keeps; revoke some, or use JWTs");
+            return Err(Refusal::new(Reason::LimitReached, detail));
+        }
+        // Customers that make their own tokens must not lock administrators out.
+        let is_confined = |own: &TokenRow| own.token.grant.as_ref().is_some_and(|grant| !grant.customers.is_empty());
+        let confined = || self.tokens().filter(|own| is_live(own) && is_confined(own)).count();
+        if is_confined(&row) && confined() >= CONFINED_MAX {
+            let detail = format!("{CONFINED_MAX} tokens are held to customers already; revoke some, or use JWTs");
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
 

@@ -21,6 +21,9 @@ BATCH_RECORDS, BATCH_BYTES, BATCH_AGE = 1_000, 1 << 20, 0.2
 # Seconds between two looks for files that dead processes left, and between two words on a failure that lasts.
 ADOPT_INTERVAL, LOG_INTERVAL = 10, 60
 
+# While somebody waits in `flush`, a pause between two tries ends after so many seconds.
+FLUSH_PAUSE = 0.5
+
 
 class Batch:
     """Events as JSON lines. In a spool its file is locked for as long as its process lives."""
@@ -82,6 +85,7 @@ class Buffer:
         self._open: Batch | None = None
         # Records since the start: taken, and with a verdict.
         self._taken = self._answered = 0
+        self._flushes = 0
         self._is_closed, self._logged = False, -LOG_INTERVAL
         self.failure = "no answer yet"
         with self._changed:
@@ -107,8 +111,12 @@ class Buffer:
         """Waits for the verdicts of what was taken so far; answers how many are still missing."""
         with self._changed:
             wanted, self._open = self._taken, None
+            self._flushes += 1
             self._changed.notify_all()
-            self._changed.wait_for(lambda: self._answered >= wanted, timeout)
+            try:
+                self._changed.wait_for(lambda: self._answered >= wanted, timeout)
+            finally:
+                self._flushes -= 1
             return max(0, wanted - self._answered)
 
     def close(self):
@@ -176,9 +184,19 @@ class Buffer:
             if (tries >= 5 or not is_retried(status)) and time.monotonic() - self._logged >= LOG_INTERVAL:
                 self._logged = time.monotonic()
                 log.warning("records are kept and sent again: %s", self.failure)
-            with self._changed:
-                if self._changed.wait_for(lambda: self._is_closed, pause(tries, retry_after)):
-                    return False
+            if not self._pause(pause(tries, retry_after)):
+                return False
+
+    def _pause(self, seconds: float) -> bool:
+        """Answers whether to go on. A process that ends must not sleep through its last seconds."""
+        begun = time.monotonic()
+        with self._changed:
+            while not self._is_closed:
+                left = begun + (min(seconds, FLUSH_PAUSE) if self._flushes else seconds) - time.monotonic()
+                if left <= 0:
+                    return True
+                self._changed.wait(left)
+        return False
 
     def _tell(self, batch: Batch, verdict: dict):
         event = json.loads(batch.lines[verdict["index"]])

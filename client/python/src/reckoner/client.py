@@ -31,9 +31,9 @@ OnRefused = Callable[[Refusal], None]
 class Reckoner:
     """A connection to a cluster; threads may share it.
 
-    `url` and `token` come from RECKONER_URL and RECKONER_TOKEN where they are left out, or from `reckoner env`. Ids of
-    records are unique within `producer`. A call is tried again for `patience` seconds; records are, until they have a
-    verdict.
+    `url` and `token` come from RECKONER_URL (else RECKONER_ENDPOINT) and RECKONER_TOKEN where they are left out, or from
+    `reckoner env`. Ids of records are unique within `producer`. A call is tried again for `patience` seconds; records
+    are, until they have a verdict.
     """
 
     def __init__(
@@ -48,7 +48,7 @@ class Reckoner:
         when_full: str = "wait",
         patience: float = 30,
     ):
-        url = url or os.environ.get("RECKONER_URL") or "http://127.0.0.1:7400"
+        url = url or os.environ.get("RECKONER_URL") or os.environ.get("RECKONER_ENDPOINT") or "http://127.0.0.1:7400"
         token = token or os.environ.get("RECKONER_TOKEN") or os.environ.get("RECKONER_AUTH", "").rpartition(" ")[2]
         if not token:
             raise ValueError('there is no token; set RECKONER_TOKEN, or run: eval "$(reckoner env)"')
@@ -110,10 +110,11 @@ class Reckoner:
         """A handle; nobody is asked."""
         return Customer(self.api, customer)
 
-    def signup(self, customer: str, *, catalogue: str, accounts: list[str] = (), **fields) -> "Customer":
-        """Makes a customer, or replaces its hierarchy. `fields` are those of a document of kind Hierarchy."""
-        rows = [{"id": own} if isinstance(own, str) else own for own in accounts]
-        answer = self.api.documents_put_customer(customer, {"catalogue": catalogue, "accounts": rows, **fields})
+    def signup(self, customer: str, *, catalogue: str, accounts: list[str] | None = None, **fields) -> "Customer":
+        """Makes or changes a customer; what is left out stays. `fields` are those of a document of kind Hierarchy."""
+        if accounts is not None:
+            fields["accounts"] = [{"id": own} if isinstance(own, str) else own for own in accounts]
+        answer = self.api.documents_put_customer(customer, {"catalogue": catalogue, **fields})
         if answer.verdict == "running" and self.api.documents_job(answer.job).state != "done":
             raise Unavailable(202, "OUTCOME_UNKNOWN", f"job {answer.job} has not ended yet; sign up again")
         return self.customer(customer)

@@ -50,6 +50,11 @@ impl Driver {
                         self.pause(shard, retry_after, at_once, &error);
                     }
 
+                    // Records are not wrong because their sender's token is.
+                    Error::Refused { ref code, .. } if code == "UNAUTHENTICATED" || code == "FORBIDDEN" => {
+                        self.requeue(batch);
+                        self.shared.fail(error);
+                    }
                     Error::Refused { code, detail } => {
                         let reason = crate::error::reason_of(&code).unwrap_or(Reason::Malformed);
                         self.refuse(batch, &Refusal::new(reason, detail));

@@ -783,8 +783,8 @@ class Api:
         return decode(JobReply, self._call("PUT", "/v1/customers/{customer}/contract", {"customer": customer}, {"job": job}, document, "application/json"))
 
     def documents_put_customer(self, customer: str | int, document: dict | list | str, *, job: str | None = None) -> PutCustomerReply:
-        """Signs a customer up, or replaces its hierarchy. Only `catalogue` is needed: a new customer's first cycle is
-        this month. Roles: billing."""
+        """Signs a customer up, or changes it: a field that is left out stays, and a list that is stated replaces the
+        old one. Only `catalogue` is needed: a new customer's first cycle is this month. Roles: billing."""
         return decode(PutCustomerReply, self._call("PUT", "/v1/customers/{customer}", {"customer": customer}, {"job": job}, document, "application/json"))
 
     def documents_list_accounts_2(self, customer: str | int, *, page_size: int | None = None, page_token: str | None = None) -> ListAccountsReply:
@@ -861,7 +861,8 @@ class Api:
         return decode(NewToken, self._call("POST", "/v1/tokens/{name}/rotate", {"name": name}, {}, {"overlap": overlap}))
 
     def access_revoke_token(self, name: str | int) -> TokensReply:
-        """Ends all tokens of a name, also on their open streams. Safe to repeat. Roles: grant."""
+        """Ends all tokens of a name, also on their open streams. A name without a token is NOT_FOUND, also in a repeat.
+        Roles: grant."""
         return decode(TokensReply, self._call("DELETE", "/v1/tokens/{name}", {"name": name}, {}))
 
     def access_read_audit(self, *, after: int | None = None, page_size: int | None = None) -> AuditReply:

@@ -226,7 +226,7 @@ fn node_of(value: &serde_json::Value) -> Node {
         Value::Object(fields) => {
             Kind::Map(fields.iter().map(|(name, value)| (node_of(&name.as_str().into()), node_of(value))).collect())
         }
-        Value::Bool(_) | Value::Number(_) => Kind::Plain(value.to_string().into()),
+        Value::Bool(_) | Value::Number(_) => Kind::Plain(value.to_string()),
     };
     Node { span: 0..0, kind }
 }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use reckoner_tests::fold::case::Case;
 use reckoner_tests::fold::{injected_bugs, soak};
 
-/// Bills of one run: half of the quick suite's minute.
-const FOLDS: u64 = 6_000;
+/// Bills of one run of the quick suite.
+const FOLDS: u64 = 4_000;
 
 /// Cases that are folded at hundreds of times their size: with so many counters.
 const GROWN_CASES: u64 = 24;

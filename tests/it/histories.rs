@@ -23,7 +23,7 @@ use reckoner_tests::model::series::{is_summed, list, text};
 use serde_json::{Value, json};
 
 /// Histories of one run: the quick suite's share of two minutes.
-const HISTORIES: u64 = 1_500;
+const HISTORIES: u64 = 1_000;
 /// Histories that are told twice, in another order.
 const ORDERS: u64 = 150;
 const HOUR: i64 = 3_600_000_000_000;

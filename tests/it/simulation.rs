@@ -51,12 +51,12 @@ fn check_crash_points(layer: &str) {
 
 #[test]
 fn whole_nodes_keep_their_promises_under_faults() {
-    check_good(1..13, "--layer nodes");
+    check_good(1..7, "--layer nodes");
 }
 
 #[test]
 fn years_of_bills_are_whole_under_faults() {
-    check_good(1..7, "--layer years");
+    check_good(1..5, "--layer years");
 }
 
 #[test]

@@ -41,7 +41,7 @@ struct Query {
     bounds: Vec<Zoned>,
     group_by: Vec<String>,
     /// By dimension: the values that count.
-    filters: BTreeMap<String, Vec<String>>,
+    filters: Filters,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -54,6 +54,9 @@ struct Sum {
 
 /// By the values of a group, then by the start of a bucket.
 type Sums = BTreeMap<Vec<String>, BTreeMap<i64, Sum>>;
+
+/// By dimension: the values that are asked for.
+type Filters = BTreeMap<String, Vec<String>>;
 
 /// Answers a query.
 pub async fn query(context: &Arc<Context>, request: QueryUsageRequest) -> Result<QueryUsageReply, ApiError> {
@@ -223,18 +226,14 @@ fn check_buckets(meter: &Meter, bounds: &[Zoned]) -> Result<(), ApiError> {
 }
 
 /// What rows are grouped by, and the filters.
-fn dimensions_of(
-    request: &QueryUsageRequest,
-    meter: &Meter,
-) -> Result<(Vec<String>, BTreeMap<String, Vec<String>>), ApiError> {
+fn dimensions_of(request: &QueryUsageRequest, meter: &Meter) -> Result<(Vec<String>, Filters), ApiError> {
     let mut group_by: Vec<String> =
         request.group_by.iter().flat_map(|names| names.split(',')).map(str::to_owned).collect();
     group_by.sort();
     group_by.dedup();
     let lists = [&request.account, &request.payer, &request.group, &request.operation, &request.region];
     let stated = DIMENSIONS.into_iter().zip(lists).filter(|(_, values)| !values.is_empty());
-    let mut filters: BTreeMap<String, Vec<String>> =
-        stated.map(|(name, values)| (name.to_owned(), values.clone())).collect();
+    let mut filters: Filters = stated.map(|(name, values)| (name.to_owned(), values.clone())).collect();
     for filter in &request.attribute {
         let (name, value) =
             filter.split_once(':').ok_or_else(|| ApiError::invalid("`attribute` is written NAME:VALUE"))?;

@@ -76,7 +76,10 @@ pub async fn end(context: &Arc<Context>, entry: u64, result: &str) {
 
 /// The refusals of this minute that were written.
 #[derive(Default)]
-pub struct RefusalLog(Mutex<(Option<Instant>, BTreeSet<(String, IpAddr, String)>)>);
+pub struct RefusalLog(Mutex<(Option<Instant>, BTreeSet<Attempt>)>);
+
+/// Who was refused, from where, and for which reason.
+type Attempt = (String, IpAddr, String);
 
 impl RefusalLog {
     /// Writes the first refusal of a caller, address and reason in a minute. Nobody waits for it.

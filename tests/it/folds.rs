@@ -10,7 +10,7 @@ use reckoner_tests::fold::case::Case;
 use reckoner_tests::fold::{injected_bugs, soak};
 
 /// Bills of one run of the quick suite.
-const FOLDS: u64 = 4_000;
+const FOLDS: u64 = 6_000;
 
 /// Cases that are folded at hundreds of times their size: with so many counters.
 const GROWN_CASES: u64 = 24;

@@ -11,20 +11,20 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use parking_lot::Mutex;
 use reckoner_client::routes;
+use reckoner_client::trust::credentials::Credentials;
 use reckoner_client::trust::secret::Secret;
 use reckoner_node::base::clock::Clock;
 use reckoner_node::base::config::{Config, Member};
 use reckoner_node::base::datadir::{DataDir, Identity};
 use reckoner_node::base::fatal_error::FatalError;
-use reckoner_node::base::net::{AcceptedConnection, Listener, Peer};
-use reckoner_node::base::tls::Proof;
+use reckoner_node::base::net::Listener;
+use reckoner_node::base::tls;
 use reckoner_node::node::Node;
 use reckoner_node::routing::context::Context;
-use reckoner_node::start::environment::Environment;
+use reckoner_node::start::environment::{Environment, transport};
 use reckoner_node::start::joining;
 use reckoner_node::store::blobs::MemoryBlobs;
 use reckoner_raft::machine::InPlaceWorkers;
-use reckoner_raft::net::peer::GrpcTransport;
 use reckoner_raft::store::disk::Room;
 use reckoner_raft::timings::Limits;
 use reckoner_shard::base::time::Timestamp;
@@ -50,7 +50,8 @@ const CHECK_INTERVAL_MS: u64 = 2_000;
 /// The node that reads other prices than the rest, or whose sums are others, where that is injected.
 const MISREADS: u64 = 2;
 
-static SECRET: std::sync::LazyLock<Secret> = std::sync::LazyLock::new(|| Secret::new("simulation"));
+/// The secret of every simulated cluster.
+pub static SECRET: std::sync::LazyLock<Secret> = std::sync::LazyLock::new(|| Secret::new("simulation"));
 
 /// Name of a node's machine.
 pub fn name(node: u64) -> String {
@@ -62,19 +63,22 @@ pub fn address(node: u64) -> String {
     format!("{}:{PORT}", name(node))
 }
 
-/// The way of clients and nodes through the simulated network.
-pub fn connector() -> routes::Connector {
-    routes::Connector::new(|address: String| async move {
-        let stream = TcpStream::connect(host_and_port(&address)?).await?;
-        Ok(Box::new(stream) as Box<dyn routes::Io>)
+/// The way through the simulated network, with the TLS of these credentials.
+pub fn connector(credentials: &Credentials) -> routes::Connector {
+    let tls = credentials.tls().ok().flatten().expect("the credentials are a secret or a token");
+    routes::Connector::new(move |address: String| {
+        let tls = tls.clone();
+        async move { Ok(Box::new(tls.secure(connect(&address).await?, &address).await?) as Box<dyn routes::Io>) }
     })
 }
 
-/// The simulated network has no TLS, whose random numbers no seed could repeat: a machine's name stands for its
-/// certificate.
-fn peer(address: std::net::IpAddr) -> Peer {
-    let is_node = turmoil::reverse_lookup(address).is_some_and(|name| name.starts_with("node"));
-    Peer::new(address, if is_node { Proof::Node } else { Proof::Secret })
+/// A connection through the simulated network, on which nothing has been said yet.
+pub async fn connect(address: &str) -> io::Result<TcpStream> {
+    TcpStream::connect(host_and_port(address)?).await
+}
+
+fn node_connector() -> routes::Connector {
+    connector(&Credentials::Node(SECRET.clone()))
 }
 
 fn host_and_port(address: &str) -> io::Result<(String, u16)> {
@@ -93,6 +97,22 @@ pub struct SkewedClock {
 impl Clock for SkewedClock {
     fn now(&self) -> Timestamp {
         let elapsed = turmoil::sim_elapsed().unwrap_or_default();
+        Timestamp(self.base.0 + elapsed.as_nanos() as i64 + self.ahead.load(Ordering::Relaxed))
+    }
+}
+
+/// The calendar of certificates: twenty days pass in a second, so that a storm sees many of them end.
+#[derive(Debug)]
+pub struct FastClock {
+    /// As in [`SkewedClock`].
+    pub base: Timestamp,
+    /// As in [`SkewedClock`].
+    pub ahead: Arc<AtomicI64>,
+}
+
+impl Clock for FastClock {
+    fn now(&self) -> Timestamp {
+        let elapsed = turmoil::sim_elapsed().unwrap_or_default() * 20 * 86_400;
         Timestamp(self.base.0 + elapsed.as_nanos() as i64 + self.ahead.load(Ordering::Relaxed))
     }
 }
@@ -214,6 +234,11 @@ impl Machine {
         Err(found.unwrap_or_else(|| format!("a replica on {} differed from the others", self.victim.name)))
     }
 
+    /// How often the node was started.
+    pub fn starts(&self) -> u64 {
+        *self.starts.lock()
+    }
+
     /// Whether bills were spoilt on its disk.
     pub fn has_spoilt_bills(&self) -> bool {
         self.spoilt.load(Ordering::Relaxed)
@@ -271,12 +296,14 @@ impl Machine {
         // The listener comes first, because a joining node needs it to get its identity.
         let listener = TcpListener::bind(("0.0.0.0", PORT)).await?;
         let bound = listener.local_addr()?;
-        let incoming = futures::stream::unfold(listener, |listener| async move {
+        let sockets = futures::stream::unfold(listener, |listener| async move {
             let accepted =
-                listener.accept().await.map(|(stream, from)| AcceptedConnection::new(stream, peer(from.ip())));
+                listener.accept().await.map(|(socket, from)| (Box::new(socket) as Box<dyn routes::Io>, from));
             Some((accepted, listener))
         });
-        let mut listener = Listener { address: bound, incoming: incoming.boxed(), failures: Default::default() };
+        let calendar = Arc::new(FastClock { base: settings.base, ahead: self.ahead.clone() });
+        let tls = tls::server(&config, &address(self.number), &SECRET, calendar)?;
+        let mut listener = Listener::on_network(bound, sockets.boxed(), tls);
         let others = members.iter().filter(|member| member.id != self.number);
         let others = others.map(|member| (member.id, member.address.clone())).collect();
         let identity = match &self.joining {
@@ -297,7 +324,6 @@ impl Machine {
         // One node's replicas become others than the rest.
         let only_one = bug == Some(ClusterBug::FlippedCounter) && self.number != MISREADS;
         let of_snapshots = bug.filter(|_| !only_one);
-        let peers = GrpcTransport::new(|endpoint| async move { endpoint.connect_with_connector(connector()).await });
         let room = match bug {
             Some(ClusterBug::RoomNotSeen) => {
                 Room::new(Arc::new(FullForGood { disk: disk.clone(), was_full: AtomicBool::new(false) }), 0)
@@ -309,8 +335,8 @@ impl Machine {
             journal: Arc::new(FaultyJournal::open(disk, fatal, life.clone(), bug)),
             snapshots: Arc::new(FaultySnapshots::open(disk, life.clone(), of_snapshots)),
             room,
-            transport: Arc::new(FaultyTransport::new(Arc::new(peers), settings.wire.clone())),
-            connector: connector(),
+            transport: Arc::new(FaultyTransport::new(transport(node_connector()), settings.wire.clone())),
+            connector: node_connector(),
             secret: SECRET.clone(),
             bills: Arc::new(bills),
             blobs: Arc::new(FaultyBlobs::open(self.blobs.clone(), life, bug, misreads)),
@@ -352,7 +378,7 @@ impl LateMachine {
         }
         let data = DataDir::open(self.folder.path())?;
         let address = config.advertise.clone().unwrap_or_default();
-        let identity = joining::identity(config, &data, &address, listener, connector()).await?;
+        let identity = joining::identity(config, &data, &address, listener, node_connector()).await?;
         *self.identity.lock() = Some(identity.clone());
         Ok(identity)
     }

@@ -169,11 +169,13 @@ pub struct InjectedFaults {
     pub operations: u64,
     /// Clocks set wrong.
     pub clocks: u64,
+    /// Certificates that a running node replaced.
+    pub renewals: u64,
 }
 
 impl InjectedFaults {
     /// Each kind with its name.
-    pub fn kinds(&self) -> [(&'static str, u64); 15] {
+    pub fn kinds(&self) -> [(&'static str, u64); 16] {
         [
             ("calls-lost", self.lost),
             ("calls-delayed", self.delayed),
@@ -190,6 +192,7 @@ impl InjectedFaults {
             ("crash-points", self.crash_points),
             ("operations", self.operations),
             ("clocks-wrong", self.clocks),
+            ("certificates-renewed", self.renewals),
         ]
     }
 

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use crate::cluster_bugs::ClusterBug;
 use crate::crash::CrashPoint;
 use crate::mix::InjectedFaults;
+use crate::virtual_time;
 
 /// Virtual time begins here: 2024-09-15T00:00:00Z, in the middle of a cycle.
 pub const EPOCH_SECONDS: u64 = 1_726_358_400;
@@ -131,7 +132,10 @@ pub fn builder(seed: u64, tick: Duration, latency_max: Duration) -> turmoil::Bui
 
 /// One step; whether all clients are done. A panic inside a node is a failure of the run.
 pub fn step(sim: &mut turmoil::Sim<'_>) -> Result<bool, String> {
-    match catch_unwind(AssertUnwindSafe(|| sim.step())) {
+    virtual_time::set(Some(sim.elapsed()));
+    let stepped = catch_unwind(AssertUnwindSafe(|| sim.step()));
+    virtual_time::set(None);
+    match stepped {
         Ok(Ok(done)) => Ok(done),
         Ok(Err(error)) => Err(format!("a host ended: {error}")),
         // The runtime's own panic says only that a task panicked; the first one says why.
@@ -152,4 +156,22 @@ pub fn remember_panics() {
         }
         panics.push(words);
     }));
+}
+
+#[cfg(test)]
+#[cfg(all(target_os = "linux", target_pointer_width = "64"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_standard_clock_follows_a_simulation() {
+        let mut sim = builder(1, Duration::from_millis(2), Duration::from_millis(1)).build();
+        sim.client("sleeper", async {
+            let begin = std::time::Instant::now();
+            tokio::time::sleep(Duration::from_secs(3)).await;
+            assert_eq!(begin.elapsed().as_secs(), 3);
+            Ok(())
+        });
+        while !step(&mut sim).unwrap() {}
+    }
 }

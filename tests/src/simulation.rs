@@ -30,6 +30,7 @@ use crate::layouts;
 use crate::members::{self, Operator};
 use crate::mix::{InjectedFaults, Mix};
 use crate::oracle::Oracle;
+use crate::outside_caller;
 use crate::producers::Producer;
 use crate::report::{self, Failure, Plan, Report, Run};
 use crate::row_caller::RowCaller;
@@ -239,6 +240,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         open: false,
         replicas: FOUNDERS,
         layouts: !layout_changes.is_empty(),
+        renewals: 0,
     };
     let world = World { seed, settings, machines, length, shared: Arc::new(Mutex::new(shared)) };
 
@@ -309,6 +311,8 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     sim.client(caller.name.clone(), caller.work());
     bystanders.push(token_holder::NAME.to_owned());
     sim.client(token_holder::NAME, token_holder::work(world.clone()));
+    bystanders.push(outside_caller::NAME.to_owned());
+    sim.client(outside_caller::NAME, outside_caller::work(world.clone()));
 
     let victims: Vec<Victim> = world.machines.iter().map(|machine| machine.victim.clone()).collect();
     let groups = (0..=world.settings.shards).map(GroupId).collect();
@@ -374,8 +378,9 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     let simulated = sim.elapsed();
     // After a panic inside a node its runtime cannot be dropped in order.
     std::mem::forget(sim);
-    let injected = InjectedFaults { crash_points: steps.reached().into(), clocks, ..storm.injected() };
     let shared = world.shared.lock();
+    let (crash_points, renewals) = (steps.reached().into(), shared.renewals);
+    let injected = InjectedFaults { crash_points, clocks, renewals, ..storm.injected() };
     tracing::info!(refused = ?shared.oracle.refused(), "refused");
     let (trace, checked) = (shared.run.trace(), shared.run.checked);
     let report = Report { seed, trace, simulated, injected, checked, steps: steps.counts() };

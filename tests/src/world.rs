@@ -68,6 +68,8 @@ pub struct SharedWorld {
     pub replicas: u64,
     /// Whether shards come and go.
     pub layouts: bool,
+    /// How often a running node was seen with a new certificate.
+    pub renewals: u64,
 }
 
 /// A run, as its parts see it.
@@ -105,16 +107,16 @@ impl World {
 
     /// An administrator's client of its own, by number.
     pub fn client(&self, number: u64) -> Client {
-        self.client_with(number, Credentials::None)
+        self.client_with(number, Credentials::Secret(cluster::SECRET.clone()))
     }
 
-    /// The same with a token, which a node goes by where there is one.
+    /// The same with other credentials.
     pub fn client_with(&self, number: u64, credentials: Credentials) -> Client {
         let endpoints: Vec<String> = self.machines.iter().map(|machine| cluster::address(machine.number)).collect();
         let config = ClientConfig {
             deadline: Duration::from_secs(10),
             attempt: Duration::from_secs(2),
-            connector: Some(cluster::connector()),
+            connector: Some(cluster::connector(&credentials)),
             seed: Some(self.seed ^ number << 40),
             credentials,
         };

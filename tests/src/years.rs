@@ -199,6 +199,7 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
         open: false,
         replicas: NODES,
         layouts: false,
+        renewals: 0,
     };
     let world = World { seed, settings, machines, length, shared: Arc::new(Mutex::new(shared)) };
 

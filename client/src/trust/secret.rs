@@ -146,7 +146,10 @@ pub fn fingerprint(authority: &TrustAnchor<'_>) -> String {
 /// The ciphers of all TLS here.
 #[allow(deprecated)] // ring has no post-quantum exchange; its successor is a long C build
 pub fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    use rustls::crypto::ring::{default_provider, kx_group};
+    // P-384 has no fast code in ring, and is no stronger than the authority's key: it comes last.
+    let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
+    Arc::new(CryptoProvider { kx_groups, ..default_provider() })
 }
 
 /// The text of a file that other users may not read.
@@ -166,7 +169,7 @@ fn sign(mut params: CertificateParams, issuer: &CertifiedIssuer<'static, KeyPair
     params.distinguished_name.push(DnType::CommonName, "Reckoner node");
     params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
     params.use_authority_key_identifier_extension = true;
-    let key = KeyPair::generate().expect("the system has random numbers");
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("the system has random numbers");
     let certificate = params.signed_by(&key, issuer).expect("the key signs");
     let chain: Vec<CertificateDer<'static>> = vec![certificate.der().clone(), issuer.der().clone()];
     let key = PrivatePkcs8KeyDer::from(key.serialize_der()).into();

@@ -2,7 +2,6 @@
 //! them is in `api`; connections to other nodes are made by the client library and the peer transport.
 
 use std::collections::BTreeMap;
-use std::future::Future as _;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
@@ -70,11 +69,6 @@ struct Probation {
 }
 
 impl Peer {
-    /// A peer on a network of a simulation, which says itself what it proves.
-    pub fn new(address: IpAddr, proof: Proof) -> Peer {
-        Peer { address, is_local: false, proof, probation: Arc::default() }
-    }
-
     /// Somebody who may call has done so on this connection.
     pub fn end_probation(&self) {
         if !self.probation.is_over.swap(true, Ordering::Relaxed) {
@@ -96,7 +90,7 @@ pub struct AcceptedConnection {
 }
 
 impl AcceptedConnection {
-    pub fn new(io: impl Io, peer: Peer) -> Self {
+    fn new(io: impl Io, peer: Peer) -> Self {
         Self { io: Box::new(io), peer, _permit: None, cut: None, deadline: None }
     }
 
@@ -164,6 +158,9 @@ impl AsyncWrite for AcceptedConnection {
 /// Hears of handshakes that failed: from where, and why. It is set once the node has an audit log.
 pub type HandshakeWatch = Arc<OnceLock<Box<dyn Fn(IpAddr, String) + Send + Sync>>>;
 
+/// Connections on which nothing has been said yet, each with the caller's address.
+pub type Sockets<S> = BoxStream<'static, io::Result<(S, SocketAddr)>>;
+
 /// Where connections arrive.
 pub struct Listener {
     /// The address that was bound.
@@ -175,7 +172,6 @@ pub struct Listener {
 /// What all connections of a listener share.
 struct Acceptor {
     tls: TlsAcceptor,
-    is_plain_allowed: bool,
     strangers: Mutex<BTreeMap<IpAddr, Arc<Semaphore>>>,
     failures: HandshakeWatch,
 }
@@ -183,63 +179,89 @@ struct Acceptor {
 impl Listener {
     /// Takes TLS from anybody, and plain connections from this machine if they are allowed.
     pub fn new(listener: TcpListener, tls: ServerConfig, is_plain_allowed: bool) -> io::Result<Listener> {
-        let (address, failures) = (listener.local_addr()?, HandshakeWatch::default());
-        let (tls, strangers) = (Arc::new(tls).into(), Mutex::default());
-        let acceptor = Arc::new(Acceptor { tls, is_plain_allowed, strangers, failures: failures.clone() });
+        let address = listener.local_addr()?;
+        let sockets = futures::stream::unfold(listener, |own| async move { Some((own.accept().await, own)) });
+        let greet = move |acceptor: Arc<Acceptor>, socket, from| async move {
+            acceptor.greet(socket, from, is_plain_allowed).await
+        };
+        Ok(Listener::greeting(address, sockets.boxed(), tls, greet))
+    }
+
+    /// Takes TLS on another network than the system's, where every caller has a machine of its own.
+    pub fn on_network(address: SocketAddr, sockets: Sockets<Box<dyn Io>>, tls: ServerConfig) -> Listener {
+        Listener::greeting(address, sockets, tls, |acceptor, socket, from| async move {
+            acceptor.handshake(socket, acceptor.peer(from, false)?).await
+        })
+    }
+
+    fn greeting<S: Send + 'static, F: Future<Output = Option<AcceptedConnection>> + Send + 'static>(
+        address: SocketAddr,
+        sockets: Sockets<S>,
+        tls: ServerConfig,
+        greet: impl Fn(Arc<Acceptor>, S, IpAddr) -> F + Send + 'static,
+    ) -> Listener {
+        let (tls, strangers, failures) = (Arc::new(tls).into(), Mutex::default(), HandshakeWatch::default());
+        let acceptor = Arc::new(Acceptor { tls, strangers, failures: failures.clone() });
         let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-        let streams = futures::stream::unfold((listener, permits), |(listener, permits)| async move {
+        let sockets = futures::stream::unfold((sockets, permits), |(mut sockets, permits)| async move {
             // The semaphore is never closed.
             let permit = permits.clone().acquire_owned().await.ok();
-            Some(((listener.accept().await, permit), (listener, permits)))
+            Some(((sockets.next().await?, permit), (sockets, permits)))
         });
 
         // Each handshake has a task of its own; one that fails is nobody else's matter.
-        let handshakes = streams.map(move |(accepted, permit)| {
-            let acceptor = acceptor.clone();
+        let handshakes = sockets.map(move |(accepted, permit)| {
+            let greeting = accepted.map(|(socket, from)| greet(acceptor.clone(), socket, from.ip().to_canonical()));
             task::spawn(async move {
-                let (stream, from) = match accepted {
-                    Ok(accepted) => accepted,
+                let connection = match greeting {
+                    Ok(greeting) => timeout(HANDSHAKE_TIMEOUT, greeting).await.ok()??,
                     Err(error) => return Some(Err(error)),
                 };
-                let connection = timeout(HANDSHAKE_TIMEOUT, acceptor.greet(stream, from.ip())).await.ok()??;
                 Some(Ok(AcceptedConnection { _permit: permit, ..connection }))
             })
         });
         let incoming = handshakes.buffer_unordered(CONNECTIONS_MAX).filter_map(|done| async { done.ok()? });
-        Ok(Listener { address, incoming: incoming.boxed(), failures })
+        Listener { address, incoming: incoming.boxed(), failures }
     }
 }
 
 impl Acceptor {
-    async fn greet(&self, mut stream: TcpStream, from: IpAddr) -> Option<AcceptedConnection> {
-        let address = from.to_canonical();
-        let is_local = address.is_loopback() || stream.local_addr().ok()?.ip().to_canonical() == address;
-        let permit = if is_local { None } else { Some(self.strangers_of(address).try_acquire_owned().ok()?) };
-        let probation = Arc::new(Probation { permit: Mutex::new(permit), ..Probation::default() });
-        let mut peer = Peer { address, is_local, proof: Proof::None, probation };
-
+    async fn greet(&self, mut stream: TcpStream, from: IpAddr, is_plain_allowed: bool) -> Option<AcceptedConnection> {
+        let is_local = from.is_loopback() || stream.local_addr().ok()?.ip().to_canonical() == from;
+        let peer = self.peer(from, is_local)?;
         stream.set_nodelay(true).ok()?;
         let mut first = [0];
         stream.peek(&mut first).await.ok().filter(|read| *read > 0)?;
-        if first != [TLS_HANDSHAKE] {
-            if is_local && self.is_plain_allowed {
-                return Some(AcceptedConnection::new(stream, peer));
-            }
-            // What was sent is read, or the system would reset the connection before the answer arrives.
-            stream.write_all(UPGRADE.as_bytes()).await.ok()?;
-            stream.shutdown().await.ok()?;
-            tokio::io::copy(&mut stream.take(1 << 20), &mut tokio::io::sink()).await.ok()?;
-            return None;
+        if first == [TLS_HANDSHAKE] {
+            return self.handshake(stream, peer).await;
+        }
+        if is_local && is_plain_allowed {
+            return Some(AcceptedConnection::new(stream, peer));
         }
 
+        // What was sent is read, or the system would reset the connection before the answer arrives.
+        stream.write_all(UPGRADE.as_bytes()).await.ok()?;
+        stream.shutdown().await.ok()?;
+        tokio::io::copy(&mut stream.take(1 << 20), &mut tokio::io::sink()).await.ok()?;
+        None
+    }
+
+    /// Somebody who has proved nothing yet; `None` where too many of those come from that address.
+    fn peer(&self, address: IpAddr, is_local: bool) -> Option<Peer> {
+        let permit = if is_local { None } else { Some(self.strangers_of(address).try_acquire_owned().ok()?) };
+        let probation = Arc::new(Probation { permit: Mutex::new(permit), ..Probation::default() });
+        Some(Peer { address, is_local, proof: Proof::None, probation })
+    }
+
+    async fn handshake(&self, stream: impl Io, mut peer: Peer) -> Option<AcceptedConnection> {
         let stream = self.tls.accept(stream).await.inspect_err(|error| {
             if let (Some(tell), io::ErrorKind::InvalidData) = (self.failures.get(), error.kind()) {
-                tell(address, error.to_string());
+                tell(peer.address, error.to_string());
             }
         });
         let stream = stream.ok()?;
         peer.proof = Proof::of(stream.get_ref().1);
-        if is_local || peer.proof != Proof::None {
+        if peer.is_local || peer.proof != Proof::None {
             peer.end_probation();
         }
         Some(AcceptedConnection { deadline: Some(Box::pin(sleep(PROBATION))), ..AcceptedConnection::new(stream, peer) })

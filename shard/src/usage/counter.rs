@@ -33,7 +33,7 @@ impl Meta {
 
     /// `checked`: each record's time must be compared with the account's membership.
     pub fn new(root: u32, meter: u16, checked: bool) -> Meta {
-        debug_assert!((root as usize) < Meta::ROOTS_MAX && usize::from(meter) < Meta::METERS_MAX);
+        assert!((root as usize) < Meta::ROOTS_MAX && usize::from(meter) < Meta::METERS_MAX);
         Meta(root | u32::from(meter) << 19 | u32::from(checked) << 31)
     }
 

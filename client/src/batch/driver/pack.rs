@@ -28,7 +28,7 @@ impl Driver {
             let definitions = self.pack_run(&mut writer, &mut run, &mut runs);
             let slot = &mut self.slots[usize::from(run.slot.0)];
             let is_ordered = self.shared.epoch.is_some() && !run.rerouted;
-            debug_assert!(!is_ordered || slot.sent < Some(run.first()), "numbers go to a slot in order");
+            assert!(!is_ordered || slot.sent < Some(run.first()), "numbers go to a slot in order");
             slot.in_flight += 1;
             if is_ordered {
                 slot.sent = Some(run.last());

@@ -330,6 +330,20 @@ fn one_place_asks_for_the_time() {
 }
 
 #[test]
+fn what_has_one_owner_stands_in_one_file() {
+    let owners = [("belongs to '", "shard/src/account/directory.rs"), ("(unsafe_code)", "tests/src/virtual_time.rs")];
+    let mut found = Vec::new();
+    for source in sources().iter().filter(|source| source.path.contains("/src/") && !source.path.ends_with("_test.rs"))
+    {
+        for (at, line) in source.product() {
+            let others = owners.iter().filter(|(words, owner)| line.contains(words) && source.path != *owner);
+            found.extend(others.map(|(words, owner)| format!("{}:{at}: only {owner} may say {words}", source.path)));
+        }
+    }
+    expect_none("one function names an account's owner, and the product has no unsafe code", found);
+}
+
+#[test]
 fn a_machine_meets_raft_in_two_files() {
     let allowed = ["node/src/replica/actor.rs", "node/src/tables/group.rs"];
     let mut found = Vec::new();

@@ -229,17 +229,28 @@ pub fn json_record(text: &str) -> RecordOrRefusal {
     record.written().checked().map_err(|refusal| (record.id.0.to_string(), refusal))
 }
 
-/// Reads a whole CSV text that is in memory; an error where its header is wrong.
-pub fn csv_records(text: &str) -> Result<impl Iterator<Item = RecordOrRefusal>, String> {
+/// Reads up to `most` rows of a CSV text that is in memory; an error where its header or its quotes are wrong.
+pub fn csv_records(text: &str, most: usize) -> Result<Vec<RecordOrRefusal>, String> {
     let mut reader = csv_form().from_reader(text.as_bytes());
     let header = reader.headers().map_err(|error| error.to_string())?.clone();
     let columns = Columns::of(&header, &[])?;
     let rows = reader.into_records().filter(|row| !row.as_ref().is_ok_and(|row| row.iter().all(str::is_empty)));
-    Ok(rows.map(move |row| {
-        let row = row.map_err(|error| unreadable(error.to_string()))?;
-        let record = csv_record(&columns, header.len(), &row, |written| Ok(written.checked())).map_err(unreadable)?;
-        record.map_err(|refusal| (columns.written(&row).id.to_owned(), refusal))
-    }))
+    let read = |row: csv::Result<StringRecord>| {
+        let row = row.map_err(|error| error.to_string())?;
+        // The rows that a quote has swallowed could get no verdict of their own.
+        if let Some(why) = open_quote(&row) {
+            return Err(format!("line {}: {why}", row.position().map_or(0, csv::Position::line)));
+        }
+        let record = csv_record(&columns, header.len(), &row, |written| Ok(written.checked())).map_err(unreadable);
+        Ok(record.and_then(|record| record.map_err(|refusal| (columns.written(&row).id.to_owned(), refusal))))
+    };
+    rows.take(most).map(read).collect()
+}
+
+/// What is said of a row that runs over several lines.
+fn open_quote(row: &StringRecord) -> Option<String> {
+    let swallowed = row.as_slice().matches('\n').count();
+    (swallowed > 0).then(|| format!("a quote is not closed in its line and swallows the next {swallowed}; close it"))
 }
 
 fn unreadable(why: String) -> (String, Refusal) {
@@ -259,11 +270,11 @@ fn csv_record<T>(
     row: &StringRecord,
     take: impl FnOnce(RecordTexts<'_>) -> Result<T, String>,
 ) -> Result<T, String> {
-    if row.len() != cells {
-        return Err(format!("the row has {} cells, the header {cells}", row.len()));
-    }
-    columns.check(row)?;
-    take(columns.written(row))
+    let taken = match row.len() == cells {
+        true => columns.check(row).and_then(|()| take(columns.written(row))),
+        false => Err(format!("the row has {} cells, the header {cells}", row.len())),
+    };
+    taken.map_err(|why| open_quote(row).map_or(why.clone(), |quote| format!("{why}: {quote}")))
 }
 
 impl Source {
@@ -406,6 +417,15 @@ mod tests {
 
     const GOOD: &str =
         r#"{"account":"a","service":"s","usage_type":"u","quantity":"1.50","start":"2024-09-18T22:00:00Z"}"#;
+
+    #[test]
+    fn an_open_quote_is_named() {
+        let row = "a,s,u,1,2024-09-18T22:00:00Z\n";
+        let text = format!("account,service,usage_type,quantity,start\n{row}\"{row}{row}{row}");
+        let why = "a quote is not closed in its line and swallows the next 2; close it";
+        assert_eq!(csv_records(&text, 10).err(), Some(format!("line 3: {why}")));
+        assert!(rows("u.csv", &text).0[1].1.ends_with(why));
+    }
 
     #[test]
     fn json_lines_are_read_and_bad_ones_told() {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use reckoner_client::error::Error;
 use reckoner_client::files::documents::JOB_DOCUMENTS_MAX;
 use reckoner_client::proto;
-use reckoner_shard::account::directory::Membership;
+use reckoner_shard::account::directory::{Membership, belongs_to};
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::transfer::AccountTransferDocument;
 use reckoner_shard::account::tree::Hierarchy;
@@ -275,7 +275,7 @@ async fn check_members(
             let Some(other) = other else { continue };
             problems.push(unknown(
                 "accounts",
-                format!("account '{account}' belongs to '{}' at a time at which this hierarchy names it", other.root),
+                format!("account '{account}' {} at a time at which this hierarchy names it", belongs_to(&other.root)),
                 "end its membership there first, or give from and until",
             ));
         }
@@ -335,7 +335,13 @@ async fn check_transfer(context: &Arc<Context>, transfer: &AccountTransferDocume
     let message = match owner {
         Some(root) if *root == transfer.from && transfer.from != transfer.to => return Ok(Vec::new()),
         Some(root) => {
-            format!("account '{}' belongs to '{root}' at {}, not to '{}'", transfer.account, transfer.at, transfer.from)
+            format!(
+                "account '{}' {} at {}, not to '{}'",
+                transfer.account,
+                belongs_to(root),
+                transfer.at,
+                transfer.from
+            )
         }
         None => format!("account '{}' belongs to no hierarchy at {}", transfer.account, transfer.at),
     };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use reckoner_client::proto::{Grant, Token};
+use reckoner_shard::account::directory::hide_owners;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
 use tokio::sync::Semaphore;
@@ -128,15 +129,7 @@ impl Caller {
 
     /// A refusal's text without the names of other customers.
     pub fn hide_others(&self, detail: &str) -> String {
-        let mut parts = detail.split("belongs to '");
-        let mut told = parts.next().unwrap_or_default().to_owned();
-        for part in parts {
-            match part.split_once('\'').filter(|(customer, _)| !self.may_see(customer)) {
-                Some((_, rest)) => told.extend(["belongs to another customer", rest]),
-                None => told.extend(["belongs to '", part]),
-            }
-        }
-        told
+        hide_owners(detail, |owner| self.may_see(owner))
     }
 
     /// Room for the topics of its streams on this node.

@@ -222,7 +222,7 @@ fn check_rule(caller: &Caller, call: &Call) -> Result<(), ApiError> {
         return forbidden(format!("that needs {needed}"));
     }
     let kinds = &caller.grant().documents;
-    if !kinds.is_empty() && rule.audited && call.name.starts_with("Bills.") {
+    if !kinds.is_empty() && rule.issues_bills {
         return forbidden(format!("the token is held to documents of kind {}, and issues no bill", kinds.join(", ")));
     }
     if caller.is_confined() && rule.reach() == Reach::AllCustomers {

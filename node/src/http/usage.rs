@@ -62,7 +62,7 @@ pub async fn push(context: &Arc<Context>, caller: &Caller, parts: &Parts, body: 
 fn read<'t>(kind: &str, text: &'t str) -> Result<(Envelope<'t>, Vec<RecordOrRefusal>), String> {
     let most = BATCH_RECORDS_MAX + 1;
     match kind {
-        CSV => Ok((Envelope::default(), csv_records(text)?.take(most).collect())),
+        CSV => Ok((Envelope::default(), csv_records(text, most)?)),
         JSON_LINES => {
             let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
             Ok((Envelope::default(), lines.take(most).map(json_record).collect()))

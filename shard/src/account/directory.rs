@@ -16,6 +16,27 @@ pub struct Membership {
     pub period: Period,
 }
 
+/// What stands before the name of an account's owner in any text.
+const BELONGS_TO: &str = "belongs to '";
+
+/// How a refusal names the owner of an account. No refusal names one otherwise, so [`hide_owners`] finds them all.
+pub fn belongs_to(owner: &AccountId) -> String {
+    format!("{BELONGS_TO}{owner}'")
+}
+
+/// A refusal's text without the owners that its reader may not know.
+pub fn hide_owners(detail: &str, may_know: impl Fn(&str) -> bool) -> String {
+    let mut parts = detail.split(BELONGS_TO);
+    let mut told = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        match part.split_once('\'').filter(|(owner, _)| !may_know(owner)) {
+            Some((_, rest)) => told.extend(["belongs to another customer", rest]),
+            None => told.extend([BELONGS_TO, part]),
+        }
+    }
+    told
+}
+
 /// The directory of one slot. A copy costs next to nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Directory {
@@ -51,9 +72,8 @@ impl Directory {
             let other = old.iter().find(|entry| entry.root != *root && entry.period.overlaps(period));
             if let Some(other) = other {
                 let detail = format!(
-                    "account '{account}' already belongs to '{}' at a time at which '{root}' names it; end its \
-                     membership there first",
-                    other.root
+                    "account '{account}' already {} at a time at which '{root}' names it; end its membership there first",
+                    belongs_to(&other.root)
                 );
                 return Err(Refusal::new(Reason::VersionConflict, detail));
             }

@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::directory::belongs_to;
 use super::tree::{Account, Hierarchy, NO_GROUP, Term, Terms};
 use crate::base::id::{AccountId, GroupName};
 use crate::base::refusal::{Reason, Refusal};
@@ -124,7 +125,7 @@ impl Hierarchy {
         let account = &self.accounts[index];
         let mut periods = account.periods().map_or_else(|| vec![ALWAYS], <[Period]>::to_vec);
         if let Some(last) = periods.last().filter(|last| at < last.until) {
-            let detail = format!("account '{id}' belongs to '{root}' from {} to {} already", last.from, last.until);
+            let detail = format!("account '{id}' {} from {} to {} already", belongs_to(root), last.from, last.until);
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
 

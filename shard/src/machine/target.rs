@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::state::{CatalogueVersion, LiveSlot, MeterRow, SlotData};
+use crate::account::directory::belongs_to;
 use crate::base::hash::Hash;
 use crate::base::id::{CatalogueName, Slot};
 use crate::base::refusal::{Reason, Refusal};
@@ -103,8 +104,9 @@ impl Target {
         let root = &data.roots[data.series.members[owner as usize].root as usize];
         if root.catalogue != catalogue {
             let detail = format!(
-                "account '{}' belongs to '{}' at {at}, under another catalogue; define the series again",
-                member.account, root.hierarchy.root
+                "account '{}' {} at {at}, under another catalogue; define the series again",
+                member.account,
+                belongs_to(&root.hierarchy.root)
             );
             return Err(Refusal::new(Reason::UnknownMeter, detail));
         }

@@ -22,8 +22,19 @@ pub fn set(elapsed: Option<Duration>) {
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::timespec) -> libc::c_int {
     let Some(elapsed) = ELAPSED.get().filter(|_| clock == libc::CLOCK_MONOTONIC) else {
-        // SAFETY: these are the arguments of the system call that the C library would make.
-        return unsafe { libc::syscall(libc::SYS_clock_gettime, clock, time) } as libc::c_int;
+        // The next function of this name is the C library's, or that of `wrong_machine` where it is preloaded.
+        type ClockFn = unsafe extern "C" fn(libc::clockid_t, *mut libc::timespec) -> libc::c_int;
+        static NEXT: std::sync::LazyLock<ClockFn> = std::sync::LazyLock::new(|| {
+            // SAFETY: the C library has the symbol, with this signature.
+            unsafe {
+                std::mem::transmute::<*mut libc::c_void, ClockFn>(libc::dlsym(
+                    libc::RTLD_NEXT,
+                    c"clock_gettime".as_ptr(),
+                ))
+            }
+        });
+        // SAFETY: these are the caller's own arguments.
+        return unsafe { NEXT(clock, time) };
     };
     // Code that looks back from now must not come below zero.
     let seconds = 1_000_000 + elapsed.as_secs() as i64;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::{Parser, Subcommand, ValueEnum};
 use reckoner_bench::nodes;
-use reckoner_bench::scenario::{closes, failover, folds, ingest, overload, read, rejoin, reshard, rows};
+use reckoner_bench::scenario::{bill_run, closes, failover, folds, ingest, overload, read, rejoin, reshard, rows};
 use reckoner_bench::workload::Shape;
 use reckoner_bench::{report, server};
 
@@ -122,6 +122,15 @@ enum Scenario {
     },
     /// How long the end of a month takes: many small customers, a large one, and a small one beside it
     Close {
+        /// Instead: so many plain customers are imported, used and closed, with what each step costs
+        #[arg(long, value_parser = clap::value_parser!(u32).range(2..), conflicts_with_all = ["customers", "counters", "output"])]
+        accounts: Option<u32>,
+        /// Months of those
+        #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=24), requires = "accounts")]
+        months: u32,
+        /// Seconds for which their node rests afterwards
+        #[arg(long, default_value_t = 0, requires = "accounts")]
+        idle: u64,
         /// Small customers that are closed at once
         #[arg(long, default_value_t = 20_000)]
         customers: u32,
@@ -231,7 +240,10 @@ async fn main() -> Result<()> {
             }
             Ok(())
         }
-        Scenario::Close { customers, counters, output } => {
+        Scenario::Close { accounts: Some(accounts), months, idle, .. } => {
+            bill_run::run(accounts, months, std::time::Duration::from_secs(idle)).await
+        }
+        Scenario::Close { customers, counters, output, .. } => {
             let run = closes::close(customers, counters).await?;
             match output {
                 Form::Table => report::close_table(&run),

@@ -479,6 +479,12 @@ impl Client {
         .await
     }
 
+    /// Creates customers of one account each; the same rows again change nothing. After a retry, a row that this very
+    /// call has created may be answered `same`.
+    pub async fn import(&self, request: proto::ImportRequest) -> Result<proto::SignUpReply, Error> {
+        self.ask(Target::Any, request, |channel, request| async move { documents(channel).import(request).await }).await
+    }
+
     /// How far a job is; waits up to `wait` for it to end.
     pub async fn job(&self, job: &str, wait: Duration) -> Result<proto::JobReply, Error> {
         let wait_ms = u32::try_from(wait.as_millis()).unwrap_or(u32::MAX);

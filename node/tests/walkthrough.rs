@@ -28,6 +28,11 @@ fn a_month_is_estimated_closed_explained_and_verified() {
 }
 
 #[test]
+fn customers_come_as_rows_and_are_closed_together() {
+    check_page("docs/usage/customers.md", Comparison::Lines);
+}
+
+#[test]
 fn a_bill_is_corrected_and_refunded() {
     check_page("docs/bills/corrections.md", Comparison::Lines);
 }

@@ -19,6 +19,7 @@ pub mod final_checks;
 pub mod fold;
 pub mod groups;
 pub mod history;
+pub mod imported_customers;
 pub mod layouts;
 pub mod machine;
 pub mod members;

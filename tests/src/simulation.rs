@@ -26,6 +26,7 @@ use crate::cluster_bugs::ClusterBug;
 use crate::crash::Steps;
 use crate::faults::{Storm, Victim, Wire};
 use crate::final_checks::verify;
+use crate::imported_customers;
 use crate::layouts;
 use crate::members::{self, Operator};
 use crate::mix::{InjectedFaults, Mix};
@@ -311,6 +312,10 @@ pub fn run(plan: &Plan) -> Result<Report, Failure> {
     sim.client(caller.name.clone(), caller.work());
     bystanders.push(token_holder::NAME.to_owned());
     sim.client(token_holder::NAME, token_holder::work(world.clone()));
+    if bug.is_none() {
+        bystanders.push(imported_customers::NAME.to_owned());
+        sim.client(imported_customers::NAME, imported_customers::work(world.clone()));
+    }
     bystanders.push(outside_caller::NAME.to_owned());
     sim.client(outside_caller::NAME, outside_caller::work(world.clone()));
 

@@ -60,7 +60,7 @@ async fn fill(client: &Client, shape: &Shape, counters: u32, cycle: CycleId) -> 
 }
 
 /// Closes a month of all customers; how long that took.
-async fn close_all(client: &Client, cycle: CycleId, bills: u32) -> Result<Duration> {
+pub(super) async fn close_all(client: &Client, cycle: CycleId, bills: u32) -> Result<Duration> {
     let begin = Instant::now();
     let mut progress = client.close_all(cycle).await?;
     let mut last = None;

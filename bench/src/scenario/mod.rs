@@ -1,5 +1,6 @@
 //! One scenario a file; the claim that it measures stands on top.
 
+pub mod bill_run;
 pub mod closes;
 pub mod failover;
 pub mod folds;

@@ -207,7 +207,9 @@ struct ClosedAll {
 
 #[derive(Serialize)]
 struct LeftRow {
+    #[serde(skip_serializing_if = "String::is_empty")]
     customer: String,
+    customers: u64,
     reason: String,
     detail: String,
 }
@@ -260,11 +262,16 @@ async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, E
             Some(refusal) => (refusal.reason.clone(), refusal.detail.clone()),
             None => Default::default(),
         };
-        LeftRow { customer: left.customer.clone(), reason, detail }
+        LeftRow { customer: left.customer.clone(), customers: left.customers, reason, detail }
     });
     let left: Vec<LeftRow> = left.collect();
     for row in &left {
-        out.warn(&format!("{}: {}: {}", row.customer, row.reason, row.detail));
+        let who = if row.customer.is_empty() {
+            super::output::count(row.customers as usize, "customer")
+        } else {
+            row.customer.clone()
+        };
+        out.warn(&format!("{who}: {}: {}", row.reason, row.detail));
     }
     let (customers, issued, bills, done) = (last.customers, last.issued, last.bills, last.done);
     if out.is_json() {

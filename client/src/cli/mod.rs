@@ -33,6 +33,7 @@
 
 pub mod access;
 pub mod accounts;
+mod accounts_import;
 mod accounts_move;
 pub mod against;
 pub mod backup;

@@ -181,7 +181,7 @@ pub fn read_source(source: &Arc<Source>) -> (Vec<SourceDocument>, Vec<Finding>) 
 /// One document that may leave out what its reader knows already, such as its kind.
 pub struct Draft {
     source: Arc<Source>,
-    node: Node,
+    pub(super) node: Node,
 }
 
 impl Draft {
@@ -191,6 +191,11 @@ impl Draft {
             Ok([node]) if matches!(node.kind, Kind::Map(_)) => Ok(Draft { source, node }),
             _ => Err(Finding::error(&source, None, "expected one document, an object with fields")),
         }
+    }
+
+    /// Reads all documents of a text.
+    pub(super) fn parse_all(source: &Arc<Source>) -> Result<Vec<Draft>, Finding> {
+        Ok(parse(source)?.into_iter().map(|node| Draft { source: source.clone(), node }).collect())
     }
 
     /// What a field at the top says.
@@ -206,7 +211,7 @@ impl Draft {
     }
 }
 
-fn fill(node: &mut Node, defaults: &serde_json::Value) {
+pub(super) fn fill(node: &mut Node, defaults: &serde_json::Value) {
     let (Kind::Map(entries), Some(defaults)) = (&mut node.kind, defaults.as_object()) else { return };
     for (name, default) in defaults {
         match entries.iter_mut().find(|(key, _)| key.text() == Some(name)) {

@@ -10,6 +10,7 @@ pub mod finding;
 pub mod import;
 pub mod input;
 pub mod schema;
+pub mod standard;
 pub mod tree;
 pub mod typed;
 pub mod usage;

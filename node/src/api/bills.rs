@@ -25,7 +25,7 @@ use super::issued::{
     IssuedBillRow, body_of, by_number, cycles_of, estimate, estimate_out, issued_out, lost_cycle, number_of, of_cycle,
     page, pro_forma, summary,
 };
-use super::{allowance, close, explain, usage_query, wire};
+use super::{allowance, bill_run, close, explain, usage_query, wire};
 use crate::base::error::ApiError;
 use crate::gate::caller;
 use crate::replica::actor::Read;
@@ -111,7 +111,7 @@ impl Bills for BillsService {
     async fn close_all(&self, request: Request<CloseAllRequest>) -> Result<Response<BoxStream<CloseProgress>>, Status> {
         let (caller, request) = caller::split(request)?;
         let cycle = wire::cycle_named(&request.cycle)?;
-        let progress = close::all(self.0.clone(), cycle);
+        let progress = bill_run::start(self.0.clone(), cycle);
         let stream = progress.map(|step| step.map_err(Status::from));
         Ok(Response::new(caller.while_valid(&self.0, Box::pin(stream))))
     }

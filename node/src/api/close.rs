@@ -1,13 +1,11 @@
-//! Making bills on demand: the close of a cycle of one hierarchy, or of all with progress; interim bills, corrections
-//! and refunds. The steps after the first are the cycle clock's; here they are only waited for, so repeating a call is
+//! Making bills on demand: the close of a cycle of one hierarchy, interim bills, corrections and refunds.
+//! The steps after the first are the cycle clock's; here they are only waited for, so repeating a call is
 //! harmless and goes on where the last one was.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use reckoner_client::proto::{CloseLeft, CloseProgress, CloseReply, Freshness as WireFreshness, RefundRequest};
-use reckoner_client::task;
+use reckoner_client::proto::{CloseReply, Freshness as WireFreshness, RefundRequest};
 use reckoner_raft::machine::Position;
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::money::Money;
@@ -18,34 +16,16 @@ use reckoner_shard::billing::kind::{Cause, Kind, Refund};
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
-use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
-use tokio_stream::wrappers::ReceiverStream;
 
 use super::{issued, wire};
-use crate::base::error::{ApiError, refusal_out};
+use crate::base::error::ApiError;
 use crate::routing::context::Context;
 use crate::routing::recall;
-use crate::routing::roster::{self, CycleStage, RosterQuery};
 use crate::routing::shard_client::{self, Freshness};
 
 /// How often a waiting call looks; a fold of a small hierarchy takes less.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
-
-/// How often a bill run says how far it is.
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
-
-/// Looks take no more than a part in so many of the time of a bill run.
-const LOOK_SHARE: u32 = 10;
-
-/// Cuts of one entry.
-const CUTS_MAX: usize = 256;
-
-/// A bill run that a full disk holds up for so long ends with that word.
-const HINDERED_MAX: Duration = Duration::from_secs(10);
-
-/// Hierarchies that are named as left; more would hide the numbers.
-const LEFT_MAX: usize = 100;
 
 /// Closes a cycle of one hierarchy and waits for its bills until `deadline`.
 pub async fn one(
@@ -208,121 +188,4 @@ fn is_busy(view: &View, root: &AccountId) -> bool {
 fn grace_end(view: &View, root: &AccountId, cycle: CycleId) -> Option<i64> {
     let hierarchy = view.hierarchy(root).ok()?;
     Some(cycle.end().0.saturating_add(hierarchy.grace.nanoseconds()))
-}
-
-/// Closes a cycle of every hierarchy that had begun by then; a message at the start, while it runs, and at the end.
-pub fn all(context: Arc<Context>, cycle: CycleId) -> ReceiverStream<Result<CloseProgress, ApiError>> {
-    let (tell, told) = mpsc::channel(4);
-    task::spawn(async move {
-        if let Err(error) = run(&context, cycle, &tell).await {
-            // The caller may have gone; the run can be repeated.
-            let _ = tell.send(Err(error)).await;
-        }
-    });
-    ReceiverStream::new(told)
-}
-
-type Tell = mpsc::Sender<Result<CloseProgress, ApiError>>;
-
-async fn run(context: &Arc<Context>, cycle: CycleId, tell: &Tell) -> Result<(), ApiError> {
-    let mut refused: BTreeMap<AccountId, Refusal> = BTreeMap::new();
-    let (mut issued, mut issued_at) = (0, Instant::now());
-    loop {
-        let begun = Instant::now();
-        let look = look(context, cycle).await?;
-        let took = begun.elapsed();
-        let open: Vec<&(ShardId, AccountId, bool)> =
-            look.open.iter().filter(|(_, root, _)| !refused.contains_key(root)).collect();
-        let mut progress = CloseProgress {
-            customers: look.roots,
-            issued: look.issued,
-            bills: look.bills,
-            left: Vec::new(),
-            done: open.is_empty(),
-        };
-        if look.issued > issued {
-            (issued, issued_at) = (look.issued, Instant::now());
-        }
-        let hindered = context.disks.hinders_bills(context.node, &context.voters());
-        let state = hindered.as_ref().map_or_else(|| "are being computed".to_owned(), |why| format!("wait: {why}"));
-        for (_, root, _) in look.open.iter().take(LEFT_MAX) {
-            let why = refused
-                .get(root)
-                .cloned()
-                .unwrap_or_else(|| Refusal::new(Reason::CycleNotOpen, format!("the bills of '{root}' {state}")));
-            progress.left.push(CloseLeft { customer: root.to_string(), refusal: Some(refusal_out(&why)) });
-        }
-        let is_over = progress.done || hindered.is_some() && issued_at.elapsed() > HINDERED_MAX;
-        if tell.send(Ok(progress)).await.is_err() || is_over {
-            return Ok(());
-        }
-        cut(context, cycle, &open, &mut refused).await?;
-        // A look goes through all hierarchies, so it is the rarer the more there are.
-        sleep(PROGRESS_INTERVAL.max(took * LOOK_SHARE)).await;
-    }
-}
-
-/// Cuts what is not cut yet, many in one entry a shard.
-async fn cut(
-    context: &Arc<Context>,
-    cycle: CycleId,
-    open: &[&(ShardId, AccountId, bool)],
-    refused: &mut BTreeMap<AccountId, Refusal>,
-) -> Result<(), ApiError> {
-    let mut by_shard: BTreeMap<ShardId, Vec<AccountId>> = BTreeMap::new();
-    for (shard, root, is_cut) in open {
-        if !is_cut {
-            by_shard.entry(*shard).or_default().push(root.clone());
-        }
-    }
-    for (shard, roots) in by_shard {
-        for part in roots.chunks(CUTS_MAX) {
-            let commands: Vec<Command> =
-                part.iter().map(|root| Command::Cut { root: root.clone(), cycle, manual: true }).collect();
-            let (outcomes, position) = shard_client::execute(context, shard, &commands).await?;
-            let asked = RosterQuery { roots: part.to_vec(), ..RosterQuery::default() };
-            let now = roster::of(context, shard, &asked, Freshness::AtLeast(position.index)).await?;
-            let busy: BTreeSet<&AccountId> = now.rows.iter().filter(|row| row.is_busy).map(|row| &row.root).collect();
-            for (root, outcome) in part.iter().zip(outcomes) {
-                // What a retry heals is tried again with the next look.
-                if let CommandOutcome::Refused(refusal) = outcome
-                    && !refusal.reason.heals()
-                    && !busy.contains(root)
-                {
-                    refused.insert(root.clone(), refusal);
-                }
-            }
-        }
-    }
-    Ok(())
-}
-
-/// How far a bill run is.
-struct Look {
-    roots: u64,
-    issued: u64,
-    bills: u64,
-    /// Shard, root, and whether the cycle is cut.
-    open: Vec<(ShardId, AccountId, bool)>,
-}
-
-async fn look(context: &Arc<Context>, cycle: CycleId) -> Result<Look, ApiError> {
-    let mut look = Look { roots: 0, issued: 0, bills: 0, open: Vec::new() };
-    let asked = RosterQuery { cycle: Some(cycle), ..RosterQuery::default() };
-    for part in roster::all(context, &asked, |_| Freshness::Linearizable).await? {
-        for row in part.rows {
-            look.roots += u64::from(row.standing != CycleStage::None);
-            match row.standing {
-                CycleStage::None => (),
-                CycleStage::Issued(bills) => {
-                    look.issued += 1;
-                    look.bills += bills;
-                }
-                CycleStage::Open | CycleStage::Cut => {
-                    look.open.push((part.shard, row.root, row.standing == CycleStage::Cut));
-                }
-            }
-        }
-    }
-    Ok(look)
 }

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use reckoner_client::proto::documents_server::Documents;
 use reckoner_client::proto::{
-    ApplyReply, ApplyRequest, ApplyTextRequest, BlobReply, BlobRequest, DocumentsReply, DocumentsRequest, JobReply,
-    JobRequest, ListAccountsReply, ListAccountsRequest, ListCataloguesReply, ListCataloguesRequest, MoveAccountRequest,
-    PutCatalogueRequest, PutCustomerReply, PutDocumentRequest, ShowAccountReply, ShowAccountRequest,
-    ShowCatalogueReply, ShowCatalogueRequest, SignUpReply,
+    ApplyReply, ApplyRequest, ApplyTextRequest, BlobReply, BlobRequest, DocumentsReply, DocumentsRequest,
+    ImportRequest, JobReply, JobRequest, ListAccountsReply, ListAccountsRequest, ListCataloguesReply,
+    ListCataloguesRequest, MoveAccountRequest, PutCatalogueRequest, PutCustomerReply, PutDocumentRequest,
+    ShowAccountReply, ShowAccountRequest, ShowCatalogueReply, ShowCatalogueRequest, SignUpReply,
 };
 use tonic::{Request, Response, Status, async_trait};
 
 use super::accounts::AccountReader;
 use super::catalogue::CatalogueReader;
-use super::{jobs, sign_up, texts};
+use super::{import, jobs, sign_up, texts};
 use crate::gate::caller;
 use crate::routing::context::Context;
 
@@ -58,6 +58,11 @@ impl Documents for DocumentsService {
         let (caller, request) = caller::split(request)?;
         let _room = texts::room(&self.0, &request.text)?;
         Ok(Response::new(sign_up::many(&self.0, &caller, request).await?))
+    }
+
+    async fn import(&self, request: Request<ImportRequest>) -> Result<Response<SignUpReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(import::run(&self.0, &caller, request).await?))
     }
 
     async fn move_account(&self, request: Request<MoveAccountRequest>) -> Result<Response<JobReply>, Status> {

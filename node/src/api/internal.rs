@@ -11,7 +11,7 @@ use reckoner_raft::group::AppliedProposal;
 use reckoner_raft::machine::Position;
 use reckoner_raft::types::NodeId;
 use reckoner_shard::base::hash::Hash;
-use reckoner_shard::base::id::{AccountId, ShardId};
+use reckoner_shard::base::id::{AccountId, ShardId, Slot};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::admissible::Proposer;
 use reckoner_shard::machine::codec::{self, Entry};
@@ -26,12 +26,13 @@ use crate::base::internal::{
     CheckIdentityReply, CheckIdentityRequest, CompletenessReply, CompletenessRequest, ContentsPart, ContentsRequest,
     DescribeReply, DescribeRequest, DigestReply, DigestRequest, ExecuteReply, ExecuteRequest, FoldId, FoldedReply,
     FoldedRequest, HealthReply, HealthRequest, HelloReply, HelloRequest, JoinReply, JoinRequest, MembersReply,
-    MembersRequest, ProposeReply, ProposeRequest, ReadIndexReply, ReadIndexRequest, RootsPart, RootsRequest, SlotHash,
-    StageBlobReply, StageBlobRequest, TransferLeadershipReply, TransferLeadershipRequest,
+    MembersRequest, PlainFoldId, ProposeReply, ProposeRequest, ReadIndexReply, ReadIndexRequest, RootsPart,
+    RootsRequest, SlotHash, StageBlobReply, StageBlobRequest, TransferLeadershipReply, TransferLeadershipRequest,
 };
 use crate::drive::rebalancer;
 use crate::peers::{blobs, calls, contents};
 use crate::replica::folds::FoldTask;
+use crate::replica::plain_folds;
 use crate::routing::context::Context;
 use crate::routing::roster::{self, Page, RosterQuery};
 use crate::routing::shard_client::{self, Freshness};
@@ -115,11 +116,21 @@ impl Internal for InternalService {
             };
             hashes.push(digest.unwrap_or_default());
         }
-        if !new.is_empty() {
+        let mut new_slots = Vec::new();
+        for PlainFoldId { slot, cut, numbers } in &request.plain {
+            let slot = Slot(u16::try_from(*slot).map_err(|error| ApiError::invalid(error.to_string()))?);
+            let result = shard.plain_folds().result(slot, *cut);
+            new_slots.extend(result.is_none().then_some(slot));
+            let digest = result.flatten().and_then(|bills| plain_folds::digest(&bills, numbers));
+            hashes.push(digest.map(|own| own.to_vec().into()).unwrap_or_default());
+        }
+
+        if !new.is_empty() || !new_slots.is_empty() {
             // A replica that waits for its disk must not hold up the leader, which asks again.
             task::spawn(async move {
                 let Ok(Ok(read)) = tokio::time::timeout(calls::CALL_TIMEOUT, shard.view(None)).await else { return };
                 shard.folds().begin(&read.view, new.iter().map(|task| (&task.root, task.cycle)));
+                shard.plain_folds().begin(&read.view, new_slots);
             });
         }
         Ok(Response::new(FoldedReply { hashes }))
@@ -234,8 +245,9 @@ impl Internal for InternalService {
         let request = request.into_inner();
         let (roots, cycle) = (accounts_in(&request.roots)?, CycleId::from_ordinal(request.cycle));
         let after = accounts_in(Some(request.after).filter(|after| !after.is_empty()).as_slice())?.pop();
+        let RootsRequest { details, counts_plain, .. } = request;
         let page = (request.most > 0).then_some(Page { after, most: request.most as usize });
-        let asked = RosterQuery { roots, page, cycle: cycle.filter(|_| request.cycle > 0), details: request.details };
+        let asked = RosterQuery { roots, page, cycle: cycle.filter(|_| request.cycle > 0), details, counts_plain };
         let freshness = request.at_least.map_or(Freshness::Linearizable, Freshness::AtLeast);
         let part = roster::here(&self.0, ShardId(request.shard), &asked, freshness).await?;
         Ok(Response::new(roster::part_out(part)))

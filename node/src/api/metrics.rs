@@ -160,6 +160,11 @@ fn survey(page: &mut Page, shard: &str, survey: &Survey) {
     let mut set = |name, help, value: u64| page.set(name, help, &[("shard", shard)], value as f64);
     set("reckoner_customers", "on the leader: customers", survey.totals.hierarchies);
     set("reckoner_series", "on the leader: series", survey.totals.counters);
+    set(
+        "reckoner_customers_plain",
+        "on the leader: customers that are rows and are closed by slot",
+        survey.totals.plain,
+    );
     set("reckoner_ids_bytes", "on the leader: memory that ids of records take", survey.totals.ids_bytes_used);
     set("reckoner_unpriced_series", "on the leader: series that count and that no SKU prices", survey.unpriced);
     for (state, customers) in STATES.into_iter().zip(survey.cycles) {

@@ -126,7 +126,7 @@ fn checked(read: &[SourceDocument], mut findings: Vec<Finding>) -> Result<Vec<Do
 }
 
 /// One line for each finding.
-fn refusal(findings: &[Finding]) -> Refusal {
+pub fn refusal(findings: &[Finding]) -> Refusal {
     let line = |finding: &Finding| {
         let at = finding.line_and_column().map(|(line, column)| format!("line {line}, column {column}: "));
         let help = finding.help.as_ref().map(|help| format!("; {help}"));

@@ -24,7 +24,7 @@ use reckoner_shard::pricing::document::CatalogueDocument;
 
 use crate::base::error::ApiError;
 use crate::base::workers;
-use crate::peers::blobs;
+use crate::peers::{blobs, calls};
 use crate::routing::context::Context;
 use crate::routing::directory;
 use crate::routing::roster::{self, RosterQuery};
@@ -190,6 +190,15 @@ fn unknown(field: &str, message: String, help: &str) -> Problem {
         help: Some(help.to_owned()),
         severity: Severity::Error,
     }
+}
+
+/// The newest version of a catalogue; `None` where the cluster has none of that name.
+pub async fn newest_catalogue(context: &Arc<Context>, name: &str) -> Result<Option<Arc<Catalogue>>, ApiError> {
+    // It may have been applied a moment ago, through another node.
+    if context.meta.state().catalogue(name).is_none() {
+        calls::latest_map(context).await?;
+    }
+    known(context, &mut BTreeMap::new(), name).await
 }
 
 /// The newest version of a catalogue: from this job, else from the meta group.

@@ -28,7 +28,7 @@ impl ThreadWorkers {
 
     /// More jobs at a time than folds may be under way, so that readers never wait for bills.
     pub fn for_this_machine() -> Self {
-        Self::new(processors() + LARGE_CLASSES + 2)
+        Self::new(2 * processors() + LARGE_CLASSES + 2)
     }
 }
 
@@ -54,11 +54,14 @@ const LARGE_CLASSES: usize = 3;
 pub struct FoldTurns {
     small: Semaphore,
     large: [Semaphore; LARGE_CLASSES],
+    /// Slots of plain customers wait among themselves, so that a bill run holds up no single bill.
+    pub plain: Semaphore,
 }
 
 impl Default for FoldTurns {
     fn default() -> Self {
-        Self { small: Semaphore::new(processors()), large: std::array::from_fn(|_| Semaphore::new(1)) }
+        let (small, plain) = (Semaphore::new(processors()), Semaphore::new(processors()));
+        Self { small, large: std::array::from_fn(|_| Semaphore::new(1)), plain }
     }
 }
 

@@ -14,24 +14,29 @@ use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::kind::Cause;
 use reckoner_shard::machine::command::{BilledRoot, Command, CommandOutcome};
 use reckoner_shard::machine::due::DueStep;
+use reckoner_shard::machine::plain_close::PlainDue;
 use reckoner_shard::placement::slot_of;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
 
+use super::agreement::{Agreement, PlainOutcome};
 use super::reconciler::{Reconcile, Wake};
 use super::versions::Versions;
 use super::{levels, thresholds};
-use crate::base::internal::internal_client::InternalClient;
-use crate::base::internal::{FoldId, FoldedRequest};
-use crate::peers::calls;
-use crate::replica::bills_due::BillsDue;
+use crate::replica::bills_due::{BillsDue, DueBills};
 use crate::replica::folds::{FoldOutcome, FoldTask};
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
 use crate::routing::recall;
 
-/// How long a peer may take to say what it folded so far.
-const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+/// Plain customers of a shard that are cut and wait for their bills, about: enough to keep the processors busy between
+/// two looks. A cut keeps a frozen copy of its slot until it is folded, so a month is not cut all at once.
+pub const PLAIN_AHEAD: u32 = 16_384;
+
+/// Slots of one entry with such cuts: usage waits behind it.
+pub const PLAIN_SLOTS_MAX: usize = 512;
+
+/// Slots join an entry until it has so many bills of plain customers.
+const PLAIN_ENTRY_BILLS: usize = 2_048;
 
 /// How soon to look again while folds run here or at peers.
 const FOLD_INTERVAL: Duration = Duration::from_millis(20);
@@ -128,6 +133,7 @@ impl CycleClock {
             found.due.retain(|due| {
                 !matches!(due.step, DueStep::Cut | DueStep::BillingRun(Cause::Day(_) | Cause::Shortfall))
             });
+            found.plain.retain(|due| due.cut.is_some());
         }
         let (ended_levels, level_records) = found.levels;
         if !level_records.is_empty() && self.levels.as_ref().is_none_or(JoinHandle::is_finished) {
@@ -161,9 +167,13 @@ impl CycleClock {
             self.recalls = Some(task::spawn(recall_all(self.context.clone(), self.shard.clone(), to_recall)));
         }
 
+        let (plain, to_cut): (Vec<PlainDue>, Vec<PlainDue>) =
+            found.plain.into_iter().partition(|due| due.cut.is_some());
+        commands.extend(plain_cuts(&plain, &to_cut));
+
         let is_done = !commands.is_empty() && self.propose(commands).await?;
-        let is_billed = self.bill(&tasks, is_all).await?;
-        Ok(match (is_done || is_billed, tasks.is_empty()) {
+        let is_billed = self.bill(&tasks, &plain, is_all).await?;
+        Ok(match (is_done || is_billed, tasks.is_empty() && plain.is_empty()) {
             (true, _) => LookResult::Done,
             (false, false) => LookResult::Waiting,
             // Refused steps would be refused again at once.
@@ -202,59 +212,81 @@ impl CycleClock {
 
     /// Proposes the bills of those tasks whose folds a majority of voters agrees on, this leader among them; whether
     /// any were recorded. What is not folded yet is begun.
-    async fn bill(&mut self, tasks: &[FoldTask], is_all: bool) -> Result<bool, Error> {
-        self.due.seen(tasks, is_all);
+    async fn bill(&mut self, tasks: &[FoldTask], plain: &[PlainDue], is_all: bool) -> Result<bool, Error> {
+        let of_plain = plain.iter().filter_map(|due| Some(DueBills::Plain(due.slot, due.cycle, due.cut?)));
+        self.due.seen(&tasks.iter().cloned().map(DueBills::Hierarchy).chain(of_plain).collect(), is_all);
         let folds = self.shard.folds();
         if tasks.iter().any(|task| folds.result(task).is_none()) {
             let view = self.shard.view(None).await?.view;
             folds.begin(&view, tasks.iter().map(|task| (&task.root, task.cycle)));
         }
         let folded: Vec<Arc<FoldOutcome>> = tasks.iter().filter_map(|task| folds.result(task)??.ok()).collect();
-        let answers = if folded.is_empty() { Answers::default() } else { self.ask_others(&folded).await };
+        let mut plain = self.folded_plain(plain).await?;
+        let asked: Vec<&FoldOutcome> = folded.iter().map(Arc::as_ref).collect();
+        let agreement = Agreement::ask(&self.context, &self.shard, &asked, &plain).await;
 
+        // Each entry takes what a majority agrees on, of hierarchies or of slots.
         let mut is_done = false;
-        for part in entries(folded.iter().enumerate().filter(|(at, own)| answers.agree(*at, own)).map(|(_, own)| own)) {
-            let is_taken = self.propose(billed_by_slot(&part)).await?;
-            is_done |= is_taken;
-            self.context.counts.bills.inc_by(part.iter().filter(|_| is_taken).map(|own| own.bills.len() as u64).sum());
+        for part in entries(folded.iter().filter(|own| agreement.is_reached(&DueBills::Hierarchy(own.task())))) {
+            is_done |= self.record(billed_by_slot(&part), part.iter().map(|own| own.bills.len()).sum()).await?;
             for BilledRoot { root, cycle, run, .. } in part {
-                self.due.billed(&FoldTask { root: root.clone(), cycle: *cycle, run: *run });
+                self.due.billed(&DueBills::Hierarchy(FoldTask { root: root.clone(), cycle: *cycle, run: *run }));
             }
         }
+        plain.retain(|own| agreement.is_reached(&own.task()));
+        while !plain.is_empty() {
+            let slots = enough(plain.iter().map(|own| own.bills.len()), PLAIN_ENTRY_BILLS);
+            let tasks: Vec<DueBills> = plain[..slots].iter().map(PlainOutcome::task).collect();
+            let bills = plain[..slots].iter().flat_map(|own| &own.bills).filter(|bill| bill.body.is_some()).count();
+            is_done |= self.record(plain.drain(..slots).map(PlainOutcome::command).collect(), bills).await?;
+            tasks.iter().for_each(|task| self.due.billed(task));
+        }
+
         let hindered = self.context.disks.hinders_bills(self.context.node, &self.shard.voters());
-        self.due.show(self.shard.id(), |task| match folds.result(task) {
-            None | Some(None) => hindered.clone().unwrap_or_else(|| "they are being computed here".to_owned()),
-            Some(Some(Err(why))) => why,
-            Some(Some(Ok(own))) => {
-                let at = folded.iter().position(|other| Arc::ptr_eq(other, &own));
-                at.map_or_else(|| "they are computed".to_owned(), |at| answers.doubt(at, &own))
-            }
+        self.due.show(self.shard.id(), |task| {
+            let failure = if let DueBills::Hierarchy(task) = task { folds.result(task).flatten() } else { None };
+            let why = agreement.doubt(task).or(failure.and_then(Result::err)).or(hindered.clone());
+            why.unwrap_or_else(|| "they are being computed here".to_owned())
         });
         Ok(is_done)
     }
 
-    /// What the other voters say of these folds.
-    async fn ask_others(&self, folded: &[Arc<FoldOutcome>]) -> Answers {
-        let task = |own: &Arc<FoldOutcome>| {
-            let BilledRoot { root, cycle, run, .. } = &own.billed;
-            FoldId { root: root.to_string(), cycle: cycle.ordinal(), run: *run }
-        };
-        let request = FoldedRequest { shard: self.shard.id().0, tasks: folded.iter().map(task).collect() };
-        let status = self.shard.group().status();
-        let node = self.context.node;
-        let others = status.addresses.iter().filter(|(id, _)| id.0 != node && status.voters.contains(id));
-        let asked = others.map(|(id, address)| async { (id.0, self.ask(address, request.clone()).await) });
-        Answers { hashes: join_all(asked).await.into_iter().collect(), voters: status.voters.len() }
+    /// Proposes commands that issue so many bills; whether they were taken.
+    async fn record(&self, commands: Vec<Command>, bills: usize) -> Result<bool, Error> {
+        let is_taken = self.propose(commands).await?;
+        self.context.counts.bills.inc_by(if is_taken { bills as u64 } else { 0 });
+        Ok(is_taken)
     }
 
-    /// What a peer has for each task; empty where it does not say.
-    async fn ask(&self, address: &str, request: FoldedRequest) -> Vec<bytes::Bytes> {
-        let Ok(channel) = calls::channel(&self.context, address) else { return Vec::new() };
-        match timeout(ASK_TIMEOUT, InternalClient::new(channel).folded(request)).await {
-            Ok(Ok(reply)) => reply.into_inner().hashes,
-            Ok(Err(_)) | Err(_) => Vec::new(),
+    /// What is folded here of the cuts of plain customers. What is not folded yet is begun.
+    async fn folded_plain(&self, cuts: &[PlainDue]) -> Result<Vec<PlainOutcome>, Error> {
+        let folds = self.shard.plain_folds();
+        let result = |due: &PlainDue| folds.result(due.slot, due.cut?);
+        if cuts.iter().all(|due| matches!(result(due), Some(None))) {
+            return Ok(Vec::new());
         }
+        let view = self.shard.view(None).await?.view;
+        folds.begin(&view, cuts.iter().map(|due| due.slot));
+        let outcome = |due: &PlainDue| {
+            let (bills, data) = (result(due)??, view.slot(due.slot)?);
+            let bills = bills.iter().filter(|bill| data.is_plain_cut(bill.number)).copied().collect();
+            let (cycle, cut) = data.roots.plain_cut().filter(|(_, cut)| due.cut == Some(*cut))?;
+            Some(PlainOutcome { slot: due.slot, cycle, cut, bills })
+        };
+        Ok(cuts.iter().filter_map(outcome).collect())
     }
+}
+
+/// The cuts that keep [`PLAIN_AHEAD`] customers waiting for their bills.
+fn plain_cuts(waiting: &[PlainDue], due: &[PlainDue]) -> Vec<Command> {
+    let room = PLAIN_AHEAD.saturating_sub(waiting.iter().map(|own| own.customers).sum());
+    let slots = enough(due.iter().map(|own| own.customers as usize), room as usize).min(PLAIN_SLOTS_MAX);
+    due[..slots].iter().map(|own| Command::CutPlain { slot: own.slot, cycle: own.cycle, manual: false }).collect()
+}
+
+/// How many of the first sizes it takes to have `wanted` together; all where they have less.
+pub fn enough(sizes: impl Iterator<Item = usize>, wanted: usize) -> usize {
+    sizes.scan(0, |sum, size| Some(std::mem::replace(sum, *sum + size))).take_while(|before| *before < wanted).count()
 }
 
 /// Brings stored cycles back, all at once, so that their entries share flushes.
@@ -270,41 +302,6 @@ async fn recall_all(context: Arc<Context>, shard: Shard, cycles: Vec<(AccountId,
 
 /// Characters of a command in a log line: one may carry thousands of bills.
 const COMMAND_WORDS: usize = 300;
-
-/// What the other voters have, by node: a hash for each task, empty where there is none yet.
-#[derive(Default)]
-struct Answers {
-    hashes: BTreeMap<u64, Vec<bytes::Bytes>>,
-    voters: usize,
-}
-
-impl Answers {
-    fn of(&self, at: usize) -> impl Iterator<Item = (u64, Option<&bytes::Bytes>)> {
-        self.hashes.iter().map(move |(node, hashes)| (*node, hashes.get(at).filter(|hash| !hash.is_empty())))
-    }
-
-    /// Whether a majority of voters has the same as this leader.
-    fn agree(&self, at: usize, own: &FoldOutcome) -> bool {
-        for (node, hash) in self.of(at) {
-            if hash.is_some_and(|hash| hash[..] != own.digest) {
-                let BilledRoot { root, cycle, .. } = &own.billed;
-                tracing::error!(%root, %cycle, node, "a replica folded different bills");
-            }
-        }
-        let same = self.of(at).filter(|(_, hash)| hash.is_some_and(|hash| hash[..] == own.digest)).count();
-        (same + 1) * 2 > self.voters
-    }
-
-    /// Why they do not.
-    fn doubt(&self, at: usize, own: &FoldOutcome) -> String {
-        let nodes = |wanted: fn(Option<&bytes::Bytes>, &FoldOutcome) -> bool| {
-            self.of(at).filter(|(_, hash)| wanted(*hash, own)).map(|(node, _)| node).collect::<Vec<u64>>()
-        };
-        let without = nodes(|hash, _| hash.is_none());
-        let different = nodes(|hash, own| hash.is_some_and(|hash| hash[..] != own.digest));
-        format!("no majority has the same; nodes without a result: {without:?}, with another one: {different:?}")
-    }
-}
 
 /// Cuts bills into entries.
 fn entries<'a>(folded: impl Iterator<Item = &'a Arc<FoldOutcome>>) -> Vec<Vec<&'a BilledRoot>> {

@@ -1,5 +1,6 @@
 //! The loops that make things what the tables say: replicas, members, slots, jobs, closes.
 
+mod agreement;
 pub mod backfill;
 pub mod clock_watch;
 pub mod cycle_clock;

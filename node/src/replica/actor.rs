@@ -26,6 +26,7 @@ use reckoner_shard::machine::due::{Due, Threshold};
 use reckoner_shard::machine::epochs::Epochs;
 use reckoner_shard::machine::level_outbox::LevelRecord;
 use reckoner_shard::machine::limits::Limit;
+use reckoner_shard::machine::plain_close::PlainDue;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::State;
 use reckoner_shard::machine::totals::Totals;
@@ -36,6 +37,7 @@ use super::bills_due::BillsWaiting;
 use super::completeness::Completeness;
 use super::consistency_check::ConsistencyCheck;
 use super::folds::{Doubt, Folds};
+use super::plain_folds::PlainFolds;
 use super::registry::ReplicaRegistry;
 use crate::base::workers;
 use crate::peers::rebuild_queue::{CorruptReplica, Corruption};
@@ -74,6 +76,7 @@ pub enum Message {
 /// What a leader has to do.
 pub struct DueNow {
     pub due: Vec<Due>,
+    pub plain: Vec<PlainDue>,
     pub thresholds: Vec<Threshold>,
     /// Levels that end where their accounts were, and records that begin them where those are now.
     pub levels: (Vec<Command>, Vec<LevelRecord>),
@@ -86,6 +89,14 @@ pub struct DueNow {
 pub struct Read {
     pub view: Arc<View>,
     pub position: Position,
+}
+
+/// What entries have cut, and nobody folds yet.
+#[derive(Default)]
+struct NewCuts {
+    roots: Vec<(Slot, AccountId, CycleId)>,
+    /// Slots whose plain customers are cut.
+    plain: Vec<Slot>,
 }
 
 struct ShardActor;
@@ -106,6 +117,7 @@ pub struct Parts {
     registry: Arc<dyn ReplicaRegistry>,
     pub(super) actor: Option<ActorRef<Message>>,
     pub(super) folds: Folds,
+    pub(super) plain_folds: PlainFolds,
     pub(super) checks: ConsistencyCheck,
     pub(super) completeness: Arc<Completeness>,
     /// What its leader still has to bill.
@@ -154,10 +166,10 @@ impl Actor for ShardActor {
             Message::Hash { reply } => drop(reply.send((owned.position, owned.state.hash()))),
             Message::Totals { reply } => drop(reply.send(owned.state.totals())),
             Message::Due { now, max, with_thresholds, reply } => {
-                let due = owned.state.due(now, max);
+                let (due, plain) = (owned.state.due(now, max), owned.state.plain_due(now));
                 let thresholds = if with_thresholds { owned.state.thresholds(now) } else { Vec::new() };
                 let levels = owned.state.levels_due(now, max);
-                drop(reply.send(DueNow { due, thresholds, levels, machine: owned.state.machine() }));
+                drop(reply.send(DueNow { due, plain, thresholds, levels, machine: owned.state.machine() }));
             }
         }
         Ok(())
@@ -167,11 +179,11 @@ impl Actor for ShardActor {
 impl ActorState {
     async fn apply(&mut self, entries: Vec<CommittedEntry>) -> Result<Vec<Bytes>, Halt> {
         let mut outcomes = Vec::with_capacity(entries.len());
-        let mut cut = Vec::new();
+        let mut cut = NewCuts::default();
         for entry in entries {
             outcomes.push(self.apply_one(&entry, &mut cut).await?);
         }
-        self.begin_folds(&cut);
+        self.begin_folds(cut);
         if self.position.index >= self.counted_at + LIMITS_EVERY || self.parts.limits.load().is_empty() {
             self.counted_at = self.position.index;
             self.parts.limits.store(Arc::new(self.state.limits()));
@@ -180,19 +192,16 @@ impl ActorState {
     }
 
     /// Begins to fold cut cycles and billing runs.
-    fn begin_folds(&mut self, cut: &[(Slot, AccountId, CycleId)]) {
-        let Some((first, ..)) = cut.first() else { return };
-        let slot = cut.iter().all(|(slot, ..)| slot == first).then_some(*first);
-        let view = self.read(slot).view;
-        self.parts.folds.begin(&view, cut.iter().map(|(_, root, cycle)| (root, *cycle)));
+    fn begin_folds(&mut self, cut: NewCuts) {
+        let mut slots = cut.roots.iter().map(|(slot, ..)| *slot).chain(cut.plain.iter().copied());
+        let Some(first) = slots.next() else { return };
+        let view = self.read(slots.all(|slot| slot == first).then_some(first)).view;
+        self.parts.folds.begin(&view, cut.roots.iter().map(|(_, root, cycle)| (root, *cycle)));
+        self.parts.plain_folds.begin(&view, cut.plain);
     }
 
     /// Applies an entry; cut cycles and billing runs are added to `cut`.
-    async fn apply_one(
-        &mut self,
-        entry: &CommittedEntry,
-        cut: &mut Vec<(Slot, AccountId, CycleId)>,
-    ) -> Result<Bytes, Halt> {
+    async fn apply_one(&mut self, entry: &CommittedEntry, cut: &mut NewCuts) -> Result<Bytes, Halt> {
         self.prepare(&entry.bytes, cut).await?;
         let applied = loop {
             match self.attempt(entry)? {
@@ -255,7 +264,7 @@ impl ActorState {
     ///
     /// `cut` is what entries before it cut, and nobody folds yet: all of that is folded together. One by one, each
     /// would cost a flush, and a replica that reads the log of a month's end would be as slow as the disk is at that.
-    async fn prepare(&mut self, entry: &[u8], cut: &mut Vec<(Slot, AccountId, CycleId)>) -> Result<(), Halt> {
+    async fn prepare(&mut self, entry: &[u8], cut: &mut NewCuts) -> Result<(), Halt> {
         let Ok(Entry::Commands { commands, .. }) = codec::decode_entry(entry) else {
             // Usage records nothing of this kind, and the machine itself says what it cannot read.
             return Ok(());
@@ -265,9 +274,16 @@ impl ActorState {
                 // Read again after a start: it was compared then.
                 Command::Billed { roots, .. } if self.parts.folds.are_recorded(&roots).await => (),
                 Command::Billed { slot, roots } => {
-                    self.begin_folds(&std::mem::take(cut));
+                    self.begin_folds(std::mem::take(cut));
                     let view = self.read(Some(slot)).view;
                     self.parts.folds.compare(&view, &roots).await.map_err(|doubt| self.doubt(doubt))?;
+                }
+                Command::BilledPlain { slot, cycle, cut: index, bills } => {
+                    // The comparison begins this slot's fold, unless the disk has its bills from before a start.
+                    cut.plain.retain(|own| *own != slot);
+                    let view = self.read(Some(slot)).view;
+                    let compared = self.parts.plain_folds.compare(&view, slot, (cycle, index), &bills);
+                    self.parts.folds.holding_up(compared).await.map_err(|doubt| self.doubt(doubt))?;
                 }
                 Command::FinishMigration { id, epoch: Some(_), .. } => self.wait_for_contents(id).await,
                 _ => (),
@@ -332,10 +348,12 @@ impl ActorState {
         }
     }
 
-    fn act(&mut self, effect: Effect, cut: &mut Vec<(Slot, AccountId, CycleId)>) {
+    fn act(&mut self, effect: Effect, cut: &mut NewCuts) {
         self.parts.wake.notify_one();
         match effect {
-            Effect::CycleCut { slot, root, cycle } => cut.push((slot, root, cycle)),
+            Effect::CycleCut { slot, root, cycle } => cut.roots.push((slot, root, cycle)),
+            Effect::PlainCut { slot } => cut.plain.push(slot),
+            Effect::PlainBilled { slot } => self.parts.plain_folds.forget(slot),
             Effect::CycleBilled { root, cycle } => {
                 self.parts.folds.forget(&root, cycle);
                 self.parts.unbillable.lock().remove(&(root, cycle));
@@ -422,6 +440,7 @@ pub async fn start(
     let completeness = Arc::<Completeness>::default();
     let checks = ConsistencyCheck::new(id, resources, registry.clone(), completeness.clone());
     let mut parts = Parts {
+        plain_folds: PlainFolds::new(id, resources),
         resources: resources.clone(),
         actor: None,
         folds,

@@ -1,11 +1,12 @@
 //! Bills that wait: since when and why, so that metrics and status can tell, and a warning after a minute.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use reckoner_shard::base::id::ShardId;
+use reckoner_shard::base::id::{ShardId, Slot};
+use reckoner_shard::base::time::CycleId;
 use tokio::time::Instant;
 
 use super::folds::FoldTask;
@@ -32,9 +33,26 @@ impl BillsWaiting {
     }
 }
 
+/// Whose bills of a cycle are due.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DueBills {
+    Hierarchy(FoldTask),
+    /// Those of a slot's plain customers, by the entry that has cut them.
+    Plain(Slot, CycleId, u64),
+}
+
+impl std::fmt::Display for DueBills {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            DueBills::Hierarchy(task) => write!(f, "the bills of '{}' for {}", task.root, task.cycle),
+            DueBills::Plain(slot, cycle, _) => write!(f, "the bills of the plain customers in slot {slot} for {cycle}"),
+        }
+    }
+}
+
 /// The due tasks that a leader has seen.
 pub struct BillsDue {
-    tasks: BTreeMap<FoldTask, Instant>,
+    tasks: BTreeMap<DueBills, Instant>,
     told: Instant,
     shown: Arc<ArcSwap<BillsWaiting>>,
 }
@@ -45,7 +63,7 @@ impl BillsDue {
     }
 
     /// These are due. `is_all`: nothing else is.
-    pub fn seen(&mut self, due: &[FoldTask], is_all: bool) {
+    pub fn seen(&mut self, due: &BTreeSet<DueBills>, is_all: bool) {
         if is_all {
             self.tasks.retain(|task, _| due.contains(task));
         }
@@ -64,15 +82,15 @@ impl BillsDue {
     }
 
     /// The task has its bills.
-    pub fn billed(&mut self, task: &FoldTask) {
+    pub fn billed(&mut self, task: &DueBills) {
         self.tasks.remove(task);
     }
 
     /// Shows what is left, and tells of what waits for long. `why` gives the reason of a task.
-    pub fn show(&mut self, shard: ShardId, why: impl Fn(&FoldTask) -> String) {
+    pub fn show(&mut self, shard: ShardId, why: impl Fn(&DueBills) -> String) {
         let oldest = self.tasks.iter().min_by_key(|(_, since)| **since);
         let Some((task, since)) = oldest else { return self.forget() };
-        let reason = format!("the bills of '{}' for {}: {}", task.root, task.cycle, why(task));
+        let reason = format!("{task}: {}", why(task));
         if since.elapsed() >= PATIENCE && self.told.elapsed() >= PATIENCE {
             self.told = Instant::now();
             let (waiting, seconds) = (self.tasks.len(), since.elapsed().as_secs());
@@ -90,16 +108,18 @@ mod tests {
     async fn the_oldest_run_is_shown_until_it_is_billed() {
         let shown = Arc::new(ArcSwap::default());
         let mut due = BillsDue::new(shown.clone());
-        let task = |root: &str| FoldTask { root: root.parse().unwrap(), cycle: "2024-09".parse().unwrap(), run: None };
-        due.seen(&[task("b")], true);
+        let task = |root: &str| {
+            DueBills::Hierarchy(FoldTask { root: root.parse().unwrap(), cycle: "2024-09".parse().unwrap(), run: None })
+        };
+        due.seen(&[task("b")].into(), true);
         tokio::time::advance(Duration::from_secs(5)).await;
-        due.seen(&[task("a")], false);
+        due.seen(&[task("a")].into(), false);
         due.show(ShardId(1), |_| "why".to_owned());
         let waiting = shown.load_full();
         assert_eq!((waiting.tasks, waiting.since.unwrap().elapsed()), (2, Duration::from_secs(5)));
         assert_eq!(waiting.reason, "the bills of 'b' for 2024-09: why");
         due.billed(&task("b"));
-        due.seen(&[], true);
+        due.seen(&[].into(), true);
         due.show(ShardId(1), |_| unreachable!());
         assert_eq!(shown.load().tasks, 0);
     }

@@ -342,8 +342,12 @@ impl ConsistencyCheck {
             cycles = cycles.split_off(&from.cycle);
         }
         let mut read_bytes = 0;
-        for cycle in cycles {
-            let Ok(contents) = contents::named(&self.resources, view, cycle).await.map(|named| named.ids) else {
+        // A slot at a time: listing a whole month costs more than reading a part of it.
+        let parts = cycles.into_iter().flat_map(|cycle| view.slots.keys().map(move |slot| (cycle, Slot(*slot))));
+        let parts: Vec<_> = parts.filter(|part| from.is_none_or(|last| *part >= (last.cycle, last.slot))).collect();
+        for (cycle, slot) in parts {
+            let of_slot = Arc::new(view.only(&[slot]));
+            let Ok(contents) = contents::named(&self.resources, &of_slot, cycle).await.map(|named| named.ids) else {
                 return;
             };
             let begin = from.map_or(0, |last| contents.partition_point(|id| *id <= last));

@@ -69,6 +69,12 @@ pub struct FoldOutcome {
     pub lacks_input: bool,
 }
 
+impl FoldOutcome {
+    pub fn task(&self) -> FoldTask {
+        FoldTask { root: self.billed.root.clone(), cycle: self.billed.cycle, run: self.billed.run }
+    }
+}
+
 /// A fold's end: its result, or why there is none.
 pub type FoldResult = Result<Arc<FoldOutcome>, String>;
 
@@ -170,8 +176,13 @@ impl Folds {
     /// # Errors
     /// One differs, or has no result: this replica must stop.
     pub async fn compare(&self, view: &Arc<View>, agreed: &[BilledRoot]) -> Result<(), Doubt> {
+        self.holding_up(self.compare_all(view, agreed)).await
+    }
+
+    /// Notes that the shard waits for a comparison while that lasts.
+    pub async fn holding_up<T>(&self, comparison: impl Future<Output = T>) -> T {
         *self.holds_up.lock() = Some(Instant::now());
-        let compared = self.compare_all(view, agreed).await;
+        let compared = comparison.await;
         *self.holds_up.lock() = None;
         compared
     }

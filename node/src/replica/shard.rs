@@ -28,6 +28,7 @@ use super::bills_due::BillsWaiting;
 use super::completeness::Completeness;
 use super::consistency_check::ConsistencyCheck;
 use super::folds::Folds;
+use super::plain_folds::PlainFolds;
 use crate::base::workers;
 use crate::peers::cluster_time::TimeReading;
 use crate::peers::{blobs, clock_sync};
@@ -63,6 +64,10 @@ impl Shard {
     /// What this replica folds for cycles that are cut.
     pub fn folds(&self) -> &Folds {
         &self.parts.folds
+    }
+
+    pub fn plain_folds(&self) -> &PlainFolds {
+        &self.parts.plain_folds
     }
 
     /// What is due at a time, `max` steps at most, and where asked for the thresholds to look at.
@@ -195,7 +200,7 @@ impl Shard {
             });
         }
         let reading = self.reading_closely().await;
-        let cuts = commands.iter().any(|command| matches!(command, Command::Cut { .. }));
+        let cuts = commands.iter().any(|command| matches!(command, Command::Cut { .. } | Command::CutPlain { .. }));
         if let Some(reason) = reading.as_ref().filter(|_| cuts).and_then(TimeReading::doubt) {
             return Err(Error::Unavailable { reason });
         }

@@ -57,7 +57,7 @@ pub async fn here(
         let slot = slot_of(account.as_str());
         let view = shard.view(Some(slot)).await.map_err(|error| ApiError::of_group(error, id.0, 0))?.view;
         view.check_owned(slot)?;
-        all.push(view.slot(slot).map(|slot| slot.directory.memberships(account).to_vec()).unwrap_or_default());
+        all.push(view.slot(slot).map(|slot| slot.memberships(account)).unwrap_or_default());
     }
     Ok(all)
 }

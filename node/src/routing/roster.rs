@@ -13,6 +13,7 @@ use reckoner_shard::base::id::{AccountId, ShardId, Slot};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::cycle::{Cycles, Phase, Status as CycleStatus};
 use reckoner_shard::machine::history::read_record;
+use reckoner_shard::machine::plain_close::PlainStanding;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::{Blobs as _, newest};
 use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
@@ -21,7 +22,7 @@ use tokio::time::{Instant, sleep};
 use super::context::Context;
 use super::shard_client::{self, Freshness};
 use crate::base::error::ApiError;
-use crate::base::internal::{RootRow, RootsPart, RootsRequest, SlotSpan};
+use crate::base::internal::{PlainSlot, RootRow, RootsPart, RootsRequest, SlotSpan};
 use crate::base::workers;
 use crate::peers::history;
 
@@ -40,6 +41,8 @@ pub struct RosterQuery {
     pub cycle: Option<CycleId>,
     /// The hierarchy and its newest catalogue, not only the name.
     pub details: bool,
+    /// Of all, only exceptions have rows; plain customers are counted by slot.
+    pub counts_plain: bool,
 }
 
 /// A part of a long list, the same however it changes meanwhile.
@@ -82,6 +85,8 @@ pub struct Part {
     pub shard: ShardId,
     pub position: Position,
     pub rows: Vec<Row>,
+    /// Where the cycle stands for the plain customers of each slot, if they are counted.
+    pub plain: Vec<PlainSlot>,
     /// The last name of a page that is full: what comes after it was not looked at.
     pub until: Option<AccountId>,
     staying: Vec<SlotRange>,
@@ -118,11 +123,10 @@ fn hold_each_slot_once(parts: &mut [Part]) -> bool {
     let staying: BTreeSet<u16> = staying.collect();
     let leaving: BTreeSet<u16> = parts.iter().flat_map(|part| part.leaving.iter().copied()).collect();
     for part in parts.iter_mut() {
-        let Part { rows, leaving, .. } = part;
-        rows.retain(|row| {
-            let slot = slot_of(row.root.as_str()).0;
-            !(leaving.contains(&slot) && staying.contains(&slot))
-        });
+        let Part { rows, plain, leaving, .. } = part;
+        let has_left = |slot: u16| leaving.contains(&slot) && staying.contains(&slot);
+        rows.retain(|row| !has_left(slot_of(row.root.as_str()).0));
+        plain.retain(|own| !has_left(own.slot as u16));
     }
     staying.union(&leaving).count() == usize::from(SLOTS)
 }
@@ -142,6 +146,7 @@ pub async fn of(
         roots: asked.roots.iter().map(ToString::to_string).collect(),
         cycle: asked.cycle.map_or(0, |cycle| cycle.ordinal()),
         details: asked.details,
+        counts_plain: asked.counts_plain,
         at_least: match freshness {
             Freshness::Linearizable => None,
             Freshness::AtLeast(index) => Some(index),
@@ -173,6 +178,9 @@ pub async fn here(
     let (mut slot, mut records) = (None, Default::default());
     for row in &mut part.rows {
         if row.standing != CycleStage::Issued(0) || !read.view.cycles(&row.root)?.is_stored(cycle) {
+            continue;
+        }
+        if asked.counts_plain && read.view.was_plain(&row.root, cycle) {
             continue;
         }
         let own = slot_of(row.root.as_str());
@@ -216,11 +224,19 @@ fn part(
     let roots: Vec<AccountId> = match &asked.page {
         _ if !asked.roots.is_empty() => asked.roots.iter().filter(is_here).cloned().collect(),
         Some(page) => view.roots_after(page.after.as_ref(), page.most).into_iter().cloned().collect(),
+        None if asked.counts_plain => view.exceptions().cloned().collect(),
         None => view.roots().map(|(_, root)| root.clone()).collect(),
     };
     let rows: Vec<Row> =
         roots.into_iter().map(|root| row(context, shard, view, root, asked)).collect::<Result<_, _>>()?;
-    Ok(Part { shard, position, until: end_of_page(&rows, asked), rows, staying, leaving })
+
+    let cycle = asked.cycle.filter(|_| asked.counts_plain);
+    let plain = view.slots.values().filter_map(|data| {
+        let standing = Some(data.plain_standing(cycle?)).filter(|own| *own != PlainStanding::default());
+        let PlainStanding { open, cut, behind, issued, bills } = standing?;
+        Some(PlainSlot { slot: data.slot.0.into(), open, cut, behind, issued, bills })
+    });
+    Ok(Part { shard, position, until: end_of_page(&rows, asked), rows, plain: plain.collect(), staying, leaving })
 }
 
 fn end_of_page(rows: &[Row], asked: &RosterQuery) -> Option<AccountId> {
@@ -230,7 +246,11 @@ fn end_of_page(rows: &[Row], asked: &RosterQuery) -> Option<AccountId> {
 
 fn row(context: &Context, shard: ShardId, view: &View, root: AccountId, asked: &RosterQuery) -> Result<Row, ApiError> {
     let cycles = view.cycles(&root)?;
-    let standing = asked.cycle.map_or(CycleStage::None, |cycle| stage_of(&cycles, cycle));
+    let standing = asked.cycle.map_or(CycleStage::None, |cycle| match stage_of(&cycles, cycle) {
+        // Its slot has counted the bill, also where the cycle was recalled since.
+        CycleStage::Issued(_) if asked.counts_plain && view.was_plain(&root, cycle) => CycleStage::Issued(0),
+        stage => stage,
+    });
     let (hierarchy, catalogue) = match asked.details {
         true => (Some(hierarchy(context, view, &root, shard)?), newest_catalogue(view, &root)),
         false => (None, None),
@@ -287,6 +307,8 @@ fn cycles_out(tree: &Tree, cycles: &Cycles, now: Timestamp) -> Vec<Cycle> {
         cut_index: Some(cut.index),
         grace_until_ns: None,
     });
+    let stored = cycles.carried.as_ref().map(|carried| carried.until.previous().to_string());
+    let cut = cut.or(stored.map(|cycle| Cycle { cycle, state: "issued".to_owned(), ..Cycle::default() }));
     let open = cycles.counting(now).filter_map(|cycle| {
         let state = match cycles.status(cycle, now) {
             CycleStatus::Open if cycle == cycles.open || cycle.start() <= now => "open",
@@ -325,6 +347,7 @@ pub fn part_out(part: Part) -> RootsPart {
         staying: part.staying.iter().map(span).collect(),
         leaving: part.leaving.iter().map(|slot| u32::from(*slot)).collect(),
         rows: part.rows.into_iter().map(row).collect(),
+        plain: part.plain,
     }
 }
 
@@ -355,6 +378,7 @@ fn part_in(shard: ShardId, part: RootsPart, asked: &RosterQuery) -> Result<Part,
         position: Position { index: part.index, term: part.term },
         until: end_of_page(&rows, asked),
         rows,
+        plain: part.plain,
         staying: part.staying.iter().map(span).collect::<Result<_, _>>()?,
         leaving: part.leaving.into_iter().map(slot).collect::<Result<_, _>>()?,
     })

@@ -9,6 +9,9 @@ use crate::base::time::{Period, Timestamp};
 /// Times of one account in the directory: as many as a hierarchy allows it, over a few hierarchies.
 pub const ENTRIES_PER_ACCOUNT_MAX: usize = 256;
 
+/// All time.
+pub const ALWAYS: Period = Period { from: Timestamp(i64::MIN), until: Timestamp(i64::MAX) };
+
 /// One time of one account with one root.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Membership {
@@ -44,12 +47,6 @@ pub struct Directory {
 }
 
 impl Directory {
-    /// The root that the account belongs to at that instant.
-    pub fn resolve(&self, account: &AccountId, at: Timestamp) -> Option<&AccountId> {
-        let entries = self.accounts.get(account)?;
-        entries.iter().find(|entry| entry.period.contains(at)).map(|entry| &entry.root)
-    }
-
     /// Every time of an account, in order.
     pub fn memberships(&self, account: &AccountId) -> &[Membership] {
         self.accounts.get(account).map_or(&[], Vec::as_slice)
@@ -146,7 +143,8 @@ mod tests {
         check("s", &[period(12, 12)], Err(Reason::InvalidDocument));
         check("r", &[], Ok(true));
         check("s", &[period(9, 20), period(30, 40)], Ok(true));
-        let at = |at: i64| directory.resolve(&id("a"), Timestamp(at)).map(AccountId::as_str);
+        let all = directory.memberships(&id("a"));
+        let at = |at: i64| all.iter().find(|own| own.period.contains(Timestamp(at))).map(|own| own.root.as_str());
         assert_eq!([at(8), at(9), at(19), at(20), at(30)], [None, Some("s"), Some("s"), None, Some("s")]);
     }
 }

@@ -3,5 +3,6 @@
 
 pub mod directory;
 pub mod document;
+mod single;
 pub mod transfer;
 pub mod tree;

@@ -331,8 +331,7 @@ impl Cycles {
     /// Ordinal of the newest cycle that counts while `running` does: the one after it or after the oldest open one,
     /// within what is kept in memory. So usage of today counts, however many older months wait for their close.
     pub fn newest(&self, running: u32) -> u32 {
-        let open = self.open.ordinal();
-        (running + 1).clamp(open + 1, open + CYCLES_AHEAD_MAX)
+        newest_counting(self.open, running)
     }
 
     /// The cycles that count at a stamp, oldest first.
@@ -528,6 +527,11 @@ impl Cycles {
         }
         issued
     }
+}
+
+/// [`Cycles::newest`] of a hierarchy whose oldest open cycle is `open`.
+pub fn newest_counting(open: CycleId, running: u32) -> u32 {
+    (running + 1).clamp(open.ordinal() + 1, open.ordinal() + CYCLES_AHEAD_MAX)
 }
 
 /// Adds to a balance. The limits of documents and usage keep all sums far below what a balance can count.

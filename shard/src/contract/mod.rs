@@ -22,6 +22,7 @@ pub mod private_rate;
 pub mod pro_forma;
 pub mod scope;
 mod shares;
+pub mod standard;
 pub mod steps;
 mod subscribe;
 pub mod subscription;

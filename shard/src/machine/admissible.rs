@@ -3,8 +3,10 @@
 //! a long time. What a command does to the state, and most reasons why it is refused, are known where it is applied.
 
 use super::command::{COMMANDS_MAX, Command, DOCUMENT_BYTES_MAX};
+use super::enrolment::{ENROLLED_MAX, ENROLMENTS_MAX};
 use super::query::View;
 use super::state::{Blobs, CONTRACT_BYTES_MAX, newest};
+use crate::account::document::GRACE_HOURS_MAX;
 use crate::base::refusal::{Reason, Refusal};
 use crate::contract::document::ContractDocument;
 use crate::contract::terms::Contract;
@@ -30,6 +32,7 @@ pub fn check(commands: &[Command], proposer: Proposer, supports: u32) -> Result<
             format!("{} commands in one entry, at most {COMMANDS_MAX} are taken; send several", commands.len());
         return Err(Refusal::new(Reason::LimitReached, detail));
     }
+    check_enrolments(commands)?;
     commands.iter().try_for_each(|command| {
         if proposer == Proposer::Caller && is_leaders_own(command) {
             let detail = "only the leader of a shard proposes such a command, by itself; nobody can ask for it";
@@ -46,6 +49,7 @@ fn is_leaders_own(command: &Command) -> bool {
         command,
         Command::Genesis { .. }
             | Command::Billed { .. }
+            | Command::BilledPlain { .. }
             | Command::StoreCycle { .. }
             | Command::FreezeSlots { .. }
             | Command::FinishMigration { .. }
@@ -54,6 +58,20 @@ fn is_leaders_own(command: &Command) -> bool {
             | Command::UpgradeStateMachine { .. }
             | Command::Tick
     )
+}
+
+fn check_enrolments(commands: &[Command]) -> Result<(), Refusal> {
+    let all = commands.iter().filter_map(|command| if let Command::Enrol(own) = command { Some(own) } else { None });
+    let customers: usize = all.clone().map(|own| own.customers.len()).sum();
+    if all.clone().count() > ENROLMENTS_MAX || customers > ENROLLED_MAX {
+        let detail =
+            format!("one entry takes {ENROLLED_MAX} customers on {ENROLMENTS_MAX} terms at most; send several");
+        return Err(Refusal::new(Reason::LimitReached, detail));
+    }
+    if all.clone().any(|own| own.grace.hours > GRACE_HOURS_MAX) {
+        return Err(Refusal::new(Reason::InvalidValue, format!("a grace has {GRACE_HOURS_MAX} hours at most")));
+    }
+    Ok(())
 }
 
 fn check_one(command: &Command, supports: u32) -> Result<(), Refusal> {
@@ -67,6 +85,8 @@ fn check_one(command: &Command, supports: u32) -> Result<(), Refusal> {
         Command::TransferAccount { transfer, .. } => check_document(&[], &transfer.job, 0),
         Command::OpenProducer { slot, .. }
         | Command::Billed { slot, .. }
+        | Command::CutPlain { slot, .. }
+        | Command::BilledPlain { slot, .. }
         | Command::StoreCycle { slot, .. }
         | Command::ForgetLevelRecords { slot, .. } => check_slots(SlotRange { first: slot.0, last: slot.0 }),
         Command::Genesis { slots, .. } => slots.iter().copied().try_for_each(check_slots),

@@ -51,8 +51,12 @@ impl State {
                 let one = |command| {
                     // A refused command leaves no effects behind.
                     let before = effects.len();
-                    let done = self
-                        .part(|_| roots_of_command(command), |state| state.command(command, generation, &mut effects));
+                    let work = |state: &mut State| {
+                        let done = state.command(command, generation, &mut effects);
+                        state.keep_plain();
+                        done
+                    };
+                    let done = self.part(|_| roots_of_command(command), work);
                     if done.is_err() {
                         effects.truncate(before);
                     }
@@ -88,6 +92,7 @@ impl State {
             Command::PutHierarchy { document, job } => self.put_hierarchy(document, job, generation),
             Command::PutDirectory { account, root, periods } => self.put_directory(account, root, periods, generation),
             Command::PutContract { document, job } => self.put_contract(document, job),
+            Command::Enrol(enrolment) => self.enrol(enrolment, generation),
             Command::ActivateCatalogue { name, version, hash, effective } => {
                 let compiled = self.compiled.get(hash).expect("an entry's blobs are handed in beside it");
                 let (version, not_for) = (*version, compiled.not_for.clone());
@@ -106,6 +111,10 @@ impl State {
             Command::Cut { root, cycle, manual } => self.cut(root, *cycle, *manual, effects),
             Command::StartBillingRun { root, cycle, cause } => self.start_run(root, *cycle, cause, effects),
             Command::Billed { slot, roots } => self.billed(*slot, roots, generation, effects),
+            Command::CutPlain { slot, cycle, manual } => self.cut_plain(*slot, *cycle, *manual, effects),
+            Command::BilledPlain { slot, cycle, cut, bills } => {
+                self.billed_plain(*slot, (*cycle, *cut), bills, generation, effects)
+            }
             Command::StoreCycle { slot, cycle } => self.store_cycle(*slot, *cycle, effects),
             Command::RecallCycle { root, cycle, record } => self.recall_cycle(root, *cycle, record),
 
@@ -200,6 +209,9 @@ fn roots_of_command(command: &Command) -> Vec<AccountId> {
         | Command::PutDirectory { .. }
         | Command::ActivateCatalogue { .. }
         | Command::HoldCatalogue { .. }
+        | Command::Enrol(_)
+        | Command::CutPlain { .. }
+        | Command::BilledPlain { .. }
         | Command::StoreCycle { .. }
         | Command::FreezeSlots { .. }
         | Command::ImportSlots { .. }

@@ -49,14 +49,19 @@ impl View {
             let detail = format!("counters of cycle {cycle} of '{root}' are not in memory; {open} and the next are");
             return Err(Refusal::new(Reason::CycleNotOpen, detail));
         }
-        // The series are the last field, written one by one: all of a large customer's at once are gigabytes.
-        let mut bytes = archive(root, cycle, Vec::new()).encode_to_vec();
-        slot.on_time(row, cycle).for_each(|series| prost::encoding::message::encode(SERIES_TAG, &series, &mut bytes));
-        Ok(bytes)
+        Ok(slot.archive_of(&row, cycle))
     }
 }
 
 impl SlotData {
+    /// [`View::packed`] of a cycle that is in memory.
+    pub(super) fn archive_of(&self, row: &RootRow, cycle: CycleId) -> Vec<u8> {
+        // The series are the last field, written one by one: all of a large customer's at once are gigabytes.
+        let mut bytes = archive(&row.hierarchy.root, cycle, Vec::new()).encode_to_vec();
+        self.on_time(row, cycle).for_each(|series| prost::encoding::message::encode(SERIES_TAG, &series, &mut bytes));
+        bytes
+    }
+
     /// What a hierarchy's series counted in a cycle that is in memory.
     pub(super) fn on_time<'a>(
         &'a self,

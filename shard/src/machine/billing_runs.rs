@@ -30,7 +30,7 @@ impl State {
     ) -> Result<Done, Refusal> {
         let (index, at, catalogues, machine) = (self.index, self.stamp, self.catalogues.clone(), self.machine);
         let (live, number) = self.root_mut(root)?;
-        let row = &mut live.data.roots[number as usize];
+        let row = live.row_mut(number);
         let cut = row.cycles.find(cycle).map(|cut| Inputs::clone(&cut.inputs));
         let (interim, inputs) = (cut.is_none(), cut.unwrap_or_else(|| row.inputs_at(cycle, &catalogues, machine)));
         if matches!(cause, Cause::Asked | Cause::Late) {
@@ -73,7 +73,7 @@ impl FrozenCounters {
     pub(super) fn series(&self, number: u32, run: &BillingRun) -> Vec<wire_state::ArchivedSeries> {
         match self {
             FrozenCounters::Packed(series) => series.to_vec(),
-            FrozenCounters::Slot(slot) => known(slot, &slot.roots[number as usize], run.cycle, run.interim),
+            FrozenCounters::Slot(slot) => known(slot, slot.roots.row(number), run.cycle, run.interim),
         }
     }
 }
@@ -115,7 +115,7 @@ impl View {
             UsageSelection::AtRun(bytes) => bytes,
         };
         let slot = self.slot_of_root(root)?;
-        let row = self.root_row(root)?;
+        let row = &*self.root_row(root)?;
         let number = slot.root_number(root)?;
         let run = match what {
             UsageSelection::AtRun(_) => Some(self.run_of(root, cycle).ok_or_else(|| no_run(root, cycle))?),
@@ -144,7 +144,8 @@ impl View {
     /// The archives of a closed cycle in memory: that of its close, then those of late usage. A fold takes their
     /// bytes one behind the other.
     pub fn archives_of(&self, root: &AccountId, cycle: CycleId) -> Option<Vec<Hash>> {
-        let cut = self.root_row(root).ok()?.cycles.find(cycle)?;
+        let cycles = self.cycles(root).ok()?;
+        let cut = cycles.find(cycle)?;
         match cut.phase {
             Phase::Issued { archive, .. } => Some([&[archive], &cut.late_archives[..]].concat()),
             Phase::Closing => None,

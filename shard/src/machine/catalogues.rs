@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::command::{Command, Done, Effect};
-use super::state::{CATALOGUE_VERSIONS_MAX, CATALOGUES_MAX, CatalogueVersion, PendingCatalogue, RootRow, State};
+use super::roots::Root;
+use super::state::{
+    CATALOGUE_VERSIONS_MAX, CATALOGUES_MAX, CatalogueVersion, PendingCatalogue, RootRow, SlotData, State,
+};
 use crate::base::hash::Hash;
 use crate::base::id::CatalogueName;
 use crate::base::refusal::{Reason, Refusal};
@@ -129,8 +132,8 @@ impl State {
         }
 
         // The version must not change the prices of a closed cycle.
-        let closed = self.customers(name, version).filter(|row| version.effective < row.cycles.open);
-        let closed: Vec<(CycleId, &str)> = closed.map(|row| (row.cycles.open, row.hierarchy.root.as_str())).collect();
+        let closed = self.customers(name, version).filter(|row| version.effective < row.open());
+        let closed: Vec<(CycleId, &str)> = closed.map(|row| (row.open(), row.name().as_str())).collect();
         if let Some((earliest, _)) = closed.iter().max() {
             let roots: Vec<&str> = closed.iter().map(|(_, root)| *root).collect();
             let detail = format!(
@@ -150,21 +153,29 @@ impl State {
         &'s self,
         name: &'s CatalogueName,
         version: &'s CatalogueVersion,
-    ) -> impl Iterator<Item = &'s RootRow> {
-        let rows = self.slots.iter().flatten().flat_map(|live| live.data.roots.iter());
-        rows.filter(move |row| row.hierarchy.catalogue == *name && version.is_for(&row.hierarchy.root))
+    ) -> impl Iterator<Item = &'s Root> {
+        let of_slot = move |data: &'s SlotData| {
+            let number = data.catalogues.iter().position(|known| known == name);
+            data.roots.iter().filter(move |root| number == Some(root.catalogue().into()) && version.is_for(root.name()))
+        };
+        self.slots.iter().flatten().flat_map(move |live| of_slot(&live.data))
     }
 
     /// No contract that governs what the version prices loses a stage that its clauses need: taxes would just end.
     fn check_contracts(&self, name: &CatalogueName, version: &CatalogueVersion, offered: u32) -> Result<(), Refusal> {
         let mut lost = 0;
         let mut roots: Vec<&str> = Vec::new();
-        for row in self.customers(name, version) {
-            let governs = row.contracts.iter().rposition(|own| own.effective <= version.effective).unwrap_or_default();
-            let needed = row.contracts.iter().skip(governs).fold(0, |bits, own| bits | own.stages) & !offered;
-            if needed != 0 {
-                lost |= needed;
-                roots.push(row.hierarchy.root.as_str());
+        for root in self.customers(name, version) {
+            let needed = match root {
+                Root::Plain(plain) => plain.profile.stages,
+                Root::Exception(RootRow { contracts, .. }) => {
+                    let governs = contracts.iter().rposition(|own| own.effective <= version.effective);
+                    contracts.iter().skip(governs.unwrap_or_default()).fold(0, |bits, own| bits | own.stages)
+                }
+            };
+            if needed & !offered != 0 {
+                lost |= needed & !offered;
+                roots.push(root.name().as_str());
             }
         }
         if roots.is_empty() {
@@ -184,15 +195,15 @@ impl State {
     /// Lets the bills of some hierarchies that could not be made be tried again: what they are made of changed.
     pub(super) fn retry_unbillable(&mut self, is_wanted: impl Fn(&RootRow) -> bool) {
         for live in self.slots.iter_mut().flatten() {
-            let rows = live.data.roots.iter().enumerate();
+            let rows = live.data.roots.exceptions();
             let failed = rows.filter(|(_, row)| !row.cycles.unbillable.is_empty() && is_wanted(row));
-            let failed: Vec<usize> = failed.map(|(number, _)| number).collect();
+            let failed: Vec<u32> = failed.map(|(number, _)| number).collect();
             if !failed.is_empty() {
                 live.thaw();
             }
             for number in failed {
-                Arc::make_mut(&mut live.data.roots[number].cycles).retry_unbillable();
-                live.due.changed(number as u32);
+                Arc::make_mut(&mut live.row_mut(number).cycles).retry_unbillable();
+                live.due.changed(number);
             }
         }
     }

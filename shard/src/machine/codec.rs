@@ -16,11 +16,11 @@ use super::command::{
     SegmentVerdict, TransferStep, Verdict, VerdictRange,
 };
 use super::wire::{self, command::Kind, command_outcome::Kind as OutcomeKind};
-use super::wire_moves;
 use super::wire_values::{
     account, billed_from_wire, billed_to_wire, cause_from_wire, cause_to_wire, cycle, file_from_wire, file_to_wire,
     hash, period_from_wire, period_to_wire, refusal_from_wire, refusal_to_wire, slot, text,
 };
+use super::{wire_moves, wire_plain};
 use crate::base::id::{CatalogueName, GroupName, ProducerId, ShardId};
 use crate::base::refusal::Refusal;
 use crate::base::time::Timestamp;
@@ -160,6 +160,15 @@ fn to_wire(command: &Command) -> wire::Command {
             })
         }
 
+        // Plain customers come and are billed many at a time.
+        Command::Enrol(enrolment) => Kind::Enrol(wire_plain::Enrol::of(enrolment)),
+        Command::CutPlain { slot, cycle, manual } => {
+            Kind::CutPlain(wire_plain::CutPlain { slot: slot.0.into(), cycle: cycle.ordinal(), manual: *manual })
+        }
+        Command::BilledPlain { slot, cycle, cut, bills } => {
+            Kind::BilledPlain(wire_plain::BilledPlain::of(slot.0, cycle.ordinal(), *cut, bills))
+        }
+
         // These commands close and bill cycles.
         Command::Cut { root, cycle, manual } => {
             Kind::Cut(wire::Cut { root: root.to_string(), cycle: cycle.ordinal(), manual: *manual })
@@ -258,6 +267,13 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             not_for: hold.not_for.iter().map(|name| account(name)).collect::<Result<_, _>>()?,
             holds: hold.holds,
         },
+
+        // Plain customers come and are billed many at a time.
+        Kind::Enrol(enrol) => enrol.command()?,
+        Kind::CutPlain(cut) => {
+            Command::CutPlain { slot: slot(cut.slot)?, cycle: cycle(cut.cycle)?, manual: cut.manual }
+        }
+        Kind::BilledPlain(billed) => billed.command()?,
 
         // These commands close and bill cycles.
         Kind::Cut(cut) => Command::Cut { root: account(&cut.root)?, cycle: cycle(cut.cycle)?, manual: cut.manual },
@@ -440,6 +456,10 @@ fn outcome_to_wire(outcome: &CommandOutcome) -> wire::CommandOutcome {
         CommandOutcome::Done(Done::Cut { index, at, ended_grace }) => {
             OutcomeKind::Cut(wire::CutDone { index: *index, at: at.0, ended_grace: *ended_grace })
         }
+        CommandOutcome::Done(Done::Enrolled { same, refused }) => {
+            let (refused, refusals) = refused.iter().map(|(at, refusal)| (*at, refusal_to_wire(refusal))).unzip();
+            OutcomeKind::Enrolled(wire::EnrolmentVerdicts { same: same.clone(), refused, refusals })
+        }
     };
     wire::CommandOutcome { kind: Some(kind) }
 }
@@ -453,6 +473,10 @@ fn outcome_from_wire(outcome: wire::CommandOutcome) -> Result<CommandOutcome, St
             Done::Producer { epoch: opened.epoch, file: opened.file.as_ref().map(file_from_wire).transpose()? }
         }
         OutcomeKind::Cut(cut) => Done::Cut { index: cut.index, at: Timestamp(cut.at), ended_grace: cut.ended_grace },
+        OutcomeKind::Enrolled(wire::EnrolmentVerdicts { same, refused, refusals }) => {
+            let refused = refused.into_iter().zip(refusals).map(|(at, own)| Ok((at, refusal_from_wire(own)?)));
+            Done::Enrolled { same, refused: refused.collect::<Result<_, String>>()? }
+        }
     }))
 }
 

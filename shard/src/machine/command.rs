@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use crate::account::document::{Close, Grace};
 use crate::base::hash::{Hash, hex};
 use crate::base::id::{AccountId, CatalogueName, GroupName, ProducerId, ShardId, Slot};
 use crate::base::refusal::Refusal;
@@ -38,6 +39,8 @@ pub enum Command {
     PutDirectory { account: AccountId, root: AccountId, periods: Vec<Period> },
     /// A new version of the root's contract. `document`: canonical JSON of a `ContractDocument`.
     PutContract { document: Vec<u8>, job: String },
+    /// Creates plain customers, in any slots of the shard.
+    Enrol(Enrolment),
     /// Asks whether a catalogue version could come into force; `stages`: those that it offers, as a set. Where it can,
     /// nothing that would change that happens until it does, until the same is no longer held, or for a day.
     HoldCatalogue {
@@ -58,6 +61,10 @@ pub enum Command {
     /// bill gets its number, its time and the hash of the payer's bill before; the counters of a cut cycle leave
     /// memory.
     Billed { slot: Slot, roots: Vec<BilledRoot> },
+    /// As `Cut`, for the plain customers of a slot whose oldest open cycle it is.
+    CutPlain { slot: Slot, cycle: CycleId, manual: bool },
+    /// As `Billed`, for the plain customers that entry `cut` has cut; their cycle goes into pages of history.
+    BilledPlain { slot: Slot, cycle: CycleId, cut: u64, bills: Vec<PlainBill> },
     /// Moves an old cycle of the slot's hierarchies out of memory, into a page of history.
     StoreCycle { slot: Slot, cycle: CycleId },
     /// Brings a hierarchy's newest stored cycle back, for a correction or a refund. `record` is from its page.
@@ -83,6 +90,29 @@ pub enum Command {
     Digest,
     /// From this entry on the machine behaves as this version says. Proposed once every replica supports it.
     UpgradeStateMachine { version: u32 },
+}
+
+/// Customers of one account each, who begin in the same month on the same terms.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Enrolment {
+    pub catalogue: CatalogueName,
+    pub close: Close,
+    pub grace: Grace,
+    /// JSON of a [`crate::contract::standard::StandardContract`].
+    pub contract: Option<Vec<u8>>,
+    pub first: CycleId,
+    /// Each with the day of that cycle on which it begins, from 1.
+    pub customers: Vec<(AccountId, u8)>,
+}
+
+/// What the fold of one plain customer came to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PlainBill {
+    /// Of the customer in its slot.
+    pub number: u32,
+    /// `None`: nothing is billed.
+    pub body: Option<Hash>,
+    pub archive: Hash,
 }
 
 /// An account that goes from one hierarchy to another.
@@ -201,6 +231,11 @@ pub enum Done {
         at: Timestamp,
         ended_grace: bool,
     },
+    /// Customers by their positions in the command, in order. Those in neither list were created.
+    Enrolled {
+        same: Vec<u32>,
+        refused: Vec<(u32, Refusal)>,
+    },
 }
 
 /// What a batch of usage came to. A segment that is not listed was accepted wholly and in time, defined nothing, and
@@ -284,6 +319,10 @@ pub enum Effect {
     CycleBilled { root: AccountId, cycle: CycleId },
     /// Bills of the cycle cannot be made, and it was taken back that they should be.
     CycleUnbillable { root: AccountId, cycle: CycleId, reason: String },
+    /// Fold the plain customers of the slot from a view, and report their hashes.
+    PlainCut { slot: Slot },
+    /// Their bills have numbers: what was remembered of their fold is no longer needed.
+    PlainBilled { slot: Slot },
     /// A page of history or an archive has left memory. It must be on disk before the next snapshot is.
     ContentMade { slot: Slot, cycle: CycleId, hash: Hash, bytes: Vec<u8> },
     /// Slots have come as a whole: what their bills and archives are must be at hand before they are settled.

@@ -14,7 +14,10 @@ const IDLE_MIN: usize = 1_024;
 /// account of the hierarchy has come half way to its limit.
 pub(super) fn compact_if_idle(live: &mut LiveSlot, root: u32, generation: u32) {
     let data = &live.data;
-    let members = || data.series.members_from(data.roots[root as usize].newest);
+    if (data.roots[root].series() as usize) < IDLE_MIN {
+        return;
+    }
+    let members = || data.series.members_from(data.roots[root].newest());
     let idle =
         members().flat_map(|member| data.series.series_of(member)).filter(|number| may_leave(data, *number)).count();
     let is_close = || members().any(|member| data.series.members[member as usize].series > SERIES_PER_ACCOUNT_MAX / 2);
@@ -52,8 +55,8 @@ fn compact(live: &mut LiveSlot, generation: u32) {
         (member.newest, member.series) = (NONE, 0);
         table.members.push(member);
     }
-    for root in 0..data.roots.len() {
-        data.roots[root].series = 0;
+    for root in 0..data.roots.len() as u32 {
+        *data.roots.series_mut(root).0 = 0;
     }
 
     // New numbers for what is used, in the order of the old ones.
@@ -66,7 +69,7 @@ fn compact(live: &mut LiveSlot, generation: u32) {
             table.metrics.push(used.series.metrics[row.metric as usize].clone());
         }
         numbers[number as usize] = table.push_row(row.member, metrics[row.metric as usize]);
-        data.roots[table.members[row.member as usize].root as usize].series += 1;
+        *data.roots.series_mut(table.members[row.member as usize].root).0 += 1;
     }
 
     data.counters = renumbered(&counters, &table, &numbers);

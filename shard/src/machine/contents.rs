@@ -46,8 +46,8 @@ impl ContentId {
 impl View {
     /// The cycles of which the state names anything.
     pub fn billed_cycles(&self) -> BTreeSet<CycleId> {
-        let rows = self.slots.values().flat_map(|slot| slot.roots.iter());
-        rows.flat_map(|row| {
+        let rows = self.slots.values().flat_map(|slot| slot.roots.exceptions());
+        rows.flat_map(|(_, row)| {
             let closed = row.cycles.cut.iter().filter(|cut| cut.phase != Phase::Closing).map(|cut| cut.cycle);
             closed.chain(row.cycles.off_cycle.iter().map(|own_run| own_run.run.cycle))
         })
@@ -65,7 +65,7 @@ impl View {
     pub fn contents_of(&self, cycle: CycleId) -> Vec<ContentId> {
         let mut contents = self.pages_of(cycle);
         for slot in self.slots.values() {
-            let named = slot.roots.iter().flat_map(|row| row.cycles.contents_of(cycle));
+            let named = slot.roots.exceptions().flat_map(|(_, row)| row.cycles.contents_of(cycle));
             contents.extend(named.map(|hash| ContentId { cycle, slot: slot.slot, hash }));
         }
         contents.sort_unstable();

@@ -7,12 +7,14 @@ use std::sync::Arc;
 
 use super::level_transfer::Level;
 use super::record::{Record, check_kind, note};
-use super::state::{LiveSlot, MeterRow, RootRow, SlotData};
+use super::roots::Root;
+use super::state::{LiveSlot, MeterRow, SlotData};
 use super::target::Target;
 use crate::base::money::print_scaled;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, DAY, HOUR, Period, Timestamp};
 use crate::base::wide::power_of_ten;
+use crate::billing::cycle::newest_counting;
 use crate::pricing::catalogue::counted_of;
 use crate::pricing::document::{Aggregation, Bucket, LevelRecords};
 use crate::pricing::spread::parts;
@@ -41,7 +43,7 @@ pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, running: u32) -> R
     }
     let ordinal = record.cycle;
     let data = &live.data;
-    let root = target.root(data) as usize;
+    let root = target.root(data);
     let meter = &data.meters[usize::from(target.meter)];
     let late = is_late(&data.roots[root], ordinal, record.start, running)?;
     check_since(meter, ordinal)?;
@@ -71,7 +73,7 @@ pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, running: u32) -> R
     // Room for all of it.
     target.check_room(data)?;
     address.check_room(data, usize::from(old.is_none()))?;
-    let open = data.roots[root].cycles.open.ordinal();
+    let open = data.roots[root].open().ordinal();
     // A late change of a level that is carried on changes it in all cycles since: those that are closed have a
     // correction too, the open one begins with it. It is kept once, under the cycle that was open when it came.
     let carried = noted.is_some() && late && meter.level.carry;
@@ -113,7 +115,7 @@ pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, running: u32) -> R
         table.put(key(number, noted_under, at), observation, join);
     }
     if late {
-        let cycles = Arc::make_mut(&mut data.roots[root].cycles);
+        let cycles = Arc::make_mut(&mut live.row_mut(root).cycles);
         if carried { cycles.note_late_from(record.start) } else { cycles.note_late(record.start.cycle()) }
     }
     let series = if target.member == record.target.member { number } else { record.target.number.unwrap_or(u32::MAX) };
@@ -200,22 +202,21 @@ pub(super) fn check_since(meter: &MeterRow, ordinal: u32) -> Result<(), Refusal>
 }
 
 /// Whether usage of that cycle is late; refused where the cycle does not count.
-pub(super) fn is_late(row: &RootRow, ordinal: u32, start: Timestamp, running: u32) -> Result<bool, Refusal> {
+pub(super) fn is_late(row: &Root, ordinal: u32, start: Timestamp, running: u32) -> Result<bool, Refusal> {
     row.check_not_halted()?;
-    let cycles = &row.cycles;
-    let (root, open) = (&row.hierarchy.root, cycles.open.ordinal());
-    if ordinal < cycles.first.ordinal() {
-        let detail = format!("usage of {start} is before the first cycle of '{root}', {}", cycles.first);
+    let (root, open) = (row.name(), row.open().ordinal());
+    if ordinal < row.first().ordinal() {
+        let detail = format!("usage of {start} is before the first cycle of '{root}', {}", row.first());
         return Err(Refusal::new(Reason::TooEarly, detail));
     }
     if ordinal > open + CYCLES_AHEAD_MAX {
         let detail = format!(
             "usage of {start} is more than {CYCLES_AHEAD_MAX} cycles after {}, the oldest of '{root}' that is open; close that first",
-            cycles.open
+            row.open()
         );
         return Err(Refusal::new(Reason::TooFarAhead, detail));
     }
-    let newest = cycles.newest(running);
+    let newest = newest_counting(row.open(), running);
     if ordinal > newest {
         let last = CycleId::from_ordinal(newest).map_or(String::new(), |cycle| cycle.to_string());
         let detail =
@@ -271,7 +272,7 @@ fn count_spread(
             _ => refusal,
         })?;
         let cycle = part.at.cycle();
-        let late = is_late(&live.data.roots[target.root(&live.data) as usize], cycle.ordinal(), part.at, running)?;
+        let late = is_late(&live.data.roots[target.root(&live.data)], cycle.ordinal(), part.at, running)?;
         check_since(&meter, cycle.ordinal())?;
         let address = CounterAddress { cycle: cycle.ordinal(), bucket: bucket_of(meter.bucket, part.at), late };
         let share = shares.entry((target.member, address)).or_insert(Share { target, cycle, quantity: 0 });
@@ -303,8 +304,8 @@ fn count_spread(
         }
         address.count(&mut live.data, number, sum);
         if address.late {
-            let root = share.target.root(&live.data) as usize;
-            Arc::make_mut(&mut live.data.roots[root].cycles).note_late(share.cycle);
+            let root = share.target.root(&live.data);
+            Arc::make_mut(&mut live.row_mut(root).cycles).note_late(share.cycle);
         }
     }
     let cycle = shares.keys().map(|(_, address)| address.cycle).max().unwrap_or_default();
@@ -321,8 +322,8 @@ fn moves(live: &LiveSlot, target: &Target) -> Vec<Timestamp> {
     let newest = data.series.member_of(&live.series_index, member.account.as_str());
     let mut moves = Vec::new();
     for namesake in data.series.namesakes(newest) {
-        let root = data.series.members[namesake as usize].root as usize;
-        let account = data.roots[root].hierarchy.account(&member.account);
+        let root = data.series.members[namesake as usize].root;
+        let account = data.roots[root].exception().and_then(|row| row.hierarchy.account(&member.account));
         let periods = account.and_then(|account| account.periods()).unwrap_or(&[]);
         moves.extend(periods.iter().flat_map(|period| [period.from, period.until]));
     }

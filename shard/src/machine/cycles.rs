@@ -25,7 +25,7 @@ impl State {
         let (index, stamp, catalogues, machine) = (self.index, self.stamp, self.catalogues.clone(), self.machine);
         let pending = self.pending.clone();
         let (live, number) = self.root_mut(root)?;
-        let row = &mut live.data.roots[number as usize];
+        let row = live.row_mut(number);
         if row.cycles.is_stored(cycle) {
             return Ok(Done::Unchanged);
         }
@@ -35,7 +35,7 @@ impl State {
         let (close, grace) = (row.hierarchy.close, row.hierarchy.grace);
         let step =
             Arc::make_mut(&mut row.cycles).cut(cycle, &CutRequest { index, stamp, manual, close, grace }, inputs)?;
-        live.opens[number as usize] = row.open_ordinal();
+        live.opens[number as usize] = live.data.roots[number].open_ordinal();
         if step.changed {
             effects.push(Effect::CycleCut { slot: live.data.slot, root: root.clone(), cycle });
         }
@@ -63,10 +63,11 @@ impl State {
         let (mut changed, mut closed) = (false, Vec::new());
         for billed in roots {
             let number = live.data.root_number(&billed.root)?;
-            live.data.roots[number as usize].check_not_halted()?;
+            let row = live.data.roots[number].exception().ok_or_else(|| not_cut_alone(billed))?;
+            row.check_not_halted()?;
             // A root may be here with several cycles: each step builds on the one before.
             let earlier = next.iter().rev().find(|(other, _)| *other == number).map(|(_, cycles)| cycles);
-            let mut cycles = Arc::clone(earlier.unwrap_or(&live.data.roots[number as usize].cycles));
+            let mut cycles = Arc::clone(earlier.unwrap_or(&row.cycles));
             let BilledRoot { cycle, bills, postings, archive, .. } = billed;
             let now = Arc::make_mut(&mut cycles);
             if let Some(reason) = &billed.failure {
@@ -101,16 +102,22 @@ impl State {
             if cycles.run.is_none() && live.data.frozen.contains_key(&number) {
                 Arc::make_mut(&mut live.data.frozen).remove(&number);
             }
-            live.data.roots[number as usize].cycles = cycles;
-            live.opens[number as usize] = live.data.roots[number as usize].open_ordinal();
+            live.row_mut(number).cycles = cycles;
+            live.opens[number as usize] = live.data.roots[number].open_ordinal();
             live.due.changed(number);
         }
         for (number, cycle) in closed {
+            // A month later, so that others of the slot have closed the same month by then.
+            live.data.deduplication.forget_before(&mut live.deduplication_index, cycle.ordinal());
             forget_counters(live, number, cycle);
             compact_if_idle(live, number, generation);
         }
         Ok(if changed { Done::Changed } else { Done::Unchanged })
     }
+}
+
+fn not_cut_alone(billed: &BilledRoot) -> Refusal {
+    Refusal::new(Reason::CycleNotOpen, format!("'{}' is a plain customer, and is billed with its slot", billed.root))
 }
 
 fn without_archive(billed: &BilledRoot) -> Refusal {
@@ -119,13 +126,11 @@ fn without_archive(billed: &BilledRoot) -> Refusal {
 }
 
 /// Lets the counters of a closed cycle leave memory; levels are carried on.
-fn forget_counters(live: &mut LiveSlot, root: u32, cycle: CycleId) {
-    // A month later, so that others of the slot have closed the same month by then.
-    live.data.deduplication.forget_before(&mut live.deduplication_index, cycle.ordinal());
-    let members: Vec<u32> = live.data.series.members_from(live.data.roots[root as usize].newest).collect();
+pub(super) fn forget_counters(live: &mut LiveSlot, root: u32, cycle: CycleId) {
+    let members: Vec<u32> = live.data.series.members_from(live.data.roots[root].newest()).collect();
     for member in members {
-        let entry =
-            live.data.roots[root as usize].hierarchy.account(&live.data.series.members[member as usize].account);
+        let account = &live.data.series.members[member as usize].account;
+        let entry = live.data.roots[root].exception().and_then(|row| row.hierarchy.account(account));
         let since = entry.map_or(Timestamp(i64::MIN), |entry| entry.latest_since(cycle));
         let numbers: Vec<u32> = live.data.series.series_of(member).collect();
         for number in numbers {

@@ -48,20 +48,25 @@ impl Digest {
 }
 
 impl View {
-    /// The hash of one slot, with the bytes that it is made of; `None` where nothing was ever written to it.
+    /// The hash of one slot, with the bytes that were read for it; `None` where nothing was ever written to it. A slot
+    /// is hashed once for as long as nothing is written to it, so comparing costs what changed.
     pub fn slot_hash(&self, slot: Slot) -> Option<(Hash, u64)> {
         let data = self.slots.get(&slot.0)?;
-        let (mut hasher, mut count) = (blake3::Hasher::new(), 0);
-        write_slot_with_checksums(data, &mut |part| {
-            count += part.len() as u64;
-            hasher.update(&(part.len() as u64).to_le_bytes()).update(part);
+        let mut count = 0;
+        let hash = data.hash.get_or_init(|| {
+            let mut hasher = blake3::Hasher::new();
+            write_slot_with_checksums(data, &mut |part| {
+                count += part.len() as u64;
+                hasher.update(&(part.len() as u64).to_le_bytes()).update(part);
+            });
+            *hasher.finalize().as_bytes()
         });
-        Some((*hasher.finalize().as_bytes(), count))
+        Some((*hash, count))
     }
 
     /// The hash of everything that belongs to no slot.
     pub fn rest_hash(&self) -> Hash {
-        View { slots: BTreeMap::new(), ..self.clone() }.hash()
+        self.only(&[]).hash()
     }
 
     /// All of it at once; a walk over the whole state.

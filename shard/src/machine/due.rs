@@ -112,7 +112,11 @@ impl LiveSlot {
             if due.len() >= max {
                 return root;
             }
-            let row = &data.roots[index];
+            // Plain customers are due by their cohorts.
+            let Some(row) = data.roots[root].exception() else {
+                known.times[index] = NEVER;
+                continue;
+            };
             match row.hierarchy.interim.spend {
                 Some(_) => known.with_threshold.insert(root),
                 None => known.with_threshold.remove(&root),
@@ -163,7 +167,7 @@ impl State {
                 continue;
             }
             (known.thresholds_at, known.is_written) = (now, false);
-            let rows = known.with_threshold.iter().map(|root| &data.roots[*root as usize]);
+            let rows = known.with_threshold.iter().map(|root| data.roots.row(*root));
             thresholds.extend(rows.filter_map(|row| row.threshold(data.slot, now)));
         }
         thresholds

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::command::*;
-use super::test_shard::{account, document, producer};
+use super::test_shard::{account, document, enrolment, producer, standard};
+use crate::account::document::Close;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, ShardId, Slot};
 use crate::base::money::Money;
@@ -306,7 +307,21 @@ pub fn contract(draw: &mut Draw, now: Timestamp) -> String {
 /// Any command, with any values.
 pub fn command(draw: &mut Draw, now: Timestamp) -> Command {
     let (root, cycle) = (draw.root(), draw.cycle(now));
-    match draw.below(20) {
+    match draw.below(23) {
+        // Plain customers have the names of everybody else.
+        20 => Command::Enrol(Enrolment {
+            first: if draw.one_in(4) { cycle } else { now.cycle() },
+            close: draw.of(&[Close::Manual, Close::Automatic]),
+            contract: draw.of(&[None, Some(standard("", "").into_bytes()), Some(b"{".to_vec())].each_ref()).clone(),
+            customers: (0..3).map(|_| (account(&draw.name()), draw.of(&[0, 1, 1, 18, 31, u8::MAX]))).collect(),
+            ..enrolment(&[], None)
+        }),
+        21 => Command::CutPlain { slot: slot_of(&draw.name()), cycle, manual: draw.one_in(2) },
+        22 => {
+            let bill = PlainBill { number: draw.of(&[0, 1, u32::MAX]), body: Some(draw.hash()), archive: draw.hash() };
+            Command::BilledPlain { slot: slot_of(&draw.name()), cycle, cut: draw.number(), bills: vec![bill; 2] }
+        }
+
         // These commands set up the shard, its producers and its documents.
         0 => Command::Genesis {
             shard: ShardId(draw.of(&[0, 1, u32::MAX])),

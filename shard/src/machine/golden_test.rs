@@ -110,6 +110,14 @@ fn history() -> Vec<TestShard> {
     store.close("2024-10");
     store.run_for("2024-09", Cause::Late);
 
+    // A plain customer comes as a row, and its September is closed with its slot.
+    store.shard.ok(Command::Enrol(enrolment(&[("initech", 18)], Some(&standard(CLAUSES, "")))));
+    assert_eq!(store.shard.send("initech", "ids", HeadMode::ById, &rows("initech", 1, &[70])), "1 accepted");
+    let (slot, september) = (slot_of("initech"), cycle("2024-09"));
+    store.shard.ok(Command::CutPlain { slot, cycle: september, manual: true });
+    let bills = store.shard.state.view().fold_plain(slot, &store.shard.blobs, &mut |_, _| ()).unwrap();
+    store.shard.ok(Command::BilledPlain { slot, cycle: september, cut: store.shard.index, bills });
+
     // The slot of acme migrates to a second shard.
     let mut other = empty(1 << 20);
     let (id, slot) = (1, slot_of("acme").0);
@@ -164,6 +172,11 @@ impl Replay {
             for command in &commands {
                 if let Command::Billed { roots, .. } = command {
                     roots.iter().for_each(|agreed| self.bill(agreed));
+                }
+                if let Command::BilledPlain { slot, bills, .. } = command {
+                    let folded = self.state.view().fold_plain(*slot, &self.blobs, &mut |_, _| ());
+                    assert_eq!(folded.as_ref(), Ok(bills), "plain bills are other bytes than they were");
+                    self.billed.extend(bills.iter().filter_map(|bill| bill.body));
                 }
             }
         }
@@ -254,6 +267,9 @@ fn kind(command: &Command) -> &'static str {
         Command::ForgetLevelRecords { .. } => "forget-level-records",
         Command::StoreCycle { .. } => "store-cycle",
         Command::RecallCycle { .. } => "recall-cycle",
+        Command::Enrol(_) => "enrol",
+        Command::CutPlain { .. } => "cut-plain",
+        Command::BilledPlain { .. } => "billed-plain",
         Command::Tick => "tick",
         Command::Digest => "digest",
         Command::UpgradeStateMachine { .. } => "raise",
@@ -261,7 +277,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// All of them.
-const KINDS: usize = 23;
+const KINDS: usize = 26;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {

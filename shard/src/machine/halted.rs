@@ -14,6 +14,7 @@ use super::apply::EntryResult;
 use super::codec::encode_outcome;
 use super::command::{BatchVerdict, Halt, Outcome, UndonePart};
 use super::query::View;
+use super::root_row::halted_since;
 use super::snapshot::SlotsReader;
 use super::snapshot_slot::write_slot_with_checksums;
 use super::state::{Blobs, LiveSlot, RootRow, SlotData, State};
@@ -23,9 +24,6 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::CycleId;
 use crate::usage::id_shares::IdShares;
 use crate::usage::segment::Segment;
-
-/// In place of the ordinal of a halted hierarchy's open cycle: no record of it is counted without all checks.
-const NO_CYCLE: u32 = u32::MAX / 4;
 
 impl State {
     /// [`State::apply`] for an entry at which that panicked. The state must be as it was before the entry. Each part
@@ -87,7 +85,7 @@ impl State {
         self.put_back(&before);
         let roots: Vec<AccountId> = roots.into_iter().filter(|root| self.halt(root)).collect();
         let detail = match roots.first() {
-            Some(root) => sentence(root, self.index),
+            Some(root) => halted_since(root, self.index),
             None => broken_off(self.index),
         };
         self.undone.get_or_insert_default().push(UndonePart { roots, panic: words(panic.as_ref()) });
@@ -109,7 +107,7 @@ impl State {
         }
         (self.identity, self.machine) = (before.identity.clone(), before.machine);
         (self.catalogues, self.pending) = (before.catalogues.clone(), before.pending.clone());
-        self.migrations = before.migrations.clone();
+        (self.migrations, self.promoted) = (before.migrations.clone(), None);
         (self.epochs, self.id_memory) = (before.epochs.clone(), IdShares::default());
         let leaving = &self.migrations.leaving;
         for live in self.slots.iter().flatten().filter(|live| !leaving.contains_key(&live.data.slot.0)) {
@@ -121,8 +119,9 @@ impl State {
     fn halt(&mut self, root: &AccountId) -> bool {
         let index = self.index;
         let Ok((live, number)) = self.root_mut(root) else { return false };
-        live.data.roots[number as usize].halted = Some(index);
-        live.opens[number as usize] = NO_CYCLE;
+        live.row_mut(number).halted = Some(index);
+        live.opens[number as usize] = live.data.roots[number].open_ordinal();
+        self.promoted = None;
         true
     }
 
@@ -130,15 +129,15 @@ impl State {
     pub(super) fn resume_halted(&mut self) {
         self.retry_unbillable(|_| true);
         for live in self.slots.iter_mut().flatten() {
-            let halted = live.data.roots.iter().enumerate().filter(|(_, row)| row.halted.is_some());
-            let halted: Vec<usize> = halted.map(|(number, _)| number).collect();
+            let halted = live.data.roots.exceptions().filter(|(_, row)| row.halted.is_some());
+            let halted: Vec<u32> = halted.map(|(number, _)| number).collect();
             if !halted.is_empty() {
                 live.thaw();
             }
             for number in halted {
-                live.data.roots[number].halted = None;
-                live.opens[number] = live.data.roots[number].open_ordinal();
-                live.due.changed(number as u32);
+                live.row_mut(number).halted = None;
+                live.opens[number as usize] = live.data.roots[number].open_ordinal();
+                live.due.changed(number);
             }
         }
     }
@@ -154,19 +153,6 @@ fn thawed(copy: &Arc<SlotData>) -> Box<LiveSlot> {
     slots.remove(&copy.slot.0).expect("one slot was written")
 }
 
-impl RootRow {
-    /// Refuses whatever would change a halted hierarchy.
-    pub(super) fn check_not_halted(&self) -> Result<(), Refusal> {
-        let Some(index) = self.halted else { return Ok(()) };
-        Err(Refusal::new(Reason::HierarchyHalted, sentence(&self.hierarchy.root, index)))
-    }
-
-    /// Of the oldest cycle that is not cut: what every record is compared with.
-    pub(super) fn open_ordinal(&self) -> u32 {
-        if self.halted.is_some() { NO_CYCLE } else { self.cycles.open.ordinal() }
-    }
-}
-
 fn broken_off(index: u64) -> String {
     format!("an error of the program broke entry {index} off; nothing of this was done")
 }
@@ -177,17 +163,10 @@ fn words(panic: &(dyn Any + Send)) -> String {
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default()
 }
 
-fn sentence(root: &AccountId, index: u64) -> String {
-    format!(
-        "an error of the program halted hierarchy '{root}' at entry {index}; what was counted before stays, and nothing more is \
-         taken until a newer program runs on all nodes"
-    )
-}
-
 impl View {
     /// Halted hierarchies, with the entries at which they were.
     pub fn halted(&self) -> Vec<(Slot, AccountId, u64)> {
-        let rows = self.slots.values().flat_map(|slot| slot.roots.iter().map(|row| (slot.slot, row)));
+        let rows = self.slots.values().flat_map(|slot| slot.roots.exceptions().map(|(_, row)| (slot.slot, row)));
         rows.filter_map(|(slot, row)| Some((slot, row.hierarchy.root.clone(), row.halted?))).collect()
     }
 }
@@ -195,7 +174,7 @@ impl View {
 impl View {
     /// Cycles whose bills could not be made, with the reasons.
     pub fn unbillable(&self) -> Vec<(AccountId, CycleId, String)> {
-        let rows = self.slots.values().flat_map(|slot| slot.roots.iter());
+        let rows = self.slots.values().flat_map(|slot| slot.roots.exceptions().map(|(_, row)| row));
         let of = |row: &RootRow| {
             let own = row.cycles.unbillable.iter();
             own.map(|(cycle, own)| (row.hierarchy.root.clone(), *cycle, own.reason.clone())).collect::<Vec<_>>()
@@ -216,6 +195,6 @@ impl State {
         let members =
             accounts.into_iter().flat_map(|account| data.series.namesakes(data.series.member_of(index, account)));
         let roots: BTreeSet<u32> = members.map(|member| data.series.members[member as usize].root).collect();
-        roots.into_iter().map(|root| data.roots[root as usize].hierarchy.root.clone()).collect()
+        roots.into_iter().map(|root| data.roots[root].name().clone()).collect()
     }
 }

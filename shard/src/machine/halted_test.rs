@@ -24,8 +24,8 @@ fn odd_usage(state: &State) -> bool {
 
 /// What follows from a contract.
 fn any_contract(state: &State) -> bool {
-    let mut rows = state.slots.iter().flatten().flat_map(|live| live.data.roots.iter());
-    rows.any(|row| !row.contracts.is_empty())
+    let mut rows = state.slots.iter().flatten().flat_map(|live| live.data.roots.exceptions());
+    rows.any(|(_, row)| !row.contracts.is_empty())
 }
 
 /// A hierarchy that lives in the slot of `acme` too.

@@ -5,15 +5,17 @@ use std::sync::Arc;
 
 use super::catalogues::check_not_pending;
 use super::command::{DOCUMENT_BYTES_MAX, Done};
+use super::roots::Root;
 use super::state::{
     AutomaticBills, CONTRACT_BYTES_MAX, CONTRACT_VERSIONS_MAX, ContractVersion, JOBS_MAX, LiveSlot, RootRow, State,
     governing, newest,
 };
 use super::transfer_table::{Transfer, TransferState};
 use super::versions::{check_balances, check_successor};
+use crate::account::directory::ALWAYS;
 use crate::account::document::HierarchyDocument;
 use crate::account::tree::{Account, CountedUsage, Hierarchy};
-use crate::base::id::AccountId;
+use crate::base::id::{AccountId, CatalogueName};
 use crate::base::problem::Problem;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Period, Timestamp};
@@ -40,10 +42,12 @@ impl State {
         }
 
         // A repeated document changes nothing; a new one waits for the billing run.
+        let is_plain = live.is_some_and(|live| live.data.is_plain(&document.root));
         let (live, number) = self.root_mut(&document.root)?;
-        let row = &live.data.roots[number as usize];
+        let row = live.data.roots.row(number);
         let digest = *blake3::hash(bytes).as_bytes();
-        if row.document == digest || is_done(&row.jobs, job) {
+        let says_nothing_new = is_plain && Hierarchy::create(&document) == *row.hierarchy;
+        if row.document == digest || says_nothing_new || is_done(&row.jobs, job) {
             return Ok(Done::Unchanged);
         }
         if let Some(run) = &row.cycles.run {
@@ -62,11 +66,11 @@ impl State {
             check_balances(row, hierarchy.payers(), None)?;
         }
         check_member_room(live, number, &hierarchy)?;
-        let known = live.data.roots[number as usize].hierarchy.clone();
+        let known = live.data.roots.row(number).hierarchy.clone();
         note_arrivals(live, Some((number, &known)), &hierarchy, stamp)?;
 
         // Nothing is refused from here on.
-        let row = &mut live.data.roots[number as usize];
+        let row = live.row_mut(number);
         let before = std::mem::replace(&mut row.hierarchy, Arc::new(hierarchy));
         row.document = digest;
         let cycles = Arc::make_mut(&mut row.cycles);
@@ -89,7 +93,7 @@ impl State {
     }
 
     /// A first document names a catalogue that is in use by then, and its currency.
-    fn check_catalogue(&self, document: &HierarchyDocument) -> Result<(), Refusal> {
+    pub(super) fn check_catalogue(&self, document: &HierarchyDocument) -> Result<(), Refusal> {
         let name = &document.catalogue;
         check_not_pending(&self.pending, name, CycleId::LAST, self.stamp)?;
         let Some(versions) = self.catalogues.get(name) else {
@@ -115,18 +119,15 @@ impl State {
     ) -> Result<Done, Refusal> {
         let stamp = self.stamp;
         let live = self.slot_mut(slot_of(document.root.as_str()), generation)?;
-        if live.data.roots.len() >= Meta::ROOTS_MAX {
-            let detail = format!("the slot has {} hierarchies, which is all it may", Meta::ROOTS_MAX);
-            return Err(Refusal::new(Reason::LimitReached, detail));
-        }
-        let catalogue = catalogue_number(live, document)?;
+        check_root_room(live)?;
         let number = live.data.roots.len() as u32;
         let hierarchy = Arc::new(Hierarchy::create(document));
         check_member_room(live, number, &hierarchy)?;
         note_arrivals(live, None, &hierarchy, stamp)?;
         let mut jobs = Arc::default();
         remember(&mut jobs, job);
-        live.data.roots.push(RootRow {
+        let catalogue = catalogue_number(live, &document.catalogue);
+        live.data.roots.push(Root::Exception(RootRow {
             hierarchy: hierarchy.clone(),
             document: *blake3::hash(bytes).as_bytes(),
             catalogue,
@@ -136,10 +137,10 @@ impl State {
             series: 0,
             newest: NONE,
             halted: None,
-        });
+            plain_until: document.cycles.first,
+        }));
         live.opens.push(document.cycles.first.ordinal());
         live.due.changed(number);
-        live.data.root_numbers.insert(document.root.clone(), number);
         add_members(live, number, &hierarchy);
         Ok(Done::Changed)
     }
@@ -159,6 +160,10 @@ impl State {
             }
         }
         let live = self.slot_mut(slot_of(account.as_str()), generation)?;
+        if account == root && periods == [ALWAYS] && live.data.is_plain(account) {
+            return Ok(Done::Unchanged);
+        }
+        check_not_plain(live, account)?;
         let changed = live.data.directory.put(account, root, periods)?;
         Ok(if changed { Done::Changed } else { Done::Unchanged })
     }
@@ -167,7 +172,7 @@ impl State {
     pub(super) fn put_contract(&mut self, bytes: &[u8], job: &str) -> Result<Done, Refusal> {
         let document: ContractDocument = read_document(bytes, CONTRACT_BYTES_MAX)?;
         let (live, number) = self.root_mut(&document.root)?;
-        let row = &live.data.roots[number as usize];
+        let row = live.data.roots.row(number);
         let hash = *blake3::hash(bytes).as_bytes();
         if row.contracts.last().is_some_and(|latest| latest.hash == hash) || is_done(&row.jobs, job) {
             return Ok(Done::Unchanged);
@@ -201,13 +206,13 @@ impl State {
         let work = Work::trusting(APPLY_STEPS_MAX);
         let contract = Contract::compile_within(&document, compiled.as_deref(), Some(&hierarchy), &work);
         let contract = contract.map_err(|problems| refusal_of(&problems))?;
-        let row = &self.root_mut(&document.root)?.0.data.roots[number as usize];
+        let row = self.root_mut(&document.root)?.0.data.roots.row(number);
         check_successor(row, &contract, compiled.as_deref())?;
         check_balances(row, row.hierarchy.payers(), Some(&contract))?;
 
         // Store the version. It may repair a cycle that could not be billed.
         let (live, number) = self.root_mut(&document.root)?;
-        let row = &mut live.data.roots[number as usize];
+        let row = live.row_mut(number);
         Arc::make_mut(&mut row.cycles).retry_unbillable();
         let contracts = Arc::make_mut(&mut row.contracts);
         contracts.push(ContractVersion {
@@ -217,7 +222,7 @@ impl State {
             until: document.until,
             document: bytes.into(),
             stages: contract.needed_stages(),
-            automatic: AutomaticBills { purchases: contract.has_purchases(), shortfalls: contract.bills_shortfalls() },
+            automatic: AutomaticBills::of(&contract),
         });
         remember(&mut row.jobs, job);
         Ok(Done::Changed)
@@ -272,32 +277,52 @@ pub(super) fn remember(jobs: &mut Arc<VecDeque<[u8; 16]>>, job: &str) {
     jobs.push_back(job_key(job));
 }
 
-fn catalogue_number(live: &mut LiveSlot, document: &HierarchyDocument) -> Result<u16, Refusal> {
-    let known = live.data.catalogues.iter().position(|name| *name == document.catalogue);
-    if let Some(known) = known {
-        return Ok(known as u16);
+/// The slot's number of a catalogue, given now where it has none.
+pub(super) fn catalogue_number(live: &mut LiveSlot, name: &CatalogueName) -> u16 {
+    if let Some(known) = live.data.catalogues.iter().position(|known| known == name) {
+        return known as u16;
     }
     // The shard keeps at most CATALOGUES_MAX catalogues, so that the number fits.
     let catalogues = Arc::make_mut(&mut live.data.catalogues);
-    catalogues.push(document.catalogue.clone());
-    Ok((catalogues.len() - 1) as u16)
+    catalogues.push(name.clone());
+    (catalogues.len() - 1) as u16
 }
 
-/// Makes every account of a root a member of the slot, and says which must be compared with their times.
+/// Whether the slot has room for another hierarchy.
+pub(super) fn check_root_room(live: &LiveSlot) -> Result<(), Refusal> {
+    if live.data.roots.len() >= Meta::ROOTS_MAX {
+        let detail = format!("the slot has {} hierarchies, which is all it may", Meta::ROOTS_MAX);
+        return Err(Refusal::new(Reason::LimitReached, detail));
+    }
+    Ok(())
+}
+
+/// The account of a plain customer is its own for all time, although the directory has no entry of it.
+pub(super) fn check_not_plain(live: &LiveSlot, account: &AccountId) -> Result<(), Refusal> {
+    if live.data.is_plain(account) {
+        let detail = format!("account '{account}' is a customer of its own; give the other account another name");
+        return Err(Refusal::new(Reason::VersionConflict, detail));
+    }
+    Ok(())
+}
+
+/// Makes every account of a root a member of the slot.
 pub(super) fn add_members(live: &mut LiveSlot, root: u32, hierarchy: &Hierarchy) {
-    for account in hierarchy.accounts() {
-        let LiveSlot { data, series_index: index, .. } = &mut *live;
-        let member = match data.series.member_in(index, account.id.as_str(), root) {
-            Some(member) => member,
-            None => data.series.add_member(index, &account.id, root, &mut data.roots[root as usize].newest),
-        };
-        let newest = data.series.member_of(index, account.id.as_str());
-        let namesakes: Vec<u32> = data.series.namesakes(newest).collect();
-        let checked = account.periods().is_some() || namesakes.len() > 1;
-        set_checked(live, member, checked);
-        for namesake in namesakes.into_iter().filter(|namesake| *namesake != member) {
-            set_checked(live, namesake, true);
-        }
+    hierarchy.accounts().iter().for_each(|account| add_member(live, root, &account.id, account.periods().is_some()));
+}
+
+/// Makes an account of a root a member of the slot, and says whether it must be compared with its times.
+pub(super) fn add_member(live: &mut LiveSlot, root: u32, account: &AccountId, has_periods: bool) {
+    let LiveSlot { data, series_index: index, .. } = &mut *live;
+    let member = match data.series.member_in(index, account.as_str(), root) {
+        Some(member) => member,
+        None => data.series.add_member(index, account, root, data.roots.series_mut(root).1),
+    };
+    let newest = data.series.member_of(index, account.as_str());
+    let namesakes: Vec<u32> = data.series.namesakes(newest).collect();
+    set_checked(live, member, has_periods || namesakes.len() > 1);
+    for namesake in namesakes.into_iter().filter(|namesake| *namesake != member) {
+        set_checked(live, namesake, true);
     }
 }
 
@@ -344,9 +369,6 @@ fn note_arrivals(
     }
     live.data.transfers_mut().put_all(arrivals, stamp)
 }
-
-/// All time.
-const ALWAYS: Period = Period { from: Timestamp(i64::MIN), until: Timestamp(i64::MAX) };
 
 /// What of some times lies in none of the others.
 fn without(times: Vec<Period>, others: &[Period]) -> Vec<Period> {
@@ -419,7 +441,7 @@ pub(super) fn set_checked(live: &mut LiveSlot, member: u32, checked: bool) {
 pub(super) fn free_from(live: &LiveSlot, root: u32, account: &AccountId, stamp: Timestamp) -> Option<Timestamp> {
     let data = &live.data;
     let member = data.series.member_in(&live.series_index, account.as_str(), root)?;
-    let cycles = &data.roots[root as usize].cycles;
+    let cycles = &data.roots.row(root).cycles;
     let mut latest: Option<CycleId> = None;
     for number in data.series.series_of(member) {
         // What is archived was counted before the open cycle.

@@ -10,8 +10,9 @@ use prost::Message;
 use super::archive::archive;
 use super::command::{Done, Effect};
 use super::query::View;
+use super::roots::Root;
 use super::snapshot_cycles::{cycles_from_wire, cycles_to_wire};
-use super::state::{SlotData, State};
+use super::state::{RootRow, SlotData, State};
 use super::wire_state;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Slot};
@@ -46,6 +47,51 @@ fn unreadable(why: impl std::fmt::Display) -> Refusal {
     Refusal::new(Reason::InvalidDocument, format!("a stored cycle cannot be read: {why}"))
 }
 
+/// A page of one cycle that is being filled.
+pub(super) struct PageWriter {
+    cycle: CycleId,
+    records: Vec<wire_state::HistoryRecord>,
+    bytes: usize,
+}
+
+impl PageWriter {
+    pub fn new(cycle: CycleId) -> PageWriter {
+        PageWriter { cycle, records: Vec::new(), bytes: 0 }
+    }
+
+    /// Adds a hierarchy's record, and answers its hash.
+    pub fn add(&mut self, root: &AccountId, record: &Cycles) -> Hash {
+        let record = cycles_to_wire(record).encode_to_vec();
+        let hash = *blake3::hash(&record).as_bytes();
+        self.bytes += record.len();
+        self.records.push(wire_state::HistoryRecord { root: root.to_string(), record });
+        hash
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.bytes >= PAGE_BYTES
+    }
+
+    /// Makes what was added the slot's newest page of the cycle, and begins another.
+    pub fn write(&mut self, data: &mut SlotData, effects: &mut Vec<Effect>) {
+        let PageWriter { cycle, records, .. } = std::mem::replace(self, PageWriter::new(self.cycle));
+        if records.is_empty() {
+            return;
+        }
+        let hash = emit(data.slot, cycle, wire_state::HistoryPage { records }.encode_to_vec(), effects);
+        let pages = Arc::make_mut(&mut data.pages);
+        pages.retain(|page| *page != (cycle, hash));
+        pages.insert(pages.partition_point(|(own, _)| *own <= cycle), (cycle, hash));
+    }
+}
+
+/// Hands a content to the node, and answers its hash.
+fn emit(slot: Slot, cycle: CycleId, bytes: Vec<u8>, effects: &mut Vec<Effect>) -> Hash {
+    let hash = *blake3::hash(&bytes).as_bytes();
+    effects.push(Effect::ContentMade { slot, cycle, hash, bytes });
+    hash
+}
+
 impl State {
     /// Moves a cycle out of memory, of as many hierarchies of the slot as may store it and fit one page.
     pub(super) fn store_cycle(
@@ -56,53 +102,40 @@ impl State {
     ) -> Result<Done, Refusal> {
         self.check_owned(slot)?;
         let Some(live) = self.slots[usize::from(slot.0)].as_mut() else { return Ok(Done::Unchanged) };
-        let mut emit = |bytes: Vec<u8>| {
-            let hash = *blake3::hash(&bytes).as_bytes();
-            effects.push(Effect::ContentMade { slot, cycle, hash, bytes });
-            hash
+        let is_storable = |row: &RootRow| {
+            row.halted.is_none() && row.cycles.oldest_in_memory() == cycle && row.cycles.storable().is_some()
         };
-
-        let (mut records, mut bytes) = (Vec::new(), 0);
-        let mut late = live.data.series_with_late_usage(cycle);
-        for number in 0..live.data.roots.len() {
-            let row = &live.data.roots[number];
-            if row.halted.is_some() || row.cycles.oldest_in_memory() != cycle || row.cycles.storable().is_none() {
-                continue;
-            }
-            let root = row.hierarchy.root.clone();
-            live.thaw();
-            live.due.changed(number as u32);
-
-            // All late usage of the cycle is billed by now, so it leaves too.
-            let late = late.remove(&(number as u32)).map(|series| live.data.take_late_usage(series, cycle));
-            let late_archive = late.map(|series| emit(archive(&root, cycle, series).encode_to_vec()));
-            Arc::make_mut(&mut live.data.roots[number].cycles).store_oldest(|mut record| {
-                record.cut[0].late_archives.extend(late_archive);
-                let record = cycles_to_wire(&record).encode_to_vec();
-                let hash = *blake3::hash(&record).as_bytes();
-                bytes += record.len();
-                records.push(wire_state::HistoryRecord { root: root.to_string(), record });
-                hash
-            });
-            if bytes >= PAGE_BYTES {
-                break;
-            }
-        }
-        if records.is_empty() {
+        let storable = live.data.roots.exceptions().filter(|(_, row)| is_storable(row));
+        let storable: Vec<u32> = storable.map(|(number, _)| number).collect();
+        if storable.is_empty() {
             return Ok(Done::Unchanged);
         }
 
-        let hash = emit(wire_state::HistoryPage { records }.encode_to_vec());
-        let pages = Arc::make_mut(&mut live.data.pages);
-        pages.retain(|page| *page != (cycle, hash));
-        pages.insert(pages.partition_point(|(own, _)| *own <= cycle), (cycle, hash));
+        live.thaw();
+        let (mut page, mut late) = (PageWriter::new(cycle), live.data.series_with_late_usage(cycle));
+        for number in storable {
+            let root = live.data.roots[number].name().clone();
+            live.due.changed(number);
+
+            // All late usage of the cycle is billed by now, so it leaves too.
+            let late = late.remove(&number).map(|series| live.data.take_late_usage(series, cycle));
+            let late = late.map(|series| emit(slot, cycle, archive(&root, cycle, series).encode_to_vec(), effects));
+            Arc::make_mut(&mut live.row_mut(number).cycles).store_oldest(|mut record| {
+                record.cut[0].late_archives.extend(late);
+                page.add(&root, &record)
+            });
+            if page.is_full() {
+                break;
+            }
+        }
+        page.write(&mut live.data, effects);
         Ok(Done::Changed)
     }
 
     /// Brings a hierarchy's newest stored cycle back into memory.
     pub(super) fn recall_cycle(&mut self, root: &AccountId, cycle: CycleId, record: &[u8]) -> Result<Done, Refusal> {
         let (live, number) = self.root_mut(root)?;
-        let cycles = &mut live.data.roots[number as usize].cycles;
+        let cycles = &mut live.row_mut(number).cycles;
         if !cycles.is_stored(cycle) {
             return Ok(Done::Unchanged);
         }
@@ -154,9 +187,9 @@ impl SlotData {
 impl View {
     /// Brings a hierarchy's newest stored cycle back for this reader alone. A view does that for one hierarchy.
     pub fn recall(&mut self, root: &AccountId, record: &[u8]) -> Result<(), Refusal> {
-        let mut row = self.root_row(root)?.clone();
+        let mut row = self.root_row(root)?.into_owned();
         recall(&mut row.cycles, record)?;
-        self.recalled = Some(row);
+        self.recalled = Some(Root::Exception(row));
         Ok(())
     }
 }

@@ -31,7 +31,7 @@ impl SlotData {
     /// When the account of a member left the hierarchy that had it at an instant, where its levels have gone after it.
     pub(super) fn levels_left_at(&self, member: u32, at: Timestamp) -> Option<Timestamp> {
         let member = &self.series.members[member as usize];
-        let hierarchy = &self.roots[member.root as usize].hierarchy;
+        let hierarchy = &self.roots[member.root].exception()?.hierarchy;
         let periods = hierarchy.account(&member.account)?.periods()?;
         let until = periods.iter().find(|period| period.contains(at))?.until;
         let departure = self.transfers().departure_at(member.account.as_str(), &hierarchy.root, until)?;
@@ -64,7 +64,7 @@ impl SlotData {
     fn levels_at(&self, member: u32, at: Timestamp) -> Vec<Level> {
         let mut levels = Vec::new();
         let own = &self.series.members[member as usize];
-        let entry = self.roots[own.root as usize].hierarchy.account(&own.account);
+        let entry = self.roots[own.root].exception().and_then(|row| row.hierarchy.account(&own.account));
         let ended = entry.and_then(|entry| entry.periods()?.iter().find(|period| period.until == at));
         let since = ended.map_or(Timestamp(i64::MIN), |period| period.from);
         for number in self.series.series_of(member) {

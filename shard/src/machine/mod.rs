@@ -14,6 +14,7 @@ mod counting;
 pub mod cycles;
 pub mod digest;
 pub mod due;
+pub mod enrolment;
 pub mod epochs;
 pub mod fold_source;
 pub mod halted;
@@ -26,9 +27,13 @@ pub mod level_outbox;
 mod level_transfer;
 pub mod limits;
 mod migration_table;
+pub mod plain_close;
+pub mod plain_root;
 pub mod producers;
 pub mod query;
 mod record;
+mod root_row;
+pub mod roots;
 pub mod simulate;
 pub mod slot_migration;
 pub mod snapshot;
@@ -45,6 +50,7 @@ mod versions;
 mod window;
 pub mod wire;
 mod wire_moves;
+pub mod wire_plain;
 pub mod wire_state;
 mod wire_values;
 
@@ -80,6 +86,8 @@ mod machine_test;
 mod measure_test;
 #[cfg(test)]
 mod observation_test;
+#[cfg(test)]
+mod plain_test;
 #[cfg(test)]
 mod random_usage_test;
 #[cfg(test)]

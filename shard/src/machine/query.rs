@@ -1,12 +1,14 @@
 //! Read-only answers from a view: who belongs where, what was counted, where cycles stand, what is due, and the input
 //! of a fold. A view is immutable and may be read on any thread while the shard goes on.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::epochs::Epochs;
 use super::fold_source::{FoldContract, FoldCounter, FoldSource, NoSource};
 use super::migration_table::SlotMigrations;
+use super::roots::Root;
 use super::state::{
     Blobs, CatalogueVersion, ContractVersion, Home, Identity, MeterRow, PendingCatalogue, RootRow, SlotData, State,
     check_owned, governing, unknown_root,
@@ -45,7 +47,7 @@ pub struct View {
     /// By slot number; those that were ever written, or the one asked for.
     pub slots: BTreeMap<u16, Arc<SlotData>>,
     /// Stands in for a hierarchy's row where a reader has recalled stored cycles of it.
-    pub(super) recalled: Option<RootRow>,
+    pub(super) recalled: Option<Root>,
 }
 
 /// One counter of a hierarchy's cycle.
@@ -165,12 +167,31 @@ impl View {
         self.slot(slot_of(root.as_str())).ok_or_else(|| unknown_root(root))
     }
 
-    pub(super) fn root_row(&self, root: &AccountId) -> Result<&RootRow, Refusal> {
-        if let Some(row) = self.recalled.as_ref().filter(|row| row.hierarchy.root == *root) {
-            return Ok(row);
+    fn root(&self, root: &AccountId) -> Result<&Root, Refusal> {
+        if let Some(recalled) = self.recalled.as_ref().filter(|recalled| recalled.name() == root) {
+            return Ok(recalled);
         }
         let slot = self.slot_of_root(root)?;
-        Ok(&slot.roots[slot.root_number(root)? as usize])
+        Ok(&slot.roots[slot.root_number(root)?])
+    }
+
+    pub(super) fn root_row(&self, root: &AccountId) -> Result<Cow<'_, RootRow>, Refusal> {
+        Ok(self.root(root)?.row())
+    }
+
+    /// The same with some of its slots alone, so that it keeps no others in memory.
+    pub fn only(&self, slots: &[Slot]) -> View {
+        let slots = slots.iter().filter_map(|slot| Some((slot.0, self.slot(*slot)?.clone()))).collect();
+        View {
+            identity: self.identity.clone(),
+            catalogues: self.catalogues.clone(),
+            pending: self.pending.clone(),
+            epochs: self.epochs.clone(),
+            migrations: self.migrations.clone(),
+            slots,
+            recalled: None,
+            ..*self
+        }
     }
 
     /// WRONG_SHARD where the slot is not owned here, SLOT_MOVING where it is leaving: another shard may know better.
@@ -181,25 +202,38 @@ impl View {
     /// The root that has the account at that instant, and its slot, as the directory here knows it.
     pub fn resolve(&self, account: &AccountId, at: Timestamp) -> Option<(AccountId, Slot)> {
         let slot = self.slot(slot_of(account.as_str()))?;
-        let root = slot.directory.resolve(account, at)?.clone();
+        let root = slot.memberships(account).into_iter().find(|own| own.period.contains(at))?.root;
         let slot = slot_of(root.as_str());
         Some((root, slot))
     }
 
     /// A hierarchy whose root's slot is here.
     pub fn hierarchy(&self, root: &AccountId) -> Result<Arc<Hierarchy>, Refusal> {
-        Ok(self.root_row(root)?.hierarchy.clone())
+        Ok(self.root(root)?.hierarchy())
     }
 
     /// Every root here, with its slot, by slot and name.
     pub fn roots(&self) -> impl Iterator<Item = (Slot, &AccountId)> {
-        self.slots.values().flat_map(|slot| slot.root_numbers.iter().map(move |(root, _)| (slot.slot, root)))
+        self.slots.values().flat_map(|slot| slot.roots.by_name().iter().map(move |(root, _)| (slot.slot, root)))
+    }
+
+    /// The roots that are no plain customers, by slot.
+    pub fn exceptions(&self) -> impl Iterator<Item = &AccountId> {
+        self.slots.values().flat_map(|slot| slot.roots.exceptions().map(|(_, row)| &row.hierarchy.root))
+    }
+
+    /// Whether a cycle of a hierarchy was closed while it was a plain customer.
+    pub fn was_plain(&self, root: &AccountId, cycle: CycleId) -> bool {
+        self.root(root).is_ok_and(|root| match root {
+            Root::Plain(plain) => cycle < plain.until,
+            Root::Exception(row) => cycle < row.plain_until,
+        })
     }
 
     /// The next roots after one, or the first, by name; `most` of them at most.
     pub fn roots_after(&self, after: Option<&AccountId>, most: usize) -> BTreeSet<&AccountId> {
         let mut next = BTreeSet::new();
-        for roots in self.slots.values().map(|slot| &slot.root_numbers) {
+        for roots in self.slots.values().map(|slot| slot.roots.by_name()) {
             let (all, later) = match after {
                 None => (Some(roots.iter()), None),
                 Some(after) => (None, Some(roots.after(after))),
@@ -219,7 +253,7 @@ impl View {
 
     /// The cycles of a hierarchy: what is open, what was cut, its bills, its balances.
     pub fn cycles(&self, root: &AccountId) -> Result<Arc<Cycles>, Refusal> {
-        Ok(self.root_row(root)?.cycles.clone())
+        Ok(self.root(root)?.cycles())
     }
 
     /// Where a cycle stands at the shard's time.
@@ -250,21 +284,20 @@ impl View {
 
     /// Whether bills of a hierarchy are being computed: others wait for a moment.
     pub fn is_busy(&self, root: &AccountId) -> Result<bool, Refusal> {
-        let cycles = &self.root_row(root)?.cycles;
+        let cycles = self.cycles(root)?;
         Ok(cycles.closing().is_some() || cycles.run.is_some() || self.owes_shortfall(root)?)
     }
 
     /// Whether the latest close is still to be followed by the bills of what its contract years were short of.
     pub fn owes_shortfall(&self, root: &AccountId) -> Result<bool, Refusal> {
-        let row = self.root_row(root)?;
-        Ok(row.check_settled(row.cycles.open).is_err())
+        Ok(self.root(root)?.exception().is_some_and(|row| row.check_settled(row.cycles.open).is_err()))
     }
 
     /// What a hierarchy counted in a cycle, sorted by account, dimensions and bucket. Counters of a closed cycle are
     /// in its archive; what came late is here until the cycle is stored.
     pub fn usage(&self, root: &AccountId, cycle: CycleId) -> Result<Vec<UsageLine>, Refusal> {
         let slot = self.slot_of_root(root)?;
-        let row = self.root_row(root)?;
+        let row = &*self.root_row(root)?;
         let ordinal = cycle.ordinal();
         let in_memory = !matches!(row.cycles.status(cycle, self.stamp), Status::Never | Status::Ahead | Status::Issued);
         let mut lines = Vec::new();
@@ -304,7 +337,7 @@ impl View {
     /// late is not in it.
     pub fn fold_source(&self, root: &AccountId, cycle: CycleId, blobs: &dyn Blobs) -> Result<FoldSource, NoSource> {
         let slot = self.slot_of_root(root)?;
-        let row = self.root_row(root)?;
+        let row = &*self.root_row(root)?;
         let status = row.cycles.status(cycle, self.stamp);
         if matches!(status, Status::Never | Status::Ahead | Status::Issued) {
             let (detail, reason) = match status {
@@ -313,6 +346,17 @@ impl View {
             };
             return Err(Refusal::new(reason, format!("cycle {cycle} of '{root}' {detail}")).into());
         }
+        self.fold_source_of(slot, row, cycle, blobs)
+    }
+
+    /// The same of a cycle whose counters are in memory.
+    pub(super) fn fold_source_of(
+        &self,
+        slot: &SlotData,
+        row: &RootRow,
+        cycle: CycleId,
+        blobs: &dyn Blobs,
+    ) -> Result<FoldSource, NoSource> {
         let mut source = self.source_of(row, cycle, None, blobs)?;
         let ordinal = cycle.ordinal();
         for series in slot.series_of(row) {
@@ -401,7 +445,7 @@ impl View {
         root: &AccountId,
         cycle: CycleId,
     ) -> Result<(CatalogueVersion, Option<ContractVersion>), Refusal> {
-        let row = self.root_row(root)?;
+        let row = &*self.root_row(root)?;
         row.cycles.check_in_memory(cycle)?;
         let cut = row.cycles.find(cycle).map(|cut| &*cut.inputs);
         let (catalogue, contract) = self.inputs(row, cycle, cut)?;

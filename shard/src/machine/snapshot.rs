@@ -16,11 +16,12 @@ use super::codec::{
 };
 use super::epochs::{Epochs, LatestEpoch};
 use super::migration_table::{ArrivingSlots, SlotMigrations};
+use super::plain_root::Profiles;
 use super::query::View;
 pub use super::snapshot_rows::FORMAT;
 use super::snapshot_rows::{verified, with_checksum};
 use super::snapshot_slot::{PART_ROWS, restore_slot, write_slot_with_checksums};
-use super::state::{CatalogueVersion, Identity, LiveSlot, MACHINE_VERSION, PendingCatalogue, RootRow, State};
+use super::state::{CatalogueVersion, Identity, LiveSlot, MACHINE_VERSION, PendingCatalogue, State};
 use super::wire;
 use super::wire_moves;
 use super::wire_state;
@@ -183,6 +184,7 @@ impl State {
 pub(super) struct SlotsReader {
     slots: BTreeMap<u16, Box<LiveSlot>>,
     gathering: Option<SlotInParts>,
+    profiles: Profiles,
 }
 
 /// A slot whose parts are being merged.
@@ -221,7 +223,7 @@ impl SlotsReader {
             return Err(bad("a part is missing or of another slot"));
         }
         let number = slot(section).map_err(|why| bad(&why))?.0;
-        let live = restore_slot(part).map_err(|why| bad(&why))?;
+        let live = restore_slot(part, &mut self.profiles).map_err(|why| bad(&why))?;
         if self.slots.insert(number, Box::new(live)).is_some() {
             return Err(bad("it comes twice"));
         }
@@ -297,8 +299,7 @@ fn restore_shard(
         if !leaving.contains_key(&number) {
             state.id_memory.add_slot(live.data.slot, &live.data.deduplication.ids);
         }
-        let names = |row: &RootRow| state.catalogues.contains_key(&row.hierarchy.catalogue);
-        if !live.data.roots.iter().all(names) {
+        if !live.data.catalogues.iter().all(|name| state.catalogues.contains_key(name)) {
             return Err("a hierarchy's catalogue is missing".to_owned());
         }
         state.slots[usize::from(number)] = Some(live);

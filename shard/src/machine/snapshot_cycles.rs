@@ -241,8 +241,8 @@ pub(super) fn restore_frozen(
     data: &SlotData,
     series: Vec<wire_state::FrozenSeries>,
 ) -> Result<BTreeMap<u32, FrozenCounters>, String> {
-    let with_run = data.roots.iter().enumerate().filter(|(_, row)| row.cycles.run.is_some());
-    let mut frozen: BTreeMap<u32, Vec<_>> = with_run.map(|(number, _)| (number as u32, Vec::new())).collect();
+    let with_run = data.roots.exceptions().filter(|(_, row)| row.cycles.run.is_some());
+    let mut frozen: BTreeMap<u32, Vec<_>> = with_run.map(|(number, _)| (number, Vec::new())).collect();
     for own in series {
         let of_root = frozen.get_mut(&own.root).ok_or("counters are frozen without a billing run")?;
         of_root.push(own.series.ok_or("a frozen series is empty")?);

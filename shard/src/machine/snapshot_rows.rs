@@ -211,6 +211,7 @@ pub(super) fn root_to_wire(row: &RootRow) -> wire_state::Root {
         cycles: Some(cycles_to_wire(&row.cycles)),
         jobs: row.jobs.iter().map(|job| job.to_vec()).collect(),
         halted: row.halted,
+        plain_cycles: row.plain_until.ordinal() - row.hierarchy.first.ordinal(),
     }
 }
 
@@ -232,6 +233,7 @@ pub(super) fn root_from_wire(root: &wire_state::Root) -> Result<RootRow, String>
     };
     let jobs = root.jobs.iter().map(|job| job.as_slice().try_into().map_err(|_| "a job has not 16 bytes"));
     Ok(RootRow {
+        plain_until: cycle(hierarchy.first.ordinal().saturating_add(root.plain_cycles))?,
         hierarchy: Arc::new(hierarchy),
         document: hash(&root.document)?,
         catalogue: root.catalogue as u16,

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::level_outbox::LevelOutbox;
+use super::plain_root::Profiles;
+use super::roots::Root;
 use super::snapshot_cycles::restore_frozen;
 use super::snapshot_rows::{
     cell_from_wire, cell_to_wire, dimensions_from_wire, dimensions_to_wire, meter_from_wire, meter_to_wire,
@@ -13,6 +15,7 @@ use super::snapshot_rows::{
 use super::state::{Home, LiveSlot, SlotData};
 use super::transfer_table::Transfers;
 use super::wire;
+use super::wire_plain::PlainWriter;
 use super::wire_state;
 use super::wire_values::{
     account, cycle, file_from_wire, file_to_wire, hash, period_from_wire, period_to_wire, slot, text,
@@ -57,9 +60,10 @@ fn write_slot(data: &SlotData, sink: &mut dyn FnMut(&wire_state::SlotPart)) {
 /// The long lists, in parts of [`PART_ROWS`].
 fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
     // A root may hold a million accounts, so each is a part of its own.
-    for row in data.roots.iter() {
+    for (_, row) in data.roots.exceptions() {
         put(wire_state::SlotPart { roots: vec![root_to_wire(row)], ..wire_state::SlotPart::default() });
     }
+    write_plain(data, put);
 
     // Series precede their counters, because restoring checks each counter's series.
     in_parts(data.series.members.iter(), put, |part, member| {
@@ -96,7 +100,7 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
         part.late_observations.push(observation_to_wire(key, observation))
     });
     for (number, frozen) in data.frozen.iter() {
-        let run = data.roots[*number as usize].cycles.run.as_ref().expect("what is frozen has its billing run");
+        let run = data.roots.row(*number).cycles.run.as_ref().expect("what is frozen has its billing run");
         in_parts(frozen.series(*number, run).into_iter(), put, |part, series| {
             part.frozen.push(wire_state::FrozenSeries { root: *number, series: Some(series) });
         });
@@ -124,6 +128,16 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
     in_parts(data.level_records().to_wire(), put, |part, record| part.level_records.push(record));
     in_parts(data.pages.iter(), put, |part, (cycle, hash)| {
         part.pages.push(wire_state::PageId { cycle: cycle.ordinal(), hash: hash.to_vec() });
+    });
+}
+
+fn write_plain(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
+    let mut writer = PlainWriter::default();
+    in_parts(data.roots.plain(), put, |part, (number, plain)| {
+        writer.add(part.plain.get_or_insert_default(), number, plain);
+    });
+    in_parts(data.plain_bills.iter(), put, |part, (cycle, bills)| {
+        part.plain.get_or_insert_default().bills.extend([cycle.ordinal().into(), *bills]);
     });
 }
 
@@ -161,7 +175,7 @@ fn write_deduplication(known: &Deduplication, put: &mut dyn FnMut(wire_state::Sl
 fn in_parts<T>(
     rows: impl Iterator<Item = T>,
     put: &mut dyn FnMut(wire_state::SlotPart),
-    add: impl Fn(&mut wire_state::SlotPart, T),
+    mut add: impl FnMut(&mut wire_state::SlotPart, T),
 ) {
     let mut part = wire_state::SlotPart::default();
     let mut count = 0;
@@ -177,19 +191,12 @@ fn in_parts<T>(
     }
 }
 
-pub(super) fn restore_slot(part: wire_state::SlotPart) -> Result<LiveSlot, String> {
+pub(super) fn restore_slot(part: wire_state::SlotPart, profiles: &mut Profiles) -> Result<LiveSlot, String> {
     let mut data = SlotData::new(slot(part.slot)?, part.generation);
     let catalogues = part.catalogues.iter().map(|name| CatalogueName::new(name).map_err(text));
     data.catalogues = Arc::new(catalogues.collect::<Result<_, _>>()?);
     data.meters = Arc::new(part.meters.iter().map(meter_from_wire).collect::<Result<_, _>>()?);
-    for root in &part.roots {
-        let row = root_from_wire(root)?;
-        if usize::from(row.catalogue) >= data.catalogues.len() || data.roots.len() >= Meta::ROOTS_MAX {
-            return Err("a root names a catalogue that is missing, or is one too many".to_owned());
-        }
-        data.root_numbers.insert(row.hierarchy.root.clone(), data.roots.len() as u32);
-        data.roots.push(row);
-    }
+    restore_roots(&mut data, &part, profiles)?;
     restore_series(&mut data, &part)?;
     restore_counters(&mut data, &part)?;
     data.deduplication = restore_deduplication(&part);
@@ -201,7 +208,11 @@ pub(super) fn restore_slot(part: wire_state::SlotPart) -> Result<LiveSlot, Strin
     }
     for entry in &part.directory {
         let periods: Vec<_> = entry.periods.iter().map(period_from_wire).collect();
-        data.directory.put(&account(&entry.account)?, &account(&entry.root)?, &periods).map_err(text)?;
+        let name = account(&entry.account)?;
+        if data.is_plain(&name) {
+            return Err("the directory names a plain customer".to_owned());
+        }
+        data.directory.put(&name, &account(&entry.root)?, &periods).map_err(text)?;
     }
     if !part.transfers.is_empty() {
         data.transfers = Some(Arc::new(Transfers::from_wire(&part.transfers)?));
@@ -212,6 +223,29 @@ pub(super) fn restore_slot(part: wire_state::SlotPart) -> Result<LiveSlot, Strin
     let pages = part.pages.iter().map(|page| Ok((cycle(page.cycle)?, hash(&page.hash)?)));
     data.pages = Arc::new(pages.collect::<Result<_, String>>()?);
     Ok(LiveSlot::new(data))
+}
+
+fn restore_roots(data: &mut SlotData, part: &wire_state::SlotPart, profiles: &mut Profiles) -> Result<(), String> {
+    let plain = part.plain.as_ref().map(|plain| plain.read(&data.catalogues, profiles)).transpose()?;
+    let (mut plain, mut exceptions) = (plain.unwrap_or_default().into_iter().peekable(), part.roots.iter());
+    while plain.len() + exceptions.len() > 0 {
+        let root = match plain.next_if(|(number, _)| *number as usize == data.roots.len()) {
+            Some((_, plain)) => Root::Plain(plain),
+            None => Root::Exception(root_from_wire(exceptions.next().ok_or("the number of a root is left out")?)?),
+        };
+        let catalogue = data.catalogues.get(usize::from(root.catalogue()));
+        let is_known =
+            catalogue.is_some_and(|name| root.exception().is_none_or(|row| row.hierarchy.catalogue == *name));
+        if !is_known || data.roots.len() >= Meta::ROOTS_MAX {
+            return Err("a root names a catalogue that is missing, or is one too many".to_owned());
+        }
+        data.roots.push(root);
+    }
+
+    let bills = part.plain.iter().flat_map(|plain| plain.bills.chunks_exact(2));
+    let bills = bills.map(|pair| Ok((cycle(u32::try_from(pair[0]).map_err(text)?)?, pair[1])));
+    data.plain_bills = Arc::new(bills.collect::<Result<_, String>>()?);
+    Ok(())
 }
 
 fn restore_deduplication(part: &wire_state::SlotPart) -> Deduplication {
@@ -239,8 +273,10 @@ fn restore_series(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<()
     // Adding in the same order makes the same numbers and chains.
     let mut index = SeriesIndex::default();
     for member in &part.members {
-        let root = data.roots.get_mut(member.root as usize).ok_or("a member's root is missing")?;
-        let number = data.series.add_member(&mut index, &account(&member.account)?, member.root, &mut root.newest);
+        // A root shares its name with its member.
+        let root = data.roots.get(member.root).ok_or("a member's root is missing")?.name();
+        let name = if root.as_str() == member.account { root.clone() } else { account(&member.account)? };
+        let number = data.series.add_member(&mut index, &name, member.root, data.roots.series_mut(member.root).1);
         data.series.members[number as usize].checked = member.checked;
     }
     for metric in &part.metrics {
@@ -267,7 +303,7 @@ fn restore_series(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<()
         }
         data.series.add_row(&mut index, member, metric);
         let root = data.series.members[member as usize].root;
-        data.roots[root as usize].series += 1;
+        *data.roots.series_mut(root).0 += 1;
     }
     Ok(())
 }

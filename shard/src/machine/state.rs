@@ -1,32 +1,31 @@
 //! State: the tables of one shard, by slot, and nothing that could be computed from them except look-ups. What changes
 //! them lives in [`super::apply`] and the files that it calls.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 
 pub use super::command::CatalogueVersion;
 use super::command::{FileProgress, Halt, UndonePart};
 use super::epochs::Epochs;
 use super::level_outbox::LevelOutbox;
 use super::migration_table::SlotMigrations;
+use super::plain_root::{PlainRoot, Profiles};
+pub use super::root_row::{AutomaticBills, ContractVersion, RootRow, governing, newest};
+use super::roots::Roots;
 use super::timetable::Timetable;
 use super::transfer_table::Transfers;
 use super::wire_state;
-use crate::account::directory::Directory;
-use crate::account::tree::Hierarchy;
+use crate::account::directory::{ALWAYS, Directory, Membership};
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, MeterId, ProducerId, ShardId, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::sorted_map::SortedMap;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::bill::FIRST_MACHINE;
-use crate::billing::billing_run::Plan;
-use crate::billing::cycle::{Cycles, Inputs};
 use crate::contract::terms::Contract;
 use crate::placement::{SLOTS, SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::document::{Aggregation, Bucket, LevelDocument, LevelRecords};
-use crate::usage::chunks::Chunks;
 use crate::usage::counter::Counters;
 use crate::usage::deduplication::{Deduplication, DeduplicationIndex};
 use crate::usage::id_shares::IdShares;
@@ -68,44 +67,6 @@ pub struct Identity {
     pub epoch: u64,
     /// Memory for ids, at [`crate::usage::ids::ID_BYTES`] each.
     pub ids_bytes_max: u64,
-}
-
-/// One version of a hierarchy's contract.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ContractVersion {
-    /// Counts from 1.
-    pub version: u32,
-    pub hash: Hash,
-    pub effective: CycleId,
-    pub until: Option<CycleId>,
-    /// Canonical JSON.
-    pub document: Arc<[u8]>,
-    /// Stages that its clauses need of a catalogue, as [`crate::pricing::order::bits_of`] has them.
-    pub stages: u32,
-    pub automatic: AutomaticBills,
-}
-
-impl ContractVersion {
-    /// A stored contract was checked against its catalogue when it came in, so it is only read here. A later catalogue
-    /// version may have dropped what a clause names, and then the clause simply finds nothing.
-    pub fn compile(&self) -> Result<Contract, Refusal> {
-        let unreadable = |why: String| {
-            Refusal::new(Reason::InvalidDocument, format!("contract version {} cannot be read: {why}", self.version))
-        };
-        let document = serde_json::from_slice(&self.document).map_err(|error| unreadable(error.to_string()))?;
-        Contract::read(&document).map_err(|problems| {
-            unreadable(problems.first().map_or_else(|| "no problem is told".to_owned(), ToString::to_string))
-        })
-    }
-}
-
-/// What of a contract is billed outside closes, so that it need not be read to know.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct AutomaticBills {
-    /// It has subscriptions that are billed at once, or prepayments that are bought.
-    pub purchases: bool,
-    /// It bills shortfalls by themselves.
-    pub shortfalls: bool,
 }
 
 /// What a slot knows of a meter that has series in it.
@@ -158,69 +119,6 @@ pub(super) fn join_of(aggregation: Aggregation, level: LevelRecords, keeps_recor
     }
 }
 
-/// One hierarchy.
-#[derive(Clone, Debug)]
-pub struct RootRow {
-    pub hierarchy: Arc<Hierarchy>,
-    /// Hash of the latest document.
-    pub document: Hash,
-    /// Number of its catalogue in the slot.
-    pub catalogue: u16,
-    pub contracts: Arc<Vec<ContractVersion>>,
-    pub cycles: Arc<Cycles>,
-    /// Jobs done, oldest first, by the first half of their hash.
-    pub jobs: Arc<VecDeque<[u8; 16]>>,
-    /// Series of all its accounts. Counted from the table, not stored.
-    pub series: u32,
-    /// The newest of its members in the table, the start of a chain. Found from the table, not stored.
-    pub newest: u32,
-    /// The entry at which an error of the program halted it ([`super::halted`]).
-    pub halted: Option<u64>,
-}
-
-impl RootRow {
-    /// The versions that govern a cycle now. Of one before the catalogue's first version the first stands in: such a
-    /// cycle is before the hierarchy's first too.
-    pub(super) fn inputs_at(
-        &self,
-        cycle: CycleId,
-        catalogues: &BTreeMap<CatalogueName, Vec<CatalogueVersion>>,
-        machine: u32,
-    ) -> Inputs {
-        let versions = catalogues.get(&self.hierarchy.catalogue).expect("a hierarchy's catalogue is in use");
-        let version = governing(versions, &self.hierarchy.root, cycle)
-            .or(versions.first())
-            .expect("a catalogue in use has a version");
-        Inputs {
-            catalogue_version: version.version,
-            catalogue_hash: version.hash,
-            contract: self.contract_at(cycle).map(|contract| (contract.version, contract.hash)),
-            machine,
-        }
-    }
-
-    /// What may be due outside closes at a stamp.
-    pub(super) fn plan(&self, stamp: Timestamp) -> Plan<'_> {
-        let cycles = &self.cycles;
-        let running = if stamp < cycles.open.end() { cycles.open } else { cycles.open.next() };
-        let bought = self.contract_at(running).filter(|contract| contract.automatic.purchases);
-        let settles =
-            |version: u32| self.contracts.iter().any(|own| own.version == version && own.automatic.shortfalls);
-        let last = cycles.cut.last().and_then(|cut| cut.inputs.contract.as_ref());
-        Plan {
-            days: &self.hierarchy.interim.days,
-            purchases: bought.map(|contract| contract.version),
-            shortfalls: last.is_some_and(|(version, _)| settles(*version)),
-        }
-    }
-
-    /// The contract version that governs a cycle.
-    pub fn contract_at(&self, cycle: CycleId) -> Option<&ContractVersion> {
-        let latest = self.contracts.iter().rev().find(|version| version.effective <= cycle)?;
-        latest.until.is_none_or(|until| cycle < until).then_some(latest)
-    }
-}
-
 /// A producer at home.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Home {
@@ -240,14 +138,13 @@ pub struct SlotData {
     pub meters: Arc<Vec<MeterRow>>,
     /// By catalogue number.
     pub catalogues: Arc<Vec<CatalogueName>>,
-    /// By root number.
-    pub roots: Chunks<RootRow>,
-    pub root_numbers: SortedMap<AccountId, u32>,
+    pub roots: Roots,
     pub counters: Counters,
     /// What was counted, so that it counts once.
     pub deduplication: Deduplication,
     pub homes: SortedMap<ProducerId, Home>,
-    pub directory: Directory,
+    /// Without plain customers, who are their own roots: see [`SlotData::memberships`].
+    pub(super) directory: Directory,
     /// `None`: no account ever moved.
     pub(super) transfers: Option<Arc<Transfers>>,
     /// `None`: no level ever went along with an account.
@@ -256,6 +153,10 @@ pub struct SlotData {
     pub(super) frozen: Arc<BTreeMap<u32, FrozenCounters>>,
     /// Pages of history, by cycle and then oldest first ([`super::history`]).
     pub(super) pages: Arc<Vec<(CycleId, Hash)>>,
+    /// How many bills each cycle gave to plain customers.
+    pub(super) plain_bills: Arc<BTreeMap<CycleId, u64>>,
+    /// Of a frozen copy, once it was asked for. Not part of the state proper.
+    pub(super) hash: OnceLock<Hash>,
 }
 
 /// Counters as they were at the entry of a billing run.
@@ -274,8 +175,7 @@ impl SlotData {
             series: SeriesTable { generation, ..SeriesTable::default() },
             meters: Arc::default(),
             catalogues: Arc::default(),
-            roots: Chunks::default(),
-            root_numbers: SortedMap::default(),
+            roots: Roots::default(),
             counters: Counters::default(),
             deduplication: Deduplication::default(),
             homes: SortedMap::default(),
@@ -284,12 +184,27 @@ impl SlotData {
             level_records: None,
             frozen: Arc::default(),
             pages: Arc::default(),
+            plain_bills: Arc::default(),
+            hash: OnceLock::new(),
         }
     }
 
     /// The number of a root; UNKNOWN_CUSTOMER where it is not here.
     pub fn root_number(&self, root: &AccountId) -> Result<u32, Refusal> {
-        self.root_numbers.get(root).copied().ok_or_else(|| unknown_root(root))
+        self.roots.number_of(root).ok_or_else(|| unknown_root(root))
+    }
+
+    /// Every time of an account whose own slot this is, in order.
+    pub fn memberships(&self, account: &AccountId) -> Vec<Membership> {
+        match self.is_plain(account) {
+            true => vec![Membership { root: account.clone(), period: ALWAYS }],
+            false => self.directory.memberships(account).to_vec(),
+        }
+    }
+
+    /// Whether an account is a plain customer.
+    pub(super) fn is_plain(&self, account: &AccountId) -> bool {
+        self.roots.number_of(account).is_some_and(|number| self.roots[number].plain().is_some())
     }
 
     /// What is known of accounts that moved.
@@ -314,7 +229,6 @@ impl SlotData {
             meters: self.meters.clone(),
             catalogues: self.catalogues.clone(),
             roots: self.roots.freeze(),
-            root_numbers: self.root_numbers.clone(),
             counters: self.counters.freeze(),
             deduplication: self.deduplication.freeze(),
             homes: self.homes.clone(),
@@ -323,6 +237,8 @@ impl SlotData {
             level_records: self.level_records.clone(),
             frozen: self.frozen.clone(),
             pages: self.pages.clone(),
+            plain_bills: self.plain_bills.clone(),
+            hash: OnceLock::new(),
         }
     }
 }
@@ -371,7 +287,7 @@ impl LiveSlot {
     pub fn new(data: SlotData) -> LiveSlot {
         let series_index = data.series.build_index();
         let deduplication_index = DeduplicationIndex::build(&data.deduplication);
-        let opens = data.roots.iter().map(RootRow::open_ordinal).collect();
+        let opens = data.roots.iter().map(|root| root.open_ordinal()).collect();
         let due = Timetable::new(data.roots.len());
         LiveSlot { data, series_index, deduplication_index, opens, due, frozen: None }
     }
@@ -380,6 +296,16 @@ impl LiveSlot {
     pub fn thaw(&mut self) {
         self.frozen = None;
         self.due.is_written = true;
+    }
+
+    /// A hierarchy to be changed. A plain customer becomes an exception by that: it gets a row and a directory entry.
+    pub fn row_mut(&mut self, number: u32) -> &mut RootRow {
+        if let Some(plain) = self.data.roots[number].plain() {
+            let name = plain.name.clone();
+            self.data.directory.put(&name, &name, &[ALWAYS]).expect("nobody else has a plain customer's account");
+            self.due.changed(number);
+        }
+        self.data.roots.row_mut(number)
     }
 
     /// Whether nothing was written since that copy was made.
@@ -423,6 +349,10 @@ pub struct State {
     pub(super) fault: Option<fn(&State) -> bool>,
     /// Slot and root number with which the next look at what is due begins. Not part of the state proper.
     pub(super) due_from: (u16, u32),
+    /// Lets slots share equal profiles. Not part of the state proper.
+    pub(super) profiles: Profiles,
+    /// While a command is applied: the plain customer that it made an exception of, as it was, with its number.
+    pub(super) promoted: Option<(u32, PlainRoot)>,
     /// By slot number; absent until first written.
     pub(super) slots: Vec<Option<Box<LiveSlot>>>,
 }
@@ -448,6 +378,8 @@ impl State {
             #[cfg(test)]
             fault: None,
             due_from: (0, 0),
+            profiles: Profiles::default(),
+            promoted: None,
             slots: (0..SLOTS).map(|_| None).collect(),
         }
     }
@@ -492,16 +424,31 @@ impl State {
         Ok(live)
     }
 
-    /// The slot and number of a root that is to change; refused where it is halted.
+    /// The slot and number of a root that is to change, which has a row of its own by then; refused where it is halted.
     pub(super) fn root_mut(&mut self, root: &AccountId) -> Result<(&mut LiveSlot, u32), Refusal> {
         let slot = slot_of(root.as_str());
         self.check_owned(slot)?;
         let live = self.slots[usize::from(slot.0)].as_mut().ok_or_else(|| unknown_root(root))?;
         let number = live.data.root_number(root)?;
-        live.data.roots[number as usize].check_not_halted()?;
+        live.data.roots[number].check_not_halted()?;
         live.thaw();
         live.due.changed(number);
+        if let Some(plain) = live.data.roots[number].plain() {
+            self.promoted = Some((number, plain.clone()));
+            live.row_mut(number);
+        }
         Ok((live, number))
+    }
+
+    /// Ends a command: a plain customer stays one where the command was refused or changed nothing.
+    pub(super) fn keep_plain(&mut self) {
+        let Some((number, plain)) = self.promoted.take() else { return };
+        let live = self.slots[usize::from(slot_of(plain.name.as_str()).0)].as_mut().expect("its slot was just written");
+        if *live.data.roots.row(number) == plain.row() {
+            live.thaw();
+            live.data.directory.put(&plain.name, &plain.name, &[]).expect("an entry can always be removed");
+            live.data.roots.put_plain(number, plain);
+        }
     }
 
     /// Compiled versions of everything that is in use, so that applying never has to stop half way.
@@ -532,18 +479,4 @@ pub struct PendingCatalogue {
     pub effective: CycleId,
     /// From then on it is forgotten.
     pub until: Timestamp,
-}
-
-/// The version that governs a customer's cycle: the latest activated one that is theirs and effective by then.
-pub fn governing<'v>(
-    versions: &'v [CatalogueVersion],
-    root: &AccountId,
-    cycle: CycleId,
-) -> Option<&'v CatalogueVersion> {
-    versions.iter().rev().find(|version| version.effective <= cycle && version.is_for(root))
-}
-
-/// The newest version that is a customer's.
-pub fn newest<'v>(versions: &'v [CatalogueVersion], root: &AccountId) -> Option<&'v CatalogueVersion> {
-    versions.iter().rfind(|version| version.is_for(root))
 }

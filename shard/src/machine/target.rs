@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::state::{CatalogueVersion, LiveSlot, MeterRow, SlotData};
+use super::state::{CatalogueVersion, LiveSlot, MeterRow, RootRow, SlotData};
 use crate::account::directory::belongs_to;
 use crate::base::hash::Hash;
 use crate::base::id::{CatalogueName, Slot};
@@ -58,7 +58,7 @@ impl Target {
         let member = data.series.member_of(index, definition.account);
         let member = member.ok_or_else(|| unknown_account(definition.account, data.slot))?;
         let root = data.series.members[member as usize].root;
-        let catalogue = data.roots[root as usize].catalogue;
+        let catalogue = data.roots[root].catalogue();
 
         let metric = data.series.metric_of(index, catalogue, definition);
         let (meter, hash) = match metric {
@@ -83,7 +83,7 @@ impl Target {
     pub fn at(self, live: &LiveSlot, definition: Option<&Definition<'_>>, at: Timestamp) -> Result<Target, Refusal> {
         let (data, index) = (&live.data, &live.series_index);
         let member = &data.series.members[self.member as usize];
-        let catalogue = data.roots[member.root as usize].catalogue;
+        let catalogue = data.roots[member.root].catalogue();
         let metric = self.metric.or_else(|| data.series.metric_of(index, catalogue, definition?));
         let of = |member: u32| metric.and_then(|metric| data.series.row_of(index, member, metric));
         if !member.checked {
@@ -92,21 +92,20 @@ impl Target {
 
         let newest = data.series.member_of(index, member.account.as_str());
         let is_member = |number: &u32| {
-            let root = data.series.members[*number as usize].root as usize;
-            let account = data.roots[root].hierarchy.account(&member.account);
-            account.is_some_and(|account| account.is_member_at(at))
+            let is_in = |row: &RootRow| row.hierarchy.account(&member.account).is_some_and(|own| own.is_member_at(at));
+            data.roots[data.series.members[*number as usize].root].exception().is_none_or(is_in)
         };
         let Some(owner) = data.series.namesakes(newest).find(is_member) else {
             let detail = format!("account '{}' belongs to no hierarchy here at {at}", member.account);
             return Err(Refusal::new(Reason::UnknownAccount, format!("{detail}; resolve it for that time")));
         };
         // The same account under another root of this slot: the same dimensions there, if its catalogue is the same.
-        let root = &data.roots[data.series.members[owner as usize].root as usize];
-        if root.catalogue != catalogue {
+        let root = &data.roots[data.series.members[owner as usize].root];
+        if root.catalogue() != catalogue {
             let detail = format!(
                 "account '{}' {} at {at}, under another catalogue; define the series again",
                 member.account,
-                belongs_to(&root.hierarchy.root)
+                belongs_to(root.name())
             );
             return Err(Refusal::new(Reason::UnknownMeter, detail));
         }
@@ -136,7 +135,7 @@ impl Target {
             );
             return Err(Refusal::new(Reason::SeriesLimit, detail));
         }
-        let of_root = data.roots[member.root as usize].series as usize;
+        let of_root = data.roots[member.root].series() as usize;
         let metrics = if self.metric.is_none() { data.series.metrics.len() } else { 0 };
         for (what, count, max) in [
             ("series of one hierarchy", of_root, SERIES_PER_ROOT_MAX as usize),
@@ -160,7 +159,7 @@ impl Target {
         let root = self.root(data);
         let metric = self.metric.unwrap_or_else(|| {
             let definition = definition.expect("a series without dimensions in the table was just defined");
-            let catalogue = data.roots[root as usize].catalogue;
+            let catalogue = data.roots[root].catalogue();
             // Another part of the same record may have brought them.
             let known = data.series.metric_of(index, catalogue, definition);
             known.unwrap_or_else(|| data.series.add_thing(index, catalogue, self.meter, definition))
@@ -168,7 +167,7 @@ impl Target {
         if let Some(known) = data.series.row_of(index, self.member, metric) {
             return known;
         }
-        data.roots[root as usize].series += 1;
+        *data.roots.series_mut(root).0 += 1;
         data.series.add_row(index, self.member, metric)
     }
 }

@@ -9,6 +9,7 @@ use super::codec::{decode_outcome, encode_commands, encode_usage_entry};
 use super::command::*;
 use super::history::HistoryPage;
 use super::state::{Blobs, State};
+use crate::account::document::{Close, Grace};
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, ProducerId, ShardId, Slot};
 use crate::base::refusal::Reason;
@@ -95,6 +96,23 @@ pub fn hierarchy(root: &str, first: &str, rest: &str) -> Vec<u8> {
     );
     let document: crate::account::document::HierarchyDocument = serde_json::from_str(&text).unwrap();
     document.canonical()
+}
+
+/// A standard contract with these clauses; `rest` is more JSON fields, beginning with a comma.
+pub fn standard(clauses: &str, rest: &str) -> String {
+    format!(r#"{{"kind":"Contract","customer":"$customer","effective":"1970-01","clauses":[{clauses}]{rest}}}"#)
+}
+
+/// Customers who begin on these days of 2024-09, and are closed by hand.
+pub fn enrolment(customers: &[(&str, u8)], contract: Option<&str>) -> Enrolment {
+    Enrolment {
+        catalogue: "c".parse().unwrap(),
+        close: Close::Manual,
+        grace: Grace::default(),
+        contract: contract.map(|text| text.into()),
+        first: cycle("2024-09"),
+        customers: customers.iter().map(|(name, day)| (account(name), *day)).collect(),
+    }
 }
 
 /// The series of an account on a meter of [`catalogue`].

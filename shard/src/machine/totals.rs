@@ -7,6 +7,8 @@ use crate::usage::ids::ID_BYTES;
 #[derive(Clone, Debug, Default)]
 pub struct Totals {
     pub hierarchies: u64,
+    /// Of them, plain customers.
+    pub plain: u64,
     /// Series.
     pub counters: u64,
     /// Records in the counters that are in memory.
@@ -22,7 +24,8 @@ impl State {
         let ids_bytes_max = self.identity.as_ref().map_or(0, |identity| identity.ids_bytes_max);
         let mut totals = Totals { ids_bytes_max, ..Totals::default() };
         for slot in self.slots.iter().flatten().map(|live| &live.data) {
-            totals.hierarchies += slot.root_numbers.len() as u64;
+            totals.hierarchies += slot.roots.len() as u64;
+            totals.plain += slot.roots.cohorts().map(|(_, size)| u64::from(size)).sum::<u64>();
             totals.ids_bytes_used +=
                 slot.deduplication.ids.hours.values().map(|ids| ids.len() as u64 * ID_BYTES).sum::<u64>();
             if !slot.series.rows.is_empty() {

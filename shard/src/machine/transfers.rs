@@ -10,15 +10,14 @@ use std::sync::Arc;
 
 use super::command::{AccountTransfer, Done, TransferStep};
 use super::hierarchies::{
-    add_members, check_member_room, free_from, is_done, job_key, known_by_itself_until, remember, set_checked,
+    add_members, check_member_room, check_not_plain, free_from, is_done, job_key, known_by_itself_until, remember,
+    set_checked,
 };
+use super::root_row::NO_DOCUMENT;
 use super::state::{LiveSlot, RootRow, State};
 use super::transfer_table::{Transfer, TransferState, too_many};
 use crate::base::refusal::{Reason, Refusal};
 use crate::placement::slot_of;
-
-/// In place of a document's hash once a hierarchy is not what its document says: the same document is looked at again.
-const NO_DOCUMENT: [u8; 32] = [0; 32];
 
 impl State {
     /// One step of an account's way.
@@ -41,6 +40,7 @@ impl State {
             TransferStep::Begin => self.begin_membership(transfer),
             TransferStep::Learn => {
                 let live = self.slot_mut(slot_of(transfer.account.as_str()), generation)?;
+                check_not_plain(live, &transfer.account)?;
                 let changed =
                     live.data.directory.transfer(&transfer.account, &transfer.from, &transfer.to, transfer.at)?;
                 Ok(if changed { Done::Changed } else { Done::Unchanged })
@@ -53,7 +53,7 @@ impl State {
     fn end_membership(&mut self, transfer: &AccountTransfer) -> Result<Done, Refusal> {
         let stamp = self.stamp;
         let (live, number) = self.root_mut(&transfer.from)?;
-        let row = &live.data.roots[number as usize];
+        let row = live.data.roots.row(number);
         if is_done(&row.jobs, &cancelled(transfer)) {
             let detail = format!("the move of '{}' was given up; begin another", transfer.account);
             return Err(Refusal::new(Reason::VersionConflict, detail));
@@ -68,7 +68,7 @@ impl State {
         }
         check_no_run(row)?;
         let free = free_from(live, number, &transfer.account, stamp);
-        let mut hierarchy = live.data.roots[number as usize].hierarchy.clone();
+        let mut hierarchy = live.data.roots.row(number).hierarchy.clone();
         Arc::make_mut(&mut hierarchy).let_go(&transfer.account, transfer.at, free)?;
         let transfers = live.data.transfers_mut();
         transfers.prune(stamp);
@@ -81,7 +81,7 @@ impl State {
             state: TransferState::Leaving,
             owes_levels: true,
         })?;
-        let row = &mut live.data.roots[number as usize];
+        let row = live.row_mut(number);
         row.hierarchy = hierarchy;
         row.document = NO_DOCUMENT;
         check_times(live, number, transfer);
@@ -91,7 +91,7 @@ impl State {
     fn begin_membership(&mut self, transfer: &AccountTransfer) -> Result<Done, Refusal> {
         let stamp = self.stamp;
         let (live, number) = self.root_mut(&transfer.to)?;
-        let row = &live.data.roots[number as usize];
+        let row = live.data.roots.row(number);
         if is_done(&row.jobs, &begun(transfer)) {
             return Ok(Done::Unchanged);
         }
@@ -101,7 +101,7 @@ impl State {
         }
         check_no_run(row)?;
         let taken = take_in(live, number, transfer);
-        let row = &mut live.data.roots[number as usize];
+        let row = live.row_mut(number);
         if let Err(refusal) = taken {
             remember(&mut row.jobs, &refused(transfer));
             return Err(refusal);
@@ -135,7 +135,7 @@ impl State {
         if let Some(left) = transfers.remove(transfer.account.as_str(), &transfer.from) {
             transfers.put(Transfer { state: TransferState::Left, ..left })?;
         }
-        remember(&mut live.data.roots[number as usize].jobs, &settled(transfer));
+        remember(&mut live.row_mut(number).jobs, &settled(transfer));
         Ok(Done::Changed)
     }
 
@@ -145,7 +145,7 @@ impl State {
             return Ok(Done::Unchanged);
         }
         live.data.transfers_mut().remove(transfer.account.as_str(), &transfer.from);
-        let row = &mut live.data.roots[number as usize];
+        let row = live.row_mut(number);
         Arc::make_mut(&mut row.hierarchy).take_back(&transfer.account, transfer.at);
         remember(&mut row.jobs, &cancelled(transfer));
         Ok(Done::Changed)
@@ -153,7 +153,7 @@ impl State {
 }
 
 fn take_in(live: &mut LiveSlot, number: u32, transfer: &AccountTransfer) -> Result<(), Refusal> {
-    let row = &live.data.roots[number as usize];
+    let row = live.data.roots.row(number);
     let mut hierarchy = row.hierarchy.clone();
     let open = row.cycles.open;
     Arc::make_mut(&mut hierarchy).take_in(
@@ -167,7 +167,7 @@ fn take_in(live: &mut LiveSlot, number: u32, transfer: &AccountTransfer) -> Resu
         return Err(too_many());
     }
     check_member_room(live, number, &hierarchy)?;
-    live.data.roots[number as usize].hierarchy = hierarchy.clone();
+    live.row_mut(number).hierarchy = hierarchy.clone();
     add_members(live, number, &hierarchy);
     check_times(live, number, transfer);
     Ok(())

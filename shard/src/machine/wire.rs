@@ -15,7 +15,7 @@ pub struct Commands {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30"
     )]
     pub kind: Option<command::Kind>,
 }
@@ -67,6 +67,12 @@ pub mod command {
         StoreCycle(super::StoreCycle),
         #[prost(message, tag = "27")]
         RecallCycle(super::RecallCycle),
+        #[prost(message, tag = "28")]
+        Enrol(super::super::wire_plain::Enrol),
+        #[prost(message, tag = "29")]
+        CutPlain(super::super::wire_plain::CutPlain),
+        #[prost(message, tag = "30")]
+        BilledPlain(super::super::wire_plain::BilledPlain),
         #[prost(uint32, tag = "21")]
         UpgradeStateMachine(u32),
     }
@@ -281,7 +287,7 @@ pub struct CommandOutcomes {
 
 #[derive(Clone, PartialEq, Message)]
 pub struct CommandOutcome {
-    #[prost(oneof = "command_outcome::Kind", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "command_outcome::Kind", tags = "1, 2, 3, 4, 5, 6")]
     pub kind: Option<command_outcome::Kind>,
 }
 
@@ -298,7 +304,20 @@ pub mod command_outcome {
         Producer(super::ProducerOpened),
         #[prost(message, tag = "5")]
         Cut(super::CutDone),
+        #[prost(message, tag = "6")]
+        Enrolled(super::EnrolmentVerdicts),
     }
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct EnrolmentVerdicts {
+    #[prost(uint32, repeated, tag = "1")]
+    pub same: Vec<u32>,
+    #[prost(uint32, repeated, tag = "2")]
+    pub refused: Vec<u32>,
+    /// One for each that is refused.
+    #[prost(message, repeated, tag = "3")]
+    pub refusals: Vec<Refusal>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -160,6 +160,9 @@ pub struct SlotPart {
     pub level_records_made: u64,
     #[prost(message, repeated, tag = "28")]
     pub pages: Vec<PageId>,
+    /// `roots` are the others, which take the numbers that these leave free.
+    #[prost(message, optional, tag = "29")]
+    pub plain: Option<super::wire_plain::PlainRoots>,
 }
 
 /// An entry that a meter keeps; 128-bit numbers are zigzag.
@@ -231,6 +234,9 @@ pub struct Root {
     /// The entry at which it was halted.
     #[prost(uint64, optional, tag = "7")]
     pub halted: Option<u64>,
+    /// Its first cycles that were closed while it was a plain customer.
+    #[prost(uint32, tag = "8")]
+    pub plain_cycles: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]

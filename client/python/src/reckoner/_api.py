@@ -191,10 +191,11 @@ class Refusal:
 
 @dataclass(frozen=True, kw_only=True)
 class CloseLeft:
-    """A hierarchy that is not closed."""
+    """Customers that are not closed."""
 
     customer: str
     refusal: Refusal | None = None
+    customers: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -206,6 +207,8 @@ class CloseProgress:
     bills: int
     left: list[CloseLeft]
     done: bool
+    customers_per_second: int
+    seconds_left: int | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -798,6 +801,11 @@ class Api:
     def documents_list_accounts(self, *, page_size: int | None = None, page_token: str | None = None) -> ListAccountsReply:
         """Customers, or the accounts of one. Roles: reader, billing, auditor."""
         return decode(ListAccountsReply, self._call("GET", "/v1/customers", {}, {"page_size": page_size, "page_token": page_token}))
+
+    def documents_import(self, *, catalogue: str | None = None, since: str | None = None, close: str | None = None, grace: str | None = None, contracts: list[str] | None = None, rows: list[dict] | None = None) -> SignUpReply:
+        """Creates up to 10,000 customers of one account each, on standard contracts. Each row has its own verdict, and
+        the same rows again change nothing. Roles: billing."""
+        return decode(SignUpReply, self._call("POST", "/v1/imports", {}, {}, {"catalogue": catalogue, "since": since, "close": close, "grace": grace, "contracts": contracts, "rows": rows}))
 
     def documents_move_account(self, account: str | int, *, to: str | None = None, at: datetime | None = None, payer: str | None = None, group: str | None = None, job: str | None = None) -> JobReply:
         """Moves an account to another customer, from an instant on. Roles: billing."""

@@ -1,0 +1,177 @@
+//! Claim: what an account costs at a month's end does not depend on how many there are. One node imports plain
+//! customers on 20 standard contracts with a monthly fee, free units, tiers and a discount. One in a hundred gets a
+//! linked account and so is an exception. Each has 8 counters, and a bill run closes them all.
+
+use std::fmt::Write as _;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reckoner_client::batch::batcher::Batcher;
+use reckoner_client::batch::gather::BatchSettings;
+use reckoner_client::batch::records::AnsweredRecords;
+use reckoner_client::client::Client;
+use reckoner_client::files::standard::IMPORT_ROWS_MAX;
+use reckoner_client::proto::{CustomerRow, ImportRequest, ShowBillsRequest};
+use reckoner_node::local;
+use reckoner_shard::base::id::{AccountId, ProducerId};
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::placement::slot_of;
+use reckoner_shard::usage::series::SeriesKey;
+
+use super::closes::close_all;
+use super::ingest::apply;
+use crate::nodes::{Process, in_place};
+use crate::process;
+
+const METERS: u32 = 8;
+const CONTRACTS: u32 = 20;
+
+/// One customer in so many is an exception.
+const EXCEPTION_EVERY: usize = 100;
+
+/// Accounts of one producer: its client holds all their series in memory.
+const ACCOUNTS_A_PRODUCER: usize = 100_000;
+
+/// The first month, which is long over.
+const FIRST: &str = "2024-09";
+
+/// Runs so many months and prints a line for each step; then the node is killed and started again.
+pub async fn run(accounts: u32, months: u32, idle: Duration) -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let mut node = Process::start(folder.path().join("node"), "127.0.0.1:0", &[])?;
+    let client = Client::connect(std::slice::from_ref(&node.address), local::administrator()).await?;
+    let client = client.with_deadline(Duration::from_secs(120));
+    apply(&client, "catalogue", catalogue()).await?;
+    println!("{accounts} accounts · {}", process::machine());
+    println!("{:<16} {:>8} {:>8} {:>11} {:>9} {:>9}", "step", "wall s", "core s", "µs/account", "MiB now", "MiB peak");
+
+    let step = async |name: &str, node: &Process, work: &mut (dyn Future<Output = Result<()>> + Unpin)| {
+        let (begun, before) = (Instant::now(), process::cpu_seconds(node.pid()).unwrap_or(0.0));
+        work.await?;
+        let (wall, cpu) = (begun.elapsed().as_secs_f64(), process::cpu_seconds(node.pid()).unwrap_or(0.0) - before);
+        let (now, peak) = (node.memory_bytes()? >> 20, process::peak_rss_bytes(node.pid()).unwrap_or(0) >> 20);
+        println!("{name:<16} {wall:>8.1} {cpu:>8.1} {:>11.1} {now:>9} {peak:>9}", cpu * 1e6 / f64::from(accounts));
+        anyhow::Ok(())
+    };
+    step("import", &node, &mut Box::pin(import(&client, accounts))).await?;
+    step("exceptions", &node, &mut Box::pin(link_accounts(&client, accounts))).await?;
+    let mut cycle: CycleId = FIRST.parse()?;
+    for _ in 0..months {
+        step(&format!("usage {cycle}"), &node, &mut Box::pin(fill(&client, accounts, cycle))).await?;
+        let close = async { close_all(&client, cycle, accounts).await.map(drop) };
+        step(&format!("close {cycle}"), &node, &mut Box::pin(close)).await?;
+        cycle = cycle.next();
+    }
+    check_bill(&client).await?;
+    if !idle.is_zero() {
+        let rest = async {
+            tokio::time::sleep(idle).await;
+            Ok(())
+        };
+        step("idle", &node, &mut Box::pin(rest)).await?;
+    }
+
+    node.tell(9)?;
+    let begun = Instant::now();
+    node.again(&[])?;
+    in_place(&client, 1).await?;
+    check_bill(&client).await?;
+    println!("{:<16} {:>8.1}", "back after kill", begun.elapsed().as_secs_f64());
+    Ok(())
+}
+
+fn name(account: u32) -> String {
+    format!("c{account:08}")
+}
+
+/// Even meters have 10 free units and cost 0.02; odd ones cost 0.09 up to 100 units and 0.05 beyond.
+fn catalogue() -> String {
+    let mut text = format!("kind: Catalogue\nname: bench\ncurrency: USD\neffective: {FIRST}\nmeters:\n");
+    for meter in 0..METERS {
+        let _ = writeln!(text, "- {{id: m{meter}, service: bench, usage_type: units-{meter}, scale: 3}}");
+    }
+    text.push_str("skus:\n");
+    for meter in 0..METERS {
+        let _ = writeln!(text, "- {{id: s{meter}, match: {{usage_type: units-{meter}}}, unit: unit, price: p{meter}}}");
+    }
+    text.push_str("fees: [{id: plan, amount: '30', period: month}]\nprices:\n");
+    for meter in 0..METERS {
+        let tiers = "model: graduated, tiers: [{up_to: '100', rate: '0.09'}, {rate: '0.05'}]";
+        let price = if meter % 2 == 0 { "model: per_unit, rate: '0.02', free_units: '10'" } else { tiers };
+        let _ = writeln!(text, "- {{id: p{meter}, {price}}}");
+    }
+    text
+}
+
+async fn import(client: &Client, accounts: u32) -> Result<()> {
+    let contract = |number: u32| {
+        let clause = format!("{{id: deal, mechanism: percent, kind: cross_service, percent: '{}'}}", number + 1);
+        format!("name: deal-{number}\nclauses: [{clause}]\nsubscriptions: [{{id: plan, fee: plan}}]\n")
+    };
+    let row = |account: u32| CustomerRow {
+        customer: name(account),
+        since: format!("{FIRST}-{:02}", account / CONTRACTS % 30 + 1),
+        contract: format!("deal-{}", account % CONTRACTS),
+        catalogue: String::new(),
+    };
+    let call = |some: Range<u32>| async move {
+        let (contracts, rows) = ((0..CONTRACTS).map(contract).collect(), some.map(row).collect());
+        let (catalogue, close) = ("bench".to_owned(), "manual".to_owned());
+        let reply = client.import(ImportRequest { catalogue, close, contracts, rows, ..Default::default() }).await?;
+        ensure!(reply.refused == 0, "{:?}", reply.customers.iter().find(|own| own.refusal.is_some()));
+        Ok(())
+    };
+    stream::iter(parts(accounts, IMPORT_ROWS_MAX)).map(call).buffered(2).try_collect().await
+}
+
+async fn link_accounts(client: &Client, accounts: u32) -> Result<()> {
+    let document = |account: u32| {
+        let (name, cycles) = (name(account), format!("{{first: {FIRST}, close: manual}}"));
+        format!("kind: Hierarchy\ncustomer: {name}\ncatalogue: bench\naccounts: [{{id: {name}-a}}]\ncycles: {cycles}\n")
+    };
+    for some in parts(accounts, 500 * EXCEPTION_EVERY) {
+        let text: Vec<String> = some.clone().step_by(EXCEPTION_EVERY).map(document).collect();
+        apply(client, &format!("exceptions-{}", some.start), text.join("---\n")).await?;
+    }
+    Ok(())
+}
+
+/// Gives every counter a record: so many units as 50 times its meter's number, and the account's number modulo 7.
+async fn fill(client: &Client, accounts: u32, cycle: CycleId) -> Result<()> {
+    let any = AccountId::new("any")?;
+    let key = |meter| SeriesKey::new(any.clone(), "bench", format!("units-{meter}"), "", "", Vec::new()).dimensions;
+    let dimensions: Vec<_> = (0..METERS).map(key).collect();
+    for some in parts(accounts, ACCOUNTS_A_PRODUCER) {
+        let producer = ProducerId::new(&format!("fill-{cycle}-{}", some.start))?;
+        let epoch = client.open_producer(&producer, None, None).await?.epoch;
+        let sink = |_: AnsweredRecords<'_>| {};
+        let batcher = Batcher::sequenced(client.clone(), producer, epoch, BatchSettings::default(), sink).await?;
+        for number in some.clone() {
+            let account = AccountId::new(&name(number))?;
+            for (meter, dimensions) in (0..).zip(&dimensions) {
+                let key = SeriesKey { account: account.clone(), dimensions: dimensions.clone() };
+                let series = batcher.define(&key, slot_of(account.as_str()), 3);
+                batcher.push(series, i128::from(50 * meter + number % 7) * 1_000, cycle.start()).await?;
+            }
+        }
+        let totals = batcher.flush().await?;
+        ensure!(totals.accepted == some.len() as u64 * u64::from(METERS), "not every record is counted: {totals:?}");
+    }
+    Ok(())
+}
+
+/// Customer 1 uses 1, 51, ... 351 units. Even meters: (0 + 91 + 191 + 291) x 0.02 = 11.46. Odd ones: 51 x 0.09 +
+/// 3 x 9 + (51 + 151 + 251) x 0.05 = 54.24. With the fee of 30 that is 95.70, and 2 % off leave 93.786.
+async fn check_bill(client: &Client) -> Result<()> {
+    let request = ShowBillsRequest { customer: name(1), cycle: FIRST.to_owned(), ..Default::default() };
+    let bills = client.bills(request).await?.bills;
+    let payable: Vec<&str> = bills.iter().flat_map(|bill| &bill.detail).map(|own| own.payable.as_str()).collect();
+    ensure!(payable == ["93.79"], "the first bill of {} is {payable:?}, not 93.79", name(1));
+    Ok(())
+}
+
+fn parts(accounts: u32, size: usize) -> impl Iterator<Item = Range<u32>> {
+    (0..accounts).step_by(size).map(move |first| first..accounts.min(first + size as u32))
+}

@@ -1,0 +1,194 @@
+//! What a replica folds of plain customers, a slot at a time. As in [`super::folds`], bodies and archives are on this
+//! node's disk before their hashes are told to anybody, and what a majority agrees on is compared with them here.
+//!
+//! A customer may become an exception while its slot is folded, so replicas that began at different entries have
+//! folded different sets. They are compared on those that are still plain, which every replica has folded.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use reckoner_client::task;
+use reckoner_shard::base::hash::Hash;
+use reckoner_shard::base::id::{ShardId, Slot};
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::machine::command::PlainBill;
+use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::fold_source::NoSource;
+use reckoner_shard::machine::query::View;
+use tokio::sync::watch;
+
+use super::billing;
+use super::folds::Doubt;
+use crate::base::workers;
+use crate::peers::contents;
+use crate::peers::resources::Resources;
+use crate::store::bills::BillStore as _;
+
+/// Slots join a job, which has one flush, until it has so many customers.
+const JOB_CUSTOMERS: u32 = 2_048;
+
+/// How long a job waits for what it lacks: a disk with room, a catalogue.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// The bills of one cut, in the order of their customers.
+pub type PlainBills = Arc<[PlainBill]>;
+
+/// The fold of a slot: the entry of its cut, and its bills once they are on disk.
+type Fold = (u64, watch::Receiver<Option<PlainBills>>);
+type Job = Vec<(Slot, watch::Sender<Option<PlainBills>>)>;
+
+/// The folds of one shard's plain customers on this replica.
+#[derive(Clone)]
+pub struct PlainFolds {
+    shard: ShardId,
+    resources: Arc<Resources>,
+    slots: Arc<Mutex<BTreeMap<Slot, Fold>>>,
+}
+
+impl PlainFolds {
+    pub fn new(shard: ShardId, resources: &Arc<Resources>) -> Self {
+        Self { shard, resources: resources.clone(), slots: Arc::default() }
+    }
+
+    /// Begins the folds of those slots that have a cut in `view`, unless they were begun.
+    pub fn begin(&self, view: &View, slots: impl IntoIterator<Item = Slot>) {
+        let mut begun = self.slots.lock();
+        let (mut job, mut customers) = (Job::new(), 0);
+        for data in slots.into_iter().filter_map(|slot| view.slot(slot)) {
+            let Some((cycle, cut)) = data.roots.plain_cut() else { continue };
+            if begun.get(&data.slot).is_some_and(|(known, _)| *known == cut) {
+                continue;
+            }
+            let (done, result) = watch::channel(None);
+            begun.insert(data.slot, (cut, result));
+            job.push((data.slot, done));
+            customers += data.plain_standing(cycle).cut;
+            if customers >= JOB_CUSTOMERS {
+                self.spawn(view, std::mem::take(&mut job));
+                customers = 0;
+            }
+        }
+        if !job.is_empty() {
+            self.spawn(view, job);
+        }
+    }
+
+    /// What is known of a fold: `None` where it was not begun, else its bills, once it has them.
+    pub fn result(&self, slot: Slot, cut: u64) -> Option<Option<PlainBills>> {
+        self.watch(slot, cut).map(|result| result.borrow().clone())
+    }
+
+    /// Lets go of bills that are recorded.
+    pub fn forget(&self, slot: Slot) {
+        self.slots.lock().remove(&slot);
+    }
+
+    /// Waits for this replica's own fold, and compares it with what is about to be recorded.
+    ///
+    /// # Errors
+    /// A bill differs, or the fold has no result: this replica must stop.
+    pub async fn compare(
+        &self,
+        view: &View,
+        slot: Slot,
+        cut: (CycleId, u64),
+        agreed: &[PlainBill],
+    ) -> Result<(), Doubt> {
+        // The machine passes over another cut, and over customers that are no longer plain.
+        let Some(data) = view.slot(slot).filter(|data| data.roots.plain_cut() == Some(cut)) else { return Ok(()) };
+        let (cycle, cut) = cut;
+        let mut agreed = agreed.iter().filter(|bill| data.is_plain_cut(bill.number));
+
+        // An entry that is read again after a start was compared before.
+        if self.watch(slot, cut).is_none() {
+            let hashes = agreed.clone().flat_map(|bill| bill.body.into_iter().chain([bill.archive]));
+            if contents::are_here(&self.resources, hashes.map(|hash| ContentId { cycle, slot, hash }).collect()).await {
+                return Ok(());
+            }
+        }
+
+        self.begin(view, [slot]);
+        let ended = || Doubt::Failed(format!("the fold of slot {slot} ended without a result"));
+        let mut result = self.watch(slot, cut).ok_or_else(ended)?;
+        let own = result.wait_for(Option::is_some).await.ok().and_then(|own| own.clone()).ok_or_else(ended)?;
+        match agreed.find(|bill| find(&own, bill.number) != Some(bill)) {
+            None => Ok(()),
+            Some(bill) => {
+                let root = data.roots[bill.number].name();
+                Err(Doubt::Differs(format!(
+                    "the bill of {root} for {cycle} that was folded here is not the agreed one"
+                )))
+            }
+        }
+    }
+
+    fn watch(&self, slot: Slot, cut: u64) -> Option<watch::Receiver<Option<PlainBills>>> {
+        self.slots.lock().get(&slot).filter(|(known, _)| *known == cut).map(|(_, result)| result.clone())
+    }
+
+    fn spawn(&self, view: &View, job: Job) {
+        let slots: Vec<Slot> = job.iter().map(|(slot, _)| *slot).collect();
+        let (folds, view) = (self.clone(), Arc::new(view.only(&slots)));
+        task::spawn(async move {
+            // Turns are never closed.
+            let _turn = folds.resources.fold_turns.plain.acquire().await;
+            let all = folds.work(view, slots).await;
+            job.into_iter().zip(all).for_each(|((_, done), bills)| drop(done.send_replace(Some(bills))));
+        });
+    }
+
+    /// The bills of each slot, however often it takes; none where the node stops.
+    async fn work(&self, view: Arc<View>, slots: Vec<Slot>) -> Vec<PlainBills> {
+        while !self.resources.stopping.is_cancelled() {
+            self.resources.disks.room_for_bills(&format!("the bills of {} slots", slots.len())).await;
+            let (resources, view, slots) = (self.resources.clone(), view.clone(), slots.clone());
+            let folded = workers::run(self.resources.workers.as_ref(), move || fold_all(&resources, &view, &slots));
+            let why = match folded.await {
+                Ok(Ok(Ok(all))) => return all,
+                Ok(Ok(Err(missing))) => match billing::supply(&self.resources, missing.into()).await {
+                    Ok(()) => continue,
+                    Err(refusal) => refusal.to_string(),
+                },
+                Ok(Err(error)) => error.to_string(),
+                Err(lost) => lost.to_string(),
+            };
+            tracing::warn!(shard = %self.shard, why, "the bills of plain customers wait");
+            tokio::time::sleep(RETRY).await;
+        }
+        Vec::new()
+    }
+}
+
+/// Folds slots, and stores what they came to with one flush. Blocks.
+fn fold_all(resources: &Resources, view: &View, slots: &[Slot]) -> io::Result<Result<Vec<PlainBills>, NoSource>> {
+    let (mut all, mut contents) = (Vec::new(), Vec::new());
+    for &slot in slots {
+        let (cycle, _) = view.slot(slot).and_then(|data| data.roots.plain_cut()).expect("a job has slots with a cut");
+        let mut keep = |hash, bytes: Vec<u8>| contents.push((ContentId { cycle, slot, hash }, Bytes::from(bytes)));
+        match view.fold_plain(slot, resources.catalogues.as_ref(), &mut keep) {
+            Ok(bills) => all.push(bills.into()),
+            Err(missing) => return Ok(Err(missing)),
+        }
+    }
+    resources.bills.put(contents)?;
+    resources.bills.flush()?;
+    Ok(Ok(all))
+}
+
+fn find(bills: &[PlainBill], number: u32) -> Option<&PlainBill> {
+    bills.binary_search_by_key(&number, |bill| bill.number).ok().map(|at| &bills[at])
+}
+
+/// One hash over the bills of the customers with these numbers; `None` where one of them has none.
+pub fn digest(bills: &[PlainBill], numbers: &[u32]) -> Option<Hash> {
+    let mut bytes = Vec::with_capacity(bills.len() * 64);
+    for number in numbers {
+        let bill = find(bills, *number)?;
+        bytes.extend(bill.body.unwrap_or_default().into_iter().chain(bill.archive));
+    }
+    Some(*blake3::hash(&bytes).as_bytes())
+}

@@ -1,0 +1,31 @@
+//! The hierarchy of a customer that is one account, made without a document.
+
+use super::document::{Close, Grace, Interim};
+use super::tree::{Account, Hierarchy, NO_GROUP, Term, Terms};
+use crate::base::id::{AccountId, CatalogueName};
+use crate::base::time::CycleId;
+
+impl Hierarchy {
+    /// What [`Hierarchy::create`] makes of a document that names no account, payer or group.
+    pub fn single(
+        root: &AccountId,
+        catalogue: &CatalogueName,
+        first: CycleId,
+        close: Close,
+        grace: Grace,
+    ) -> Hierarchy {
+        let terms = Terms::One(Term { since: first, payer: 0, group: NO_GROUP });
+        Hierarchy {
+            root: root.clone(),
+            catalogue: catalogue.clone(),
+            currency: None,
+            first,
+            close,
+            grace,
+            interim: Interim::default(),
+            payers: vec![root.clone()],
+            groups: Vec::new(),
+            accounts: vec![Account { id: root.clone(), periods: None, terms }],
+        }
+    }
+}

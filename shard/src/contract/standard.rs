@@ -1,0 +1,160 @@
+//! A standard contract: one text for any number of customers, with blanks for the customer and for the day on which it
+//! begins. Filled in, it is an ordinary contract to the byte, so bills, `verify` and `diff` know no second kind.
+
+use super::document::ContractDocument;
+use super::subscription::Subscriber;
+use super::terms::Contract;
+use crate::base::hash::Hash;
+use crate::base::id::AccountId;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, Timestamp};
+
+/// Stands for the customer: as the contract's `customer`, and as the `account` of each subscription. The contract's
+/// `effective` is [`CycleId::FIRST`], and each subscription's `from` is [`Timestamp::FIRST`].
+pub const ANY_CUSTOMER: &str = "$customer";
+
+/// Bytes of its canonical form: it is hashed for each of its customers at every close.
+pub const STANDARD_BYTES_MAX: usize = 16 << 10;
+
+/// A canonical contract with blanks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StandardContract {
+    text: Box<str>,
+    /// Each with the position at which it stands in the text, in order.
+    blanks: Vec<(usize, Blank)>,
+    /// First cycle that it no longer governs.
+    pub until: Option<CycleId>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Blank {
+    Customer,
+    FirstCycle,
+    FirstDay,
+}
+
+impl Blank {
+    /// What stands before its value, and the value that marks it.
+    fn mark(self) -> (&'static str, &'static str) {
+        match self {
+            Blank::Customer => ("", r#""$customer""#),
+            Blank::FirstCycle => (r#""effective":"#, r#""1970-01""#),
+            Blank::FirstDay => (r#""from":"#, r#""1970-01-01T00:00:00Z""#),
+        }
+    }
+}
+
+impl StandardContract {
+    /// Reads one. Its clauses are checked once it is filled in.
+    ///
+    /// # Errors
+    /// INVALID_DOCUMENT where it is no contract, is too long, or its blanks are not exactly those of [`ANY_CUSTOMER`].
+    pub fn read(bytes: &[u8]) -> Result<StandardContract, Refusal> {
+        let invalid = |why: String| Refusal::new(Reason::InvalidDocument, format!("the standard contract {why}"));
+        let too_long = |bytes: usize| {
+            let next = "apply it to each customer as a document";
+            invalid(format!("has {bytes} bytes, at most {STANDARD_BYTES_MAX} are taken; {next}"))
+        };
+        if bytes.len() > STANDARD_BYTES_MAX {
+            return Err(too_long(bytes.len()));
+        }
+        let document =
+            ContractDocument::from_json(bytes).map_err(|error| invalid(format!("cannot be read: {error}")))?;
+        let text = String::from_utf8(document.canonical()).expect("JSON is UTF-8");
+        if text.len() > STANDARD_BYTES_MAX {
+            return Err(too_long(text.len()));
+        }
+
+        // The fields that differ by customer have their marks, and nothing else has one.
+        let mut blanks = Vec::new();
+        for blank in [Blank::Customer, Blank::FirstCycle, Blank::FirstDay] {
+            let (before, value) = blank.mark();
+            blanks.extend(text.match_indices(&format!("{before}{value}")).map(|(at, _)| (at + before.len(), blank)));
+        }
+        blanks.sort_unstable();
+        let is_any = |account: Option<&AccountId>| account.is_some_and(|own| own.as_str() == ANY_CUSTOMER);
+        let mut subscriptions = document.subscriptions.iter();
+        let are_open = is_any(Some(&document.root))
+            && document.effective == CycleId::FIRST
+            && subscriptions
+                .all(|own| is_any(own.account.as_ref()) && own.from == Timestamp::FIRST && own.to.is_none());
+        if !are_open || blanks.len() != 2 + 2 * document.subscriptions.len() {
+            let fields = "customer and effective, and of subscriptions account, from and to";
+            return Err(invalid(format!("names a customer or a date of its own; leave out {fields}")));
+        }
+        Ok(StandardContract { text: text.into(), blanks, until: document.until })
+    }
+
+    /// The canonical form, with its blanks.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// The canonical contract of a customer who begins at `since`.
+    pub fn filled(&self, customer: &AccountId, since: Timestamp) -> Vec<u8> {
+        let (mut bytes, mut copied) = (Vec::with_capacity(self.text.len() + 64), 0);
+        for (at, blank) in &self.blanks {
+            bytes.extend_from_slice(&self.text.as_bytes()[copied..*at]);
+            let written = match blank {
+                Blank::Customer => serde_json::to_writer(&mut bytes, customer),
+                Blank::FirstCycle => serde_json::to_writer(&mut bytes, &since.cycle()),
+                Blank::FirstDay => serde_json::to_writer(&mut bytes, &since),
+            };
+            written.expect("a vector takes names and dates");
+            copied = at + blank.mark().1.len();
+        }
+        bytes.extend_from_slice(&self.text.as_bytes()[copied..]);
+        bytes
+    }
+}
+
+impl Contract {
+    /// The same standard contract as another customer has it who began on the same day, without compiling it again.
+    /// `hash` is that of the other customer's canonical form.
+    pub fn of_customer(&self, customer: &AccountId, hash: Hash) -> Contract {
+        let mut contract = Contract { root: customer.clone(), hash, ..self.clone() };
+        contract.subscriptions.iter_mut().for_each(|own| own.who = Subscriber::Account(customer.clone()));
+        contract
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn text(customer: &str, effective: &str, from: &str) -> String {
+        let clause = r#"{"id":"d","mechanism":"percent","kind":"cross_service","percent":"10"}"#;
+        let subscription = format!(r#"{{"id":"s","account":{customer},"fee":"plan","from":"{from}"}}"#);
+        let head = format!(r#""kind":"Contract","customer":{customer},"effective":"{effective}""#);
+        format!(r#"{{{head},"clauses":[{clause}],"subscriptions":[{subscription}]}}"#)
+    }
+
+    #[test]
+    fn filled_in_it_is_the_contract_that_somebody_would_have_written() {
+        let standard = StandardContract::read(text(r#""$customer""#, "1970-01", "1970-01-01").as_bytes()).unwrap();
+        let since = "2024-09-18".parse().unwrap();
+        let first = ContractDocument::from_json(&standard.filled(&"first".parse().unwrap(), since)).unwrap();
+        for name in ["acme", r#"a "quoted" \ name"#, "$customer", "1970-01", "Müller"] {
+            let written = text(&serde_json::to_string(name).unwrap(), "2024-09", "2024-09-18");
+            let written = ContractDocument::from_json(written.as_bytes()).unwrap();
+            assert_eq!(standard.filled(&written.root, since), written.canonical(), "{name}");
+            let compiled = Contract::read(&written).unwrap();
+            assert_eq!(Contract::read(&first).unwrap().of_customer(&written.root, compiled.hash), compiled);
+        }
+    }
+
+    #[test]
+    fn blanks_stand_where_they_belong_and_nowhere_else() {
+        let good = text(r#""$customer""#, "1970-01", "1970-01-01");
+        for (old, new) in [
+            (r#""customer":"$customer""#, r#""customer":"acme""#),
+            (r#""account":"$customer""#, r#""payer":"$customer""#),
+            (r#""effective":"1970-01""#, r#""effective":"2024-09""#),
+            (r#""from":"1970-01-01""#, r#""from":"2024-09-01""#),
+            (r#""fee":"plan""#, r#""fee":"plan","to":"2025-01-01""#),
+            (r#""id":"d""#, r#""id":"$customer""#),
+        ] {
+            assert!(StandardContract::read(good.replace(old, new).as_bytes()).is_err(), "{new}");
+        }
+    }
+}

@@ -1,0 +1,377 @@
+//! A plain customer is the same as one that was applied as documents. Two shards live through the same random months:
+//! one has its customers as rows, the other as documents that are written here without the machine's help. Verdicts,
+//! counters, contracts and every bill with its number and its chain must be equal.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use proptest::prelude::*;
+use serde_json::json;
+
+use super::billing_runs::UsageSelection;
+use super::command::*;
+use super::due::DueStep;
+use super::history::{HistoryPage, read_record};
+use super::plain_close::{PLAIN_CUT_MAX, PlainStanding};
+use super::roots::Root;
+use super::state::State;
+use super::test_shard::*;
+use crate::account::directory::ALWAYS;
+use crate::account::document::Close;
+use crate::base::hash::Hash;
+use crate::base::id::{AccountId, Slot};
+use crate::base::refusal::Reason;
+use crate::base::time::{CycleId, DAY, Timestamp};
+use crate::billing::bill::postings;
+use crate::billing::codec::{body_hash, decode, encode};
+use crate::billing::cycle::{BillHash, IssuedBill};
+use crate::billing::kind::Cause;
+use crate::contract::document::ContractDocument;
+use crate::placement::slot_of;
+use crate::pricing::catalogue::Catalogue;
+use crate::usage::segment_writer::HeadMode;
+
+const DISCOUNT: &str = r#"{"id":"d","mechanism":"percent","kind":"cross_service","percent":"10"}"#;
+const CREDIT: &str = r#"{"id":"c","mechanism":"credit","amount":"3"}"#;
+const FEE: &str = r#","subscriptions":[{"id":"s","account":"$customer","fee":"plan","from":"1970-01-01"}]"#;
+
+/// All of them lie in the slot of the first.
+fn neighbours(count: usize) -> Vec<String> {
+    let (mut name, mut found, slot) = (String::new(), Vec::new(), slot());
+    for number in 0.. {
+        name.clear();
+        write!(name, "c{number}").unwrap();
+        found.extend((slot_of(&name) == slot).then(|| name.clone()));
+        if found.len() == count {
+            break;
+        }
+    }
+    found
+}
+
+fn slot() -> Slot {
+    slot_of("c0")
+}
+
+/// Bytes with free units and tiers, and a fee of 30 a month.
+fn prices(effective: &str, rate: &str) -> Catalogue {
+    let mut document = document(effective, rate, &[]);
+    let sku = document["skus"][0].as_object_mut().unwrap();
+    sku.remove("rate");
+    sku.insert("price".to_owned(), json!("p"));
+    let tiers = json!([{"up_to": "100", "rate": rate}, {"rate": "0.005"}]);
+    document["prices"] = json!([{"id": "p", "model": "graduated", "free_units": "10", "tiers": tiers}]);
+    document["fees"] = json!([{"id": "plan", "amount": "30", "period": "month"}]);
+    Catalogue::compile(&serde_json::from_value(document).unwrap()).unwrap()
+}
+
+/// A shard with what a node does and keeps beside it.
+struct TestNode {
+    shard: TestShard,
+    contents: BTreeMap<Hash, Vec<u8>>,
+}
+
+impl TestNode {
+    fn new() -> TestNode {
+        let mut shard = TestShard::new();
+        shard.activate(prices("2024-02", "0.02"), 2).unwrap();
+        TestNode { shard, contents: BTreeMap::new() }
+    }
+
+    /// What a person would apply for such a row.
+    fn apply_documents(&mut self, name: &str, day: u8, standard: Option<&str>) {
+        self.shard.put(name, "").unwrap();
+        self.shard.ok(Command::PutDirectory { account: account(name), root: account(name), periods: vec![ALWAYS] });
+        let Some(text) = standard else { return };
+        let text = text.replace("1970-01-01", &format!("2024-09-{day:02}")).replace("1970-01", "2024-09");
+        let document = ContractDocument::from_json(text.replace("$customer", name).as_bytes()).unwrap().canonical();
+        self.shard.ok(Command::PutContract { document, job: String::new() });
+    }
+
+    fn cut_all(&mut self, cycle: CycleId) {
+        let exceptions: Vec<AccountId> = self.shard.state.view().exceptions().cloned().collect();
+        exceptions.into_iter().for_each(|root| drop(self.shard.ok(Command::Cut { root, cycle, manual: true })));
+        self.shard.ok(Command::CutPlain { slot: slot(), cycle, manual: true });
+    }
+
+    /// The command that bills the plain customers of the slot, as they are now.
+    fn fold_plain(&mut self) -> Option<Command> {
+        let view = self.shard.state.view();
+        let (cycle, cut) = view.slot(slot())?.roots.plain_cut()?;
+        let bills =
+            view.fold_plain(slot(), &self.shard.blobs, &mut |hash, bytes| drop(self.contents.insert(hash, bytes)));
+        Some(Command::BilledPlain { slot: slot(), cycle, cut, bills: bills.unwrap() })
+    }
+
+    /// Takes all steps that are due.
+    fn settle(&mut self) {
+        if let Some(billed) = self.fold_plain() {
+            assert_eq!((self.shard.ok(billed.clone()), self.shard.ok(billed)), (Done::Changed, Done::Unchanged));
+        }
+        while let Some(due) = self.shard.state.due(self.shard.stamp, 1).pop() {
+            let (root, cycle) = (due.root, due.cycle);
+            let command = match due.step {
+                DueStep::Cut => Command::Cut { root, cycle, manual: false },
+                DueStep::BillingRun(cause) => Command::StartBillingRun { root, cycle, cause },
+                DueStep::Store => Command::StoreCycle { slot: due.slot, cycle },
+                DueStep::Recall => self.shard.recall_newest(&root),
+                DueStep::Bill { run } => Command::Billed { slot: due.slot, roots: vec![self.fold(root, cycle, run)] },
+            };
+            self.shard.ok(command);
+        }
+    }
+
+    fn fold(&mut self, root: AccountId, cycle: CycleId, run: Option<u64>) -> BilledRoot {
+        let view = self.shard.state.view();
+        let bytes = |hash: &Hash| self.contents.get(hash).map_or_else(|| self.shard.content(hash), Vec::as_slice);
+        let archive = view.archives_of(&root, cycle).map(|all| all.iter().map(bytes).collect::<Vec<_>>().concat());
+        let what = if run.is_some() { UsageSelection::AtRun(archive.as_deref()) } else { UsageSelection::OnTime };
+        let source = view.fold_source_for(&root, cycle, &self.shard.blobs, what).unwrap();
+        let earlier: Vec<_> = source.earlier.iter().map(|bill| decode(bytes(&bill.body_hash)).unwrap()).collect();
+        let bodies = source.bills(&earlier).unwrap();
+        let archive = source.run.map_or_else(|| view.archive(&root, cycle).unwrap(), |(_, archive)| archive);
+
+        let mut keep = |hash: Hash, bytes| self.contents.insert(hash, bytes).map_or(hash, |_| hash);
+        let archive = Some(keep(*blake3::hash(&archive).as_bytes(), archive));
+        let bills = bodies.iter().map(|body| {
+            let bytes = encode(body);
+            BillHash { payer: body.payer.clone(), currency: body.currency, body_hash: keep(body_hash(&bytes), bytes) }
+        });
+        BilledRoot { bills: bills.collect(), postings: postings(&bodies), root, cycle, run, archive, failure: None }
+    }
+
+    /// All bills of a cycle with the hashes of its archives, from memory or from its page.
+    fn issued(&mut self, root: &AccountId, cycle: CycleId) -> Vec<IssuedBill> {
+        let view = self.shard.state.view();
+        let mut cycles = view.cycles(root).unwrap();
+        if cycles.is_stored(cycle) {
+            let pages = view.pages_of(cycle).into_iter().rev();
+            let mut all = pages.flat_map(|id| HistoryPage::read(self.shard.content(&id.hash)).unwrap().into_records());
+            cycles = Arc::new(read_record(&all.find(|(own, _)| own == root.as_str()).unwrap().1).unwrap());
+        }
+        cycles.bills_of(cycle).map(|(_, bill)| bill.clone()).collect()
+    }
+
+    fn restart(&mut self) {
+        let (hash, mut parts) = (self.shard.state.hash(), Vec::new());
+        self.shard.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
+        self.shard.state = State::restore(parts).unwrap();
+        assert_eq!(self.shard.state.hash(), hash);
+    }
+
+    fn plain(&self) -> u64 {
+        self.shard.state.totals().plain
+    }
+}
+
+/// What happens to one customer, or to all.
+#[derive(Clone, Debug)]
+enum Event {
+    /// Bytes, so many months before the running one.
+    Usage {
+        quantity: i128,
+        months_ago: u32,
+    },
+    LinkAccount,
+    InterimBill,
+    NewPrices,
+    Restart,
+}
+
+fn event() -> impl Strategy<Value = (usize, Event)> {
+    let usage = |months_ago| (1..300_i128).prop_map(move |quantity| Event::Usage { quantity, months_ago });
+    let any = prop_oneof![
+        20 => usage(0), 2 => usage(1), 1 => usage(3), 3 => Just(Event::Restart),
+        1 => Just(Event::LinkAccount), 1 => Just(Event::InterimBill), 1 => Just(Event::NewPrices),
+    ];
+    (0..8_usize, any)
+}
+
+/// The answer in words. `number` is another one for each event.
+fn happen(node: &mut TestNode, name: &str, event: &Event, number: u64, is_closing: bool) -> String {
+    let (root, running) = (account(name), node.shard.stamp.cycle());
+    match event {
+        Event::Usage { quantity, months_ago } => {
+            let mut row = rows(name, number, &[*quantity]);
+            row[0].start = CycleId::from_ordinal(running.ordinal() - months_ago).unwrap().start();
+            node.shard.send(name, "ids", HeadMode::ById, &row)
+        }
+        Event::LinkAccount => format!("{:?}", node.shard.put(name, &format!(r#","accounts":[{{"id":"{name}-a"}}]"#))),
+        Event::InterimBill if !is_closing => {
+            let started = node.shard.command(Command::StartBillingRun { root, cycle: running, cause: Cause::Asked });
+            node.settle();
+            format!("{:?}", started.map(drop))
+        }
+        Event::NewPrices => {
+            format!("{:?}", node.shard.activate(prices(&running.to_string(), &format!("0.0{number}")), 2 + number))
+        }
+        Event::InterimBill | Event::Restart => {
+            node.restart();
+            String::new()
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(48))]
+
+    /// Each month has events before its cut, and others between the fold of the plain customers and their bills.
+    #[test]
+    fn rows_and_documents_give_the_same_bills(
+        months in prop::collection::vec((prop::collection::vec(event(), 0..12), prop::collection::vec(event(), 0..3)), 1..7),
+    ) {
+        let names = neighbours(8);
+        let contracts = [None, Some(standard(DISCOUNT, FEE)), Some(standard("", FEE)), Some(standard(CREDIT, ""))];
+        let mut both = [TestNode::new(), TestNode::new()];
+        for (at, name) in names.iter().enumerate() {
+            let (day, contract) = (1 + at as u8 % 3 * 14, contracts[[0, 1, 1, 1, 1, 2, 2, 3][at]].as_deref());
+            let done = both[0].shard.ok(Command::Enrol(enrolment(&[(name, day)], contract)));
+            prop_assert_eq!(done, Done::Enrolled { same: Vec::new(), refused: Vec::new() });
+            both[1].apply_documents(name, day, contract);
+        }
+
+        let (mut month, mut number) = (cycle("2024-09"), 0);
+        let mut live = |both: &mut [TestNode; 2], events: &[(usize, Event)], is_closing| {
+            for (who, event) in events {
+                number += 1;
+                let [row, document] = both.each_mut().map(|node| happen(node, &names[*who], event, number, is_closing));
+                assert_eq!(row, document, "{event:?}");
+            }
+        };
+        for (before, between) in &months {
+            live(&mut both, before, false);
+            both.iter_mut().for_each(|node| node.shard.stamp = Timestamp(month.end().0 + DAY));
+            both.iter_mut().for_each(|node| node.cut_all(month));
+            let billed = both[0].fold_plain();
+            live(&mut both, between, true);
+            billed.into_iter().for_each(|billed| drop(both[0].shard.ok(billed)));
+            both.iter_mut().for_each(TestNode::settle);
+            month = month.next();
+        }
+
+        for root in names.iter().map(|name| account(name)) {
+            let [row, document] = both.each_mut().map(|node| {
+                let cycles = (cycle("2024-09").ordinal()..=month.ordinal()).filter_map(CycleId::from_ordinal);
+                let bills: Vec<_> = cycles.map(|cycle| node.issued(&root, cycle)).collect();
+                let view = node.shard.state.view();
+                let memberships = view.slot(slot()).unwrap().memberships(&root);
+                (bills, view.usage(&root, month), view.hierarchy(&root), view.contracts(&root), memberships)
+            });
+            prop_assert_eq!(row, document);
+        }
+    }
+}
+
+#[test]
+fn a_plain_bill_is_what_the_terms_say() {
+    let mut node = TestNode::new();
+    node.shard.ok(Command::Enrol(enrolment(&[("c0", 16)], Some(&standard(DISCOUNT, FEE)))));
+    assert_eq!(node.shard.send("c0", "ids", HeadMode::ById, &rows("c0", 1, &[60])), "1 accepted");
+    let mut payables = Vec::new();
+    for month in ["2024-09", "2024-10"].map(cycle) {
+        node.shard.stamp = month.end();
+        node.cut_all(month);
+        node.settle();
+        let bill = node.issued(&account("c0"), month).remove(0);
+        payables.push((bill.number, decode(&node.contents[&bill.body_hash]).unwrap().payable.to_string()));
+    }
+
+    // (60 - 10) x 0.02 = 1, and 15 of 30 days of 30 are 15; a tenth off. October has the fee alone.
+    assert_eq!(payables, [(1, "14.4".to_owned()), (2, "27".to_owned())]);
+    assert_eq!(node.plain(), 1, "a fee, free units, tiers and a discount are plain");
+    assert_eq!(size_of::<Root>(), 120);
+}
+
+#[test]
+fn what_is_refused_or_changes_nothing_leaves_a_customer_plain() {
+    let mut node = TestNode::new();
+    node.shard.ok(Command::Enrol(enrolment(&[("c0", 1)], Some(&standard(DISCOUNT, "")))));
+    let before = node.shard.state.view().digest().slots;
+    let (root, september, job) = (account("c0"), cycle("2024-09"), String::new());
+    let contract = node.shard.state.view().contracts(&root).unwrap()[0].document.to_vec();
+    let directory = |root| Command::PutDirectory { account: account("c0"), root: account(root), periods: vec![ALWAYS] };
+    for (command, expected) in [
+        (Command::Cut { root: root.clone(), cycle: september, manual: true }, Err(Reason::CycleRunning)),
+        (Command::CutPlain { slot: slot(), cycle: september, manual: true }, Err(Reason::CycleRunning)),
+        (billed(&root, september, 1), Err(Reason::CycleNotOpen)),
+        (
+            Command::PutHierarchy { document: hierarchy("c0", "2024-10", ""), job: job.clone() },
+            Err(Reason::VersionConflict),
+        ),
+        (
+            Command::PutHierarchy { document: hierarchy("c0", "2024-09", ""), job: "new".to_owned() },
+            Ok(Done::Unchanged),
+        ),
+        (Command::PutContract { document: contract, job }, Ok(Done::Unchanged)),
+        (directory("c0"), Ok(Done::Unchanged)),
+        (directory("other"), Err(Reason::VersionConflict)),
+    ] {
+        assert_eq!(node.shard.command(command.clone()), expected, "{command:?}");
+        assert_eq!((node.plain(), &node.shard.state.view().digest().slots), (1, &before), "{command:?}");
+    }
+}
+
+#[test]
+fn each_row_has_its_verdict() {
+    let mut node = TestNode::new();
+    node.shard.ok(Command::PutDirectory { account: account("taken"), root: account("acme"), periods: vec![ALWAYS] });
+    let mut verdicts = |customers: &[(&str, u8)], contract: Option<&str>| {
+        let Done::Enrolled { same, refused } = node.shard.command(Command::Enrol(enrolment(customers, contract)))?
+        else {
+            panic!("an enrolment answers verdicts")
+        };
+        Ok((same, refused.into_iter().map(|(at, refusal)| (at, refusal.reason)).collect::<Vec<_>>()))
+    };
+    let (fee, conflict) = (standard("", FEE), Reason::VersionConflict);
+    let rows = [("a", 1), ("a", 1), ("a", 2), ("taken", 1), ("b", 31), ("b", 30)];
+    assert_eq!(
+        verdicts(&rows, Some(&fee)),
+        Ok((vec![1], vec![(2, conflict), (3, conflict), (4, Reason::InvalidValue)]))
+    );
+    assert_eq!(verdicts(&[("a", 1)], None), Ok((Vec::new(), vec![(0, conflict)])));
+    assert_eq!(verdicts(&[("c", 1)], Some(&fee.replace("plan", "unknown"))), Err(Reason::InvalidDocument));
+    assert_eq!(node.plain(), 2);
+}
+
+#[test]
+fn cohorts_are_due_by_their_own_grace() {
+    let (mut node, names, september) = (TestNode::new(), neighbours(3), cycle("2024-09"));
+    for (name, (close, grace)) in
+        names.iter().zip([(Close::Automatic, "1d"), (Close::Automatic, "2d"), (Close::Manual, "0h")])
+    {
+        node.shard.ok(Command::Enrol(Enrolment {
+            close,
+            grace: grace.parse().unwrap(),
+            ..enrolment(&[(name, 1)], None)
+        }));
+    }
+    for (day, cuts, issued) in [("2024-10-01", 0, 0), ("2024-10-02", 1, 1), ("2024-10-03", 1, 2), ("2024-10-20", 0, 2)]
+    {
+        node.shard.stamp = time(day);
+        let due = node.shard.state.plain_due(time(day));
+        assert_eq!(due.iter().map(|due| due.customers).sum::<u32>(), cuts, "{day}");
+        node.shard.ok(Command::CutPlain { slot: slot(), cycle: september, manual: false });
+        assert_eq!(node.shard.state.plain_due(time(day)).iter().filter(|due| due.cut.is_some()).count(), cuts as usize);
+        node.settle();
+        let standing = node.shard.state.view().slot(slot()).unwrap().plain_standing(september);
+        assert_eq!(standing, PlainStanding { open: 3 - issued, issued, ..PlainStanding::default() }, "{day}");
+    }
+}
+
+#[test]
+fn a_crowded_slot_is_closed_in_several_cuts() {
+    let (mut node, september) = (TestNode::new(), cycle("2024-09"));
+    let names = neighbours(PLAIN_CUT_MAX + 1);
+    let customers: Vec<(&str, u8)> = names.iter().map(|name| (name.as_str(), 1)).collect();
+    node.shard.ok(Command::Enrol(enrolment(&customers, Some(&standard("", FEE)))));
+    node.shard.stamp = september.end();
+    for bills in [PLAIN_CUT_MAX, PLAIN_CUT_MAX + 1] {
+        node.cut_all(september);
+        node.restart();
+        node.settle();
+        assert_eq!(node.shard.state.view().slot(slot()).unwrap().plain_standing(september).bills, bills as u64);
+    }
+    assert!(node.shard.state.view().pages_of(september).len() > 2, "records fill several pages");
+    assert!(names.iter().step_by(1_000).all(|name| node.issued(&account(name), september).len() == 1));
+}

@@ -1,6 +1,6 @@
 //! `accounts import`: customers of one account each from a file of rows, CSV or JSON lines.
 
-use std::io::BufRead as _;
+use std::io::{BufRead as _, Read as _};
 use std::path::PathBuf;
 
 use clap::Args;
@@ -96,9 +96,12 @@ pub async fn run(arguments: &CustomerImportArguments, globals: &Globals, out: &O
 
     // The file goes call by call, so that its size does not matter.
     let input = Input::open(&arguments.file)?;
+    // Readers of one input share their position, so the lines are counted before the rows are read.
+    let total = input.text()?.split(b'\n').try_fold(0, |lines, line| line.map(|_| lines + 1));
+    let total = total.map_err(|error| input.failed(&error))?;
     let mut lines = lines(&input)?.peekable();
     let (client, mut report) = (globals.connect().await?, ImportReport::default());
-    let bar = out.progress(input.text()?.split(b'\n').count() as u64, "rows");
+    let bar = out.progress(total, "rows");
     let mut sent = Ok(());
     while lines.peek().is_some() && sent.is_ok() {
         let some: Vec<Line> = lines.by_ref().take(IMPORT_ROWS_MAX).collect();
@@ -128,16 +131,26 @@ fn lines(input: &Input) -> Result<Box<dyn Iterator<Item = Line> + Send>, Error> 
         ));
     }
 
-    let mut reader = csv::ReaderBuilder::new().trim(csv::Trim::All).from_reader(input.text()?);
+    // Every row ends with a line feed, so the reader then stands in the line after it. A carriage return is trimmed.
+    let mut form = csv::ReaderBuilder::new();
+    form.trim(csv::Trim::All).flexible(true).terminator(csv::Terminator::Any(b'\n'));
+    let mut reader = form.from_reader(input.text()?.chain(&b"\n"[..]));
     let header = reader.headers().map_err(|error| input.failed(&error))?.clone();
     if !header.iter().any(|name| name == "customer") || header.iter().any(|name| !COLUMNS.contains(&name)) {
         let (found, known) = (Vec::from_iter(&header).join(", "), COLUMNS[1..].join(", "));
         return Err(input.failed(&format!("its columns are [{found:.200}]; it needs customer, and may have {known}")));
     }
-    let line_of = |position: Option<&csv::Position>| position.map_or(0, csv::Position::line);
-    Ok(Box::new(reader.into_records().map(move |record| match record {
-        Ok(record) => (line_of(record.position()), record.deserialize(Some(&header)).map_err(|why| why.to_string())),
-        Err(error) => (line_of(error.position()), Err(format!("{error}; check its commas and quotes"))),
+    let mut records = reader.into_records();
+    let numbered = std::iter::from_fn(move || Some((records.next()?, records.reader().position().line() - 1)));
+    let numbered = numbered.filter(|(record, _)| !record.as_ref().is_ok_and(|own| own.iter().all(str::is_empty)));
+    Ok(Box::new(numbered.map(move |(record, line)| {
+        let row = record.map_err(|why| why.to_string()).and_then(|record| match record.len() == header.len() {
+            true => record.deserialize(Some(&header)).map_err(|why| why.to_string()),
+            false => {
+                Err(format!("the row has {} cells, the header {}; check commas and quotes", record.len(), header.len()))
+            }
+        });
+        (line, row)
     })))
 }
 

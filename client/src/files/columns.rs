@@ -44,9 +44,18 @@ pub struct Columns {
     pub left_out: Vec<String>,
 }
 
+/// Columns are compared with each other, and every row is searched for each.
+const COLUMNS_MAX: usize = 1_000;
+
 impl Columns {
     /// Reads a header. Without `renamed` every column has to be known: one that is misspelt must not be passed over.
     pub fn of(header: &StringRecord, renamed: &[ColumnName]) -> Result<Columns, String> {
+        if header.len() > COLUMNS_MAX {
+            return Err(format!(
+                "the header has {} columns, at most {COLUMNS_MAX} are read; leave some out",
+                header.len()
+            ));
+        }
         if header.len() == 1 {
             for (separator, name) in [(';', "semicolons"), ('\t', "tabs"), ('|', "bars")] {
                 if header[0].contains(separator) {

@@ -24,7 +24,7 @@ use reckoner_shard::pricing::catalogue::Catalogue;
 use super::texts;
 use crate::apply::job;
 use crate::base::error::{ApiError, refusal_out};
-use crate::gate::caller::Caller;
+use crate::gate::caller::{self, Caller};
 use crate::gate::grant::allows;
 use crate::routing::context::Context;
 use crate::routing::shard_client;
@@ -34,6 +34,9 @@ const CONTRACTS_BYTES_MAX: usize = 1 << 20;
 
 /// Pairs of a catalogue and a contract in one call: each is checked, which may take a second.
 const TERMS_MAX: usize = 256;
+
+/// How far ahead a customer may begin: its first cycle never changes, so a mistyped year would take its name for good.
+const AHEAD_MAX_NS: i64 = 366 * DAY;
 
 /// Whether a customer was created, or why its row is refused.
 type Verdict = Result<bool, Refusal>;
@@ -51,6 +54,8 @@ pub async fn run(context: &Arc<Context>, caller: &Caller, request: ImportRequest
     let contracts = contracts_of(context, request.contracts.clone()).await?;
     let map = context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is being founded; try again"))?;
 
+    let latest = Timestamp(caller::now(context).0.saturating_add(AHEAD_MAX_NS));
+
     // Rows are sorted by shard, and each of their terms is checked once.
     let mut verdicts: Vec<Verdict> = vec![Ok(true); request.rows.len()];
     let mut shards: BTreeMap<ShardId, Groups<'_>> = BTreeMap::new();
@@ -61,7 +66,7 @@ pub async fn run(context: &Arc<Context>, caller: &Caller, request: ImportRequest
             checked.insert(terms, enrolment_of(context, terms, &contracts, (close, grace)).await?);
         }
         let too_many = || invalid(format!("the call has more than {TERMS_MAX} catalogues and contracts; split it"));
-        let customer = customer_of(caller, row, &request).and_then(|customer| {
+        let customer = customer_of(caller, row, &request, latest).and_then(|customer| {
             checked.get(&terms).ok_or_else(too_many)?.as_ref().map(|_| customer).map_err(Refusal::clone)
         });
         match customer {
@@ -167,12 +172,16 @@ fn customer_of(
     caller: &Caller,
     row: &CustomerRow,
     request: &ImportRequest,
+    latest: Timestamp,
 ) -> Result<(AccountId, CycleId, u8), Refusal> {
     let name = AccountId::new(&row.customer).map_err(|error| invalid(format!("customer: {error}")))?;
     caller.check_customer(&row.customer)?;
     let text = or(&row.since, &request.since);
     let since = text.parse().ok().filter(|since: &Timestamp| since.0 % DAY == 0 && since.check_range("since").is_ok());
     let since = since.ok_or_else(|| invalid(format!("since is '{text:.40}'; write the first day, like 2026-09-18")))?;
+    if since > latest {
+        return Err(invalid(format!("since is {text}, more than a year from now; check its year")));
+    }
     Ok((name, since.cycle(), ((since.0 - since.cycle().start().0) / DAY + 1) as u8))
 }
 

@@ -37,7 +37,11 @@ const TABLE: [(&str, Confinement, &str); 17] = [
     ("RBA", Closed, "Documents.ListCatalogues Documents.ShowCatalogue"),
     ("PRBA", Open, "Documents.Blob"),
     ("B", ByCustomer, "Bills.Close Bills.Issue Bills.Refund Documents.PutContract Documents.PutCustomer"),
-    ("B", Open, "Documents.Apply Documents.ApplyText Documents.SignUp Documents.Import Documents.MoveAccount Documents.Job"),
+    (
+        "B",
+        Open,
+        "Documents.Apply Documents.ApplyText Documents.SignUp Documents.Import Documents.MoveAccount Documents.Job",
+    ),
     ("B", Closed, "Bills.CloseAll Documents.PutCatalogue"),
     ("OA", Closed, "Cluster.Status"),
     ("O", Closed, "Cluster.SetNode Cluster.BalanceLeaders Cluster.SetLayout Cluster.CheckShards"),

@@ -30,6 +30,9 @@ use crate::routing::context::Context;
 const DOCUMENT_BYTES_MAX: usize = 12 << 20;
 const BODY_BYTES_MAX: usize = 64 << 10;
 
+/// Of a body that has a list of objects, such as the rows of an import.
+const ROWS_BYTES_MAX: usize = 2 << 20;
+
 /// Seconds that a change waits for its job unless it is told otherwise.
 const WAIT_DEFAULT: u32 = 10;
 
@@ -110,7 +113,9 @@ async fn request_of(
         body::media_type(parts, if is_lines { &[JSON_LINES] } else { &[JSON, "application/yaml"] })?;
         request.set_field(&whole.descriptor, Value::Bytes(body::read(parts, body, DOCUMENT_BYTES_MAX).await?.into()));
     } else if has_json_body {
-        let text = body::read(parts, body, BODY_BYTES_MAX).await?;
+        let has_rows =
+            members.iter().any(|field| field.descriptor.is_list() && field.descriptor.kind().as_message().is_some());
+        let text = body::read(parts, body, if has_rows { ROWS_BYTES_MAX } else { BODY_BYTES_MAX }).await?;
         if !text.is_empty() {
             body::media_type(parts, &[JSON])?;
         }

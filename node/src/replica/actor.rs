@@ -117,7 +117,7 @@ pub struct Parts {
     registry: Arc<dyn ReplicaRegistry>,
     pub(super) actor: Option<ActorRef<Message>>,
     pub(super) folds: Folds,
-    pub(super) plain_folds: PlainFolds,
+    pub(super) plain_folds: Arc<PlainFolds>,
     pub(super) checks: ConsistencyCheck,
     pub(super) completeness: Arc<Completeness>,
     /// What its leader still has to bill.
@@ -279,8 +279,10 @@ impl ActorState {
                     self.parts.folds.compare(&view, &roots).await.map_err(|doubt| self.doubt(doubt))?;
                 }
                 Command::BilledPlain { slot, cycle, cut: index, bills } => {
-                    // The comparison begins this slot's fold, unless the disk has its bills from before a start.
-                    cut.plain.retain(|own| *own != slot);
+                    if self.parts.plain_folds.are_recorded(slot, (cycle, index), &bills).await {
+                        continue;
+                    }
+                    self.begin_folds(std::mem::take(cut));
                     let view = self.read(Some(slot)).view;
                     let compared = self.parts.plain_folds.compare(&view, slot, (cycle, index), &bills);
                     self.parts.folds.holding_up(compared).await.map_err(|doubt| self.doubt(doubt))?;
@@ -440,7 +442,7 @@ pub async fn start(
     let completeness = Arc::<Completeness>::default();
     let checks = ConsistencyCheck::new(id, resources, registry.clone(), completeness.clone());
     let mut parts = Parts {
-        plain_folds: PlainFolds::new(id, resources),
+        plain_folds: Arc::new(PlainFolds::new(id, resources)),
         resources: resources.clone(),
         actor: None,
         folds,

@@ -87,6 +87,13 @@ impl PlainFolds {
         self.slots.lock().remove(&slot);
     }
 
+    /// Whether all of `agreed` is on this disk, and its fold was not begun since the start: then it was compared.
+    pub async fn are_recorded(&self, slot: Slot, (cycle, cut): (CycleId, u64), agreed: &[PlainBill]) -> bool {
+        let hashes = agreed.iter().flat_map(|bill| bill.body.into_iter().chain([bill.archive]));
+        let ids = || hashes.map(|hash| ContentId { cycle, slot, hash }).collect();
+        self.watch(slot, cut).is_none() && contents::are_here(&self.resources, ids()).await
+    }
+
     /// Waits for this replica's own fold, and compares it with what is about to be recorded.
     ///
     /// # Errors
@@ -102,15 +109,6 @@ impl PlainFolds {
         let Some(data) = view.slot(slot).filter(|data| data.roots.plain_cut() == Some(cut)) else { return Ok(()) };
         let (cycle, cut) = cut;
         let mut agreed = agreed.iter().filter(|bill| data.is_plain_cut(bill.number));
-
-        // An entry that is read again after a start was compared before.
-        if self.watch(slot, cut).is_none() {
-            let hashes = agreed.clone().flat_map(|bill| bill.body.into_iter().chain([bill.archive]));
-            if contents::are_here(&self.resources, hashes.map(|hash| ContentId { cycle, slot, hash }).collect()).await {
-                return Ok(());
-            }
-        }
-
         self.begin(view, [slot]);
         let ended = || Doubt::Failed(format!("the fold of slot {slot} ended without a result"));
         let mut result = self.watch(slot, cut).ok_or_else(ended)?;

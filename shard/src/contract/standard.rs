@@ -9,8 +9,8 @@ use crate::base::id::AccountId;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 
-/// Stands for the customer: as the contract's `customer`, and as the `account` of each subscription. The contract's
-/// `effective` is [`CycleId::FIRST`], and each subscription's `from` is [`Timestamp::FIRST`].
+/// Stands for the customer: as the contract's `customer`, as the `account` of each subscription, and as a clause's
+/// `payer`. The contract's `effective` is [`CycleId::FIRST`], and each subscription's `from` is [`Timestamp::FIRST`].
 pub const ANY_CUSTOMER: &str = "$customer";
 
 /// Bytes of its canonical form: it is hashed for each of its customers at every close.
@@ -24,6 +24,8 @@ pub struct StandardContract {
     blanks: Vec<(usize, Blank)>,
     /// First cycle that it no longer governs.
     pub until: Option<CycleId>,
+    /// A clause names the customer as its payer, so [`Contract::of_customer`] does not do for it.
+    pub names_payer: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,11 +80,12 @@ impl StandardContract {
             && document.effective == CycleId::FIRST
             && subscriptions
                 .all(|own| is_any(own.account.as_ref()) && own.from == Timestamp::FIRST && own.to.is_none());
-        if !are_open || blanks.len() != 2 + 2 * document.subscriptions.len() {
+        let payers = text.matches(r#""payer":"$customer""#).count();
+        if !are_open || blanks.len() != 2 + 2 * document.subscriptions.len() + payers {
             let fields = "customer and effective, and of subscriptions account, from and to";
             return Err(invalid(format!("names a customer or a date of its own; leave out {fields}")));
         }
-        Ok(StandardContract { text: text.into(), blanks, until: document.until })
+        Ok(StandardContract { text: text.into(), blanks, until: document.until, names_payer: payers > 0 })
     }
 
     /// The canonical form, with its blanks.

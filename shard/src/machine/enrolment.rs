@@ -125,20 +125,17 @@ fn new_customer(name: &AccountId, profile: &Arc<Profile>, enrolment: &Enrolment,
     }
 }
 
-/// A customer that is there is the same one where it began as the row says, whatever has been changed since.
+/// A customer that is there is the same one where all that the row says is so, with its first contract.
 fn check_same(known: &Root, new: &PlainRoot) -> Result<(), Refusal> {
     let (row, contract) = (known.row(), new.contract());
     let (hierarchy, profile) = (&row.hierarchy, &new.profile);
-    let is_plain = known.plain().is_some();
     let difference = if hierarchy.catalogue != profile.catalogue {
         format!("catalogue '{}'", hierarchy.catalogue)
     } else if hierarchy.first != new.first {
         format!("the first cycle {}", hierarchy.first)
-    } else if (is_plain || contract.is_some())
-        && row.contracts.first().map(|own| own.hash) != contract.map(|own| own.hash)
-    {
+    } else if row.contracts.first().map(|own| own.hash) != contract.map(|own| own.hash) {
         "another contract or another first day".to_owned()
-    } else if is_plain && (hierarchy.close, hierarchy.grace) != (profile.close, profile.grace) {
+    } else if (hierarchy.close, hierarchy.grace) != (profile.close, profile.grace) {
         "another close or grace".to_owned()
     } else {
         return Ok(());

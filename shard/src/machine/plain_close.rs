@@ -239,7 +239,9 @@ impl View {
             let Some(cut) = &plain.cut else { continue };
             let catalogue = &blobs.catalogue(&cut.catalogue_hash).ok_or(NoSource::BlobMissing(cut.catalogue_hash))?;
             let contract = contracts.entry((plain.profile.hash, plain.first, plain.day));
-            let contract = contract.or_insert_with(|| plain.contract()?.compile().ok()).as_ref();
+            let can_be_shared = plain.profile.contract.as_ref().is_some_and(|own| !own.names_payer);
+            let contract =
+                contract.or_insert_with(|| can_be_shared.then(|| plain.contract()?.compile().ok())?).as_ref();
             let ready = ReadyBlobs { catalogue, contract, customer: plain };
 
             // Whatever goes wrong is told by the general way.

@@ -34,6 +34,7 @@ use crate::usage::segment_writer::HeadMode;
 
 const DISCOUNT: &str = r#"{"id":"d","mechanism":"percent","kind":"cross_service","percent":"10"}"#;
 const CREDIT: &str = r#"{"id":"c","mechanism":"credit","amount":"3"}"#;
+const MINIMUM: &str = r#"{"id":"m","mechanism":"minimum","amount":"100","payer":"$customer"}"#;
 const FEE: &str = r#","subscriptions":[{"id":"s","account":"$customer","fee":"plan","from":"1970-01-01"}]"#;
 
 /// All of them lie in the slot of the first.
@@ -222,10 +223,10 @@ proptest! {
         months in prop::collection::vec((prop::collection::vec(event(), 0..12), prop::collection::vec(event(), 0..3)), 1..7),
     ) {
         let names = neighbours(8);
-        let contracts = [None, Some(standard(DISCOUNT, FEE)), Some(standard("", FEE)), Some(standard(CREDIT, ""))];
+        let contracts = [None, Some(standard(DISCOUNT, FEE)), Some(standard(MINIMUM, FEE)), Some(standard(CREDIT, ""))];
         let mut both = [TestNode::new(), TestNode::new()];
         for (at, name) in names.iter().enumerate() {
-            let (day, contract) = (1 + at as u8 % 3 * 14, contracts[[0, 1, 1, 1, 1, 2, 2, 3][at]].as_deref());
+            let (day, contract) = (1 + at as u8 % 3 * 14, contracts[[0, 1, 2, 1, 1, 2, 1, 3][at]].as_deref());
             let done = both[0].shard.ok(Command::Enrol(enrolment(&[(name, day)], contract)));
             prop_assert_eq!(done, Done::Enrolled { same: Vec::new(), refused: Vec::new() });
             both[1].apply_documents(name, day, contract);
@@ -332,6 +333,13 @@ fn each_row_has_its_verdict() {
     assert_eq!(verdicts(&[("a", 1)], None), Ok((Vec::new(), vec![(0, conflict)])));
     assert_eq!(verdicts(&[("c", 1)], Some(&fee.replace("plan", "unknown"))), Err(Reason::InvalidDocument));
     assert_eq!(node.plain(), 2);
+
+    // An exception is judged as strictly.
+    node.shard.put("a", r#","accounts":[{"id":"linked"}]"#).unwrap();
+    for (contract, same) in [(Some(fee.as_str()), 1), (None, 0)] {
+        let done = node.shard.ok(Command::Enrol(enrolment(&[("a", 1)], contract)));
+        assert!(matches!(&done, Done::Enrolled { same: own, .. } if own.len() == same), "{done:?}");
+    }
 }
 
 #[test]

@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 import urllib3
 
 from .errors import ReckonerError, Unavailable, is_retried
+from .forks import no_fork
 
 # Every node's certificate has this name, wherever the node stands.
 CLUSTER_NAME = "cluster.reckoner.internal"
@@ -61,6 +62,7 @@ class Transport:
         self._token, self._authority_file = token, authority_file
         self._turn, self._process, self._pools = 0, None, {}
 
+    @no_fork()
     def once(self, verb: str, path: str, body: bytes | None, headers: dict, timeout: float = 60):
         """Status, JSON and `retry-after` of one try. Where nobody answers the status is 503."""
         url = self._urls[self._turn % len(self._urls)]

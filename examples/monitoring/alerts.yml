@@ -35,6 +35,14 @@ groups:
           summary: "The replicas of a shard are not equal."
           action: "`reckoner cluster shards list` says which. A lone one is rebuilt by itself; check its memory and disk."
           runbook: docs/operate/recovery.md
+      - alert: ReckonerPlainBillsDiffer
+        expr: max(reckoner_plain_bills_different_total) > 0
+        for: 0s
+        labels: { severity: page }
+        annotations:
+          summary: "The two ways to make a plain customer's bill gave different bills."
+          action: "Report it with the node's log. Check the bills of this close with `reckoner bills verify` before they go out."
+          runbook: docs/operate/metrics.md
       - alert: ReckonerFlushSlow
         expr: max(histogram_quantile(0.99, rate(reckoner_log_flush_seconds_bucket[5m]))) > 0.1
         for: 5m

@@ -27,6 +27,12 @@ tests:
       - { eval_time: 2h, expr: &ReplicasDiffer 'count(ALERTS{alertname="ReckonerReplicasDiffer", alertstate="firing", severity="page"})', exp_samples: [] }
       - { eval_time: 200m, expr: *ReplicasDiffer, exp_samples: [{ value: 1 }] }
   - input_series:
+      - { series: 'reckoner_plain_bills_different_total', values: 0x120 1x90 }
+    interval: 1m
+    promql_expr_test:
+      - { eval_time: 2h, expr: &PlainBillsDiffer 'count(ALERTS{alertname="ReckonerPlainBillsDiffer", alertstate="firing", severity="page"})', exp_samples: [] }
+      - { eval_time: 200m, expr: *PlainBillsDiffer, exp_samples: [{ value: 1 }] }
+  - input_series:
       - { series: 'reckoner_log_flush_seconds_bucket{le="0.1"}', values: 0+100x120 12000+50x90 }
       - { series: 'reckoner_log_flush_seconds_bucket{le="1"}', values: 0+100x211 }
       - { series: 'reckoner_log_flush_seconds_bucket{le="+Inf"}', values: 0+100x211 }

@@ -427,6 +427,9 @@ fn usable(
     Ok(newest)
 }
 
+/// With each so many bytes of its snapshot a group's log may grow once more, or a large state is written all the time.
+const LARGE_SNAPSHOT_BYTES: u64 = 128 << 20;
+
 /// What the maintenance task remembers of a group between two looks.
 struct SnapshotHistory {
     since: Instant,
@@ -462,7 +465,9 @@ async fn keep(host: std::sync::Weak<Inner>) {
                 None => (FIRST_SNAPSHOT.min(limits.snapshot_interval), 1),
             };
             // No more time goes into snapshots than into what they save a start.
-            let due = bytes >= limits.snapshot_log_bytes
+            let log_bytes =
+                limits.snapshot_log_bytes * (1 + group.snapshot_bytes().unwrap_or(0) / LARGE_SNAPSHOT_BYTES);
+            let due = bytes >= log_bytes
                 || work >= limits.snapshot_work.max(record.took)
                 || record.since.elapsed() >= interval && bytes >= least
                 || pinned.contains(&group.id());

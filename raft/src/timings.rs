@@ -91,7 +91,7 @@ impl Timings {
 /// What a node allows its groups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// A snapshot is due when a group's log has grown by this many bytes since the last one.
+    /// A snapshot is due when a group's log has grown by this many bytes since the last one; of a large state later.
     pub snapshot_log_bytes: u64,
     /// ... or has taken so long to apply: a start applies it again, all groups of the node at once.
     pub snapshot_work: Duration,

@@ -17,6 +17,7 @@ mod identity;
 mod kill9;
 mod majority;
 mod off_cycle;
+mod plain_writer;
 mod processes;
 mod resharding;
 mod restart;

@@ -3,6 +3,7 @@
 //! (`shard/src/machine/snapshot.rs`).
 
 use prost::Message as _;
+use reckoner_shard::base::packed::{Pack as _, Unpacker};
 use reckoner_shard::machine::snapshot::{FORMAT, HEADER_SECTION};
 use reckoner_shard::machine::wire_state::{Producer, SlotPart};
 
@@ -33,12 +34,23 @@ pub fn stripped_fields(bug: ClusterBug) -> Option<fn(&mut SlotPart)> {
         }),
         // Zigzag: one more of what was counted.
         ClusterBug::FlippedCounter => Some(|part| {
-            if let Some(cell) = part.cells.iter_mut().chain(&mut part.buckets).next() {
+            if let Some(cells) = part.cells.first_mut() {
+                *cells = with_one_more(cells).expect("a lane has a cell");
+            } else if let Some(cell) = part.buckets.first_mut() {
                 cell.low = cell.low.wrapping_add(2);
             }
         }),
         _ => None,
     }
+}
+
+/// The packed cells of a lane, with one more in the first.
+fn with_one_more(cells: &[u8]) -> Result<Vec<u8>, &'static str> {
+    let (mut rest, mut changed) = (Unpacker(cells), Vec::new());
+    changed.number(rest.number::<u64>()?);
+    changed.number(rest.number::<u64>()?);
+    changed.signed(rest.signed()? + 1);
+    Ok([&changed, rest.0].concat())
 }
 
 /// Makes one range of all numbers that a producer sent.

@@ -20,6 +20,7 @@ pub(super) async fn warnings(documents: &[SourceDocument], client: &Client) -> R
     let (mut hierarchies, mut catalogues, mut findings) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
     for placed in documents {
         match &placed.document {
+            Document::Hierarchy(document) if document.partial => {}
             Document::Hierarchy(document) => drop(hierarchies.insert(&document.root, document)),
             Document::Catalogue(document) => drop(catalogues.insert(document.name.clone(), None)),
             Document::Contract(_) => {}

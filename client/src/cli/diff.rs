@@ -1,5 +1,8 @@
 //! `diff`: what applying files would change in the cluster, field by field. Nothing is applied.
 
+use std::collections::BTreeSet;
+
+use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::time::CycleId;
 use serde::Serialize;
@@ -92,6 +95,16 @@ pub async fn run(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Er
     Ok(exit)
 }
 
+/// What a document speaks of in the cluster's hierarchy: a partial one only of its own accounts.
+fn spoken_of(document: &HierarchyDocument, known: &[u8]) -> Vec<u8> {
+    let Some(mut whole) = HierarchyDocument::from_json(known).ok().filter(|_| document.partial) else {
+        return known.to_vec();
+    };
+    let named: BTreeSet<_> = document.accounts.iter().map(|row| &row.id).collect();
+    whole.accounts.retain(|row| named.contains(&row.id));
+    Hierarchy::create(&whole).document(None).canonical()
+}
+
 async fn row(placed: &SourceDocument, client: &Client) -> Result<Row, Error> {
     let (known, own) = match &placed.document {
         Document::Catalogue(document) => {
@@ -100,7 +113,8 @@ async fn row(placed: &SourceDocument, client: &Client) -> Result<Row, Error> {
         }
         Document::Hierarchy(document) => {
             let reply = found(client.documents(&document.root, None).await)?;
-            let known = reply.map(|reply| known_json(&reply.hierarchy, "as it stands".to_owned(), true)).transpose()?;
+            let known = reply.map(|reply| spoken_of(document, &reply.hierarchy));
+            let known = known.map(|json| known_json(&json, "as it stands".to_owned(), true)).transpose()?;
             // In the same form as the cluster's: what goes without saying left out.
             (known, serde_json::to_value(Hierarchy::create(document).document(None)))
         }

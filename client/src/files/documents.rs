@@ -290,7 +290,7 @@ pub fn check(documents: &[SourceDocument]) -> Vec<Finding> {
             Document::Hierarchy(document) => {
                 let problems = document.check();
                 findings.extend(problems.iter().map(|problem| placed.finding(problem)));
-                if !problems.iter().any(Problem::is_error) {
+                if !problems.iter().any(Problem::is_error) && !document.partial {
                     hierarchies.insert(&document.root, Hierarchy::create(document));
                 }
             }

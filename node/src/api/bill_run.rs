@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use futures::future::try_join_all;
 use reckoner_client::proto::{CloseLeft, CloseProgress};
 use reckoner_client::task;
@@ -43,7 +44,16 @@ const LEFT_MAX: usize = 100;
 pub fn start(context: Arc<Context>, cycle: CycleId) -> ReceiverStream<Result<CloseProgress, ApiError>> {
     let (tell, told) = mpsc::channel(4);
     task::spawn(async move {
-        if let Err(error) = (BillRun { context, cycle, refusals: Refusals::default() }).run(&tell).await {
+        let new = || BillRun { context: context.clone(), cycle, refusals: Refusals::default() };
+        let (mut run, cutter) = (new(), new());
+
+        // Whatever ends the cutting is met by the run too, which tells it.
+        let cutting = cutter.keep_cutting().then(|_| std::future::pending());
+        let ended = tokio::select! {
+            ended = run.run(&tell) => ended,
+            never = cutting => never,
+        };
+        if let Err(error) = ended {
             // The caller may have gone; the run can be repeated.
             let _ = tell.send(Err(error)).await;
         }
@@ -97,6 +107,21 @@ impl BillRun {
             }
             // A look goes through all exceptions, so it is the rarer the more there are.
             sleep(PROGRESS_INTERVAL.max(took * LOOK_SHARE)).await;
+        }
+    }
+
+    /// Keeps the shards busy with plain customers, however rare the looks are. It ends when none is left to be cut.
+    async fn keep_cutting(&self) -> Result<(), ApiError> {
+        let asked =
+            RosterQuery { cycle: Some(self.cycle), counts_plain: true, counts_only: true, ..Default::default() };
+        loop {
+            sleep(PROGRESS_INTERVAL).await;
+            let parts = roster::all(&self.context, &asked, |_| Freshness::Linearizable).await?;
+            let refusals = try_join_all(parts.iter().map(|part| self.cut_plain(part))).await?;
+            let is_open = parts.iter().flat_map(|part| &part.plain).any(|own| own.open > 0);
+            if !is_open || refusals.iter().any(Option::is_some) {
+                return Ok(());
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! The counters of a hierarchy, a page at a time.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use reckoner_client::files::bundle::unhex;
@@ -21,6 +22,7 @@ use reckoner_shard::usage::series::SeriesKey;
 use super::wire;
 use crate::base::error::ApiError;
 use crate::base::workers;
+use crate::peers::history::CyclesWith;
 use crate::peers::{blobs, contents, history};
 use crate::routing::context::Context;
 
@@ -105,12 +107,12 @@ async fn archive_of(
     root: &AccountId,
     cycle: CycleId,
 ) -> Result<Option<(Vec<bytes::Bytes>, Arc<Catalogue>)>, ApiError> {
-    let cycles = history::cycles_with(context, view, root, cycle).await?;
+    let CyclesWith { cycles, in_page } = history::cycles_with(context, view, root, cycle).await?;
     let Some(cut) = cycles.find(cycle) else { return Ok(None) };
     let Phase::Issued { archive, .. } = &cut.phase else { return Ok(None) };
-    let mut archives = vec![archive_bytes(context, root, cycle, *archive).await?];
+    let mut archives = vec![archive_bytes(context, (root, cycle), *archive, &in_page).await?];
     for late in &cut.late_archives {
-        archives.push(archive_bytes(context, root, cycle, *late).await?);
+        archives.push(archive_bytes(context, (root, cycle), *late, &in_page).await?);
     }
     let hash = &cut.inputs.catalogue_hash;
     blobs::catalogue(context, hash).await.map_err(ApiError::unavailable)?;
@@ -127,17 +129,20 @@ pub(super) async fn billed_counters(
     cycle: CycleId,
 ) -> Result<Option<bytes::Bytes>, ApiError> {
     match view.cycles(root)?.archive_of(cycle) {
-        Some(hash) => archive_bytes(context, root, cycle, hash).await.map(Some),
+        Some(hash) => archive_bytes(context, (root, cycle), hash, &view.recalled_contents).await.map(Some),
         None => Ok(None),
     }
 }
 
 async fn archive_bytes(
     context: &Arc<Context>,
-    root: &AccountId,
-    cycle: CycleId,
+    (root, cycle): (&AccountId, CycleId),
     hash: Hash,
+    in_page: &BTreeMap<Hash, Vec<u8>>,
 ) -> Result<bytes::Bytes, ApiError> {
+    if let Some(bytes) = in_page.get(&hash) {
+        return Ok(bytes.clone().into());
+    }
     let id = ContentId { cycle, slot: slot_of(root.as_str()), hash };
     contents::read(context, id).await.map_err(ApiError::unavailable)
 }

@@ -245,9 +245,10 @@ impl Internal for InternalService {
         let request = request.into_inner();
         let (roots, cycle) = (accounts_in(&request.roots)?, CycleId::from_ordinal(request.cycle));
         let after = accounts_in(Some(request.after).filter(|after| !after.is_empty()).as_slice())?.pop();
-        let RootsRequest { details, counts_plain, .. } = request;
+        let RootsRequest { details, counts_plain, counts_only, .. } = request;
         let page = (request.most > 0).then_some(Page { after, most: request.most as usize });
-        let asked = RosterQuery { roots, page, cycle: cycle.filter(|_| request.cycle > 0), details, counts_plain };
+        let asked =
+            RosterQuery { roots, page, cycle: cycle.filter(|_| request.cycle > 0), details, counts_plain, counts_only };
         let freshness = request.at_least.map_or(Freshness::Linearizable, Freshness::AtLeast);
         let part = roster::here(&self.0, ShardId(request.shard), &asked, freshness).await?;
         Ok(Response::new(roster::part_out(part)))
@@ -306,7 +307,7 @@ impl Internal for InternalService {
             let message = format!("{} bytes, a document has at most {DOCUMENT_BYTES_MAX}", json.len());
             return Err(ApiError::invalid(message).into());
         }
-        blobs::keep(&self.0, hash, json).await?;
+        blobs::keep(&self.0, vec![(hash, json)]).await?;
         Ok(Response::new(StageBlobReply {}))
     }
 

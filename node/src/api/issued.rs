@@ -20,6 +20,7 @@ use reckoner_shard::placement::slot_of;
 
 use crate::base::error::ApiError;
 use crate::base::workers;
+use crate::peers::history::CyclesWith;
 use crate::peers::{contents, history};
 use crate::replica::actor::Read;
 use crate::replica::billing::{self, FoldScope, Source};
@@ -32,6 +33,8 @@ pub struct IssuedBillRow {
     /// The entry of its billing run; `None` where the close made it.
     pub run: Option<u64>,
     pub envelope: IssuedBill,
+    /// Its body, where that came with it from a page of history.
+    body: Option<bytes::Bytes>,
 }
 
 /// The number of a bill as people write it: the payer and a count.
@@ -47,10 +50,11 @@ pub async fn of_cycle(
     root: &AccountId,
     cycle: CycleId,
 ) -> Result<Vec<IssuedBillRow>, Refusal> {
-    let cycles = history::cycles_with(context, view, root, cycle).await?;
+    let CyclesWith { cycles, mut in_page } = history::cycles_with(context, view, root, cycle).await?;
     let issued = cycles.bills_of(cycle).chain(cycles.refunds_of(cycle)).map(|(run, bill)| {
         let kind = run.map_or(Kind::Anniversary, BillingRun::kind);
-        IssuedBillRow { cycle, kind, run: run.map(|run| run.index), envelope: bill.clone() }
+        let body = in_page.remove(&bill.body_hash).map(Into::into);
+        IssuedBillRow { cycle, kind, run: run.map(|run| run.index), envelope: bill.clone(), body }
     });
     Ok(issued.collect())
 }
@@ -161,7 +165,10 @@ async fn source_of(
 
 /// The body of an issued bill of a hierarchy.
 pub async fn body_of(context: &Arc<Context>, root: &AccountId, bill: &IssuedBillRow) -> Result<BillBody, ApiError> {
-    let bytes = contents::read(context, content_of(root, bill)).await.map_err(|why| unavailable(bill, &why))?;
+    let bytes = match &bill.body {
+        Some(bytes) => bytes.clone(),
+        None => contents::read(context, content_of(root, bill)).await.map_err(|why| unavailable(bill, &why))?,
+    };
     decode(context, bill, bytes, codec::decode).await
 }
 
@@ -208,7 +215,10 @@ pub fn estimate_out(kind: Kind, body: &BillBody, form: BillForm) -> Bill {
 
 /// An issued bill in one row.
 pub async fn summary(context: &Arc<Context>, root: &AccountId, bill: &IssuedBillRow) -> Result<BillSummary, ApiError> {
-    let bytes = contents::read_unless_lost(context, content_of(root, bill)).await;
+    let bytes = match &bill.body {
+        Some(bytes) => Ok(Some(bytes.clone())),
+        None => contents::read_unless_lost(context, content_of(root, bill)).await,
+    };
     let (status, payable, lines) = match bytes.map_err(|why| unavailable(bill, &why))? {
         Some(bytes) => {
             let Overview { payable, lines } = decode(context, bill, bytes, Overview::read).await?;
@@ -264,7 +274,7 @@ mod tests {
             previous: [0; 32],
             hash: [0; 32],
         };
-        IssuedBillRow { cycle: "2024-09".parse().unwrap(), kind: Kind::Anniversary, run: None, envelope }
+        IssuedBillRow { cycle: "2024-09".parse().unwrap(), kind: Kind::Anniversary, run: None, envelope, body: None }
     }
 
     #[test]

@@ -185,13 +185,11 @@ async fn open_job(context: &Arc<Context>, request: ApplyRequest) -> Result<(), A
         // The document of a price list that the cluster has may have been lost: here it is again.
         let is_known = |hash: &Hash| state.catalogues().iter().any(|row| row.hash == hash.as_slice());
         for document in documents.iter().filter(|document| is_known(&document.hash)) {
-            blobs::keep(context, document.hash, document.bytes.clone()).await?;
+            blobs::keep(context, vec![(document.hash, document.bytes.clone())]).await?;
         }
         job::check(context, &documents).await?;
     }
-    for document in &documents {
-        blobs::keep(context, document.hash, document.bytes.clone()).await?;
-    }
+    blobs::keep(context, documents.iter().map(|own| (own.hash, own.bytes.clone())).collect()).await?;
     let command = Command::OpenJob(OpenJob { job: Some(job::plan(&id, &documents, &map)) });
     let outcome = context.meta.propose(command).await;
     let outcome = outcome.map_err(|error| ApiError::of_group(error, 0, map.epoch))?;

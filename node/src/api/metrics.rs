@@ -9,6 +9,7 @@ use reckoner_raft::group::{Group, Role};
 use reckoner_raft::store::disk::Space;
 use reckoner_shard::base::time::DAY;
 use reckoner_shard::machine::limits::Limit;
+use tikv_jemalloc_ctl::{epoch, stats};
 
 use super::health;
 use super::survey::{STATES, Survey, Surveys};
@@ -35,7 +36,7 @@ pub(super) fn page(context: &Arc<Context>, surveys: &Arc<Surveys>) -> String {
     {
         survey(&mut page, &id.to_string(), found);
     }
-    for (name, help, value) in process::metrics().into_iter().flatten() {
+    for (name, help, value) in process::metrics().into_iter().flatten().chain(allocator().into_iter().flatten()) {
         page.set(name, help, &[], value);
     }
     let families = [page.registry.gather(), context.counts.registry.gather()].concat();
@@ -154,6 +155,17 @@ fn access(page: &mut Page, context: &Context) {
             seconds(soonest - now),
         );
     }
+}
+
+/// What the allocator says of the process' memory: name, help and value.
+fn allocator() -> Option<[(&'static str, &'static str, f64); 3]> {
+    epoch::advance().ok()?;
+    let (allocated, active, resident) = (stats::allocated::read(), stats::active::read(), stats::resident::read());
+    Some([
+        ("reckoner_memory_allocated_bytes", "memory that the program has asked for", allocated.ok()? as f64),
+        ("reckoner_memory_active_bytes", "the pages that hold it", active.ok()? as f64),
+        ("reckoner_memory_resident_bytes", "those, freed pages not yet given back, and tables", resident.ok()? as f64),
+    ])
 }
 
 fn survey(page: &mut Page, shard: &str, survey: &Survey) {

@@ -1,16 +1,20 @@
-//! What metrics learn only by looking at every customer of a shard: months that wait to be closed, and usage without a
-//! price. Nothing is looked at unless somebody asks for the metrics, and then for a hundredth of the time at most.
+//! What metrics learn only by looking through a shard: months that wait to be closed, and usage without a price.
+//! Nothing is looked at unless somebody asks for the metrics, and then for a hundredth of the time at most. Plain
+//! customers are counted by cohort, and counters are read only where their dimensions may lack a price.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use reckoner_client::task;
 use reckoner_shard::base::id::{AccountId, ShardId};
-use reckoner_shard::base::time::{DAY, Timestamp};
-use reckoner_shard::machine::query::{UsageLine, View};
+use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
+use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::state::SlotData;
 use reckoner_shard::machine::totals::Totals;
+use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::usage::series::{Dimensions, MeteredDimensions};
 use tokio::time::Instant;
 
 use crate::base::workers;
@@ -69,9 +73,7 @@ async fn survey_all(context: &Arc<Context>) -> BTreeMap<ShardId, Survey> {
         let (now, catalogues) = (caller::now(context), context.catalogues.clone());
         let survey = workers::run(context.workers.as_ref(), move || {
             let mut survey = Survey { totals, ..Survey::default() };
-            for (_, root) in read.view.roots() {
-                survey.add(&read.view, root, now, &catalogues);
-            }
+            read.view.slots.values().for_each(|data| survey.add(&read.view, data, now, &catalogues));
             survey
         });
         found.extend(survey.await.map(|survey| (shard.id(), survey)));
@@ -80,31 +82,62 @@ async fn survey_all(context: &Arc<Context>) -> BTreeMap<ShardId, Survey> {
 }
 
 impl Survey {
-    fn add(&mut self, view: &View, root: &AccountId, now: Timestamp, catalogues: &Catalogues) {
-        let (Ok(cycles), Ok(hierarchy)) = (view.cycles(root), view.hierarchy(root)) else { return };
-        let since_end = now.0.saturating_sub(cycles.open.end().0);
-        let state = match since_end {
-            _ if cycles.closing().is_some() => 3,
-            ..0 => 0,
-            _ if since_end < hierarchy.grace.nanoseconds() + OVERDUE_NS => 1,
-            _ => 2,
-        };
-        self.cycles[state] += 1;
-
-        for cycle in cycles.counting(now) {
-            let version = view.versions_of(root, cycle).ok();
-            let Some(catalogue) = version.and_then(|(version, _)| catalogues.load(&version.hash).ok()?) else {
-                continue;
+    fn add(&mut self, view: &View, data: &SlotData, now: Timestamp, catalogues: &Catalogues) {
+        let cohorts = data.roots.cohorts().map(|(own, size)| (own.until, own.cut.is_some(), own.grace, size));
+        let exceptions = data.roots.exceptions().map(|(_, row)| {
+            let closing = row.cycles.closing();
+            (closing.unwrap_or(row.cycles.open), closing.is_some(), row.hierarchy.grace, 1)
+        });
+        let mut oldest = CycleId::LAST;
+        for (cycle, is_closing, grace, customers) in cohorts.chain(exceptions) {
+            let state = match now.0.saturating_sub(cycle.end().0) {
+                _ if is_closing => 3,
+                ..0 => 0,
+                since_end if since_end < grace.nanoseconds() + OVERDUE_NS => 1,
+                _ => 2,
             };
-            let is_unpriced = |UsageLine { series, meter, .. }: &UsageLine| {
-                let meter = catalogue.meter_by_id(meter.as_str()).filter(|own| !catalogue.meter(*own).chooses_tiers);
-                meter.is_some_and(|own| {
-                    catalogue.skus_by_hours(own, &series.operation, &series.region, &series.attributes).is_empty()
-                })
-            };
-            let lines = view.usage(root, cycle).unwrap_or_default();
-            let series = lines.chunk_by(|one, other| one.series == other.series);
-            self.unpriced += series.filter(|buckets| is_unpriced(&buckets[0])).count() as u64;
+            self.cycles[state] += u64::from(customers);
+            oldest = oldest.min(cycle);
+        }
+        for root in maybe_unpriced(view, data, oldest, catalogues) {
+            self.unpriced += unpriced_series(view, data.roots[root].name(), now, catalogues);
         }
     }
+}
+
+/// The numbers of customers with a series that some price list from `oldest` on leaves without a price.
+fn maybe_unpriced(view: &View, data: &SlotData, oldest: CycleId, catalogues: &Catalogues) -> BTreeSet<u32> {
+    let price_lists = |name| {
+        let versions = view.catalogues.get(name).map_or(&[][..], Vec::as_slice);
+        let first = versions.iter().rposition(|own| own.effective <= oldest && own.not_for.is_empty()).unwrap_or(0);
+        versions[first..].iter().filter_map(|own| catalogues.load(&own.hash).ok()?).collect()
+    };
+    let price_lists: Vec<Vec<Arc<Catalogue>>> = data.catalogues.iter().map(price_lists).collect();
+    let lacks_price = |own: &MeteredDimensions| {
+        let meter = data.meters[usize::from(own.meter)].id.as_str();
+        price_lists[usize::from(own.catalogue)].iter().any(|list| is_unpriced(list, meter, &own.dimensions))
+    };
+    let metrics: Vec<bool> = data.series.metrics.iter().map(lacks_price).collect();
+    if !metrics.contains(&true) {
+        return BTreeSet::new();
+    }
+    let series = data.series.rows.iter().filter(|row| metrics[row.metric as usize]);
+    series.map(|row| data.series.members[row.member as usize].root).collect()
+}
+
+fn unpriced_series(view: &View, root: &AccountId, now: Timestamp, catalogues: &Catalogues) -> u64 {
+    let of_cycle = |cycle| {
+        let catalogue = catalogues.load(&view.versions_of(root, cycle).ok()?.0.hash).ok()??;
+        let mut lines = view.usage(root, cycle).ok()?;
+        lines.dedup_by(|one, other| one.series == other.series);
+        Some(lines.iter().filter(|line| is_unpriced(&catalogue, line.meter.as_str(), &line.series)).count() as u64)
+    };
+    view.cycles(root).map_or(0, |cycles| cycles.counting(now).filter_map(of_cycle).sum())
+}
+
+fn is_unpriced(catalogue: &Catalogue, meter: &str, series: &Dimensions) -> bool {
+    let meter = catalogue.meter_by_id(meter).filter(|own| !catalogue.meter(*own).chooses_tiers);
+    meter.is_some_and(|own| {
+        catalogue.skus_by_hours(own, &series.operation, &series.region, &series.attributes).is_empty()
+    })
 }

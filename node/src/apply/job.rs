@@ -416,14 +416,14 @@ pub fn plan(id: &str, documents: &[ParsedDocument], map: &ShardMap) -> JobRow {
     JobRow { id: id.to_owned(), documents: rows.collect(), steps }
 }
 
-/// Every account of a hierarchy with its periods of membership: root and payers always belong to it.
+/// Every account that a document speaks of, with its periods of membership. A whole one speaks of root and payers too.
 pub fn members(hierarchy: &HierarchyDocument) -> BTreeMap<String, Vec<Period>> {
     let always = Period { from: Timestamp(i64::MIN), until: Timestamp(i64::MAX) };
     let mut members: BTreeMap<String, Vec<Period>> = BTreeMap::new();
     for account in &hierarchy.accounts {
         members.entry(account.id.to_string()).or_default().push(account.period());
     }
-    for account in hierarchy.payers().iter().chain([&hierarchy.root]) {
+    for account in hierarchy.payers().iter().chain([&hierarchy.root]).filter(|_| !hierarchy.partial) {
         members.entry(account.to_string()).or_insert_with(|| vec![always]);
     }
     members

@@ -20,6 +20,8 @@ pub struct Counts {
     pub calls: IntCounterVec,
     pub call_seconds: HistogramVec,
     pub bills: IntCounter,
+    pub double_folds: IntCounter,
+    pub writer_differences: IntCounter,
 }
 
 impl Default for Counts {
@@ -41,6 +43,8 @@ impl Default for Counts {
             calls: labelled("reckoner_calls_total", "public calls, by gRPC and HTTP", &["call", "status", "who"]),
             call_seconds: register(&registry, calls),
             bills: counter("reckoner_bills_issued_total", "bills that were issued while this node led their shard"),
+            double_folds: counter("reckoner_plain_bills_compared_total", "plain bills that were made in both ways"),
+            writer_differences: counter("reckoner_plain_bills_different_total", "those that differed: a defect"),
             batches: counter("reckoner_usage_batches_total", "batches answered with verdicts"),
             records: counter("reckoner_usage_records_total", "records in those batches, whatever their verdicts"),
             answered: histogram(

@@ -53,10 +53,10 @@ pub async fn blob(resources: &Arc<Resources>, hash: &Hash) -> Result<Bytes, Stri
     Err("no node that answers has its document".to_owned())
 }
 
-/// Puts a document on this node's disk.
-pub async fn keep(resources: &Resources, hash: Hash, bytes: Bytes) -> Result<(), ApiError> {
+/// Puts documents on this node's disk.
+pub async fn keep(resources: &Resources, documents: Vec<(Hash, Bytes)>) -> Result<(), ApiError> {
     let blobs = resources.blobs.clone();
-    let kept = workers::run(resources.workers.as_ref(), move || blobs.put(&hash, bytes)).await;
+    let kept = workers::run(resources.workers.as_ref(), move || blobs.put_all(&documents)).await;
     let kept = kept.map_err(|lost| ApiError::unavailable(lost.to_string()))?;
     kept.map_err(|error| match error.kind() {
         io::ErrorKind::InvalidData => ApiError::invalid(error.to_string()),

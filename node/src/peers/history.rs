@@ -4,19 +4,29 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::cycle::{CarryForward, Cycles};
+use reckoner_shard::machine::command::StoredCycle;
 use reckoner_shard::machine::contents::ContentId;
+use reckoner_shard::machine::fold_source::NoSource;
 use reckoner_shard::machine::history::{HistoryPage, read_record};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 
-use super::contents;
 use super::resources::Resources;
+use super::{blobs, contents};
 
-/// Cycles of a hierarchy that have the bills and archives of `cycle`. Of a stored one no other month is read.
+/// Cycles of a hierarchy that have the bills and archives of one cycle.
+pub struct CyclesWith {
+    pub cycles: Arc<Cycles>,
+    /// Those of its bodies and archives that nothing but a page holds, by hash. The others are contents of the store.
+    pub in_page: BTreeMap<Hash, Vec<u8>>,
+}
+
+/// Of a stored cycle no other month is read.
 ///
 /// # Errors
 /// The hierarchy is unknown, or no node that answers has the page.
@@ -25,12 +35,13 @@ pub async fn cycles_with(
     view: &View,
     root: &AccountId,
     cycle: CycleId,
-) -> Result<Arc<Cycles>, Refusal> {
+) -> Result<CyclesWith, Refusal> {
     let cycles = view.cycles(root)?;
     if !cycles.is_stored(cycle) {
-        return Ok(cycles);
+        return Ok(CyclesWith { cycles, in_page: view.recalled_contents.clone() });
     }
-    Ok(Arc::new(read_record(&record(resources, view, root, cycle).await?)?))
+    let stored = stored(resources, view, root, cycle).await?;
+    Ok(CyclesWith { cycles: Arc::new(read_record(&stored.record)?), in_page: stored.contents_by_hash() })
 }
 
 /// A view in which stored cycles of a hierarchy are back, newest first, as long as `needs_more` says so.
@@ -45,42 +56,50 @@ pub async fn recalled(
 ) -> Result<Arc<View>, Refusal> {
     let mut view = view.clone();
     while let Some(carried) = view.cycles(root)?.carried.clone().filter(|carried| needs_more(carried)) {
-        let record = record(resources, &view, root, carried.until.previous()).await?;
-        Arc::make_mut(&mut view).recall(root, &record)?;
+        let stored = stored(resources, &view, root, carried.until.previous()).await?;
+        Arc::make_mut(&mut view).recall(root, &stored)?;
     }
     Ok(view)
 }
 
-/// The records that a slot has of a cycle, by the names of their roots.
+/// How many bills the close of a stored cycle gave the hierarchies of a slot, by their roots.
 ///
 /// # Errors
 /// No node that answers has one of its pages.
-pub async fn records(
+pub async fn bill_counts(
     resources: &Arc<Resources>,
     view: &View,
     slot: Slot,
     cycle: CycleId,
-) -> Result<BTreeMap<String, Vec<u8>>, Refusal> {
-    let mut records = BTreeMap::new();
+) -> Result<BTreeMap<String, u64>, Refusal> {
+    let mut counts = BTreeMap::new();
     for id in pages(view, slot, cycle) {
-        records.extend(page(resources, id).await?.into_records());
+        counts.extend(page(resources, id).await?.bill_counts()?);
     }
-    Ok(records)
+    Ok(counts)
 }
 
-/// The record of a hierarchy's stored cycle.
+/// A hierarchy's stored cycle.
 ///
 /// # Errors
 /// As [`cycles_with`].
-pub async fn record(
+pub async fn stored(
     resources: &Arc<Resources>,
     view: &View,
     root: &AccountId,
     cycle: CycleId,
-) -> Result<Vec<u8>, Refusal> {
+) -> Result<StoredCycle, Refusal> {
     for id in pages(view, slot_of(root.as_str()), cycle).into_iter().rev() {
-        if let Some((_, record)) = page(resources, id).await?.into_records().find(|(own, _)| own == root.as_str()) {
-            return Ok(record);
+        let page = page(resources, id).await?;
+        let found = loop {
+            match page.cycle_of(root, resources.catalogues.as_ref()) {
+                Ok(found) => break found,
+                Err(NoSource::Refused(refusal)) => return Err(refusal),
+                Err(NoSource::BlobMissing(hash)) => blobs::catalogue(resources, &hash).await.map_err(unavailable)?,
+            }
+        };
+        if let Some(stored) = found {
+            return Ok(stored);
         }
     }
     Err(Refusal::new(Reason::NotFound, format!("no page of history has cycle {cycle} of '{root}'")))
@@ -93,5 +112,9 @@ fn pages(view: &View, slot: Slot, cycle: CycleId) -> Vec<ContentId> {
 
 async fn page(resources: &Arc<Resources>, id: ContentId) -> Result<HistoryPage, Refusal> {
     let bytes = contents::read(resources, id).await;
-    HistoryPage::read(&bytes.map_err(|why| Refusal::new(Reason::ResourceExhausted, why))?)
+    HistoryPage::read(&bytes.map_err(unavailable)?)
+}
+
+fn unavailable(why: String) -> Refusal {
+    Refusal::new(Reason::ResourceExhausted, why)
 }

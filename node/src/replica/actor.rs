@@ -197,7 +197,11 @@ impl ActorState {
         let Some(first) = slots.next() else { return };
         let view = self.read(slots.all(|slot| slot == first).then_some(first)).view;
         self.parts.folds.begin(&view, cut.roots.iter().map(|(_, root, cycle)| (root, *cycle)));
-        self.parts.plain_folds.begin(&view, cut.plain);
+
+        // While the log is read again after a start, nearly all cuts have their bills further on.
+        if self.parts.registry.group(self.id).is_some() {
+            self.parts.plain_folds.begin(&view, cut.plain);
+        }
     }
 
     /// Applies an entry; cut cycles and billing runs are added to `cut`.

@@ -203,7 +203,7 @@ pub fn gather(
     wanted: FoldScope,
 ) -> Result<Source, FoldUnavailable> {
     let joined = |hashes: Vec<Hash>| {
-        let parts = hashes.into_iter().map(|hash| content(resources, root, cycle, hash));
+        let parts = hashes.into_iter().map(|hash| content(resources, view, root, cycle, hash));
         parts.collect::<Result<Vec<Bytes>, _>>().map(|parts| parts.concat())
     };
     let archive = view.archives_of(root, cycle).map(joined).transpose()?;
@@ -214,7 +214,7 @@ pub fn gather(
         (false, None) => UsageSelection::OnTime,
     };
     let fold = view.fold_source_for(root, cycle, resources.catalogues.as_ref(), what)?;
-    let earlier = fold.earlier.iter().map(|bill| body(resources, root, cycle, bill.body_hash));
+    let earlier = fold.earlier.iter().map(|bill| body(resources, view, root, cycle, bill.body_hash));
     Ok(Source { earlier: earlier.collect::<Result<_, _>>()?, fold })
 }
 
@@ -235,19 +235,35 @@ pub fn refunded(
         let detail = format!("no bill of '{root}' for {cycle} is being refunded");
         return Err(FoldUnavailable::Refused(Refusal::new(Reason::NotFound, detail)));
     };
-    let earlier = earlier.into_iter().map(|hash| body(resources, root, cycle, hash)).collect::<Result<Vec<_>, _>>()?;
-    Ok(refund(&body(resources, root, cycle, billed)?, &earlier, &cycles.posted(), asked))
+    let earlier =
+        earlier.into_iter().map(|hash| body(resources, view, root, cycle, hash)).collect::<Result<Vec<_>, _>>()?;
+    Ok(refund(&body(resources, view, root, cycle, billed)?, &earlier, &cycles.posted(), asked))
 }
 
 /// A bill's body from this node's disk.
-fn body(resources: &Resources, root: &AccountId, cycle: CycleId, hash: Hash) -> Result<BillBody, FoldUnavailable> {
-    let bytes = content(resources, root, cycle, hash)?;
+fn body(
+    resources: &Resources,
+    view: &View,
+    root: &AccountId,
+    cycle: CycleId,
+    hash: Hash,
+) -> Result<BillBody, FoldUnavailable> {
+    let bytes = content(resources, view, root, cycle, hash)?;
     // Its hash is right, so it was written by a program that knows more.
     codec::decode(&bytes)
         .map_err(|error| FoldUnavailable::Refused(Refusal::new(Reason::InvalidDocument, error.to_string())))
 }
 
-fn content(resources: &Resources, root: &AccountId, cycle: CycleId, hash: Hash) -> Result<Bytes, FoldUnavailable> {
+fn content(
+    resources: &Resources,
+    view: &View,
+    root: &AccountId,
+    cycle: CycleId,
+    hash: Hash,
+) -> Result<Bytes, FoldUnavailable> {
+    if let Some(bytes) = view.recalled_contents.get(&hash) {
+        return Ok(bytes.clone().into());
+    }
     let id = ContentId { cycle, slot: slot_of(root.as_str()), hash };
     // What is damaged is fetched anew.
     resources.bills.get(&id).ok().flatten().ok_or(FoldUnavailable::Content(id))

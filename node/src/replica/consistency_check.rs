@@ -41,7 +41,7 @@ const BYTES_PER_SECOND: u64 = 64 << 20;
 const BYTES_AT_ONCE: u64 = 4 << 20;
 
 /// Bills and archives that one check looks through; the next one goes on behind them.
-const SCRUBBED_BYTES_MAX: u64 = 1 << 30;
+const SCRUBBED_BYTES_MAX: u64 = 256 << 20;
 
 /// Between two rounds of asking other replicas; longer once they were asked often.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);

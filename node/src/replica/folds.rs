@@ -215,7 +215,8 @@ impl Folds {
 
     /// `size` is of the whole job: series and accounts.
     fn spawn(&self, view: &Arc<View>, job: Job, size: usize) {
-        let (folds, view) = (self.clone(), view.clone());
+        let slots: Vec<_> = job.iter().map(|(task, _)| slot_of(task.root.as_str())).collect();
+        let (folds, view) = (self.clone(), Arc::new(view.only(&slots)));
         task::spawn(async move {
             // Turns are never closed.
             let _turn = folds.resources.fold_turns.of(size).acquire().await;

@@ -1,5 +1,6 @@
-//! What a replica folds of plain customers, a slot at a time. As in [`super::folds`], bodies and archives are on this
-//! node's disk before their hashes are told to anybody, and what a majority agrees on is compared with them here.
+//! What a replica folds of plain customers, a slot at a time. As in [`super::folds`], what the general fold makes is on
+//! this node's disk before its hashes are told to anybody, and what a majority agrees on is compared with them here.
+//! Bills of the plain writer need no disk before: the entry that issues them makes the page that holds them.
 //!
 //! A customer may become an exception while its slot is folded, so replicas that began at different entries have
 //! folded different sets. They are compared on those that are still plain, which every replica has folded.
@@ -14,10 +15,12 @@ use parking_lot::Mutex;
 use reckoner_client::task;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{ShardId, Slot};
+use reckoner_shard::base::packed::{Pack as _, hash_bytes};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::command::PlainBill;
 use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::fold_source::NoSource;
+use reckoner_shard::machine::plain_fold::DoubleFold;
 use reckoner_shard::machine::query::View;
 use tokio::sync::watch;
 
@@ -89,7 +92,8 @@ impl PlainFolds {
 
     /// Whether all of `agreed` is on this disk, and its fold was not begun since the start: then it was compared.
     pub async fn are_recorded(&self, slot: Slot, (cycle, cut): (CycleId, u64), agreed: &[PlainBill]) -> bool {
-        let hashes = agreed.iter().flat_map(|bill| bill.body.into_iter().chain([bill.archive]));
+        let stored = agreed.iter().filter(|bill| bill.archive.is_some());
+        let hashes = stored.flat_map(|bill| bill.body.into_iter().chain(bill.archive));
         let ids = || hashes.map(|hash| ContentId { cycle, slot, hash }).collect();
         self.watch(slot, cut).is_none() && contents::are_here(&self.resources, ids()).await
     }
@@ -113,7 +117,8 @@ impl PlainFolds {
         let ended = || Doubt::Failed(format!("the fold of slot {slot} ended without a result"));
         let mut result = self.watch(slot, cut).ok_or_else(ended)?;
         let own = result.wait_for(Option::is_some).await.ok().and_then(|own| own.clone()).ok_or_else(ended)?;
-        match agreed.find(|bill| find(&own, bill.number) != Some(bill)) {
+        let mut own = own.iter();
+        match agreed.find(|bill| own.find(|own| own.number == bill.number) != Some(bill)) {
             None => Ok(()),
             Some(bill) => {
                 let root = data.roots[bill.number].name();
@@ -166,27 +171,39 @@ fn fold_all(resources: &Resources, view: &View, slots: &[Slot]) -> io::Result<Re
     let (mut all, mut contents) = (Vec::new(), Vec::new());
     for &slot in slots {
         let (cycle, _) = view.slot(slot).and_then(|data| data.roots.plain_cut()).expect("a job has slots with a cut");
-        let mut keep = |hash, bytes: Vec<u8>| contents.push((ContentId { cycle, slot, hash }, Bytes::from(bytes)));
-        match view.fold_plain(slot, resources.catalogues.as_ref(), &mut keep) {
-            Ok(bills) => all.push(bills.into()),
+        // A writer that was wrong once is not believed again.
+        let counts = &resources.counts;
+        let double = if counts.writer_differences.get() == 0 { DoubleFold::Drawn } else { DoubleFold::All };
+        let fold = match view.fold_plain(slot, resources.catalogues.as_ref(), double) {
+            Ok(fold) => fold,
             Err(missing) => return Ok(Err(missing)),
+        };
+        counts.double_folds.inc_by(fold.compared);
+        counts.writer_differences.inc_by(fold.differences.len() as u64);
+        if let Some(example) = fold.differences.first() {
+            let bills = fold.differences.len();
+            tracing::error!(%cycle, bills, %example, "an error of the program: the plain writer differs from the fold");
         }
+        let id = |hash| ContentId { cycle, slot, hash };
+        contents.extend(fold.contents.into_iter().map(|(hash, bytes)| (id(hash), Bytes::from(bytes))));
+        all.push(fold.bills.into());
+    }
+    if contents.is_empty() {
+        return Ok(Ok(all));
     }
     resources.bills.put(contents)?;
     resources.bills.flush()?;
     Ok(Ok(all))
 }
 
-fn find(bills: &[PlainBill], number: u32) -> Option<&PlainBill> {
-    bills.binary_search_by_key(&number, |bill| bill.number).ok().map(|at| &bills[at])
-}
-
-/// One hash over the bills of the customers with these numbers; `None` where one of them has none.
+/// One hash over the bills of the customers with these numbers, which rise; `None` where one of them has none.
 pub fn digest(bills: &[PlainBill], numbers: &[u32]) -> Option<Hash> {
-    let mut bytes = Vec::with_capacity(bills.len() * 64);
+    let (mut bytes, mut bills) = (Vec::with_capacity(bills.len() * 48), bills.iter());
     for number in numbers {
-        let bill = find(bills, *number)?;
-        bytes.extend(bill.body.unwrap_or_default().into_iter().chain(bill.archive));
+        let bill = bills.find(|bill| bill.number == *number)?;
+        bytes.bytes(hash_bytes(&bill.body));
+        bytes.signed(bill.payable.0);
+        bytes.bytes(hash_bytes(&bill.archive));
     }
     Some(*blake3::hash(&bytes).as_bytes())
 }

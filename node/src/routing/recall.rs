@@ -12,7 +12,7 @@ use reckoner_shard::placement::slot_of;
 use super::context::Context;
 use super::shard_client::{self, Freshness};
 use crate::base::error::ApiError;
-use crate::peers::history::record;
+use crate::peers::history::stored;
 
 /// Brings a cycle and all later ones back into the memory of every replica, until the hierarchy's next close.
 ///
@@ -29,10 +29,10 @@ pub async fn recall(context: &Arc<Context>, root: &AccountId, cycle: CycleId) ->
         }
 
         let newest = cycles.oldest_in_memory().previous();
-        let record = record(context, &view, root, newest).await?;
+        let stored = stored(context, &view, root, newest).await?;
         // A record that the machine would refuse for good must not be proposed again and again.
-        View::clone(&view).recall(root, &record)?;
-        let command = Command::RecallCycle { root: root.clone(), cycle: newest, record };
+        View::clone(&view).recall(root, &stored)?;
+        let command = Command::RecallCycle { root: root.clone(), cycle: newest, stored };
         let (_, mut outcomes, _) = shard_client::execute_in(context, slot, &[command]).await?;
         if let Some(CommandOutcome::Refused(refusal)) = outcomes.pop()
             && refusal.reason != Reason::VersionConflict

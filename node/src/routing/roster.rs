@@ -12,7 +12,6 @@ use reckoner_shard::account::tree::Hierarchy as Tree;
 use reckoner_shard::base::id::{AccountId, ShardId, Slot};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::cycle::{Cycles, Phase, Status as CycleStatus};
-use reckoner_shard::machine::history::read_record;
 use reckoner_shard::machine::plain_close::PlainStanding;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::{Blobs as _, newest};
@@ -43,6 +42,8 @@ pub struct RosterQuery {
     pub details: bool,
     /// Of all, only exceptions have rows; plain customers are counted by slot.
     pub counts_plain: bool,
+    /// Nobody has a row.
+    pub counts_only: bool,
 }
 
 /// A part of a long list, the same however it changes meanwhile.
@@ -147,6 +148,7 @@ pub async fn of(
         cycle: asked.cycle.map_or(0, |cycle| cycle.ordinal()),
         details: asked.details,
         counts_plain: asked.counts_plain,
+        counts_only: asked.counts_only,
         at_least: match freshness {
             Freshness::Linearizable => None,
             Freshness::AtLeast(index) => Some(index),
@@ -175,7 +177,7 @@ pub async fn here(
 
     // How many bills a stored cycle has stands in its pages.
     let Some(cycle) = asked.cycle else { return Ok(part) };
-    let (mut slot, mut records) = (None, Default::default());
+    let (mut slot, mut counts) = (None, Default::default());
     for row in &mut part.rows {
         if row.standing != CycleStage::Issued(0) || !read.view.cycles(&row.root)?.is_stored(cycle) {
             continue;
@@ -185,10 +187,10 @@ pub async fn here(
         }
         let own = slot_of(row.root.as_str());
         if slot.replace(own) != Some(own) {
-            records = history::records(context, &read.view, own, cycle).await?;
+            counts = history::bill_counts(context, &read.view, own, cycle).await?;
         }
-        if let Some(record) = records.get(row.root.as_str()) {
-            row.standing = stage_of(&read_record(record)?, cycle);
+        if let Some(bills) = counts.get(row.root.as_str()) {
+            row.standing = CycleStage::Issued(*bills);
         }
     }
     Ok(part)
@@ -222,6 +224,7 @@ fn part(
     }
     let is_here = |root: &&AccountId| view.cycles(root).is_ok();
     let roots: Vec<AccountId> = match &asked.page {
+        _ if asked.counts_only => Vec::new(),
         _ if !asked.roots.is_empty() => asked.roots.iter().filter(is_here).cloned().collect(),
         Some(page) => view.roots_after(page.after.as_ref(), page.most).into_iter().cloned().collect(),
         None if asked.counts_plain => view.exceptions().cloned().collect(),

@@ -19,6 +19,11 @@ pub trait BlobStore: Send + Sync + 'static {
     /// A disk that fails, or bytes that are not what `hash` says.
     fn put(&self, hash: &Hash, bytes: Bytes) -> io::Result<()>;
 
+    /// The same for many, with one flush.
+    fn put_all(&self, documents: &[(Hash, Bytes)]) -> io::Result<()> {
+        documents.iter().try_for_each(|(hash, bytes)| self.put(hash, bytes.clone()))
+    }
+
     /// The bytes under `hash`, checked.
     fn get(&self, hash: &Hash) -> io::Result<Option<Bytes>>;
 
@@ -49,8 +54,14 @@ impl SledBlobs {
 
 impl BlobStore for SledBlobs {
     fn put(&self, hash: &Hash, bytes: Bytes) -> io::Result<()> {
-        check(hash, &bytes)?;
-        self.0.put(hash, &bytes)?;
+        self.put_all(&[(*hash, bytes)])
+    }
+
+    fn put_all(&self, documents: &[(Hash, Bytes)]) -> io::Result<()> {
+        for (hash, bytes) in documents {
+            check(hash, bytes)?;
+            self.0.put(hash, bytes)?;
+        }
         self.0.flush()
     }
 

@@ -60,6 +60,10 @@ pub struct HierarchyDocument {
     /// periods of membership.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accounts: Vec<AccountDocument>,
+    /// Only the accounts with a row are added or changed, and all others stay as they are. The hierarchy must exist,
+    /// with these payers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
     pub cycles: CyclesDocument,
 }
 

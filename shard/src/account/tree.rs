@@ -117,7 +117,7 @@ impl Hierarchy {
             accounts: Vec::new(),
         };
         let first = document.cycles.first;
-        let (rows, indexes) = (hierarchy.rows_of(document), hierarchy.indexes());
+        let (rows, indexes) = (Hierarchy::rows_of(document, true), hierarchy.indexes());
         let accounts = rows.into_iter().map(|row| indexes.account_of(row, first)).collect();
         drop(indexes);
         hierarchy.accounts = accounts;
@@ -125,7 +125,8 @@ impl Hierarchy {
     }
 
     /// The tree after a second document of the same root. Accounts, periods, payers and groups may be added at any
-    /// time; payer and group change at a cycle's start; a period changes only where no usage would lose its owner.
+    /// time; payer and group change at a cycle's start; a period changes only where no usage would lose its owner. A
+    /// partial document amends an [`Hierarchy::excerpt`].
     pub fn amend(&self, document: &HierarchyDocument, counted: &CountedUsage<'_>) -> Result<Hierarchy, Refusal> {
         self.check_fixed(document)?;
         let mut next = self.clone();
@@ -143,7 +144,7 @@ impl Hierarchy {
                 return Err(Refusal::new(Reason::LimitReached, detail));
             }
         }
-        let (rows, indexes) = (next.rows_of(document), next.indexes());
+        let (rows, indexes) = (Hierarchy::rows_of(document, !document.partial), next.indexes());
         let mut accounts = Vec::with_capacity(rows.len());
         let mut old = self.accounts.iter().peekable();
         for row in rows {
@@ -184,15 +185,15 @@ impl Hierarchy {
         Ok(())
     }
 
-    /// The document's rows by account, the implied rows of root and payers added.
-    fn rows_of<'a>(&self, document: &'a HierarchyDocument) -> Vec<Row<'a>> {
+    /// The document's rows by account; `with_implied` adds those of root and payers.
+    fn rows_of<'a>(document: &'a HierarchyDocument, with_implied: bool) -> Vec<Row<'a>> {
         let payers: &'a [AccountId] = &document.payers;
         let mut rows: BTreeMap<&'a AccountId, Row<'a>> = BTreeMap::new();
         for account in &document.accounts {
             let row = rows.entry(&account.id).or_insert_with(|| Row::empty(&account.id));
             row.add(account);
         }
-        for id in payers.iter().chain([&document.root]) {
+        for id in payers.iter().chain([&document.root]).filter(|_| with_implied) {
             rows.entry(id).or_insert_with(|| Row::empty(id));
         }
         let default = document.default_payer();
@@ -412,6 +413,7 @@ impl Hierarchy {
             payers: if payers == [self.root.clone()] { Vec::new() } else { payers },
             groups,
             accounts,
+            partial: false,
             cycles: CyclesDocument {
                 first: self.first,
                 close: self.close,

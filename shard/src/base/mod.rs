@@ -4,6 +4,7 @@ pub mod hash;
 pub mod id;
 pub mod ladder_span;
 pub mod money;
+pub mod packed;
 pub mod problem;
 pub mod refusal;
 pub(crate) mod schema;

@@ -70,6 +70,7 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
             // Keys that come in order leave full chunks behind.
             let is_last = matches!(index, Err(index) if index == CHUNK_MAX);
             let rest = chunk.split_off(if is_last { CHUNK_MAX } else { CHUNK_MAX / 2 });
+            chunk.shrink_to(CHUNK_MAX);
             chunks.insert(at + 1, Arc::new(rest));
         }
     }

@@ -169,7 +169,7 @@ impl CycleId {
 
 fn first_of(year: i16, month: u8) -> Timestamp {
     let date = Date::new(year, month as i8, 1).expect("a cycle is a month of the calendar");
-    Timestamp::of_date(date).expect("cycles lie within the range of timestamps")
+    Timestamp(date.duration_since(Date::constant(1970, 1, 1)).as_secs() * SECOND)
 }
 
 impl fmt::Display for CycleId {

@@ -48,6 +48,13 @@ pub fn divide(numerator: I256, denominator: I256, mode: Rounding) -> I256 {
 
 /// `a * b / c` in 256 bits, rounded once; `None` where the result does not fit 128 bits.
 pub fn multiply_divide(a: i128, b: i128, c: i128, mode: Rounding) -> Option<i128> {
+    // Nearly all amounts are above zero and need no more than 128 bits, which is several times faster.
+    if let Some(product) = a.checked_mul(b).filter(|product| *product >= 0 && c > 0 && mode == Rounding::HalfUp) {
+        let quotient = (product as u128 / c as u128) as i128;
+        let rest = product - quotient * c;
+        return Some(quotient + i128::from(rest >= c - rest));
+    }
+
     // Two 128-bit factors always fit 256 bits.
     let product = I256::from(a) * I256::from(b);
     i128::try_from(divide(product, I256::from(c), mode)).ok()

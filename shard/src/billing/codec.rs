@@ -214,39 +214,7 @@ impl<'a> Writer<'a> {
         if let Some(index) = self.source_numbers.get(&key) {
             return *index;
         }
-        let mut wire = wire::Source { rate: rate.map(|rate| wide(rate.0)), ..Default::default() };
-        match source {
-            Source::FreeUnits { price } => (wire.kind, wire.id) = (1, self.string(price.as_str())),
-            Source::FreePool { pool } => (wire.kind, wire.id) = (2, self.string(pool.as_str())),
-            Source::Price { price, tier: own, package } => {
-                (wire.kind, wire.id) = (3, self.string(price.as_str()));
-                wire.tier = Some(tier(own));
-                wire.package = package.map(|size| wide(size.0));
-            }
-            Source::PricePart { price, part } => {
-                wire.id = self.string(price.as_str());
-                (wire.kind, wire.limit) = match part {
-                    PricePart::PerRecord => (20, None),
-                    PricePart::YearToDate => (25, None),
-                    PricePart::AsPaid => (26, None),
-                    PricePart::Minimum { least } => (21, Some(wide(least.0))),
-                    PricePart::Maximum { most } => (22, Some(wide(most.0))),
-                };
-            }
-            Source::Fee { fee, subscription, of, part } => {
-                (wire.kind, wire.id) = (23, self.string(fee.as_str()));
-                wire.text = self.string(subscription.as_str());
-                wire.times = vec![of.from.0, of.until.0, part.from.0, part.until.0];
-            }
-            Source::Clause { clause, text, tier: own, drawn, .. } => {
-                (wire.kind, wire.id) = (4, self.string(clause.as_str()));
-                wire.text = self.string(text);
-                wire.tier = own.as_ref().map(tier);
-                wire.drawn = *drawn;
-            }
-            Source::Rounding => wire.kind = 5,
-            Source::Refund { number } => (wire.kind, wire.number) = (24, *number),
-        }
+        let wire = source_to_wire(source, rate, |text| self.string(text));
         let index = self.sources.len() as u32;
         self.sources.push(wire);
         self.source_numbers.insert(key, index);
@@ -291,6 +259,48 @@ impl<'a> Writer<'a> {
             },
         }
     }
+}
+
+/// `string` answers the number of each of its strings.
+pub(super) fn source_to_wire<'a>(
+    source: &'a Source,
+    rate: Option<Rate>,
+    mut string: impl FnMut(&'a str) -> u32,
+) -> wire::Source {
+    let mut wire = wire::Source { rate: rate.map(|rate| wide(rate.0)), ..Default::default() };
+    match source {
+        Source::FreeUnits { price } => (wire.kind, wire.id) = (1, string(price.as_str())),
+        Source::FreePool { pool } => (wire.kind, wire.id) = (2, string(pool.as_str())),
+        Source::Price { price, tier: own, package } => {
+            (wire.kind, wire.id) = (3, string(price.as_str()));
+            wire.tier = Some(tier(own));
+            wire.package = package.map(|size| wide(size.0));
+        }
+        Source::PricePart { price, part } => {
+            wire.id = string(price.as_str());
+            (wire.kind, wire.limit) = match part {
+                PricePart::PerRecord => (20, None),
+                PricePart::YearToDate => (25, None),
+                PricePart::AsPaid => (26, None),
+                PricePart::Minimum { least } => (21, Some(wide(least.0))),
+                PricePart::Maximum { most } => (22, Some(wide(most.0))),
+            };
+        }
+        Source::Fee { fee, subscription, of, part } => {
+            (wire.kind, wire.id) = (23, string(fee.as_str()));
+            wire.text = string(subscription.as_str());
+            wire.times = vec![of.from.0, of.until.0, part.from.0, part.until.0];
+        }
+        Source::Clause { clause, text, tier: own, drawn, .. } => {
+            (wire.kind, wire.id) = (4, string(clause.as_str()));
+            wire.text = string(text);
+            wire.tier = own.as_ref().map(tier);
+            wire.drawn = *drawn;
+        }
+        Source::Rounding => wire.kind = 5,
+        Source::Refund { number } => (wire.kind, wire.number) = (24, *number),
+    }
+    wire
 }
 
 fn tier(tier: &Tier) -> wire::Tier {

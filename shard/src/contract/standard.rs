@@ -95,19 +95,43 @@ impl StandardContract {
 
     /// The canonical contract of a customer who begins at `since`.
     pub fn filled(&self, customer: &AccountId, since: Timestamp) -> Vec<u8> {
-        let (mut bytes, mut copied) = (Vec::with_capacity(self.text.len() + 64), 0);
+        let mut bytes = Vec::with_capacity(self.text.len() + 64);
+        self.fill(customer, &StartDates::of(since), &mut bytes);
+        bytes
+    }
+
+    /// The same into `bytes`, for one of many customers of a day.
+    pub fn fill(&self, customer: &AccountId, dates: &StartDates, bytes: &mut Vec<u8>) {
+        let (mut copied, mut name) = (0, None);
+        bytes.clear();
         for (at, blank) in &self.blanks {
             bytes.extend_from_slice(&self.text.as_bytes()[copied..*at]);
-            let written = match blank {
-                Blank::Customer => serde_json::to_writer(&mut bytes, customer),
-                Blank::FirstCycle => serde_json::to_writer(&mut bytes, &since.cycle()),
-                Blank::FirstDay => serde_json::to_writer(&mut bytes, &since),
-            };
-            written.expect("a vector takes names and dates");
+            match (blank, name.clone()) {
+                (Blank::Customer, Some(written)) => bytes.extend_from_within(written),
+                (Blank::Customer, None) => {
+                    let begin = bytes.len();
+                    serde_json::to_writer(&mut *bytes, customer).expect("a vector takes a name");
+                    name = Some(begin..bytes.len());
+                }
+                (Blank::FirstCycle, _) => bytes.extend_from_slice(dates.cycle.as_bytes()),
+                (Blank::FirstDay, _) => bytes.extend_from_slice(dates.day.as_bytes()),
+            }
             copied = at + blank.mark().1.len();
         }
         bytes.extend_from_slice(&self.text.as_bytes()[copied..]);
-        bytes
+    }
+}
+
+/// When a customer begins, as its contract writes that.
+#[derive(Clone, Debug)]
+pub struct StartDates {
+    cycle: String,
+    day: String,
+}
+
+impl StartDates {
+    pub fn of(since: Timestamp) -> StartDates {
+        StartDates { cycle: format!("\"{}\"", since.cycle()), day: format!("\"{since}\"") }
     }
 }
 

@@ -116,7 +116,7 @@ impl State {
                 self.billed_plain(*slot, (*cycle, *cut), bills, generation, effects)
             }
             Command::StoreCycle { slot, cycle } => self.store_cycle(*slot, *cycle, effects),
-            Command::RecallCycle { root, cycle, record } => self.recall_cycle(root, *cycle, record),
+            Command::RecallCycle { root, cycle, stored } => self.recall_cycle(root, *cycle, stored, effects),
 
             // Slots migrate between shards, and accounts transfer between hierarchies.
             Command::FreezeSlots { id, slots } => self.freeze_slots(*id, *slots),

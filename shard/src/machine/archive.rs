@@ -128,6 +128,11 @@ pub(super) fn archive(
     wire_state::Archive { format: ARCHIVE_FORMAT, root: root.to_string(), cycle: cycle.ordinal(), series }
 }
 
+/// A series that has nothing but the sum and the records of a month.
+pub(super) fn month_series(key: &SeriesKey, meter: &str, (value, records): (i128, u64)) -> wire_state::ArchivedSeries {
+    pack(key, meter, &[(None, SideCell { value, records })], &BTreeMap::new())
+}
+
 fn pack(
     key: &SeriesKey,
     meter: &str,

@@ -168,7 +168,8 @@ impl State {
         for root in self.customers(name, version) {
             let needed = match root {
                 Root::Plain(plain) => plain.profile.stages,
-                Root::Exception(RootRow { contracts, .. }) => {
+                Root::Exception(row) => {
+                    let contracts = &row.contracts;
                     let governs = contracts.iter().rposition(|own| own.effective <= version.effective);
                     contracts.iter().skip(governs.unwrap_or_default()).fold(0, |bits, own| bits | own.stages)
                 }

@@ -13,7 +13,7 @@ use prost::Message;
 
 use super::command::{
     AccountTransfer, BatchVerdict, CatalogueVersion, Command, CommandOutcome, Done, MigrationManifest, Outcome,
-    SegmentVerdict, TransferStep, Verdict, VerdictRange,
+    SegmentVerdict, StoredCycle, TransferStep, Verdict, VerdictRange,
 };
 use super::wire::{self, command::Kind, command_outcome::Kind as OutcomeKind};
 use super::wire_values::{
@@ -214,10 +214,11 @@ fn to_wire(command: &Command) -> wire::Command {
         Command::StoreCycle { slot, cycle } => {
             Kind::StoreCycle(wire::StoreCycle { slot: slot.0.into(), cycle: cycle.ordinal() })
         }
-        Command::RecallCycle { root, cycle, record } => Kind::RecallCycle(wire::RecallCycle {
+        Command::RecallCycle { root, cycle, stored } => Kind::RecallCycle(wire::RecallCycle {
             root: root.to_string(),
             cycle: cycle.ordinal(),
-            record: record.clone(),
+            record: stored.record.clone(),
+            contents: stored.contents.clone(),
         }),
         Command::ForgetLevelRecords { slot, numbers } => {
             Kind::ForgetLevelRecords(wire_moves::ForgetLevelRecords { slot: slot.0.into(), numbers: numbers.clone() })
@@ -320,7 +321,8 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
         // The rest manage stored data and the state machine itself.
         Kind::StoreCycle(own) => Command::StoreCycle { slot: slot(own.slot)?, cycle: cycle(own.cycle)? },
         Kind::RecallCycle(own) => {
-            Command::RecallCycle { root: account(&own.root)?, cycle: cycle(own.cycle)?, record: own.record }
+            let stored = StoredCycle { record: own.record, contents: own.contents };
+            Command::RecallCycle { root: account(&own.root)?, cycle: cycle(own.cycle)?, stored }
         }
         Kind::ForgetLevelRecords(own) => Command::ForgetLevelRecords { slot: slot(own.slot)?, numbers: own.numbers },
         Kind::Tick(_) => Command::Tick,

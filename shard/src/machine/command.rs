@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::account::document::{Close, Grace};
 use crate::base::hash::{Hash, hex};
 use crate::base::id::{AccountId, CatalogueName, GroupName, ProducerId, ShardId, Slot};
+use crate::base::money::Money;
 use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::billing::cycle::{BillHash, Posting};
@@ -67,8 +68,8 @@ pub enum Command {
     BilledPlain { slot: Slot, cycle: CycleId, cut: u64, bills: Vec<PlainBill> },
     /// Moves an old cycle of the slot's hierarchies out of memory, into a page of history.
     StoreCycle { slot: Slot, cycle: CycleId },
-    /// Brings a hierarchy's newest stored cycle back, for a correction or a refund. `record` is from its page.
-    RecallCycle { root: AccountId, cycle: CycleId, record: Vec<u8> },
+    /// Brings a hierarchy's newest stored cycle back, for a correction or a refund. `stored` is from its page.
+    RecallCycle { root: AccountId, cycle: CycleId, stored: StoredCycle },
     /// The slots leave under a move: from this entry on nothing in them changes, and whoever wants to is told
     /// SLOT_MOVING.
     FreezeSlots { id: u64, slots: SlotRange },
@@ -105,6 +106,15 @@ pub struct Enrolment {
     pub customers: Vec<(AccountId, u8)>,
 }
 
+/// One customer's stored cycle.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StoredCycle {
+    /// For [`super::history::read_record`].
+    pub record: Vec<u8>,
+    /// The archive and the body that the record names, where nothing but its page holds them.
+    pub contents: Vec<Vec<u8>>,
+}
+
 /// What the fold of one plain customer came to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlainBill {
@@ -112,7 +122,9 @@ pub struct PlainBill {
     pub number: u32,
     /// `None`: nothing is billed.
     pub body: Option<Hash>,
-    pub archive: Hash,
+    pub payable: Money,
+    /// `None`: neither body nor archive is stored, for the plain writer makes both from the page of history.
+    pub archive: Option<Hash>,
 }
 
 /// An account that goes from one hierarchy to another.

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use super::history::{HistoryPage, read_record};
+use super::history::HistoryPage;
 use super::query::View;
 use crate::base::hash::Hash;
 use crate::base::id::Slot;
 use crate::base::refusal::Refusal;
 use crate::base::time::CycleId;
-use crate::billing::cycle::{Cycles, Phase};
+use crate::billing::cycle::Phase;
 
 /// Names a bill's body, an archive of counters or a page of history. The order is that in which they are kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -84,24 +84,8 @@ impl View {
 /// # Errors
 /// A newer program wrote the page.
 pub fn named_by_page(page: &ContentId, bytes: &[u8]) -> Result<Vec<ContentId>, Refusal> {
-    let mut contents = Vec::new();
-    for (_, record) in HistoryPage::read(bytes)?.into_records() {
-        contents.extend(read_record(&record)?.contents_of(page.cycle).map(|hash| ContentId { hash, ..*page }));
-    }
-    Ok(contents)
-}
-
-impl Cycles {
-    fn contents_of(&self, cycle: CycleId) -> impl Iterator<Item = Hash> {
-        let closed = self.find(cycle).and_then(|cut| match &cut.phase {
-            Phase::Closing => None,
-            Phase::Issued { bills, archive } => Some((bills, Some(*archive))),
-        });
-        let off_cycle = self.off_cycle_of(cycle);
-        let made = closed.into_iter().chain(off_cycle.map(|own_run| (&own_run.bills, own_run.archive)));
-        let late = self.find(cycle).into_iter().flat_map(|cut| cut.late_archives.iter().copied());
-        made.flat_map(|(bills, archive)| bills.iter().map(|bill| bill.body_hash).chain(archive)).chain(late)
-    }
+    let hashes = HistoryPage::read(bytes)?.contents(page.cycle)?;
+    Ok(hashes.into_iter().map(|hash| ContentId { hash, ..*page }).collect())
 }
 
 #[cfg(test)]

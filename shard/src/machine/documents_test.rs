@@ -1,7 +1,9 @@
 //! What documents do to a shard: hierarchies, producers, contracts and price lists.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use proptest::collection::{btree_map, vec};
 use serde_json::json;
 
 use super::codec::encode_commands;
@@ -38,6 +40,48 @@ fn hierarchies_are_put_once_and_amended() {
     let other = Command::PutHierarchy { document: other.into_bytes(), job: String::new() };
     assert_eq!(shard.command(other), Err(Reason::UnknownCatalogue));
     assert_eq!(shard.put("y", r#","currency":"EUR""#), Err(Reason::InvalidDocument));
+}
+
+proptest::proptest! {
+    /// Each step gives some of twelve accounts a payer and a time.
+    #[test]
+    fn partial_documents_come_to_what_whole_ones_do(
+        steps in vec(btree_map(0..12_u8, (0..2_usize, 0..3_usize), 0..6), 1..6),
+    ) {
+        let text = |rows: &BTreeMap<u8, (usize, usize)>, partial: bool| {
+            let row = |(id, (payer, time)): (&u8, &(usize, usize))| {
+                let (payer, until) = (["acme", "pay"][*payer], [None, Some("2024-09-10"), Some("2024-12-01")][*time]);
+                json!({"id": format!("{id}"), "payer": payer, "until": until})
+            };
+            let rows: Vec<_> = rows.iter().map(row).collect();
+            format!(r#","payers":["acme","pay"],"partial":{partial},"accounts":{}"#, json!(rows))
+        };
+        let (mut whole, mut parts, mut all) = (TestShard::new(), TestShard::new(), BTreeMap::from([(5, (0, 0))]));
+        for shard in [&mut whole, &mut parts] {
+            shard.put("acme", &text(&all, false)).unwrap();
+            assert_eq!(shard.send("acme", "ids", HeadMode::ById, &rows("5", 1, &[1])), "1 accepted");
+        }
+        for step in steps {
+            let next = all.clone().into_iter().chain(step.clone()).collect();
+            let answer = whole.put("acme", &text(&next, false)).map(drop);
+            assert_eq!(parts.put("acme", &text(&step, true)).map(drop), answer);
+            all = if answer.is_ok() { next } else { all };
+
+            let [one, other] = [&mut whole, &mut parts].map(|shard| {
+                let sent = (0..12).map(|id| rows(&id.to_string(), 100 + id, &[0])).filter(|_| all.len() > 8);
+                let verdicts: Vec<_> = sent.map(|rows| shard.send("acme", "ids", HeadMode::ById, &rows)).collect();
+                (shard.state.view().hierarchy(&account("acme")), verdicts)
+            });
+            assert_eq!(one, other);
+        }
+    }
+}
+
+#[test]
+fn a_partial_document_needs_its_hierarchy_and_its_payers() {
+    let mut shard = TestShard::acme();
+    assert_eq!(shard.put("nobody", r#","partial":true"#), Err(Reason::UnknownCustomer));
+    assert_eq!(shard.put("acme", r#","partial":true,"payers":["acme","a"]"#), Err(Reason::VersionConflict));
 }
 
 #[test]

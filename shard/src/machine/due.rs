@@ -103,18 +103,13 @@ impl LiveSlot {
     /// that was looked at.
     fn due(&mut self, (from, until): (u32, u32), now: Timestamp, max: usize, due: &mut Vec<Due>) -> u32 {
         let (data, known) = (&self.data, &mut self.due);
-        let until = until.min(known.times.len() as u32);
-        for root in from..until {
-            let index = root as usize;
-            if known.times[index] > now {
-                continue;
-            }
+        for (&root, time) in known.times.range_mut(from..until).filter(|(_, time)| **time <= now) {
             if due.len() >= max {
                 return root;
             }
-            // Plain customers are due by their cohorts.
+            // A command that changed nothing left it plain.
             let Some(row) = data.roots[root].exception() else {
-                known.times[index] = NEVER;
+                *time = NEVER;
                 continue;
             };
             match row.hierarchy.interim.spend {
@@ -123,10 +118,10 @@ impl LiveSlot {
             };
             match row.due(now) {
                 Some((cycle, step)) => due.push(Due { slot: data.slot, root: row.hierarchy.root.clone(), cycle, step }),
-                None => known.times[index] = row.next_due(now),
+                None => *time = row.next_due(now),
             }
         }
-        known.earliest = known.times.iter().copied().min().unwrap_or(NEVER);
+        known.earliest = known.times.values().copied().min().unwrap_or(NEVER);
         until
     }
 }
@@ -178,7 +173,7 @@ impl State {
     pub(super) fn forget_due_times(&mut self) {
         self.due_from = (0, 0);
         for live in self.slots.iter_mut().flatten() {
-            live.due = Timetable::new(live.data.roots.len());
+            live.due = Timetable::new(&live.data.roots);
         }
     }
 }

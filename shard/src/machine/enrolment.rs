@@ -62,7 +62,9 @@ impl State {
 
         let standard = StandardContract::read(text)?;
         let filled = standard.filled(&anybody, first.start());
-        let document = ContractDocument::from_json(&filled).expect("blanks are filled with values of their types");
+        let document = ContractDocument::from_json(&filled).map_err(|error| {
+            Refusal::new(Reason::InvalidDocument, format!("the standard contract cannot be filled in: {error}"))
+        })?;
         let version = self.catalogues.get(catalogue).and_then(|versions| newest(versions, &anybody));
         let compiled = version.and_then(|version| self.compiled.get(&version.hash)).map(Arc::as_ref);
         let contract =
@@ -97,7 +99,6 @@ impl State {
         new.catalogue = catalogue_number(live, &new.profile.catalogue);
         live.opens.push(new.first.ordinal());
         let number = live.data.roots.push(Root::Plain(new));
-        live.due.changed(number);
         add_member(live, number, &name, false);
 
         // Bills outside a close are nothing that plain customers have.
@@ -119,7 +120,6 @@ fn new_customer(name: &AccountId, profile: &Arc<Profile>, enrolment: &Enrolment,
         cut: None,
         bills: 0,
         last_bill: [0; 32],
-        last_record: [0; 32],
         series: 0,
         newest: NONE,
     }

@@ -318,8 +318,14 @@ pub fn command(draw: &mut Draw, now: Timestamp) -> Command {
         }),
         21 => Command::CutPlain { slot: slot_of(&draw.name()), cycle, manual: draw.one_in(2) },
         22 => {
-            let bill = PlainBill { number: draw.of(&[0, 1, u32::MAX]), body: Some(draw.hash()), archive: draw.hash() };
-            Command::BilledPlain { slot: slot_of(&draw.name()), cycle, cut: draw.number(), bills: vec![bill; 2] }
+            let (number, archive) = (draw.of(&[0, 1, u32::MAX]), Some(draw.hash()).filter(|_| draw.one_in(2)));
+            let bill = PlainBill { number, body: Some(draw.hash()), payable: Money(i128::MIN), archive };
+            Command::BilledPlain {
+                slot: slot_of(&draw.name()),
+                cycle,
+                cut: draw.number(),
+                bills: vec![bill; draw.of(&[1, 2])],
+            }
         }
 
         // These commands set up the shard, its producers and its documents.
@@ -410,7 +416,11 @@ pub fn command(draw: &mut Draw, now: Timestamp) -> Command {
 
         // The remaining commands share the last number.
         _ if draw.one_in(2) => Command::StoreCycle { slot: slot_of(root.as_str()), cycle },
-        _ if draw.one_in(3) => Command::RecallCycle { root, cycle, record: draw.hash().to_vec() },
+        _ if draw.one_in(3) => Command::RecallCycle {
+            root,
+            cycle,
+            stored: StoredCycle { record: draw.hash().to_vec(), contents: vec![vec![7]] },
+        },
         _ if draw.one_in(2) => Command::Tick,
         _ => Command::Digest,
     }

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use super::billing_runs::UsageSelection;
 use super::codec::{Entry, decode_entry};
 use super::command::*;
+use super::plain_fold::DoubleFold;
 use super::slot_migration_test::empty;
 use super::state::{MACHINE_VERSION, State};
 use super::test_bill_store::TestBillStore;
@@ -115,7 +116,7 @@ fn history() -> Vec<TestShard> {
     assert_eq!(store.shard.send("initech", "ids", HeadMode::ById, &rows("initech", 1, &[70])), "1 accepted");
     let (slot, september) = (slot_of("initech"), cycle("2024-09"));
     store.shard.ok(Command::CutPlain { slot, cycle: september, manual: true });
-    let bills = store.shard.state.view().fold_plain(slot, &store.shard.blobs, &mut |_, _| ()).unwrap();
+    let bills = store.shard.state.view().fold_plain(slot, &store.shard.blobs, DoubleFold::All).unwrap().bills;
     store.shard.ok(Command::BilledPlain { slot, cycle: september, cut: store.shard.index, bills });
 
     // The slot of acme migrates to a second shard.
@@ -174,7 +175,8 @@ impl Replay {
                     roots.iter().for_each(|agreed| self.bill(agreed));
                 }
                 if let Command::BilledPlain { slot, bills, .. } = command {
-                    let folded = self.state.view().fold_plain(*slot, &self.blobs, &mut |_, _| ());
+                    let folded =
+                        self.state.view().fold_plain(*slot, &self.blobs, DoubleFold::Drawn).map(|own| own.bills);
                     assert_eq!(folded.as_ref(), Ok(bills), "plain bills are other bytes than they were");
                     self.billed.extend(bills.iter().filter_map(|bill| bill.body));
                 }

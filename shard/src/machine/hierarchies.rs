@@ -37,6 +37,11 @@ impl State {
         let stamp = self.stamp;
         let live = self.slots[usize::from(slot.0)].as_ref();
         if live.is_none_or(|live| live.data.root_number(&document.root).is_err()) {
+            if document.partial {
+                let detail =
+                    format!("there is no customer '{}' to be changed; apply it without partial", document.root);
+                return Err(Refusal::new(Reason::UnknownCustomer, detail));
+            }
             self.check_catalogue(&document)?;
             return self.create_hierarchy(&document, bytes, job, generation);
         }
@@ -55,39 +60,42 @@ impl State {
             return Err(Refusal::new(Reason::CloseOldestFirst, detail));
         }
 
-        // The amended tree must fit counted usage, transfers, advance payments and the limits.
+        // The amended tree must fit counted usage, transfers, advance payments and the limits. Of a partial document
+        // all that is asked of its own accounts alone.
+        let before = if document.partial { Arc::new(row.hierarchy.excerpt(&document)?) } else { row.hierarchy.clone() };
         let open = row.cycles.open;
         let running = open.max(stamp.cycle());
         let free_from = |account: &AccountId| free_from(live, number, account, stamp);
-        let hierarchy = row.hierarchy.amend(&document, &CountedUsage { open, running, free_from: &free_from })?;
+        let hierarchy = before.amend(&document, &CountedUsage { open, running, free_from: &free_from })?;
         live.data.transfers().check(&hierarchy)?;
-        check_paid_ahead(row, &hierarchy)?;
+        check_paid_ahead(row, &before, &hierarchy)?;
         if hierarchy.payers().len() > row.hierarchy.payers().len() {
             check_balances(row, hierarchy.payers(), None)?;
         }
         check_member_room(live, number, &hierarchy)?;
-        let known = live.data.roots.row(number).hierarchy.clone();
-        note_arrivals(live, Some((number, &known)), &hierarchy, stamp)?;
+        note_arrivals(live, Some((number, &before)), &hierarchy, stamp)?;
 
         // Nothing is refused from here on.
         let row = live.row_mut(number);
-        let before = std::mem::replace(&mut row.hierarchy, Arc::new(hierarchy));
         row.document = digest;
         let cycles = Arc::make_mut(&mut row.cycles);
         cycles.retry_unbillable();
         remember(&mut row.jobs, job);
-        let now = row.hierarchy.clone();
         // Closed cycles owe other fees now.
-        if let Some(changed) = before.first_difference(&now).filter(|changed| *changed < open.start()) {
+        if let Some(changed) = before.first_difference(&hierarchy).filter(|changed| *changed < open.start()) {
             cycles.note_late_from(changed);
         }
 
         // Records of removed accounts must pass the membership check from now on.
-        add_members(live, number, &now);
-        for gone in before.accounts().iter().filter(|account| now.account(&account.id).is_none()) {
+        add_members(live, number, &hierarchy);
+        for gone in before.accounts().iter().filter(|account| hierarchy.account(&account.id).is_none()) {
             if let Some(member) = live.data.series.member_in(&live.series_index, gone.id.as_str(), number) {
                 set_checked(live, member, true);
             }
+        }
+        match &mut live.row_mut(number).hierarchy {
+            whole if document.partial => Arc::make_mut(whole).merge(hierarchy),
+            whole => *whole = Arc::new(hierarchy),
         }
         Ok(Done::Changed)
     }
@@ -127,7 +135,7 @@ impl State {
         let mut jobs = Arc::default();
         remember(&mut jobs, job);
         let catalogue = catalogue_number(live, &document.catalogue);
-        live.data.roots.push(Root::Exception(RootRow {
+        live.data.roots.push(Root::Exception(Arc::new(RootRow {
             hierarchy: hierarchy.clone(),
             document: *blake3::hash(bytes).as_bytes(),
             catalogue,
@@ -138,7 +146,7 @@ impl State {
             newest: NONE,
             halted: None,
             plain_until: document.cycles.first,
-        }));
+        })));
         live.opens.push(document.cycles.first.ordinal());
         live.due.changed(number);
         add_members(live, number, &hierarchy);
@@ -405,10 +413,10 @@ pub(super) fn check_member_room(live: &LiveSlot, root: u32, hierarchy: &Hierarch
 }
 
 /// What comes back of a fee that was paid in advance follows from its account's row: without one it would be lost.
-fn check_paid_ahead(row: &RootRow, next: &Hierarchy) -> Result<(), Refusal> {
+fn check_paid_ahead(row: &RootRow, before: &Hierarchy, next: &Hierarchy) -> Result<(), Refusal> {
     let paid: BTreeSet<String> = row.cycles.balances.keys().filter_map(|key| Some(key.ahead()?.0)).collect();
-    let is_gone = |account: &&AccountId| next.account(account).is_none();
-    if paid.is_empty() || !row.hierarchy.accounts().iter().any(|account| is_gone(&&account.id)) {
+    let is_gone = |account: &&AccountId| before.account(account).is_some() && next.account(account).is_none();
+    if paid.is_empty() || !before.accounts().iter().any(|account| is_gone(&&account.id)) {
         return Ok(());
     }
     let document = row.contracts.last().and_then(|own| serde_json::from_slice::<ContractDocument>(&own.document).ok());

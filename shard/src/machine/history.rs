@@ -8,20 +8,23 @@ use std::sync::Arc;
 use prost::Message;
 
 use super::archive::archive;
-use super::command::{Done, Effect};
+use super::command::{Done, Effect, StoredCycle};
+use super::fold_source::NoSource;
+use super::plain_page::{PlainRow, unreadable};
+use super::plain_root::PLAIN_RECORD;
 use super::query::View;
 use super::roots::Root;
 use super::snapshot_cycles::{cycles_from_wire, cycles_to_wire};
-use super::state::{RootRow, SlotData, State};
+use super::state::{Blobs, RootRow, SlotData, State};
 use super::wire_state;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::CycleId;
-use crate::billing::cycle::Cycles;
+use crate::billing::cycle::{Cycles, Phase};
 
 /// A page ends with the record that takes it past this size: it is made while its shard waits, and read as a whole.
-const PAGE_BYTES: usize = 256 << 10;
+pub(super) const PAGE_BYTES: usize = 256 << 10;
 
 /// A page, read.
 pub struct HistoryPage(wire_state::HistoryPage);
@@ -32,9 +35,54 @@ impl HistoryPage {
         wire_state::HistoryPage::decode(bytes).map(HistoryPage).map_err(unreadable)
     }
 
-    /// Its records, each with the name of its hierarchy's root.
-    pub fn into_records(self) -> impl Iterator<Item = (String, Vec<u8>)> {
-        self.0.records.into_iter().map(|own| (own.root, own.record))
+    /// The cycle of a hierarchy, where this page has it.
+    ///
+    /// # Errors
+    /// The catalogue of a plain bill is not here, or this program cannot read the page or write that bill.
+    pub fn cycle_of(&self, root: &AccountId, blobs: &dyn Blobs) -> Result<Option<StoredCycle>, NoSource> {
+        if let Some(own) = self.0.records.iter().find(|own| own.root == root.as_str()) {
+            return Ok(Some(StoredCycle { record: own.record.clone(), contents: Vec::new() }));
+        }
+        self.0.plain.as_ref().map_or(Ok(None), |plain| plain.cycle_of(root.as_str(), blobs))
+    }
+
+    /// The root of each hierarchy here, with the number of bills of its close.
+    pub fn bill_counts(&self) -> Result<Vec<(String, u64)>, Refusal> {
+        let plain = self.plain_rows()?.into_iter().map(|row| Ok((row.root.name.to_owned(), row.body.is_some().into())));
+        let count = |cycles: Cycles| match cycles.cut.first().map(|cut| &cut.phase) {
+            Some(Phase::Issued { bills, .. }) => bills.len() as u64,
+            _ => 0,
+        };
+        let others = self.0.records.iter().map(|own| Ok((own.root.clone(), count(read_record(&own.record)?))));
+        plain.chain(others).collect()
+    }
+
+    /// The bills and archives that lie beside it.
+    pub(super) fn contents(&self, cycle: CycleId) -> Result<Vec<Hash>, Refusal> {
+        let stored = self.plain_rows()?.into_iter().filter(|row| row.archive.is_some());
+        let mut contents: Vec<Hash> = stored.flat_map(|row| row.body.into_iter().chain(row.archive)).collect();
+        for own in &self.0.records {
+            contents.extend(read_record(&own.record)?.contents_of(cycle));
+        }
+        Ok(contents)
+    }
+
+    fn plain_rows(&self) -> Result<Vec<PlainRow<'_>>, Refusal> {
+        self.0.plain.as_ref().map_or(Ok(Vec::new()), |plain| plain.all_rows())
+    }
+}
+
+impl Cycles {
+    /// The bodies and archives of a cycle that is in memory.
+    pub(super) fn contents_of(&self, cycle: CycleId) -> impl Iterator<Item = Hash> {
+        let closed = self.find(cycle).and_then(|cut| match &cut.phase {
+            Phase::Closing => None,
+            Phase::Issued { bills, archive } => Some((bills, Some(*archive))),
+        });
+        let off_cycle = self.off_cycle_of(cycle);
+        let made = closed.into_iter().chain(off_cycle.map(|own_run| (&own_run.bills, own_run.archive)));
+        let late = self.find(cycle).into_iter().flat_map(|cut| cut.late_archives.iter().copied());
+        made.flat_map(|(bills, archive)| bills.iter().map(|bill| bill.body_hash).chain(archive)).chain(late)
     }
 }
 
@@ -43,46 +91,12 @@ pub fn read_record(bytes: &[u8]) -> Result<Cycles, Refusal> {
     cycles_from_wire(&wire_state::Cycles::decode(bytes).map_err(unreadable)?).map_err(unreadable)
 }
 
-fn unreadable(why: impl std::fmt::Display) -> Refusal {
-    Refusal::new(Reason::InvalidDocument, format!("a stored cycle cannot be read: {why}"))
-}
-
-/// A page of one cycle that is being filled.
-pub(super) struct PageWriter {
-    cycle: CycleId,
-    records: Vec<wire_state::HistoryRecord>,
-    bytes: usize,
-}
-
-impl PageWriter {
-    pub fn new(cycle: CycleId) -> PageWriter {
-        PageWriter { cycle, records: Vec::new(), bytes: 0 }
-    }
-
-    /// Adds a hierarchy's record, and answers its hash.
-    pub fn add(&mut self, root: &AccountId, record: &Cycles) -> Hash {
-        let record = cycles_to_wire(record).encode_to_vec();
-        let hash = *blake3::hash(&record).as_bytes();
-        self.bytes += record.len();
-        self.records.push(wire_state::HistoryRecord { root: root.to_string(), record });
-        hash
-    }
-
-    pub fn is_full(&self) -> bool {
-        self.bytes >= PAGE_BYTES
-    }
-
-    /// Makes what was added the slot's newest page of the cycle, and begins another.
-    pub fn write(&mut self, data: &mut SlotData, effects: &mut Vec<Effect>) {
-        let PageWriter { cycle, records, .. } = std::mem::replace(self, PageWriter::new(self.cycle));
-        if records.is_empty() {
-            return;
-        }
-        let hash = emit(data.slot, cycle, wire_state::HistoryPage { records }.encode_to_vec(), effects);
-        let pages = Arc::make_mut(&mut data.pages);
-        pages.retain(|page| *page != (cycle, hash));
-        pages.insert(pages.partition_point(|(own, _)| *own <= cycle), (cycle, hash));
-    }
+/// Makes a page the slot's newest of a cycle.
+pub(super) fn add_page(data: &mut SlotData, cycle: CycleId, page: wire_state::HistoryPage, effects: &mut Vec<Effect>) {
+    let hash = emit(data.slot, cycle, page.encode_to_vec(), effects);
+    let pages = Arc::make_mut(&mut data.pages);
+    pages.retain(|page| *page != (cycle, hash));
+    pages.insert(pages.partition_point(|(own, _)| *own <= cycle), (cycle, hash));
 }
 
 /// Hands a content to the node, and answers its hash.
@@ -112,7 +126,7 @@ impl State {
         }
 
         live.thaw();
-        let (mut page, mut late) = (PageWriter::new(cycle), live.data.series_with_late_usage(cycle));
+        let (mut records, mut bytes, mut late) = (Vec::new(), 0, live.data.series_with_late_usage(cycle));
         for number in storable {
             let root = live.data.roots[number].name().clone();
             live.due.changed(number);
@@ -122,33 +136,54 @@ impl State {
             let late = late.map(|series| emit(slot, cycle, archive(&root, cycle, series).encode_to_vec(), effects));
             Arc::make_mut(&mut live.row_mut(number).cycles).store_oldest(|mut record| {
                 record.cut[0].late_archives.extend(late);
-                page.add(&root, &record)
+                let record = cycles_to_wire(&record).encode_to_vec();
+                let hash = *blake3::hash(&record).as_bytes();
+                bytes += record.len();
+                records.push(wire_state::HistoryRecord { root: root.to_string(), record });
+                hash
             });
-            if page.is_full() {
+            if bytes >= PAGE_BYTES {
                 break;
             }
         }
-        page.write(&mut live.data, effects);
+        add_page(&mut live.data, cycle, wire_state::HistoryPage { records, plain: None }, effects);
         Ok(Done::Changed)
     }
 
-    /// Brings a hierarchy's newest stored cycle back into memory.
-    pub(super) fn recall_cycle(&mut self, root: &AccountId, cycle: CycleId, record: &[u8]) -> Result<Done, Refusal> {
+    /// Brings a hierarchy's newest stored cycle back into memory. What only its page held becomes contents like any
+    /// other, since the state names them from now on.
+    pub(super) fn recall_cycle(
+        &mut self,
+        root: &AccountId,
+        cycle: CycleId,
+        stored: &StoredCycle,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Done, Refusal> {
         let (live, number) = self.root_mut(root)?;
         let cycles = &mut live.row_mut(number).cycles;
         if !cycles.is_stored(cycle) {
             return Ok(Done::Unchanged);
         }
-        recall(cycles, record).map(|()| Done::Changed)
+        recall(cycles, &stored.record)?;
+        let cycle = cycles.oldest_in_memory();
+        stored.contents.iter().for_each(|bytes| _ = emit(live.data.slot, cycle, bytes.clone(), effects));
+        Ok(Done::Changed)
     }
 }
 
-/// Takes no record but the one whose hash the cycles name.
-fn recall(cycles: &mut Arc<Cycles>, record: &[u8]) -> Result<(), Refusal> {
-    if cycles.carried.as_ref().is_none_or(|carried| carried.latest != *blake3::hash(record).as_bytes()) {
-        return Err(Refusal::new(Reason::VersionConflict, "another cycle was stored meanwhile; try again"));
+/// Takes no record but the one that the cycles name.
+fn recall(cycles: &mut Arc<Cycles>, bytes: &[u8]) -> Result<(), Refusal> {
+    let conflict = || Refusal::new(Reason::VersionConflict, "another cycle was stored meanwhile; try again");
+    let carried = cycles.carried.as_ref().ok_or_else(conflict)?;
+    if ![PLAIN_RECORD, *blake3::hash(bytes).as_bytes()].contains(&carried.latest) {
+        return Err(conflict());
     }
-    let record = read_record(record)?;
+    let record = read_record(bytes)?;
+    let is_newest =
+        matches!(&record.cut[..], [cut] if cut.cycle.next() == carried.until && cut.phase != Phase::Closing);
+    if !is_newest || record.open != carried.until {
+        return Err(conflict());
+    }
     Arc::make_mut(cycles).recall(record);
     Ok(())
 }
@@ -184,12 +219,19 @@ impl SlotData {
     }
 }
 
+impl StoredCycle {
+    pub fn contents_by_hash(&self) -> BTreeMap<Hash, Vec<u8>> {
+        self.contents.iter().map(|bytes| (*blake3::hash(bytes).as_bytes(), bytes.clone())).collect()
+    }
+}
+
 impl View {
     /// Brings a hierarchy's newest stored cycle back for this reader alone. A view does that for one hierarchy.
-    pub fn recall(&mut self, root: &AccountId, record: &[u8]) -> Result<(), Refusal> {
+    pub fn recall(&mut self, root: &AccountId, stored: &StoredCycle) -> Result<(), Refusal> {
         let mut row = self.root_row(root)?.into_owned();
-        recall(&mut row.cycles, record)?;
-        self.recalled = Some(Root::Exception(row));
+        recall(&mut row.cycles, &stored.record)?;
+        self.recalled = Some(Root::Exception(Arc::new(row)));
+        self.recalled_contents.extend(stored.contents_by_hash());
         Ok(())
     }
 }

@@ -80,7 +80,7 @@ fn what_was_done_to_a_stored_month_is_not_done_twice() {
     let again = Command::StartBillingRun { root: root.clone(), cycle: september, cause };
     assert_eq!(store.shard.command(again.clone()), Err(Reason::ResourceExhausted));
     assert_eq!(store.shard.ok(Command::Cut { root: root.clone(), cycle: september, manual: true }), Done::Unchanged);
-    let forged = Command::RecallCycle { root, cycle: september, record: Vec::new() };
+    let forged = Command::RecallCycle { root, cycle: september, stored: Default::default() };
     assert_eq!(store.shard.command(forged), Err(Reason::VersionConflict));
     store.recall("2024-09");
     store.shard.ok(again);

@@ -28,6 +28,8 @@ mod level_transfer;
 pub mod limits;
 mod migration_table;
 pub mod plain_close;
+pub mod plain_fold;
+mod plain_page;
 pub mod plain_root;
 pub mod producers;
 pub mod query;

@@ -1,37 +1,30 @@
 //! The close of plain customers, a slot at a time: one entry cuts them, every replica folds them, and one entry issues
-//! their bills and moves the cycle into pages of history. The bills are those of the general fold. A customer whose
+//! their bills and moves the cycle into pages of history. The fold is in [`super::plain_fold`]. A customer whose
 //! bill is not plain, or who becomes an exception meanwhile, is billed by itself as in [`super::cycles`].
 
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use super::catalogues::check_not_pending;
 use super::command::{Done, Effect, PlainBill};
 use super::compact::compact_if_idle;
 use super::cycles::forget_counters;
-use super::fold_source::NoSource;
-use super::history::PageWriter;
+use super::history::{PAGE_BYTES, add_page};
+use super::plain_page::RowWriter;
 use super::plain_root::{PlainCut, PlainRoot};
-use super::query::View;
 use super::roots::Cohort;
-use super::state::{Blobs, ContractVersion, SlotData, State, governing};
+use super::state::{SlotData, State, governing};
+use super::wire_state::HistoryPage;
 use crate::account::document::{Close, Grace};
 use crate::base::hash::Hash;
 use crate::base::id::{Currency, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
-use crate::billing::bill::postings;
-use crate::billing::codec::{body_hash, encode};
-use crate::billing::cycle::{BillHash, CutRequest, CycleBills, Cycles};
-use crate::contract::terms::Contract;
-use crate::pricing::catalogue::Catalogue;
+use crate::billing::cycle::{CutRequest, Cycles, IssuedBill, bill_hash};
+use crate::usage::counter::lane_of;
 
-/// Customers of one cut: their bills are one entry of 600 kB, which is applied in some 40 milliseconds.
+/// Customers of one cut: their bills are one entry of 350 kB, which is applied in some 15 milliseconds.
 pub const PLAIN_CUT_MAX: usize = 8_192;
-
-/// A customer with more series becomes an exception at its close, so that it holds up nobody else.
-const PLAIN_SERIES_MAX: u32 = 1_024;
 
 /// The next step for the plain customers of a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,19 +77,20 @@ impl State {
             return Ok(Done::Unchanged);
         }
         let due = live.data.roots.plain().filter(|(_, plain)| cohorts.binary_search(&Cohort::of(plain)).is_ok());
-        let due: Vec<(u32, PlainRoot)> = due.take(PLAIN_CUT_MAX).map(|(number, own)| (number, own.clone())).collect();
+        let due: Vec<u32> = due.take(PLAIN_CUT_MAX).map(|(number, _)| number).collect();
 
         // Customers on the same catalogue version share what the cut fixes.
         live.thaw();
         let mut cuts: BTreeMap<Hash, Arc<PlainCut>> = BTreeMap::new();
-        for (number, mut plain) in due {
-            let versions = self.catalogues.get(&plain.profile.catalogue).expect("a customer's catalogue is in use");
-            let version = governing(versions, &plain.name, cycle).unwrap_or(&versions[0]);
-            let (catalogue_version, catalogue_hash) = (version.version, version.hash);
-            let new = || Arc::new(PlainCut { index, at, machine, catalogue_version, catalogue_hash });
-            plain.cut = Some(cuts.entry(catalogue_hash).or_insert_with(new).clone());
-            live.opens[number as usize] = plain.open().ordinal();
-            live.data.roots.put_plain(number, plain);
+        for number in due {
+            live.data.roots.change_plain(number, |plain| {
+                let versions = self.catalogues.get(&plain.profile.catalogue).expect("a customer's catalogue is in use");
+                let version = governing(versions, &plain.name, cycle).unwrap_or(&versions[0]);
+                let (catalogue_version, catalogue_hash) = (version.version, version.hash);
+                let new = || Arc::new(PlainCut { index, at, machine, catalogue_version, catalogue_hash });
+                plain.cut = Some(cuts.entry(catalogue_hash).or_insert_with(new).clone());
+                live.opens[number as usize] = plain.open().ordinal();
+            });
         }
         effects.push(Effect::PlainCut { slot });
         Ok(Done::Changed)
@@ -123,26 +117,41 @@ impl State {
 
         live.thaw();
         live.data.deduplication.forget_before(&mut live.deduplication_index, cycle.ordinal());
-        let of_cut = live.data.roots.plain().filter(|(_, plain)| plain.cut.is_some());
-        let of_cut: Vec<(u32, PlainRoot)> = of_cut.map(|(number, plain)| (number, plain.clone())).collect();
-        let (mut page, mut issued) = (PageWriter::new(cycle), 0);
-        for (number, plain) in of_cut {
-            let Ok(at) = bills.binary_search_by_key(&number, |bill| bill.number) else {
+        live.data.roots.touch_names();
+        let of_cut = live.data.roots.plain().filter(|(_, plain)| plain.cut.is_some()).map(|(number, _)| number);
+        let (mut bills, mut sums) = (bills.iter().peekable(), Vec::new());
+        let (mut page, mut issued) = (RowWriter::new(self.stamp), 0);
+        for number in of_cut.collect::<Vec<u32>>() {
+            // A bill without an archive is kept as its counters, so these must fit a row.
+            while bills.next_if(|bill| bill.number < number).is_some() {}
+            let plain = live.data.roots[number].plain().expect("it was plain just before");
+            let fits = |bill: &&PlainBill| bill.archive.is_some() || live.data.month_sums(plain, &mut sums);
+            let Some(bill) = bills.next_if(|bill| bill.number == number).filter(fits) else {
                 let root = live.row_mut(number).hierarchy.root.clone();
                 effects.push(Effect::CycleCut { slot, root, cycle });
                 continue;
             };
             let catalogue = plain.cut.as_ref().and_then(|cut| self.compiled.get(&cut.catalogue_hash));
             let currency = catalogue.expect("every version in use was loaded").currency;
-            live.data.roots.put_plain(number, issue(plain, &bills[at], currency, self.stamp, &mut page));
-            issued += u64::from(bills[at].body.is_some());
-            forget_counters(live, number, cycle);
+            page.add(&live.data, plain, (bill, currency), if bill.archive.is_none() { &sums } else { &[] });
+
+            // The cycle leaves memory.
+            live.data.roots.change_plain(number, |plain| issue(plain, bill, currency, self.stamp));
+            issued += u64::from(bill.body.is_some());
+            let lane = &mut live.data.counters.lanes[lane_of(cycle.ordinal())];
+            match bill.archive {
+                None => sums.iter().for_each(|sum| lane.forget(sum.series)),
+                Some(_) => forget_counters(live, number, cycle),
+            }
+            let table = live.data.series.rows.len();
             compact_if_idle(live, number, generation);
-            if page.is_full() {
-                page.write(&mut live.data, effects);
+
+            // A table that was compacted numbers its metrics anew.
+            if page.len() >= PAGE_BYTES || live.data.series.rows.len() != table {
+                write_page(std::mem::replace(&mut page, RowWriter::new(self.stamp)), &mut live.data, cycle, effects);
             }
         }
-        page.write(&mut live.data, effects);
+        write_page(page, &mut live.data, cycle, effects);
         *Arc::make_mut(&mut live.data.plain_bills).entry(cycle).or_default() += issued;
         effects.push(Effect::PlainBilled { slot });
         Ok(Done::Changed)
@@ -166,17 +175,19 @@ impl State {
     }
 }
 
-/// The customer after its cut cycle has got its bill and has gone into the page.
-fn issue(plain: PlainRoot, bill: &PlainBill, currency: Currency, stamp: Timestamp, page: &mut PageWriter) -> PlainRoot {
-    let mut cycles = plain.cycles();
-    let body = bill.body.map(|body_hash| BillHash { payer: plain.name.clone(), currency, body_hash });
-    let billed = CycleBills { cycle: plain.until, bills: body.as_slice(), postings: &[], archive: bill.archive };
-    cycles.billed(&billed, stamp).expect("a cut cycle takes one bill");
-    cycles.store_oldest(|record| page.add(&plain.name, &record));
+/// Ends the cut cycle of a customer, and makes its bill the last of its chain.
+fn issue(plain: &mut PlainRoot, bill: &PlainBill, currency: Currency, issued_at: Timestamp) {
+    (plain.until, plain.cut) = (plain.until.next(), None);
+    let Some(body_hash) = bill.body else { return };
+    plain.bills += 1;
+    let (payer, number, previous) = (plain.name.clone(), plain.bills.into(), plain.last_bill);
+    plain.last_bill = bill_hash(&IssuedBill { payer, currency, body_hash, number, issued_at, previous, hash: [0; 32] });
+}
 
-    let chain = cycles.chains.remove(&plain.name).unwrap_or_default();
-    let last_record = cycles.carried.expect("a cycle was just stored").latest;
-    PlainRoot { until: cycles.open, cut: None, bills: chain.count as u32, last_bill: chain.last, last_record, ..plain }
+fn write_page(rows: RowWriter, data: &mut SlotData, cycle: CycleId, effects: &mut Vec<Effect>) {
+    if let Some(plain) = rows.finish() {
+        add_page(data, cycle, HistoryPage { records: Vec::new(), plain: Some(plain) }, effects);
+    }
 }
 
 impl SlotData {
@@ -198,73 +209,5 @@ impl SlotData {
             } += size;
         }
         standing
-    }
-}
-
-/// A catalogue and a contract that are at hand.
-struct ReadyBlobs<'a> {
-    catalogue: &'a Arc<Catalogue>,
-    /// As another customer of the same profile and day has it.
-    contract: Option<&'a Contract>,
-    customer: &'a PlainRoot,
-}
-
-impl Blobs for ReadyBlobs<'_> {
-    fn catalogue(&self, _: &Hash) -> Option<Arc<Catalogue>> {
-        Some(self.catalogue.clone())
-    }
-
-    fn contract(&self, version: &ContractVersion) -> Result<Arc<Contract>, Refusal> {
-        let shared = self.contract.map(|own| own.of_customer(&self.customer.name, version.hash));
-        shared.map_or_else(|| version.compile(), Ok).map(Arc::new)
-    }
-}
-
-impl View {
-    /// Folds the plain customers of a slot whose cycle is cut, in order, and hands their bodies and archives to `keep`.
-    /// Customers whose bills are not plain are left out: those that post to a balance, are in another currency, or
-    /// cannot be made.
-    ///
-    /// # Errors
-    /// A catalogue is not here.
-    pub fn fold_plain(
-        &self,
-        slot: Slot,
-        blobs: &dyn Blobs,
-        keep: &mut dyn FnMut(Hash, Vec<u8>),
-    ) -> Result<Vec<PlainBill>, NoSource> {
-        let Some(data) = self.slot(slot) else { return Ok(Vec::new()) };
-        let (mut bills, mut contracts) = (Vec::new(), BTreeMap::new());
-        for (number, plain) in data.roots.plain().filter(|(_, plain)| plain.series <= PLAIN_SERIES_MAX) {
-            let Some(cut) = &plain.cut else { continue };
-            let catalogue = &blobs.catalogue(&cut.catalogue_hash).ok_or(NoSource::BlobMissing(cut.catalogue_hash))?;
-            let contract = contracts.entry((plain.profile.hash, plain.first, plain.day));
-            let can_be_shared = plain.profile.contract.as_ref().is_some_and(|own| !own.names_payer);
-            let contract =
-                contract.or_insert_with(|| can_be_shared.then(|| plain.contract()?.compile().ok())?).as_ref();
-            let ready = ReadyBlobs { catalogue, contract, customer: plain };
-
-            // Whatever goes wrong is told by the general way.
-            let Ok(Some((body, archive))) = catch_unwind(AssertUnwindSafe(|| self.fold_one(data, &ready))) else {
-                continue;
-            };
-            let mut store = |hash: Hash, bytes| {
-                keep(hash, bytes);
-                hash
-            };
-            let body = body.map(|bytes| store(body_hash(&bytes), bytes));
-            bills.push(PlainBill { number, body, archive: store(*blake3::hash(&archive).as_bytes(), archive) });
-        }
-        Ok(bills)
-    }
-
-    /// The body, if anything is billed, and the archive; `None` where the bill is not plain.
-    fn fold_one(&self, data: &SlotData, ready: &ReadyBlobs<'_>) -> Option<(Option<Vec<u8>>, Vec<u8>)> {
-        let (row, cycle) = (ready.customer.row(), ready.customer.until);
-        let bodies = self.fold_source_of(data, &row, cycle, ready).ok()?.bills(&[]).ok()?;
-        let is_plain = bodies.len() <= 1
-            && postings(&bodies).is_empty()
-            && bodies.iter().all(|body| body.currency == ready.catalogue.currency && body.payer == ready.customer.name);
-        is_plain.then(|| (bodies.first().map(encode), data.archive_of(&row, cycle)))
     }
 }

@@ -1,4 +1,4 @@
-//! A plain customer: one account, on terms that it shares with many. It is a row of 120 bytes, from which its
+//! A plain customer: one account, on terms that it shares with many. It is a row of 88 bytes, from which its
 //! hierarchy, its contract and its cycles follow. All its issued cycles are in pages of history.
 //!
 //! Its first special fact makes it an exception with a [`RootRow`], for good. Readers cannot tell the two apart.
@@ -14,6 +14,9 @@ use crate::base::id::{AccountId, CatalogueName};
 use crate::base::time::{CycleId, DAY, Timestamp};
 use crate::billing::cycle::{CarryForward, Chain, CutCycle, Cycles, Inputs, Phase};
 use crate::contract::standard::StandardContract;
+
+/// In place of the hash of a record that a close by slot stored. A cycle has one such record, so its month names it.
+pub(super) const PLAIN_RECORD: Hash = [0; 32];
 
 /// The terms that plain customers share.
 #[derive(Debug, PartialEq, Eq)]
@@ -41,14 +44,23 @@ impl Profiles {
         stages: u32,
     ) -> Arc<Profile> {
         let text = contract.as_ref().map_or("", StandardContract::text);
-        let all = format!("{catalogue}\n{}\n{}\n{stages}\n{text}", close == Close::Manual, grace.hours);
-        let hash = *blake3::hash(all.as_bytes()).as_bytes();
+        let hash = profile_hash(&catalogue, (close, grace), text.as_bytes(), stages);
         if !self.0.contains_key(&hash) && self.0.len().is_power_of_two() {
             self.0.retain(|_, known| Arc::strong_count(known) > 1);
         }
         let new = || Arc::new(Profile { hash, catalogue, close, grace, contract, stages });
         self.0.entry(hash).or_insert_with(new).clone()
     }
+
+    pub fn get(&self, hash: &Hash) -> Option<Arc<Profile>> {
+        self.0.get(hash).cloned()
+    }
+}
+
+/// `contract` is the canonical form, and empty for none.
+pub(super) fn profile_hash(catalogue: &CatalogueName, terms: (Close, Grace), contract: &[u8], stages: u32) -> Hash {
+    let head = format!("{catalogue}\n{}\n{}\n{stages}\n", terms.0 == Close::Manual, terms.1.hours);
+    *blake3::Hasher::new().update(head.as_bytes()).update(contract).finalize().as_bytes()
 }
 
 /// What one entry fixed for all plain customers that it cut on one catalogue version.
@@ -78,8 +90,6 @@ pub struct PlainRoot {
     /// Its bills so far, and the hash of the last one.
     pub bills: u32,
     pub last_bill: Hash,
-    /// Hash of the record of its last issued cycle.
-    pub last_record: Hash,
     /// As in [`RootRow`].
     pub series: u32,
     pub newest: u32,
@@ -136,7 +146,7 @@ impl PlainRoot {
     }
 
     fn cycles_under(&self, contract: Option<&ContractVersion>) -> Cycles {
-        let (cycle, latest) = (self.until, self.last_record);
+        let (cycle, latest) = (self.until, PLAIN_RECORD);
         let mut cycles = Cycles { open: self.open(), ..Cycles::new(self.first) };
         if cycle > self.first {
             let (balances, ladder_postings) = Default::default();

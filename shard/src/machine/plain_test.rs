@@ -14,6 +14,8 @@ use super::command::*;
 use super::due::DueStep;
 use super::history::{HistoryPage, read_record};
 use super::plain_close::{PLAIN_CUT_MAX, PlainStanding};
+use super::plain_fold::{DoubleFold, PlainFold};
+use super::query::View;
 use super::roots::Root;
 use super::state::State;
 use super::test_shard::*;
@@ -23,10 +25,11 @@ use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Slot};
 use crate::base::refusal::Reason;
 use crate::base::time::{CycleId, DAY, Timestamp};
-use crate::billing::bill::postings;
+use crate::billing::bill::{BillBody, postings};
 use crate::billing::codec::{body_hash, decode, encode};
-use crate::billing::cycle::{BillHash, IssuedBill};
+use crate::billing::cycle::{BillHash, IssuedBill, Phase};
 use crate::billing::kind::Cause;
+use crate::billing::plain_bill::injected_bug;
 use crate::contract::document::ContractDocument;
 use crate::placement::slot_of;
 use crate::pricing::catalogue::Catalogue;
@@ -100,9 +103,9 @@ impl TestNode {
     fn fold_plain(&mut self) -> Option<Command> {
         let view = self.shard.state.view();
         let (cycle, cut) = view.slot(slot())?.roots.plain_cut()?;
-        let bills =
-            view.fold_plain(slot(), &self.shard.blobs, &mut |hash, bytes| drop(self.contents.insert(hash, bytes)));
-        Some(Command::BilledPlain { slot: slot(), cycle, cut, bills: bills.unwrap() })
+        let fold = view.fold_plain(slot(), &self.shard.blobs, DoubleFold::Drawn).unwrap();
+        self.contents.extend(fold.contents);
+        Some(Command::BilledPlain { slot: slot(), cycle, cut, bills: fold.bills })
     }
 
     /// Takes all steps that are due.
@@ -142,16 +145,21 @@ impl TestNode {
         BilledRoot { bills: bills.collect(), postings: postings(&bodies), root, cycle, run, archive, failure: None }
     }
 
-    /// All bills of a cycle with the hashes of its archives, from memory or from its page.
-    fn issued(&mut self, root: &AccountId, cycle: CycleId) -> Vec<IssuedBill> {
-        let view = self.shard.state.view();
-        let mut cycles = view.cycles(root).unwrap();
+    /// All bills of a cycle with their bodies, and the archive of its close, from memory or from its page.
+    fn issued(&mut self, root: &AccountId, cycle: CycleId) -> (Vec<(IssuedBill, BillBody)>, Option<Vec<u8>>) {
+        let (mut cycles, mut in_page) = (self.shard.state.view().cycles(root).unwrap(), BTreeMap::new());
         if cycles.is_stored(cycle) {
-            let pages = view.pages_of(cycle).into_iter().rev();
-            let mut all = pages.flat_map(|id| HistoryPage::read(self.shard.content(&id.hash)).unwrap().into_records());
-            cycles = Arc::new(read_record(&all.find(|(own, _)| own == root.as_str()).unwrap().1).unwrap());
+            let stored = self.shard.stored(root, cycle);
+            (cycles, in_page) = (Arc::new(read_record(&stored.record).unwrap()), stored.contents_by_hash());
         }
-        cycles.bills_of(cycle).map(|(_, bill)| bill.clone()).collect()
+        let known = |hash: &Hash| in_page.get(hash).or(self.contents.get(hash));
+        let bytes = |hash: &Hash| known(hash).map_or_else(|| self.shard.content(hash), Vec::as_slice);
+        let bills = cycles.bills_of(cycle).map(|(_, bill)| (bill.clone(), decode(bytes(&bill.body_hash)).unwrap()));
+        let archive = match cycles.find(cycle).map(|cut| &cut.phase) {
+            Some(Phase::Issued { archive, .. }) => Some(bytes(archive).to_vec()),
+            _ => None,
+        };
+        (bills.collect(), archive)
     }
 
     fn restart(&mut self) {
@@ -274,14 +282,80 @@ fn a_plain_bill_is_what_the_terms_say() {
         node.shard.stamp = month.end();
         node.cut_all(month);
         node.settle();
-        let bill = node.issued(&account("c0"), month).remove(0);
-        payables.push((bill.number, decode(&node.contents[&bill.body_hash]).unwrap().payable.to_string()));
+        let (bill, body) = node.issued(&account("c0"), month).0.remove(0);
+        payables.push((bill.number, body.payable.to_string()));
     }
 
     // (60 - 10) x 0.02 = 1, and 15 of 30 days of 30 are 15; a tenth off. October has the fee alone.
     assert_eq!(payables, [(1, "14.4".to_owned()), (2, "27".to_owned())]);
     assert_eq!(node.plain(), 1, "a fee, free units, tiers and a discount are plain");
-    assert_eq!(size_of::<Root>(), 120);
+    assert_eq!(size_of::<Root>(), 88);
+    assert!(node.contents.is_empty(), "their pages are all that is stored");
+}
+
+/// A slot of so many customers with a fee and a discount, whose September is cut.
+fn cut_slot(customers: usize) -> (TestNode, Vec<String>) {
+    let (mut node, names) = (TestNode::new(), neighbours(customers));
+    let customers: Vec<(&str, u8)> = names.iter().map(|name| (name.as_str(), 1)).collect();
+    node.shard.ok(Command::Enrol(enrolment(&customers, Some(&standard(DISCOUNT, FEE)))));
+    node.shard.stamp = cycle("2024-09").end();
+    node.cut_all(cycle("2024-09"));
+    (node, names)
+}
+
+#[test]
+fn a_bug_in_either_way_is_found_by_the_drawn_bills() {
+    let (mut node, _) = cut_slot(3_000);
+    let view = node.shard.state.view();
+    let fold = |view: &View| view.fold_plain(slot(), &node.shard.blobs, DoubleFold::Drawn).unwrap();
+    let bodies = |fold: &PlainFold| fold.bills.iter().map(|bill| bill.body).collect::<Vec<_>>();
+    let sound = fold(&view);
+    assert!((1..10).contains(&sound.compared) && sound.differences.is_empty() && sound.contents.is_empty());
+
+    // One wrong bill makes all of the slot go both ways, and none of the writer's is issued.
+    injected_bug::IS_ON.set(true);
+    let wrong_writer = fold(&view);
+    injected_bug::IS_ON.set(false);
+    assert_eq!((wrong_writer.differences.len(), bodies(&wrong_writer)), (3_000, bodies(&sound)));
+    assert!(wrong_writer.bills.iter().all(|bill| bill.archive.is_some()), "their bodies are stored");
+
+    // Only the general fold looks for its catalogue version in the view.
+    let without_versions = View { catalogues: Arc::default(), ..view.clone() };
+    let wrong_fold = fold(&without_versions);
+    assert_eq!((wrong_fold.differences.len(), wrong_fold.bills.len()), (3_000, 0));
+}
+
+#[test]
+fn a_page_gives_no_other_bill_than_was_issued() {
+    let ((mut node, _), september) = (cut_slot(1), cycle("2024-09"));
+    node.settle();
+    let page = node.shard.state.view().pages_of(september)[0].hash;
+    let page = HistoryPage::read(node.shard.content(&page)).unwrap();
+    assert!(page.cycle_of(&account("c0"), &node.shard.blobs).is_ok_and(|found| found.is_some()));
+    injected_bug::IS_ON.set(true);
+    let refusal = page.cycle_of(&account("c0"), &node.shard.blobs).unwrap_err().to_string();
+    injected_bug::IS_ON.set(false);
+    assert!(refusal.contains("payable 27,"), "{refusal}");
+}
+
+#[test]
+fn a_month_that_comes_back_is_the_newest_and_brings_its_contents() {
+    let ((mut node, _), root, september) = (cut_slot(1), account("c0"), cycle("2024-09"));
+    node.settle();
+    let stale = node.shard.recall_newest(&root);
+    node.shard.stamp = september.next().end();
+    node.cut_all(september.next());
+    node.settle();
+    assert_eq!((node.shard.command(stale.clone()), node.plain()), (Err(Reason::VersionConflict), 1));
+
+    let newest = node.shard.recall_newest(&root);
+    assert_eq!((node.shard.ok(newest), node.shard.ok(stale)), (Done::Changed, Done::Changed));
+    let named = node.shard.state.view().contents_of(september);
+    assert_eq!(
+        named.iter().filter(|id| !node.shard.content(&id.hash).is_empty()).count(),
+        3,
+        "a page, a body and an archive"
+    );
 }
 
 #[test]
@@ -381,5 +455,5 @@ fn a_crowded_slot_is_closed_in_several_cuts() {
         assert_eq!(node.shard.state.view().slot(slot()).unwrap().plain_standing(september).bills, bills as u64);
     }
     assert!(node.shard.state.view().pages_of(september).len() > 2, "records fill several pages");
-    assert!(names.iter().step_by(1_000).all(|name| node.issued(&account(name), september).len() == 1));
+    assert!(names.iter().step_by(1_000).all(|name| node.issued(&account(name), september).0.len() == 1));
 }

@@ -28,7 +28,7 @@ use crate::pricing::document::Aggregation;
 use crate::usage::counter::{SideCell, SideKey, lane_of};
 use crate::usage::deduplication::Producer;
 use crate::usage::observation::{self, Entry, Join, Observation, entries_of, joined};
-use crate::usage::series::SeriesKey;
+use crate::usage::series::{Dimensions, SeriesKey};
 
 /// The shard at one index.
 #[derive(Clone, Debug)]
@@ -48,6 +48,8 @@ pub struct View {
     pub slots: BTreeMap<u16, Arc<SlotData>>,
     /// Stands in for a hierarchy's row where a reader has recalled stored cycles of it.
     pub(super) recalled: Option<Root>,
+    /// The bodies and archives of those cycles that nothing but their pages hold, by hash.
+    pub recalled_contents: BTreeMap<Hash, Vec<u8>>,
 }
 
 /// One counter of a hierarchy's cycle.
@@ -94,6 +96,7 @@ impl State {
             migrations: self.migrations.clone(),
             slots,
             recalled: None,
+            recalled_contents: BTreeMap::new(),
         }
     }
 }
@@ -114,8 +117,14 @@ impl SlotData {
         all
     }
 
-    fn dimensions(&self, number: u32) -> &crate::usage::series::Dimensions {
+    fn dimensions(&self, number: u32) -> &Dimensions {
         &self.series.metrics[self.series.rows[number as usize].metric as usize].dimensions
+    }
+
+    /// The meter and the dimensions of a metric.
+    pub(super) fn metric(&self, number: u32) -> (&str, &Arc<Dimensions>) {
+        let metric = &self.series.metrics[number as usize];
+        (self.meters[usize::from(metric.meter)].id.as_str(), &metric.dimensions)
     }
 
     pub(super) fn meter_of(&self, number: u32) -> &MeterRow {
@@ -190,6 +199,7 @@ impl View {
             migrations: self.migrations.clone(),
             slots,
             recalled: None,
+            recalled_contents: BTreeMap::new(),
             ..*self
         }
     }

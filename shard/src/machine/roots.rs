@@ -21,7 +21,7 @@ use crate::usage::chunks::Chunks;
 #[derive(Clone, Debug)]
 pub enum Root {
     Plain(PlainRoot),
-    Exception(RootRow),
+    Exception(Arc<RootRow>),
 }
 
 impl Root {
@@ -164,6 +164,12 @@ impl Roots {
         (0..).zip(self.iter()).filter_map(|(number, root)| Some((number, root.plain()?)))
     }
 
+    /// Reads a byte of every name. Names lie all over the heap, and so their memory is on its way all at once before a
+    /// pass over the slot needs them one by one.
+    pub(super) fn touch_names(&self) {
+        std::hint::black_box(self.iter().fold(0, |seen, root| seen ^ root.name().as_str().as_bytes()[0]));
+    }
+
     /// Each cohort with its size.
     pub fn cohorts(&self) -> impl Iterator<Item = (&Cohort, u32)> {
         self.cohorts.iter().map(|(cohort, size)| (cohort, *size))
@@ -202,10 +208,10 @@ impl Roots {
             let (cohort, row) = (Cohort::of(plain), plain.row());
             self.leave(cohort);
             self.exceptions.insert(number, ());
-            self.all[number as usize] = Root::Exception(row);
+            self.all[number as usize] = Root::Exception(Arc::new(row));
         }
         let Root::Exception(row) = &mut self.all[number as usize] else { unreachable!("it became one just before") };
-        row
+        Arc::make_mut(row)
     }
 
     /// Puts a plain customer in the place of what it was before.
@@ -217,11 +223,24 @@ impl Roots {
         }
     }
 
+    /// Changes where a plain customer's cycles stand.
+    pub(super) fn change_plain(&mut self, number: u32, change: impl FnOnce(&mut PlainRoot)) {
+        let Root::Plain(plain) = &mut self.all[number as usize] else { panic!("customer {number} is not plain") };
+        let before = Cohort::of(plain);
+        change(plain);
+        let after = Cohort::of(plain);
+        self.join(after);
+        self.leave(before);
+    }
+
     /// How many series a hierarchy has, and its newest member, to be changed with the table.
     pub(super) fn series_mut(&mut self, number: u32) -> (&mut u32, &mut u32) {
         match &mut self.all[number as usize] {
             Root::Plain(plain) => (&mut plain.series, &mut plain.newest),
-            Root::Exception(row) => (&mut row.series, &mut row.newest),
+            Root::Exception(row) => {
+                let RootRow { series, newest, .. } = Arc::make_mut(row);
+                (series, newest)
+            }
         }
     }
 

@@ -15,12 +15,13 @@ use super::snapshot_rows::{
 use super::state::{Home, LiveSlot, SlotData};
 use super::transfer_table::Transfers;
 use super::wire;
-use super::wire_plain::PlainWriter;
+use super::wire_plain::RootPacker;
 use super::wire_state;
 use super::wire_values::{
     account, cycle, file_from_wire, file_to_wire, hash, period_from_wire, period_to_wire, slot, text,
 };
 use crate::base::id::{AccountId, CatalogueName, ProducerId};
+use crate::base::packed::{Pack, Unpacker};
 use crate::usage::counter::{LANES, Meta, SideCell, SideKey};
 use crate::usage::deduplication::{Deduplication, DepartedProducers};
 use crate::usage::ids::IdEntry;
@@ -67,8 +68,10 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
 
     // Series precede their counters, because restoring checks each counter's series.
     in_parts(data.series.members.iter(), put, |part, member| {
-        let (account, root, checked) = (member.account.to_string(), member.root, member.checked);
-        part.members.push(wire_state::Member { account, root, checked });
+        let (packed, is_root) = (packed(&mut part.members), member.account == *data.roots[member.root].name());
+        packed.number(member.root);
+        packed.number(member.checked);
+        packed.bytes(if is_root { &[] } else { member.account.as_str().as_bytes() });
     });
     in_parts(data.series.metrics.iter(), put, |part, metric| {
         let dimensions = Some(dimensions_to_wire(&metric.dimensions));
@@ -81,9 +84,16 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
     in_parts(data.series.rows.iter(), put, |part, row| part.rows.extend([row.member, row.metric]));
 
     for (lane, cells) in data.counters.lanes.iter().enumerate() {
+        let mut before = 0;
         in_parts(cells.counted(), put, |part, (number, value, records)| {
-            let cell = cell_to_wire(None, &SideCell { value, records });
-            part.cells.push(wire_state::CounterCell { number, cycle: lane as u32, ..cell });
+            if part.cells.is_empty() {
+                packed(&mut part.cells).number(lane as u64);
+                before = 0;
+            }
+            let packed = packed(&mut part.cells);
+            packed.number(number - std::mem::replace(&mut before, number));
+            packed.signed(value);
+            packed.number(records);
         });
     }
     let side = |(key, cell): (SideKey, SideCell)| wire_state::CounterCell {
@@ -132,9 +142,12 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
 }
 
 fn write_plain(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
-    let mut writer = PlainWriter::default();
+    let mut writer = RootPacker::default();
+    data.roots.touch_names();
     in_parts(data.roots.plain(), put, |part, (number, plain)| {
-        writer.add(part.plain.get_or_insert_default(), number, plain);
+        let part = part.plain.get_or_insert_default();
+        packed(&mut part.roots).number(number);
+        writer.pack(&mut part.terms, plain, packed(&mut part.roots));
     });
     in_parts(data.plain_bills.iter(), put, |part, (cycle, bills)| {
         part.plain.get_or_insert_default().bills.extend([cycle.ordinal().into(), *bills]);
@@ -170,6 +183,14 @@ fn write_deduplication(known: &Deduplication, put: &mut dyn FnMut(wire_state::Sl
     in_parts(known.departed.producers.iter(), put, |part, (producer, cycle)| {
         part.departed.push(wire_state::DepartedProducer { producer: *producer, cycle: *cycle });
     });
+}
+
+/// The packed rows of a part. They are a list of one, so that merging parts keeps those of each.
+fn packed(list: &mut Vec<Vec<u8>>) -> &mut Vec<u8> {
+    if list.is_empty() {
+        list.push(Vec::new());
+    }
+    &mut list[0]
 }
 
 fn in_parts<T>(
@@ -231,7 +252,9 @@ fn restore_roots(data: &mut SlotData, part: &wire_state::SlotPart, profiles: &mu
     while plain.len() + exceptions.len() > 0 {
         let root = match plain.next_if(|(number, _)| *number as usize == data.roots.len()) {
             Some((_, plain)) => Root::Plain(plain),
-            None => Root::Exception(root_from_wire(exceptions.next().ok_or("the number of a root is left out")?)?),
+            None => {
+                Root::Exception(root_from_wire(exceptions.next().ok_or("the number of a root is left out")?)?.into())
+            }
         };
         let catalogue = data.catalogues.get(usize::from(root.catalogue()));
         let is_known =
@@ -271,13 +294,15 @@ fn restore_deduplication(part: &wire_state::SlotPart) -> Deduplication {
 
 fn restore_series(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<(), String> {
     // Adding in the same order makes the same numbers and chains.
-    let mut index = SeriesIndex::default();
-    for member in &part.members {
-        // A root shares its name with its member.
-        let root = data.roots.get(member.root).ok_or("a member's root is missing")?.name();
-        let name = if root.as_str() == member.account { root.clone() } else { account(&member.account)? };
-        let number = data.series.add_member(&mut index, &name, member.root, data.roots.series_mut(member.root).1);
-        data.series.members[number as usize].checked = member.checked;
+    let mut index = SeriesIndex::with_room(data.roots.len());
+    for mut packed in part.members.iter().map(|bytes| Unpacker(bytes)) {
+        while !packed.is_empty() {
+            let (root, checked, name) = (packed.number()?, packed.number::<u8>()? == 1, packed.text()?);
+            let own = data.roots.get(root).ok_or("a member's root is missing")?.name();
+            let name = if name.is_empty() { own.clone() } else { account(name)? };
+            let number = data.series.add_member(&mut index, &name, root, data.roots.series_mut(root).1);
+            data.series.members[number as usize].checked = checked;
+        }
     }
     for metric in &part.metrics {
         let (catalogue, meter) = (metric.catalogue as u16, metric.meter as u16);
@@ -301,7 +326,7 @@ fn restore_series(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<()
         if member as usize >= data.series.members.len() || metric as usize >= data.series.metrics.len() {
             return Err("a series names an account or dimensions that are missing".to_owned());
         }
-        data.series.add_row(&mut index, member, metric);
+        data.series.push_row(member, metric);
         let root = data.series.members[member as usize].root;
         *data.roots.series_mut(root).0 += 1;
     }
@@ -310,24 +335,21 @@ fn restore_series(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<()
 
 fn restore_counters(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<(), String> {
     let series = data.series.rows.len();
-    let known = |cell: &wire_state::CounterCell| {
-        if (cell.number as usize) < series { Ok(()) } else { Err("a counter's series is missing") }
-    };
-
-    // For a counter in a lane, the field `cycle` holds the number of the lane.
-    for cell in &part.cells {
-        known(cell)?;
-        let lane = data.counters.lanes.get_mut(cell.cycle as usize);
-        let lane = lane.ok_or_else(|| format!("there are {LANES} lanes, a counter is in {}", cell.cycle))?;
-        let (_, SideCell { value, records }) = cell_from_wire(cell)?;
-        let table = &data.series;
-        lane.cover(cell.number, series, &|number| table.meta_of(number));
-        lane.restore(cell.number, value, records);
+    let known =
+        |number: u32| if (number as usize) < series { Ok(number) } else { Err("a counter's series is missing") };
+    for mut packed in part.cells.iter().map(|bytes| Unpacker(bytes)) {
+        let (lane, table, mut number) = (packed.number::<usize>()?, &data.series, 0_u32);
+        let lane = data.counters.lanes.get_mut(lane).ok_or_else(|| format!("there is no lane {lane} of {LANES}"))?;
+        while !packed.is_empty() {
+            number = known(number.saturating_add(packed.number()?))?;
+            lane.cover(number, series, &|number| table.meta_of(number));
+            lane.restore(number, packed.signed()?, packed.number()?);
+        }
     }
 
     // Buckets and late usage have side tables, keyed by the real cycle.
     let side = |cell: &wire_state::CounterCell| -> Result<(SideKey, SideCell), String> {
-        known(cell)?;
+        known(cell.number)?;
         let (bucket, counted) = cell_from_wire(cell)?;
         Ok((SideKey { number: cell.number, cycle: cell.cycle, bucket }, counted))
     };

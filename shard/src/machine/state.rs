@@ -97,6 +97,12 @@ impl MeterRow {
         is_sum && !(self.of_amount | self.keeps_records)
     }
 
+    /// Whether a cycle's counter is a sum and a number of records, and nothing else.
+    pub fn is_month_sum(&self) -> bool {
+        let is_sum = matches!(self.aggregation, Aggregation::Sum | Aggregation::Count);
+        is_sum && self.bucket == Bucket::Month && !self.keeps_records
+    }
+
     /// Whether it counts a level that a cycle goes on with where the one before ended.
     pub fn is_carried(&self) -> bool {
         self.aggregation == Aggregation::TimeWeighted && self.level.carry
@@ -288,7 +294,7 @@ impl LiveSlot {
         let series_index = data.series.build_index();
         let deduplication_index = DeduplicationIndex::build(&data.deduplication);
         let opens = data.roots.iter().map(|root| root.open_ordinal()).collect();
-        let due = Timetable::new(data.roots.len());
+        let due = Timetable::new(&data.roots);
         LiveSlot { data, series_index, deduplication_index, opens, due, frozen: None }
     }
 

@@ -199,10 +199,14 @@ impl TestShard {
     pub fn recall_newest(&mut self, root: &AccountId) -> Command {
         let view = self.state.view();
         let cycle = view.cycles(root).unwrap().oldest_in_memory().previous();
-        let pages = view.pages_of(cycle).into_iter().rev();
-        let mut records = pages.flat_map(|page| HistoryPage::read(self.content(&page.hash)).unwrap().into_records());
-        let (_, record) = records.find(|(own, _)| own == root.as_str()).unwrap();
-        Command::RecallCycle { root: root.clone(), cycle, record }
+        Command::RecallCycle { root: root.clone(), cycle, stored: self.stored(root, cycle) }
+    }
+
+    /// A hierarchy's cycle from its newest page.
+    pub fn stored(&mut self, root: &AccountId, cycle: CycleId) -> StoredCycle {
+        let pages = self.state.view().pages_of(cycle).into_iter().rev();
+        let mut pages = pages.map(|page| HistoryPage::read(self.content(&page.hash)).unwrap());
+        pages.find_map(|page| page.cycle_of(root, &self.blobs).unwrap()).unwrap()
     }
 
     pub fn apply(&mut self, entry: Vec<u8>) -> Outcome {

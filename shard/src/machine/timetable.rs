@@ -1,6 +1,8 @@
 //! When the hierarchies of a slot have to be looked at again. What is due for them is decided in [`super::due`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::roots::Roots;
 
 use crate::base::time::Timestamp;
 
@@ -12,8 +14,8 @@ pub const NEVER: Timestamp = Timestamp(i64::MAX);
 /// When the hierarchies of one slot have to be looked at again.
 #[derive(Debug)]
 pub(super) struct Timetable {
-    /// By root number: nothing is due before.
-    pub times: Vec<Timestamp>,
+    /// By root number: nothing is due before. Plain customers are due by their cohorts, and are not here.
+    pub times: BTreeMap<u32, Timestamp>,
     /// The earliest of them, or one before it.
     pub earliest: Timestamp,
     /// Numbers of the hierarchies that have interim bills at an amount of spend.
@@ -24,10 +26,10 @@ pub(super) struct Timetable {
 }
 
 impl Timetable {
-    /// For so many hierarchies of which nothing is known yet.
-    pub fn new(roots: usize) -> Timetable {
+    /// For hierarchies of which nothing is known yet.
+    pub fn new(roots: &Roots) -> Timetable {
         Timetable {
-            times: vec![NOW; roots],
+            times: roots.exceptions().map(|(number, _)| (number, NOW)).collect(),
             earliest: NOW,
             with_threshold: BTreeSet::new(),
             thresholds_at: NOW,
@@ -37,9 +39,7 @@ impl Timetable {
 
     /// Something may be due for a hierarchy that changed, or is new.
     pub fn changed(&mut self, root: u32) {
-        let index = root as usize;
-        self.times.resize(self.times.len().max(index + 1), NOW);
-        self.times[index] = NOW;
+        self.times.insert(root, NOW);
         self.earliest = NOW;
     }
 }

@@ -403,4 +403,6 @@ pub struct RecallCycle {
     pub cycle: u32,
     #[prost(bytes = "vec", tag = "3")]
     pub record: Vec<u8>,
+    #[prost(bytes = "vec", repeated, tag = "4")]
+    pub contents: Vec<Vec<u8>>,
 }

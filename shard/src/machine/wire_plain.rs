@@ -1,17 +1,21 @@
-//! Plain customers as protobuf messages, in the log and in snapshots, and the way between both forms. What they mean is
-//! said at the domain types.
+//! Plain customers as protobuf messages, in the log, in snapshots and in pages of history, and the way between both
+//! forms. What they mean is said at the domain types.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
 use prost::Message;
 
 use super::command::{self, Command};
-use super::plain_root::{self, Profiles};
-use super::wire_values::{account, cycle, hash, slot, some_hash, text};
+use super::plain_root::{self, PlainRoot, Profiles, profile_hash};
+use super::wire_values::{account, cycle, hash, slot, text};
 use crate::account::document::{Close, GRACE_HOURS_MAX, Grace};
 use crate::base::hash::Hash;
 use crate::base::id::CatalogueName;
+use crate::base::money::Money;
+use crate::base::packed::{Pack, Unpacker, hash_bytes};
 use crate::base::time::{DAY, Timestamp};
 use crate::contract::standard::StandardContract;
 use crate::usage::series::NONE;
@@ -26,7 +30,7 @@ pub struct Profile {
     pub grace_hours: u32,
     #[prost(bytes = "vec", optional, tag = "4")]
     pub contract: Option<Vec<u8>>,
-    /// In snapshots alone.
+    /// Not in the log.
     #[prost(uint32, tag = "5")]
     pub stages: u32,
 }
@@ -62,22 +66,28 @@ pub struct BilledPlain {
     pub cycle: u32,
     #[prost(uint64, tag = "3")]
     pub cut: u64,
-    #[prost(uint32, repeated, tag = "4")]
-    pub numbers: Vec<u32>,
-    /// For each number the hash of its body, zeros for none, and that of its archive.
-    #[prost(bytes = "vec", tag = "5")]
-    pub hashes: Vec<u8>,
+    /// Packed, of each: the customer's number, the hash of the body, the payable, the hash of the archive.
+    #[prost(bytes = "vec", tag = "4")]
+    pub bills: Vec<u8>,
+}
+
+/// What packed customers name by number, in the order in which they first do.
+#[derive(Clone, PartialEq, Message)]
+pub struct SharedTerms {
+    #[prost(message, repeated, tag = "1")]
+    pub profiles: Vec<Profile>,
+    #[prost(message, repeated, tag = "2")]
+    pub cuts: Vec<PlainCut>,
 }
 
 /// What a snapshot holds of the plain customers of a slot, or a part of that.
 #[derive(Clone, PartialEq, Message)]
 pub struct PlainRoots {
-    #[prost(message, repeated, tag = "1")]
-    pub profiles: Vec<Profile>,
-    #[prost(message, repeated, tag = "2")]
-    pub cuts: Vec<PlainCut>,
-    #[prost(message, repeated, tag = "3")]
-    pub roots: Vec<PlainRoot>,
+    #[prost(message, required, tag = "1")]
+    pub terms: SharedTerms,
+    /// Packed, of each: its number, then a [`PackedRoot`].
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub roots: Vec<Vec<u8>>,
     /// Cycle and number of its bills in turn.
     #[prost(uint64, repeated, tag = "4")]
     pub bills: Vec<u64>,
@@ -95,32 +105,6 @@ pub struct PlainCut {
     pub catalogue_version: u64,
     #[prost(bytes = "vec", tag = "5")]
     pub catalogue_hash: Vec<u8>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub struct PlainRoot {
-    #[prost(uint32, tag = "1")]
-    pub number: u32,
-    #[prost(string, tag = "2")]
-    pub name: String,
-    /// Profiles and cuts are numbered from 0 in the order in which customers name them.
-    #[prost(uint32, tag = "3")]
-    pub profile: u32,
-    #[prost(uint32, optional, tag = "4")]
-    pub cut: Option<u32>,
-    #[prost(uint32, tag = "5")]
-    pub first: u32,
-    #[prost(uint32, tag = "6")]
-    pub day: u32,
-    #[prost(uint32, tag = "7")]
-    pub until: u32,
-    #[prost(uint32, tag = "8")]
-    pub bills: u32,
-    /// Empty for zeros.
-    #[prost(bytes = "vec", tag = "9")]
-    pub last_bill: Vec<u8>,
-    #[prost(bytes = "vec", tag = "10")]
-    pub last_record: Vec<u8>,
 }
 
 impl Profile {
@@ -153,72 +137,128 @@ impl Enrol {
 
 impl BilledPlain {
     pub(super) fn of(slot: u16, cycle: u32, cut: u64, bills: &[command::PlainBill]) -> BilledPlain {
-        let hashes: Vec<Hash> = bills.iter().flat_map(|bill| [bill.body.unwrap_or_default(), bill.archive]).collect();
-        let numbers = bills.iter().map(|bill| bill.number).collect();
-        BilledPlain { slot: slot.into(), cycle, cut, numbers, hashes: hashes.into_flattened() }
+        let mut packed = Vec::with_capacity(48 * bills.len());
+        for bill in bills {
+            packed.number(bill.number);
+            packed.bytes(hash_bytes(&bill.body));
+            packed.signed(bill.payable.0);
+            packed.bytes(hash_bytes(&bill.archive));
+        }
+        BilledPlain { slot: slot.into(), cycle, cut, bills: packed }
     }
 
     pub(super) fn command(self) -> Result<Command, String> {
-        if self.hashes.len() != self.numbers.len() * 64 {
-            return Err("plain bills have not two hashes each".to_owned());
+        let (mut packed, mut bills) = (Unpacker(&self.bills), Vec::with_capacity(self.bills.len() / 36));
+        while !packed.is_empty() {
+            let (number, body, payable) = (packed.number()?, packed.hash()?, Money(packed.signed()?));
+            bills.push(command::PlainBill { number, body, payable, archive: packed.hash()? });
         }
-        let hashes = self.hashes.as_chunks::<32>().0.as_chunks::<2>().0;
-        let bill = |(number, [body, archive]): (u32, &[Hash; 2])| command::PlainBill {
-            number,
-            body: Some(*body).filter(|body| *body != [0; 32]),
-            archive: *archive,
-        };
-        let bills = self.numbers.into_iter().zip(hashes).map(bill).collect();
         Ok(Command::BilledPlain { slot: slot(self.slot)?, cycle: cycle(self.cycle)?, cut: self.cut, bills })
     }
 }
 
-/// Writes the plain customers of one slot. A profile or a cut goes into the part of the first customer that names it.
+/// Packs plain customers. A profile or a cut goes into the terms beside the first customer that names it.
 #[derive(Default)]
-pub(super) struct PlainWriter {
-    profiles: BTreeMap<Hash, u32>,
+pub(super) struct RootPacker {
+    /// Looked up, never iterated.
+    profiles: HashMap<Hash, u32, FixedState>,
     cuts: BTreeMap<Arc<plain_root::PlainCut>, u32>,
+    /// Of all profiles so far.
+    pub contract_bytes: usize,
 }
 
-impl PlainWriter {
-    pub fn add(&mut self, part: &mut PlainRoots, number: u32, plain: &plain_root::PlainRoot) {
+impl RootPacker {
+    pub fn pack(&mut self, terms: &mut SharedTerms, plain: &PlainRoot, out: &mut Vec<u8>) {
         let (own, next) = (&plain.profile, self.profiles.len() as u32);
         let profile = *self.profiles.entry(own.hash).or_insert_with(|| {
-            let contract = own.contract.as_ref().map(|contract| contract.text().into());
-            let (catalogue, manual) = (own.catalogue.to_string(), own.close == Close::Manual);
-            part.profiles.push(Profile {
-                catalogue,
-                manual,
-                grace_hours: own.grace.hours,
-                contract,
-                stages: own.stages,
-            });
+            let contract: Option<Vec<u8>> = own.contract.as_ref().map(|contract| contract.text().into());
+            self.contract_bytes += contract.as_ref().map_or(0, Vec::len);
+            let (catalogue, manual, stages) = (own.catalogue.to_string(), own.close == Close::Manual, own.stages);
+            terms.profiles.push(Profile { catalogue, manual, grace_hours: own.grace.hours, contract, stages });
             next
         });
 
-        let next = self.cuts.len() as u32;
-        let cut = plain.cut.as_ref().map(|own| {
-            *self.cuts.entry(own.clone()).or_insert_with(|| {
+        let cut = plain.cut.as_ref().map_or(0, |own| {
+            self.cuts.get(own).copied().unwrap_or_else(|| {
                 let plain_root::PlainCut { index, at, machine, catalogue_version, catalogue_hash } = **own;
                 let catalogue_hash = catalogue_hash.to_vec();
-                part.cuts.push(PlainCut { index, at: at.0, machine, catalogue_version, catalogue_hash });
-                next
+                terms.cuts.push(PlainCut { index, at: at.0, machine, catalogue_version, catalogue_hash });
+                self.cuts.insert(own.clone(), self.cuts.len() as u32 + 1);
+                self.cuts.len() as u32
             })
         });
 
-        let unless_zeros = |hash: &Hash| if *hash == [0; 32] { Vec::new() } else { hash.to_vec() };
-        part.roots.push(PlainRoot {
-            number,
-            name: plain.name.to_string(),
-            profile,
-            cut,
-            first: plain.first.ordinal(),
-            day: plain.day.into(),
-            until: plain.until.ordinal(),
-            bills: plain.bills,
-            last_bill: unless_zeros(&plain.last_bill),
-            last_record: unless_zeros(&plain.last_record),
-        });
+        out.bytes(plain.name.as_str().as_bytes());
+        let closed = plain.until.ordinal() - plain.first.ordinal();
+        for number in [profile, cut, plain.first.ordinal(), plain.day.into(), closed, plain.bills] {
+            out.number(number);
+        }
+        out.bytes(if plain.bills > 0 { &plain.last_bill } else { &[] });
+    }
+}
+
+/// What [`RootPacker`] wrote of a customer.
+pub struct PackedRoot<'a> {
+    pub name: &'a str,
+    /// Positions in the terms.
+    pub profile: usize,
+    pub cut: Option<usize>,
+    first: u32,
+    day: u8,
+    /// Cycles that are issued.
+    closed: u32,
+    bills: u32,
+    last_bill: Option<Hash>,
+}
+
+impl<'a> PackedRoot<'a> {
+    pub(super) fn read(packed: &mut Unpacker<'a>) -> Result<PackedRoot<'a>, &'static str> {
+        Ok(PackedRoot {
+            name: packed.text()?,
+            profile: packed.number()?,
+            cut: packed.number::<usize>()?.checked_sub(1),
+            first: packed.number()?,
+            day: packed.number()?,
+            closed: packed.number()?,
+            bills: packed.number()?,
+            last_bill: packed.hash()?,
+        })
+    }
+
+    /// The customer without what its slot knows of it: its series, and the number of its catalogue.
+    pub(super) fn unpack(
+        &self,
+        profile: Arc<plain_root::Profile>,
+        cut: Option<Arc<plain_root::PlainCut>>,
+    ) -> Result<PlainRoot, String> {
+        let (first, until) = (cycle(self.first)?, cycle(self.first.saturating_add(self.closed))?);
+        // Every month has 28 days, and the calendar costs more than all else here.
+        if self.day == 0 || self.day > 28 && i64::from(self.day) > (first.end().0 - first.start().0) / DAY {
+            return Err("a plain customer's dates do not fit".to_owned());
+        }
+        let (name, last_bill) = (account(self.name)?, self.last_bill.unwrap_or_default());
+        let (day, bills) = (self.day, self.bills);
+        Ok(PlainRoot { name, profile, catalogue: 0, first, day, until, cut, bills, last_bill, series: 0, newest: NONE })
+    }
+}
+
+impl SharedTerms {
+    pub(super) fn profile(&self, at: usize, shared: &mut Profiles) -> Result<Arc<plain_root::Profile>, String> {
+        let own = self.profiles.get(at).ok_or("a profile is missing")?;
+        let (catalogue, close, grace) = own.terms()?;
+        let hash = profile_hash(&catalogue, (close, grace), own.contract.as_deref().unwrap_or_default(), own.stages);
+        if let Some(known) = shared.get(&hash) {
+            return Ok(known);
+        }
+        let contract = own.contract.as_deref().map(StandardContract::read).transpose().map_err(text)?;
+        Ok(shared.share(catalogue, (close, grace), contract, own.stages))
+    }
+
+    pub(super) fn cut(&self, at: usize) -> Result<Arc<plain_root::PlainCut>, String> {
+        let own = self.cuts.get(at).ok_or("a cut is missing")?;
+        let PlainCut { index, machine, catalogue_version, .. } = *own;
+        let (at, catalogue_hash) = (Timestamp(own.at), hash(&own.catalogue_hash)?);
+        Ok(Arc::new(plain_root::PlainCut { index, at, machine, catalogue_version, catalogue_hash }))
     }
 }
 
@@ -228,44 +268,24 @@ impl PlainRoots {
         &self,
         catalogues: &[CatalogueName],
         shared: &mut Profiles,
-    ) -> Result<Vec<(u32, plain_root::PlainRoot)>, String> {
+    ) -> Result<Vec<(u32, PlainRoot)>, String> {
         let mut profiles = Vec::new();
-        for own in &self.profiles {
-            let (catalogue, close, grace) = own.terms()?;
-            let number = catalogues.iter().position(|known| *known == catalogue).ok_or("a catalogue is missing")?;
-            let contract = own.contract.as_deref().map(StandardContract::read).transpose().map_err(text)?;
-            profiles.push((number as u16, shared.share(catalogue, (close, grace), contract, own.stages)));
+        for at in 0..self.terms.profiles.len() {
+            let profile = self.terms.profile(at, shared)?;
+            let number = catalogues.iter().position(|own| *own == profile.catalogue).ok_or("a catalogue is missing")?;
+            profiles.push((number as u16, profile));
         }
-        let mut cuts = Vec::new();
-        for PlainCut { index, at, machine, catalogue_version, catalogue_hash } in self.cuts.iter().cloned() {
-            let (at, catalogue_hash) = (Timestamp(at), hash(&catalogue_hash)?);
-            cuts.push(Arc::new(plain_root::PlainCut { index, at, machine, catalogue_version, catalogue_hash }));
-        }
+        let cuts = (0..self.terms.cuts.len()).map(|at| self.terms.cut(at)).collect::<Result<Vec<_>, _>>()?;
 
-        let read = |own: &PlainRoot| {
-            let (catalogue, profile) = profiles.get(own.profile as usize).ok_or("a profile is missing")?.clone();
-            let cut = own.cut.map(|cut| cuts.get(cut as usize).cloned().ok_or("a cut is missing")).transpose()?;
-            let (first, until) = (cycle(own.first)?, cycle(own.until)?);
-            let days = (first.end().0 - first.start().0) / DAY;
-            if until < first || !(1..=days).contains(&own.day.into()) {
-                return Err("a plain customer's dates do not fit".to_owned());
+        let mut roots = Vec::new();
+        for mut packed in self.roots.iter().map(|bytes| Unpacker(bytes)) {
+            while !packed.is_empty() {
+                let (number, own) = (packed.number()?, PackedRoot::read(&mut packed)?);
+                let (catalogue, profile) = profiles.get(own.profile).ok_or("a profile is missing")?.clone();
+                let cut = own.cut.map(|cut| cuts.get(cut).cloned().ok_or("a cut is missing")).transpose()?;
+                roots.push((number, PlainRoot { catalogue, ..own.unpack(profile, cut)? }));
             }
-            let plain = plain_root::PlainRoot {
-                name: account(&own.name)?,
-                profile,
-                catalogue,
-                first,
-                day: own.day as u8,
-                until,
-                cut,
-                bills: own.bills,
-                last_bill: some_hash(&own.last_bill)?.unwrap_or_default(),
-                last_record: some_hash(&own.last_record)?.unwrap_or_default(),
-                series: 0,
-                newest: NONE,
-            };
-            Ok((own.number, plain))
-        };
-        self.roots.iter().map(read).collect()
+        }
+        Ok(roots)
     }
 }

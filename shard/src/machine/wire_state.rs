@@ -110,16 +110,17 @@ pub struct SlotPart {
     pub meters: Vec<Meter>,
     #[prost(message, repeated, tag = "6")]
     pub roots: Vec<Root>,
-    #[prost(message, repeated, tag = "7")]
-    pub members: Vec<Member>,
+    /// Packed: root, whether it is checked, and its name, which is empty where it is the root's.
+    #[prost(bytes = "vec", repeated, tag = "7")]
+    pub members: Vec<Vec<u8>>,
     #[prost(message, repeated, tag = "8")]
     pub metrics: Vec<MeteredDimensions>,
     /// Member and thing of each series in turn.
     #[prost(uint32, repeated, tag = "9")]
     pub rows: Vec<u32>,
-    /// Month lots; `cycle` is the lane.
-    #[prost(message, repeated, tag = "10")]
-    pub cells: Vec<CounterCell>,
+    /// Packed: a lane, then of each of its cells the step from the series before, the sum and the records.
+    #[prost(bytes = "vec", repeated, tag = "10")]
+    pub cells: Vec<Vec<u8>>,
     #[prost(message, repeated, tag = "11")]
     pub buckets: Vec<CounterCell>,
     #[prost(message, repeated, tag = "12")]
@@ -419,16 +420,6 @@ pub struct CutCycle {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Member {
-    #[prost(string, tag = "1")]
-    pub account: String,
-    #[prost(uint32, tag = "2")]
-    pub root: u32,
-    #[prost(bool, tag = "3")]
-    pub checked: bool,
-}
-
-#[derive(Clone, PartialEq, Message)]
 pub struct MeteredDimensions {
     #[prost(uint32, tag = "1")]
     pub catalogue: u32,
@@ -552,6 +543,8 @@ pub struct PageId {
 pub struct HistoryPage {
     #[prost(message, repeated, tag = "1")]
     pub records: Vec<HistoryRecord>,
+    #[prost(message, optional, tag = "2")]
+    pub plain: Option<PlainPage>,
 }
 
 /// One stored cycle of a hierarchy; `record` is an encoded [`Cycles`].
@@ -561,4 +554,28 @@ pub struct HistoryRecord {
     pub root: String,
     #[prost(bytes = "vec", tag = "2")]
     pub record: Vec<u8>,
+}
+
+/// The plain customers of a page of history; `plain_page.rs` packs its rows.
+#[derive(Clone, PartialEq, Message)]
+pub struct PlainPage {
+    #[prost(message, required, tag = "1")]
+    pub terms: super::wire_plain::SharedTerms,
+    /// One for each cut.
+    #[prost(string, repeated, tag = "2")]
+    pub currencies: Vec<String>,
+    #[prost(message, repeated, tag = "3")]
+    pub metrics: Vec<Metric>,
+    #[prost(int64, tag = "4")]
+    pub issued_at: i64,
+    #[prost(bytes = "vec", tag = "5")]
+    pub rows: Vec<u8>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct Metric {
+    #[prost(string, tag = "1")]
+    pub meter: String,
+    #[prost(message, required, tag = "2")]
+    pub dimensions: Dimensions,
 }

@@ -54,6 +54,14 @@ impl<T: Clone> Chunk<T> {
     }
 }
 
+/// Adds an item to a chunk. Its room doubles, but never beyond [`CHUNK`], whatever length a copy left it with.
+pub fn push_within<T>(items: &mut Vec<T>, item: T) {
+    if items.len() == items.capacity() {
+        items.reserve_exact((items.len() + 1).next_power_of_two().max(4) - items.len());
+    }
+    items.push(item);
+}
+
 /// A vector in chunks. Dense where it only ever grows by `push`; sparse where whole chunks are left empty.
 #[derive(Debug)]
 pub struct Chunks<T> {
@@ -79,7 +87,7 @@ impl<T: Clone> Chunks<T> {
     /// Adds an item to a dense vector.
     pub fn push(&mut self, item: T) {
         match self.chunks.last_mut() {
-            Some(last) if last.items().len() < CHUNK => last.items_mut().push(item),
+            Some(last) if last.items().len() < CHUNK => push_within(last.items_mut(), item),
             _ => self.chunks.push(Chunk::Owned(vec![item])),
         }
     }

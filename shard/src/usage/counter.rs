@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::chunks::{CHUNK, Chunks};
+use super::chunks::{CHUNK, Chunks, push_within};
 use super::observation::{Join, Observation, ObservationKey, ObservationTable};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
@@ -148,7 +148,7 @@ impl Lane {
             cells.reserve_exact(CHUNK - cells.len());
         }
         for index in first + cells.len()..until {
-            cells.push(CounterCell { meta: meta(index as u32), ..CounterCell::default() });
+            push_within(cells, CounterCell { meta: meta(index as u32), ..CounterCell::default() });
         }
     }
 
@@ -178,7 +178,7 @@ impl Lane {
     }
 
     /// Forgets a cell, and its chunk with the last one.
-    fn forget(&mut self, number: u32) {
+    pub fn forget(&mut self, number: u32) {
         let (_, records) = self.read(number);
         if records == 0 {
             return;

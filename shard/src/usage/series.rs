@@ -73,6 +73,9 @@ impl Deref for SeriesKey {
 /// whose values never repeat is found out before it costs others their room.
 pub const SERIES_PER_ACCOUNT_MAX: u32 = 100_000;
 
+/// An account with no more series has no look-ups of them: its chain is walked. That saves 8 bytes a series.
+const CHAIN_MAX: u32 = 12;
+
 /// In place of a number: the end of a chain.
 pub const NONE: u32 = u32::MAX;
 
@@ -129,6 +132,13 @@ pub struct SeriesIndex {
     accounts: HashTable<u32>,
     rows: HashTable<u32>,
     metrics: HashTable<u32>,
+}
+
+impl SeriesIndex {
+    /// Without entries, and with room for so many members.
+    pub fn with_room(members: usize) -> SeriesIndex {
+        SeriesIndex { accounts: HashTable::with_capacity(members), ..SeriesIndex::default() }
+    }
 }
 
 /// A fixed seed: the same hash on every replica, so that id tables agree.
@@ -279,13 +289,20 @@ impl SeriesTable {
             let row = &self.rows[*number as usize];
             (row.member, row.metric) == (member, metric)
         };
-        index.rows.find(row_hash(member, metric), is_equal).copied()
+        match self.members[member as usize].series {
+            ..=CHAIN_MAX => self.series_of(member).find(is_equal),
+            _ => index.rows.find(row_hash(member, metric), is_equal).copied(),
+        }
     }
 
     /// Adds a series that is not there yet; whoever adds has looked at [`SERIES_PER_SLOT_MAX`].
     pub fn add_row(&mut self, index: &mut SeriesIndex, member: u32, metric: u32) -> u32 {
         let number = self.push_row(member, metric);
-        self.index_row(index, number);
+        match self.members[member as usize].series {
+            ..=CHAIN_MAX => (),
+            series if series == CHAIN_MAX + 1 => self.series_of(member).for_each(|own| self.index_row(index, own)),
+            _ => self.index_row(index, number),
+        }
         number
     }
 
@@ -308,15 +325,15 @@ impl SeriesTable {
 
     /// The look-ups of a table that a snapshot gave back.
     pub fn build_index(&self) -> SeriesIndex {
-        let mut index = SeriesIndex::default();
+        let mut index = SeriesIndex::with_room(self.members.len());
         for number in 0..self.members.len() as u32 {
             self.index_member(&mut index, number);
+            if self.members[number as usize].series > CHAIN_MAX {
+                self.series_of(number).for_each(|own| self.index_row(&mut index, own));
+            }
         }
         for number in 0..self.metrics.len() as u32 {
             self.index_thing(&mut index, number);
-        }
-        for number in 0..self.rows.len() as u32 {
-            self.index_row(&mut index, number);
         }
         index
     }
@@ -393,5 +410,18 @@ mod tests {
         assert_eq!(table.key_of(1).attributes, [("k".to_owned(), "v".to_owned())]);
         let hash = |metric: u32| series_hash("a", table.metrics[metric as usize].hash);
         assert_ne!(hash(plain), hash(tagged));
+    }
+
+    #[test]
+    fn series_are_found_in_short_chains_and_in_long_ones() {
+        let (mut table, mut index) = (SeriesTable::default(), SeriesIndex::default());
+        let member = table.add_member(&mut index, &AccountId::new("a").unwrap(), 0, &mut { NONE });
+        for metric in 0..2 * CHAIN_MAX {
+            assert_eq!(table.row_of(&index, member, metric), None);
+            table.add_row(&mut index, member, metric);
+            for index in [&index, &table.build_index()] {
+                assert!((0..=metric).all(|own| table.row_of(index, member, own) == Some(own)), "{metric}");
+            }
+        }
     }
 }

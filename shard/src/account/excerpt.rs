@@ -1,0 +1,69 @@
+//! A change of some accounts of a hierarchy, at a cost that follows their number and not that of all. The accounts that
+//! a partial document names are taken out as a small hierarchy, amended by the rules of [`super::tree`], and put back.
+
+use super::document::{ACCOUNTS_PER_ROOT_MAX, HierarchyDocument};
+use super::tree::{Account, Hierarchy};
+use crate::base::id::AccountId;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::CycleId;
+
+impl Hierarchy {
+    /// The same with only those accounts that a partial document has rows for.
+    ///
+    /// # Errors
+    /// VERSION_CONFLICT where it names other payers, for that concerns accounts without a row; LIMIT_REACHED.
+    pub fn excerpt(&self, document: &HierarchyDocument) -> Result<Hierarchy, Refusal> {
+        let pays = |id: &&AccountId| self.payer_of(id, CycleId::LAST) == Some(id);
+        let (mut payers, mut named) = (Vec::from_iter(self.payers.iter().filter(pays).cloned()), document.payers());
+        payers.sort();
+        named.sort();
+        if payers != named {
+            let detail = format!(
+                "a partial document cannot change the payers of '{}', which are {:.200}; name these, or apply it whole",
+                self.root,
+                format!("{payers:?}")
+            );
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
+
+        let mut ids: Vec<&AccountId> = document.accounts.iter().map(|row| &row.id).collect();
+        ids.sort();
+        ids.dedup();
+        let accounts: Vec<Account> = ids.iter().filter_map(|id| self.account(id).cloned()).collect();
+        if self.accounts.len() + ids.len() - accounts.len() > ACCOUNTS_PER_ROOT_MAX {
+            let detail = format!("'{}' would have more than {ACCOUNTS_PER_ROOT_MAX} accounts; split it", self.root);
+            return Err(Refusal::new(Reason::LimitReached, detail));
+        }
+        Ok(Hierarchy {
+            root: self.root.clone(),
+            catalogue: self.catalogue.clone(),
+            interim: self.interim.clone(),
+            payers: self.payers.clone(),
+            groups: self.groups.clone(),
+            accounts,
+            ..*self
+        })
+    }
+
+    /// Takes an amended excerpt back. Nothing is copied but the accounts behind the first new one, which move up.
+    pub fn merge(&mut self, excerpt: Hierarchy) {
+        let mut all = std::mem::take(&mut self.accounts);
+        *self = excerpt;
+        let mut new = Vec::new();
+        for account in std::mem::take(&mut self.accounts) {
+            match all.binary_search_by(|own| own.id.cmp(&account.id)) {
+                Ok(at) => all[at] = account,
+                Err(at) => new.push((at, account)),
+            }
+        }
+
+        // The new ones are a gap that moves down from the end, and each stays behind at its place.
+        let mut end = all.len();
+        all.extend(new.iter().map(|(_, account)| account.clone()));
+        for (before, (at, account)) in new.into_iter().enumerate().rev() {
+            (at..end).rev().for_each(|from| all.swap(from, from + before + 1));
+            (all[at + before], end) = (account, at);
+        }
+        self.accounts = all;
+    }
+}

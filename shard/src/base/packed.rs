@@ -1,0 +1,143 @@
+//! Numbers and names one behind the other, without tags: for rows of which there are millions. Numbers are the varints
+//! of protobuf. What the rows mean is known to whoever writes and reads them.
+
+use prost::encoding::{decode_varint, encode_varint};
+
+use super::hash::Hash;
+
+/// Appends values to bytes.
+pub trait Pack {
+    fn number(&mut self, value: impl Into<u64>);
+
+    /// The sign is the lowest bit, so that small numbers of either sign are short.
+    fn signed(&mut self, value: i128);
+
+    /// The length, then the bytes.
+    fn bytes(&mut self, bytes: &[u8]);
+}
+
+impl Pack for Vec<u8> {
+    #[inline(always)]
+    fn number(&mut self, value: impl Into<u64>) {
+        let value = value.into();
+        if value < 0x80 { self.push(value as u8) } else { long_number(self, value) }
+    }
+
+    #[inline]
+    fn signed(&mut self, value: i128) {
+        // The lowest bit says whether an upper part follows.
+        let zigzag = ((value << 1) ^ (value >> 127)) as u128;
+        let upper = zigzag >> 63;
+        self.number((zigzag as u64) << 1 | u64::from(upper != 0));
+        if upper != 0 {
+            self.number(upper as u64);
+            self.number((upper >> 64) as u64);
+        }
+    }
+
+    #[inline]
+    fn bytes(&mut self, bytes: &[u8]) {
+        self.number(bytes.len() as u64);
+        self.extend_from_slice(bytes);
+    }
+}
+
+/// Spreads seven bits to a byte without a loop: amounts have six to eight bytes, and a bill has a hundred of them.
+#[inline(always)]
+fn long_number(out: &mut Vec<u8>, value: u64) {
+    if value >> 56 != 0 {
+        return longest_number(out, value);
+    }
+    let length = (value.ilog2() / 7 + 1) as usize;
+    let mut bits = value & 0x0fff_ffff | (value & 0x00ff_ffff_f000_0000) << 4;
+    bits = bits & 0x0000_3fff_0000_3fff | (bits & 0x0fff_c000_0fff_c000) << 2;
+    bits = bits & 0x007f_007f_007f_007f | (bits & 0x3f80_3f80_3f80_3f80) << 1;
+    bits |= 0x8080_8080_8080_8080 >> (8 * (9 - length));
+
+    let end = out.len() + length;
+    out.extend_from_slice(&bits.to_le_bytes());
+    out.truncate(end);
+}
+
+#[inline(never)]
+fn longest_number(out: &mut Vec<u8>, value: u64) {
+    encode_varint(value, out);
+}
+
+/// Takes values off the front of what [`Pack`] wrote. Every error says that the bytes are not such.
+#[derive(Clone, Copy, Debug)]
+pub struct Unpacker<'a>(pub &'a [u8]);
+
+const MALFORMED: &str = "a packed row is cut short or has a value out of range";
+
+impl<'a> Unpacker<'a> {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    #[inline]
+    pub fn number<T: TryFrom<u64>>(&mut self) -> Result<T, &'static str> {
+        decode_varint(&mut self.0).ok().and_then(|value| T::try_from(value).ok()).ok_or(MALFORMED)
+    }
+
+    #[inline]
+    pub fn signed(&mut self) -> Result<i128, &'static str> {
+        let lower: u64 = self.number()?;
+        let mut zigzag = u128::from(lower >> 1);
+        if lower & 1 == 1 {
+            zigzag |= u128::from(self.number::<u64>()?) << 63;
+            zigzag |= u128::from(self.number::<u64>()?) << 127;
+        }
+        Ok((zigzag >> 1) as i128 ^ -((zigzag & 1) as i128))
+    }
+
+    #[inline]
+    pub fn bytes(&mut self) -> Result<&'a [u8], &'static str> {
+        let length = self.number()?;
+        self.0.split_off(..length).ok_or(MALFORMED)
+    }
+
+    pub fn text(&mut self) -> Result<&'a str, &'static str> {
+        str::from_utf8(self.bytes()?).map_err(|_| MALFORMED)
+    }
+
+    /// A hash, or no bytes for none.
+    pub fn hash(&mut self) -> Result<Option<Hash>, &'static str> {
+        Some(self.bytes()?).filter(|own| !own.is_empty()).map(|own| own.try_into().map_err(|_| MALFORMED)).transpose()
+    }
+}
+
+/// What [`Unpacker::hash`] reads, to be packed as bytes.
+pub fn hash_bytes(hash: &Option<Hash>) -> &[u8] {
+    hash.as_ref().map_or(&[], |hash| hash)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_those_of_protobuf() {
+        for value in (0..64).flat_map(|bits| [(1 << bits) - 1, 1 << bits, 0xdead_beef_1234_5678_u64 >> bits]) {
+            let (mut own, mut expected) = (vec![7], vec![7]);
+            own.number(value);
+            encode_varint(value, &mut expected);
+            assert_eq!(own, expected, "{value}");
+        }
+    }
+
+    #[test]
+    fn values_come_back_and_a_cut_is_noticed() {
+        for value in (0..128).flat_map(|bits| [i128::MAX >> bits, i128::MIN >> bits]) {
+            let mut bytes = Vec::new();
+            bytes.signed(value);
+            bytes.bytes(b"name");
+            let read = |bytes| {
+                let mut packed = Unpacker(bytes);
+                Ok::<_, &str>((packed.signed()?, packed.text()?, packed.is_empty()))
+            };
+            assert_eq!(read(&bytes), Ok((value, "name", true)));
+            assert!((0..bytes.len()).all(|end| read(&bytes[..end]).is_err()));
+        }
+    }
+}

@@ -7,7 +7,9 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::{Parser, Subcommand, ValueEnum};
 use reckoner_bench::nodes;
-use reckoner_bench::scenario::{bill_run, closes, failover, folds, ingest, overload, read, rejoin, reshard, rows};
+use reckoner_bench::scenario::{
+    bill_run, closes, failover, family, folds, ingest, overload, read, rejoin, reshard, roofline, rows,
+};
 use reckoner_bench::workload::Shape;
 use reckoner_bench::{report, server};
 
@@ -57,6 +59,15 @@ enum Scenario {
         seed: u64,
         #[arg(short = 'o', long, value_enum, default_value = "table")]
         output: Form,
+    },
+    /// What this machine allows for the records of `ingest`, and the share of it that `ingest` reaches
+    Roofline {
+        /// Cluster sizes to run, one after the other
+        #[arg(long, value_delimiter = ',', default_value = "1,3")]
+        nodes: Vec<u64>,
+        /// Seconds of each run
+        #[arg(long, default_value_t = 10.0)]
+        seconds: f64,
     },
     /// Rows of JSON a second through POST /v1/usage, and what they cost the node
     Rows {
@@ -139,6 +150,11 @@ enum Scenario {
         counters: u32,
         #[arg(short = 'o', long, value_enum, default_value = "table")]
         output: Form,
+    },
+    /// One customer of very many accounts: applied in parts, changed by one, estimated and closed
+    Family {
+        #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(2..4_000_000))]
+        accounts: u32,
     },
     /// What years of closed months cost: start of a node, open files, memory, and the joining of a new one
     Years {
@@ -282,6 +298,21 @@ async fn main() -> Result<()> {
             }
             Ok(())
         }
+        Scenario::Roofline { nodes, seconds } => {
+            let options = ingest::Options {
+                nodes: 1,
+                shards: 8,
+                seconds,
+                producers: 2,
+                batch_records: 10_000,
+                age_max: Duration::from_millis(5),
+                shape: Shape::w(),
+                seed: 1,
+                plain: true,
+            };
+            roofline::run(&options, &nodes).await
+        }
+        Scenario::Family { accounts } => family::run(accounts).await,
         Scenario::Rows { rows, batch } => rows::run(rows, batch.into()).await,
         Scenario::Ingest { nodes, seconds, repeat, producers, shards, batch, small, plain, seed, output } => {
             let shape = if small { Shape::small() } else { Shape::w() };

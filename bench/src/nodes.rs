@@ -10,6 +10,8 @@ use reckoner_client::client::Client;
 use reckoner_node::base::config::Config;
 use reckoner_node::local;
 use reckoner_node::node::Node;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 
 /// The word that starts a node instead of a scenario.
 pub const NODE: &str = "node";
@@ -103,6 +105,15 @@ impl Process {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id()))?;
         let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.trim().strip_suffix(" kB"));
         Ok(resident.context("the system does not tell")?.parse::<u64>()? << 10)
+    }
+
+    /// The value of one of its metrics that has no labels.
+    pub async fn metric(&self, name: &str) -> Result<f64> {
+        let (mut stream, mut page) = (TcpStream::connect(&self.address).await?, String::new());
+        stream.write_all(b"GET /metrics HTTP/1.0\r\nhost: localhost\r\n\r\n").await?;
+        stream.read_to_string(&mut page).await?;
+        let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        Ok(value.with_context(|| format!("the node has no metric {name}: {page:.200}"))?.parse()?)
     }
 
     /// Sends it a signal.

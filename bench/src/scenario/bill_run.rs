@@ -1,9 +1,11 @@
 //! Claim: what an account costs at a month's end does not depend on how many there are. One node imports plain
 //! customers on 20 standard contracts with a monthly fee, free units, tiers and a discount. One in a hundred gets a
-//! linked account and so is an exception. Each has 8 counters, and a bill run closes them all.
+//! linked account and so is an exception; one in a thousand more sends usage late for each closed month. Each has 8
+//! counters, and a bill run closes them all.
 
 use std::fmt::Write as _;
 use std::ops::Range;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -31,11 +33,17 @@ const CONTRACTS: u32 = 20;
 /// One customer in so many is an exception.
 const EXCEPTION_EVERY: usize = 100;
 
-/// Accounts of one producer: its client holds all their series in memory.
+/// One customer in so many sends a record for the month that was closed last.
+const LATE_EVERY: usize = 1_000;
+
+/// Between two records of the producer whose waits are measured.
+const PROBE_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Accounts that the producer sends before it starts anew: its client holds all their series in memory.
 const ACCOUNTS_A_PRODUCER: usize = 100_000;
 
 /// The first month, which is long over.
-const FIRST: &str = "2024-09";
+pub(super) const FIRST: &str = "2024-09";
 
 /// Runs so many months and prints a line for each step; then the node is killed and started again.
 pub async fn run(accounts: u32, months: u32, idle: Duration) -> Result<()> {
@@ -45,25 +53,51 @@ pub async fn run(accounts: u32, months: u32, idle: Duration) -> Result<()> {
     let client = client.with_deadline(Duration::from_secs(120));
     apply(&client, "catalogue", catalogue()).await?;
     println!("{accounts} accounts · {}", process::machine());
-    println!("{:<16} {:>8} {:>8} {:>11} {:>9} {:>9}", "step", "wall s", "core s", "µs/account", "MiB now", "MiB peak");
+    let header = ["wall s", "core s", "µs/account", "MiB used", "resident", "peak"];
+    println!("{:<15}{}", "step", header.map(|name| format!("{name:>11}")).concat());
 
     let step = async |name: &str, node: &Process, work: &mut (dyn Future<Output = Result<()>> + Unpin)| {
         let (begun, before) = (Instant::now(), process::cpu_seconds(node.pid()).unwrap_or(0.0));
         work.await?;
         let (wall, cpu) = (begun.elapsed().as_secs_f64(), process::cpu_seconds(node.pid()).unwrap_or(0.0) - before);
-        let (now, peak) = (node.memory_bytes()? >> 20, process::peak_rss_bytes(node.pid()).unwrap_or(0) >> 20);
-        println!("{name:<16} {wall:>8.1} {cpu:>8.1} {:>11.1} {now:>9} {peak:>9}", cpu * 1e6 / f64::from(accounts));
+        let times = [wall, cpu, cpu * 1e6 / f64::from(accounts)].map(|own| format!("{own:>11.1}"));
+        let peak = process::peak_rss_bytes(node.pid()).unwrap_or(0);
+        let memory = [node.metric("reckoner_memory_allocated_bytes").await? as u64, node.memory_bytes()?, peak];
+        println!("{name:<15}{}{}", times.concat(), memory.map(|bytes| format!("{:>11}", bytes >> 20)).concat());
         anyhow::Ok(())
     };
     step("import", &node, &mut Box::pin(import(&client, accounts))).await?;
     step("exceptions", &node, &mut Box::pin(link_accounts(&client, accounts))).await?;
-    let mut cycle: CycleId = FIRST.parse()?;
-    for _ in 0..months {
-        step(&format!("usage {cycle}"), &node, &mut Box::pin(fill(&client, accounts, cycle))).await?;
-        let close = async { close_all(&client, cycle, accounts).await.map(drop) };
+    let (mut cycle, mut sent): (CycleId, u64) = (FIRST.parse()?, 0);
+    for month in 0..months {
+        let usage = async {
+            if month > 0 {
+                fill(&client, (2..accounts).step_by(LATE_EVERY), cycle.previous(), &mut sent).await?;
+            }
+            for some in parts(accounts, ACCOUNTS_A_PRODUCER) {
+                fill(&client, some, cycle, &mut sent).await?;
+            }
+            Ok(())
+        };
+        step(&format!("usage {cycle}"), &node, &mut Box::pin(usage)).await?;
+
+        let mut waits = Vec::new();
+        let close = async {
+            tokio::select! {
+                closed = close_all(&client, cycle, accounts) => closed.map(drop),
+                failed = probe(&client, "close", accounts, cycle.next(), &mut waits) => failed,
+            }
+        };
         step(&format!("close {cycle}"), &node, &mut Box::pin(close)).await?;
+        println!("  usage waited meanwhile: {}", waited(waits));
         cycle = cycle.next();
     }
+    let compared = node.metric("reckoner_plain_bills_compared_total").await?;
+    ensure!(
+        node.metric("reckoner_plain_bills_different_total").await? == 0.0,
+        "the plain writer differs from the fold"
+    );
+    println!("  {compared} bills were made in both ways; {} MiB on disk", bytes_in(&node.folder)? >> 20);
     check_bill(&client).await?;
     if !idle.is_zero() {
         let rest = async {
@@ -78,8 +112,15 @@ pub async fn run(accounts: u32, months: u32, idle: Duration) -> Result<()> {
     node.again(&[])?;
     in_place(&client, 1).await?;
     check_bill(&client).await?;
-    println!("{:<16} {:>8.1}", "back after kill", begun.elapsed().as_secs_f64());
+    let (wall, cpu) = (begun.elapsed().as_secs_f64(), process::cpu_seconds(node.pid()).unwrap_or(0.0));
+    println!("{:<15}{wall:>11.1}{cpu:>11.1}", "back after kill");
     Ok(())
+}
+
+fn bytes_in(path: &Path) -> Result<u64> {
+    // A snapshot may go while it is looked at.
+    let Ok(entries) = std::fs::read_dir(path) else { return Ok(path.metadata().map_or(0, |file| file.len())) };
+    entries.map(|entry| bytes_in(&entry?.path())).sum()
 }
 
 fn name(account: u32) -> String {
@@ -87,7 +128,7 @@ fn name(account: u32) -> String {
 }
 
 /// Even meters have 10 free units and cost 0.02; odd ones cost 0.09 up to 100 units and 0.05 beyond.
-fn catalogue() -> String {
+pub(super) fn catalogue() -> String {
     let mut text = format!("kind: Catalogue\nname: bench\ncurrency: USD\neffective: {FIRST}\nmeters:\n");
     for meter in 0..METERS {
         let _ = writeln!(text, "- {{id: m{meter}, service: bench, usage_type: units-{meter}, scale: 3}}");
@@ -105,7 +146,7 @@ fn catalogue() -> String {
     text
 }
 
-async fn import(client: &Client, accounts: u32) -> Result<()> {
+pub(super) async fn import(client: &Client, accounts: u32) -> Result<()> {
     let contract = |number: u32| {
         let clause = format!("{{id: deal, mechanism: percent, kind: cross_service, percent: '{}'}}", number + 1);
         format!("name: deal-{number}\nclauses: [{clause}]\nsubscriptions: [{{id: plan, fee: plan}}]\n")
@@ -138,28 +179,59 @@ async fn link_accounts(client: &Client, accounts: u32) -> Result<()> {
     Ok(())
 }
 
-/// Gives every counter a record: so many units as 50 times its meter's number, and the account's number modulo 7.
-async fn fill(client: &Client, accounts: u32, cycle: CycleId) -> Result<()> {
-    let any = AccountId::new("any")?;
-    let key = |meter| SeriesKey::new(any.clone(), "bench", format!("units-{meter}"), "", "", Vec::new()).dimensions;
-    let dimensions: Vec<_> = (0..METERS).map(key).collect();
-    for some in parts(accounts, ACCOUNTS_A_PRODUCER) {
-        let producer = ProducerId::new(&format!("fill-{cycle}-{}", some.start))?;
-        let epoch = client.open_producer(&producer, None, None).await?.epoch;
-        let sink = |_: AnsweredRecords<'_>| {};
-        let batcher = Batcher::sequenced(client.clone(), producer, epoch, BatchSettings::default(), sink).await?;
-        for number in some.clone() {
-            let account = AccountId::new(&name(number))?;
-            for (meter, dimensions) in (0..).zip(&dimensions) {
-                let key = SeriesKey { account: account.clone(), dimensions: dimensions.clone() };
-                let series = batcher.define(&key, slot_of(account.as_str()), 3);
-                batcher.push(series, i128::from(50 * meter + number % 7) * 1_000, cycle.start()).await?;
-            }
+fn key(account: u32, meter: u32) -> Result<SeriesKey> {
+    Ok(SeriesKey::new(AccountId::new(&name(account))?, "bench", format!("units-{meter}"), "", "", Vec::new()))
+}
+
+/// Gives every counter of some accounts a record: so many units as 50 times its meter's number, and the account's
+/// number modulo 7. `sent` is the producer's last number.
+async fn fill(client: &Client, accounts: impl Iterator<Item = u32>, cycle: CycleId, sent: &mut u64) -> Result<()> {
+    let keys = (0..METERS).map(|meter| key(0, meter)).collect::<Result<Vec<_>>>()?;
+    let producer = ProducerId::new("fill")?;
+    let epoch = client.open_producer(&producer, None, None).await?.epoch;
+    let (settings, before) = (BatchSettings { resume_after: Some(*sent), ..BatchSettings::default() }, *sent);
+    let batcher = Batcher::sequenced(client.clone(), producer, epoch, settings, |_: AnsweredRecords<'_>| {}).await?;
+    let start = cycle.start();
+    for number in accounts {
+        let account = AccountId::new(&name(number))?;
+        for (meter, own) in (0..).zip(&keys) {
+            let key = SeriesKey { account: account.clone(), dimensions: own.dimensions.clone() };
+            let series = batcher.define(&key, slot_of(account.as_str()), 3);
+            batcher.push(series, i128::from(50 * meter + number % 7) * 1_000, start).await?;
+            *sent += 1;
         }
-        let totals = batcher.flush().await?;
-        ensure!(totals.accepted == some.len() as u64 * u64::from(METERS), "not every record is counted: {totals:?}");
+    }
+    let totals = batcher.flush().await?;
+    ensure!(totals.accepted + totals.duplicate == *sent - before, "not every record is counted: {totals:?}");
+    Ok(())
+}
+
+/// Sends one record after the other, each to another account, and notes how long they take. It ends only by an error.
+pub(super) async fn probe(
+    client: &Client,
+    step: &str,
+    accounts: u32,
+    cycle: CycleId,
+    waits: &mut Vec<Duration>,
+) -> Result<()> {
+    let producer = ProducerId::new(&format!("probe {step} {cycle}"))?;
+    let epoch = client.open_producer(&producer, None, None).await?.epoch;
+    let (settings, sink) = (BatchSettings::default(), |_: AnsweredRecords<'_>| {});
+    let batcher = Batcher::sequenced(client.clone(), producer, epoch, settings, sink).await?;
+    for account in (0..accounts).cycle() {
+        let (key, begun) = (key(account, 0)?, Instant::now());
+        batcher.push(batcher.define(&key, slot_of(key.account.as_str()), 3), 1, cycle.start()).await?;
+        batcher.flush().await?;
+        waits.push(begun.elapsed());
+        tokio::time::sleep(PROBE_INTERVAL).await;
     }
     Ok(())
+}
+
+pub(super) fn waited(mut waits: Vec<Duration>) -> String {
+    waits.sort_unstable();
+    let ms = |percent: usize| waits.get(waits.len().saturating_sub(1) * percent / 100).map_or(0, Duration::as_millis);
+    format!("median {} ms, p99 {} ms, at most {} ms", ms(50), ms(99), ms(100))
 }
 
 /// Customer 1 uses 1, 51, ... 351 units. Even meters: (0 + 91 + 191 + 291) x 0.02 = 11.46. Odd ones: 51 x 0.09 +
@@ -172,6 +244,6 @@ async fn check_bill(client: &Client) -> Result<()> {
     Ok(())
 }
 
-fn parts(accounts: u32, size: usize) -> impl Iterator<Item = Range<u32>> {
+pub(super) fn parts(accounts: u32, size: usize) -> impl Iterator<Item = Range<u32>> {
     (0..accounts).step_by(size).map(move |first| first..accounts.min(first + size as u32))
 }

@@ -3,11 +3,13 @@
 pub mod bill_run;
 pub mod closes;
 pub mod failover;
+pub mod family;
 pub mod folds;
 pub mod ingest;
 pub mod overload;
 pub mod read;
 pub mod rejoin;
 pub mod reshard;
+pub mod roofline;
 pub mod rows;
 pub mod steady;

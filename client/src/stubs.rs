@@ -11,8 +11,8 @@ use crate::proto::documents_client::DocumentsClient;
 use crate::proto::founding_client::FoundingClient;
 use crate::proto::usage_client::UsageClient;
 
-/// Largest message in either direction.
-pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
+/// Largest message in either direction: a bill of two million lines fits in its canonical form.
+pub const MESSAGE_BYTES_MAX: usize = 256 << 20;
 
 /// gRPC's header of a call's timeout.
 const TIMEOUT_KEY: &str = "grpc-timeout";

@@ -189,7 +189,7 @@ async fn estimate(arguments: &EstimateArguments, client: &Client, out: &Out) -> 
             out.next("reckoner usage push -f usage.jsonl");
         }
         (true, false) => {
-            out.say(&format!("all usage of {cycle} is billed, by {}", count(issued.len(), "bill")));
+            out.say(&format!("nothing more is due for {cycle} than is on {}", count(issued.len(), "bill")));
             out.next(&format!("reckoner bills list {}", which.arguments()));
         }
         (false, is_first) => {

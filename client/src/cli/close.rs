@@ -142,7 +142,7 @@ pub async fn issue(arguments: &IssueArguments, client: &Client, out: &Out) -> Re
             Ok(Exit::Ok)
         }
         ("issued", None) => {
-            out.say(&format!("everything that {customer} used in {cycle} is billed already"));
+            out.say(&format!("nothing more is due of {customer} for {cycle}; bills show names usage without a charge"));
             Ok(Exit::Ok)
         }
         (state, _) => {

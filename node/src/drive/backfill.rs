@@ -61,7 +61,7 @@ async fn look(context: &Arc<Context>, shard: &Shard, search: Search) -> Result<B
     let closed = |error: reckoner_raft::error::Error| error.to_string();
     let view = shard.view(None).await.map_err(closed)?.view;
     let cycles = workers::run(context.workers.as_ref(), move || view.billed_cycles()).await;
-    let mut lost = BTreeMap::new();
+    let (mut lost, was_whole) = (BTreeMap::new(), shard.completeness().is_whole());
     for cycle in cycles.map_err(|lost| lost.to_string())? {
         // Turns are never closed.
         let _turn = context.backfill_turns.acquire().await;
@@ -78,6 +78,11 @@ async fn look(context: &Arc<Context>, shard: &Shard, search: Search) -> Result<B
             continue;
         }
         shard.completeness().note(search, lost.values().sum::<u64>() + missing.len() as u64);
+        // A state that was replaced meanwhile names bills that never were here.
+        if was_whole && shard.completeness().missing().is_some() {
+            context.counts.mended.inc_by(missing.len() as u64);
+            tracing::error!(shard = %shard.id(), %cycle, missing = missing.len(), "this disk has lost bills or archives");
+        }
         let left = bring(context, missing).await;
         if let Some(first) = left.first() {
             let (shard, missing, example) = (shard.id(), left.len(), hex(&first.hash));

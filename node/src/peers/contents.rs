@@ -179,6 +179,8 @@ pub async fn read(resources: &Arc<Resources>, id: ContentId) -> Result<Bytes, St
             }
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 mend(resources, id).await.map_err(|nowhere| format!("{error}; {nowhere}"))?;
+                resources.counts.mended.inc();
+                tracing::error!(%error, "a bill or archive was damaged and is mended");
             }
             Err(error) => return Err(error.to_string()),
         }

@@ -88,6 +88,10 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
 
     /// The chunk that a key belongs to, and its place there or where it would be.
     fn find(&self, key: &K) -> (usize, Result<usize, usize>) {
+        // Keys often come in order, and each comparison may wait for memory.
+        if let Some(last) = self.chunks.last().filter(|last| last.last().is_some_and(|(own, _)| own < key)) {
+            return (self.chunks.len() - 1, Err(last.len()));
+        }
         let at = self.chunks.partition_point(|chunk| chunk[0].0 <= *key).saturating_sub(1);
         let chunk = self.chunks.get(at).map_or(&[][..], |chunk| chunk.as_slice());
         (at, chunk.binary_search_by(|(own, _)| own.cmp(key)))

@@ -83,7 +83,9 @@ impl State {
         let (name, slot) = (new.name.clone(), slot_of(new.name.as_str()));
         self.check_owned(slot)?;
         if let Some(live) = &self.slots[usize::from(slot.0)] {
-            if let Some(number) = live.data.roots.number_of(&name) {
+            // Every root is a member, and those are found by hash: far fewer names are read than in a sorted map.
+            let is_member = live.data.series.member_of(&live.series_index, name.as_str()).is_some();
+            if let Some(number) = is_member.then(|| live.data.roots.number_of(&name)).flatten() {
                 return check_same(&live.data.roots[number], &new).map(|()| false);
             }
             if let Some(other) = live.data.directory.memberships(&name).first() {

@@ -202,7 +202,10 @@ async fn fill(client: &Client, accounts: impl Iterator<Item = u32>, cycle: Cycle
         }
     }
     let totals = batcher.flush().await?;
-    ensure!(totals.accepted + totals.duplicate == *sent - before, "not every record is counted: {totals:?}");
+    ensure!(
+        totals.accepted + totals.late + totals.duplicate == *sent - before,
+        "not every record is counted: {totals:?}"
+    );
     Ok(())
 }
 

@@ -22,7 +22,7 @@ use crate::pricing::order::Stage;
 use crate::pricing::pool::SplitKey;
 use crate::usage::series::{Dimensions, SeriesKey};
 
-/// Names a [`PricedItem`] of a price list.
+/// Names dimensions with their SKU among those that a writer has prepared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ItemId(usize);
 

@@ -1,5 +1,5 @@
 //! The fold of a slot's plain customers. The plain writer makes most bills, and nothing of those is stored here: the
-//! page of history that issues them holds their counters ([`super::plain_page`]). The general fold makes the others,
+//! page of history that issues them holds their counters (`plain_page.rs`). The general fold makes the others,
 //! and a drawn few a second time. What the bills do to the state is in [`super::plain_close`].
 
 use std::collections::BTreeMap;

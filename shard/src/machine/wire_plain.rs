@@ -197,7 +197,7 @@ impl RootPacker {
     }
 }
 
-/// What [`RootPacker`] wrote of a customer.
+/// A packed customer, read.
 pub struct PackedRoot<'a> {
     pub name: &'a str,
     /// Positions in the terms.

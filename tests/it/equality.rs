@@ -191,7 +191,10 @@ async fn replicas_of_which_nobody_knows_the_right_one_all_stop() -> anyhow::Resu
     check(&client).await?;
     let said =
         |status: &StatusReply| status.reasons.iter().any(|why| why.contains("no majority of the replicas of shard 1"));
-    let told = status(&client, "they stop", said).await?;
+
+    // Each replica comes to its verdict by itself, and a status tells the first.
+    let is_open = || cluster.running().any(|node| node.context().shards.get(SHARD).is_some());
+    let told = status(&client, "they stop", |status| said(status) && !is_open()).await?;
     assert_ne!(told.health, "healthy");
     assert!(counted(&client).await.is_err(), "nobody is served from a state that may be wrong");
     cluster.stop().await;

@@ -220,9 +220,9 @@ impl Batcher {
                 let mut open = self.shared.open.lock();
                 let next = number.unwrap_or(open.last_number + 1);
                 if self.shared.epoch.is_none() {
-                    self.take_id(&mut open, series, &record.id, quantity, record.start.0, extra.clone())
+                    self.take_id(&mut open, series, &record.id, quantity, record.start.0, extra.as_ref())
                 } else {
-                    self.take(&mut open, series, next, quantity, record.start.0, extra.clone())
+                    self.take(&mut open, series, next, quantity, record.start.0, extra.as_ref())
                 }
             };
             let Err(why) = taken else { return Ok(()) };
@@ -278,7 +278,7 @@ impl Batcher {
     }
 
     /// Puts a record into its body. The caller has added it to what is outstanding.
-    #[inline]
+    #[inline(always)]
     fn take(
         &self,
         open: &mut Open,
@@ -286,7 +286,7 @@ impl Batcher {
         number: u64,
         quantity: i128,
         start: i64,
-        extra: Option<OptionalFields>,
+        extra: Option<&OptionalFields>,
     ) -> Result<(), NotTaken> {
         if number <= open.last_number {
             return Err(NotTaken::NotRising(open.last_number));
@@ -296,7 +296,7 @@ impl Batcher {
         let has_extra = extra.is_some();
         if let Some(extra) = extra {
             gathering.bytes += 64 + extra.corrects.len();
-            gathering.body.extras.insert(number, extra);
+            gathering.body.extras.insert(number, extra.clone());
         }
         gathering.add(PendingRecord { quantity, number, start, series: series.index, slot: series.slot, has_extra });
         open.last_number = number;
@@ -310,7 +310,7 @@ impl Batcher {
         id: &str,
         quantity: i128,
         start: i64,
-        extra: Option<OptionalFields>,
+        extra: Option<&OptionalFields>,
     ) -> Result<(), NotTaken> {
         let gathering = self.shared.gathering(open, series)?;
         let number = gathering.body.ids.push(id);
@@ -318,7 +318,7 @@ impl Batcher {
         let has_extra = extra.is_some();
         if let Some(extra) = extra {
             gathering.bytes += 64 + extra.corrects.len();
-            gathering.body.extras.insert(number, extra);
+            gathering.body.extras.insert(number, extra.clone());
         }
         gathering.add(PendingRecord { quantity, number, start, series: series.index, slot: series.slot, has_extra });
         Ok(())

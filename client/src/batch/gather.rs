@@ -214,7 +214,7 @@ impl OpenBatch {
         self.body.records.len() >= config.records_max || self.bytes >= config.bytes_max
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn add(&mut self, record: PendingRecord) {
         if self.body.records.is_empty() {
             self.since = Some(Instant::now());
@@ -226,7 +226,7 @@ impl OpenBatch {
 
 impl BatcherShared {
     /// Where a series' records are gathered, with room for one more.
-    #[inline]
+    #[inline(always)]
     pub fn gathering<'o>(&self, open: &'o mut Open, series: Series) -> Result<&'o mut OpenBatch, NotTaken> {
         if self.failed.get().is_some() {
             return Err(NotTaken::Failed);

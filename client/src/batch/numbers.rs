@@ -6,6 +6,8 @@ use reckoner_shard::usage::segment::Reference;
 use reckoner_shard::usage::segment_writer::Writer;
 use reckoner_shard::usage::series::SeriesKey;
 
+use super::records::PendingRecord;
+
 /// Numbers of all series of one batcher.
 #[derive(Debug, Default)]
 pub(super) struct Numbers {
@@ -37,8 +39,11 @@ impl Numbers {
         &self.names[index as usize]
     }
 
-    /// Begins a segment: nothing is defined in it.
-    pub fn begin(&mut self) {
+    /// Begins a segment of these records: nothing is defined in it.
+    pub fn begin(&mut self, records: &[PendingRecord]) {
+        // Their numbers lie all over memory. Read in one tight loop, they are on their way all at once.
+        std::hint::black_box(records.iter().fold(0, |seen, record| seen ^ self.known[record.series as usize].number));
+
         self.stamp = self.stamp.wrapping_add(1);
         if self.stamp == 0 {
             self.defined.fill((0, Reference::Number(0)));
@@ -48,7 +53,7 @@ impl Numbers {
 
     /// How the open segment names a series: by its number where the generation is still that of the slot, else by a
     /// definition, which is added to `definitions` the first time.
-    #[inline]
+    #[inline(always)]
     pub fn reference(
         &mut self,
         index: u32,

@@ -98,17 +98,19 @@ impl Body {
         for record in &self.records {
             counts[usize::from(record.slot) + 1] += 1;
         }
-        for slot in 0..usize::from(SLOTS) {
-            counts[slot + 1] += counts[slot];
+        let mut sum = 0;
+        for count in &mut counts {
+            sum += *count;
+            *count = sum;
         }
         let mut next = counts.clone();
-        let mut sorted = self.records.clone();
-        for record in &self.records {
+        let mut order = vec![0_u32; self.records.len()];
+        for (index, record) in (0..).zip(&self.records) {
             let at = &mut next[usize::from(record.slot)];
-            sorted[*at as usize] = *record;
+            order[*at as usize] = index;
             *at += 1;
         }
-        self.records = sorted;
+        self.records = order.iter().map(|index| self.records[*index as usize]).collect();
         let body = Arc::new(self);
         let bounds = counts.windows(2).enumerate().filter(|(_, bounds)| bounds[0] < bounds[1]);
         bounds

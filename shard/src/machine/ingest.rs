@@ -28,6 +28,9 @@ const RECORDS_AHEAD: usize = 12;
 /// Segments ahead whose slots are read before their turn.
 const AHEAD: usize = 4;
 
+/// Meters of such a slot that are read: most slots have no more.
+const METERS_AHEAD: usize = 16;
+
 impl State {
     /// Counts a batch, segment by segment.
     pub(super) fn ingest(&mut self, bytes: &[u8]) -> BatchVerdict {
@@ -73,7 +76,9 @@ impl State {
             return;
         };
         let data = &live.data;
-        std::hint::black_box((data.series.generation, data.meters.len(), live.opens.first()));
+        let meters = data.meters.iter().take(METERS_AHEAD).fold(0, |seen, meter| seen ^ meter.since);
+        let producer = data.deduplication.producers.get(0).map(|own| own.cycle);
+        std::hint::black_box((data.series.generation, meters, producer, live.opens.first().copied()));
         // Two numbers stand for all: neighbours of a small slot share their chunks.
         let mut some = [0; 2];
         let some = &mut some[..2.min(segment.records as usize)];

@@ -127,6 +127,17 @@ impl Column<'_> {
         u128::from_le_bytes(value)
     }
 
+    /// The sum of its first `count` values; only for widths up to 8.
+    fn sum(&self, count: usize) -> u128 {
+        let mut values = [0; 64];
+        let part = |from: usize| {
+            let values = &mut values[..(count - from).min(64)];
+            self.fill(from, values);
+            values.iter().map(|value| u128::from(*value)).sum::<u128>()
+        };
+        (0..count).step_by(64).map(part).sum()
+    }
+
     /// Fills `out` with the values from record `from` on; only for widths up to 8.
     pub fn fill(&self, from: usize, out: &mut [u64]) {
         let bytes = &self.bytes[from * self.width..(from + out.len()) * self.width];
@@ -224,7 +235,7 @@ impl Segment<'_> {
     /// The last number of a segment with records; `None` by id and without records.
     pub fn last(&self) -> Option<u64> {
         let (_, first) = self.mode.numbers()?;
-        let skipped: u64 = (0..self.records as usize).map(|index| self.step.get(index) as u64).sum();
+        let skipped = self.step.sum(self.records as usize) as u64;
         (self.records > 0).then(|| first + u64::from(self.records) - 1 + skipped)
     }
 }
@@ -487,17 +498,12 @@ impl Segment<'_> {
         if self.records == 0 {
             return Ok(None);
         }
-        let mut last = first.checked_add(u64::from(self.records) - 1);
-        if !self.step.is_absent() {
-            if self.step.get(0) != 0 {
-                return Err(malformed("the first record of a segment has a step"));
-            }
-            for index in 0..self.records as usize {
-                last = last.and_then(|last| last.checked_add(self.step.get(index) as u64));
-            }
+        if !self.step.is_absent() && self.step.get(0) != 0 {
+            return Err(malformed("the first record of a segment has a step"));
         }
+        let last = u128::from(first) + u128::from(self.records - 1) + self.step.sum(self.records as usize);
         // The number after the last must exist too.
-        let last = last.filter(|last| *last < u64::MAX);
+        let last = u64::try_from(last).ok().filter(|last| *last < u64::MAX);
         last.map(Some).ok_or_else(|| malformed("a number has more than 64 bits"))
     }
 }

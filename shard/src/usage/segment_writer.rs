@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::segment::{Before, FORMAT, Reference, zigzag};
 use super::series::SeriesKey;
 use crate::base::id::{NAME_BYTES_MAX, Slot};
-use crate::base::time::Timestamp;
+use crate::base::time::{SECOND, Timestamp};
 
 /// Head of a segment that is being written. The first number is that of its first record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,6 +54,8 @@ pub struct Writer {
     open: Option<Open>,
     before: Before,
     records: usize,
+    /// The values of the column that is being written; kept for their memory.
+    values: Vec<u64>,
 }
 
 /// The segment that is being written.
@@ -77,6 +79,40 @@ struct Open {
     id_lengths: Vec<u8>,
     corrects: Vec<u8>,
     corrects_lengths: Vec<u8>,
+    /// A record had an end or an amount, or corrected another.
+    has_optional: bool,
+}
+
+impl Open {
+    /// Adds what few records have to the newest record.
+    fn push_optional(&mut self, end: Option<Timestamp>, amount: Option<i128>, corrects: &[u8]) {
+        let before = self.starts.len() - 1;
+        assert!(end.is_none_or(|end| end.0 >= self.starts[before]), "a record does not end before it starts");
+        self.has_optional = true;
+        if end.is_some() || !self.ends.is_empty() {
+            self.ends.resize(before, None);
+            self.ends.push(end.map(|end| end.0));
+        }
+        if amount.is_some() || !self.amounts.is_empty() {
+            self.amounts.resize(before, None);
+            self.amounts.push(amount);
+        }
+        if !corrects.is_empty() || !self.corrects_lengths.is_empty() {
+            assert!(corrects.len() <= NAME_BYTES_MAX, "an id has at most {NAME_BYTES_MAX} bytes");
+            self.corrects_lengths.resize(before, 0);
+            self.corrects_lengths.push(corrects.len() as u8);
+            self.corrects.extend_from_slice(corrects);
+        }
+    }
+
+    /// The coarsest unit that all its times are whole in, as a power of ten.
+    fn unit(&self) -> u8 {
+        let times = || self.starts.iter().chain(self.ends.iter().flatten());
+        if times().all(|time| time % SECOND == 0) {
+            return 9;
+        }
+        [6, 3].into_iter().find(|unit| times().all(|time| time % 10i64.pow(u32::from(*unit)) == 0)).unwrap_or(0)
+    }
 }
 
 impl Writer {
@@ -111,6 +147,7 @@ impl Writer {
             id_lengths: Vec::new(),
             corrects: Vec::new(),
             corrects_lengths: Vec::new(),
+            has_optional: false,
         });
     }
 
@@ -119,7 +156,9 @@ impl Writer {
     /// # Panics
     /// Without an open segment.
     pub fn define(&mut self, key: &SeriesKey, scale: u32) -> Reference {
-        let mut bytes = vec![scale as u8];
+        let open = self.open.as_mut().expect("a segment is begun before anything is defined in it");
+        let mut bytes = std::mem::take(&mut open.definitions);
+        bytes.push(scale as u8);
         for text in [key.account.as_str(), &key.service, &key.usage_type, &key.operation, &key.region] {
             put_varint(&mut bytes, u64::from(self.string(text)));
         }
@@ -128,8 +167,8 @@ impl Writer {
             put_varint(&mut bytes, u64::from(self.string(name)));
             put_varint(&mut bytes, u64::from(self.string(value)));
         }
-        let open = self.open.as_mut().expect("a segment is begun before anything is defined in it");
-        open.definitions.extend_from_slice(&bytes);
+        let open = self.open.as_mut().expect("it is still open");
+        open.definitions = bytes;
         open.definition_count += 1;
         Reference::Definition(open.definition_count - 1)
     }
@@ -139,6 +178,7 @@ impl Writer {
     /// # Panics
     /// Without an open segment; where a number does not grow, an end is before its start, or an id is longer than 128
     /// bytes: the row form's own check comes first.
+    #[inline(always)]
     pub fn push(&mut self, record: &PackedRecord<'_>) {
         let open = self.open.as_mut().expect("a segment is begun before records are pushed into it");
         if !matches!(open.mode, HeadMode::ById) {
@@ -155,23 +195,11 @@ impl Writer {
             open.ids.extend_from_slice(record.id);
             open.id_lengths.push(record.id.len() as u8);
         }
-        assert!(record.end.is_none_or(|end| end >= record.start), "a record does not end before it starts");
         open.series.push(record.series);
         open.quantities.push(record.quantity);
         open.starts.push(record.start.0);
-        if record.end.is_some() || !open.ends.is_empty() {
-            open.ends.resize(open.series.len() - 1, None);
-            open.ends.push(record.end.map(|end| end.0));
-        }
-        if record.amount.is_some() || !open.amounts.is_empty() {
-            open.amounts.resize(open.series.len() - 1, None);
-            open.amounts.push(record.amount);
-        }
-        if !record.corrects.is_empty() || !open.corrects_lengths.is_empty() {
-            assert!(record.corrects.len() <= NAME_BYTES_MAX, "an id has at most {NAME_BYTES_MAX} bytes");
-            open.corrects_lengths.resize(open.series.len() - 1, 0);
-            open.corrects_lengths.push(record.corrects.len() as u8);
-            open.corrects.extend_from_slice(record.corrects);
+        if open.has_optional || record.end.is_some() || record.amount.is_some() || !record.corrects.is_empty() {
+            open.push_optional(record.end, record.amount, record.corrects);
         }
         self.records += 1;
     }
@@ -214,31 +242,10 @@ impl Writer {
     /// Writes the open segment, if there is one, and hands it back for its buffers.
     fn close(&mut self) -> Option<Open> {
         let open = self.open.take()?;
-        let base = open.starts.iter().copied().min().unwrap_or(0);
-        let times = || open.starts.iter().copied().chain(open.ends.iter().flatten().copied());
-        // Sub-second units are rare: the common cases are tried, coarsest first.
-        let unit = [9u8, 6, 3].into_iter().find(|unit| times().all(|time| time % 10i64.pow(u32::from(*unit)) == 0));
-        let unit = unit.unwrap_or(0);
-        let step = 10i64.pow(u32::from(unit));
-        // The difference of two times fits 64 bits without a sign, the later being the second.
-        let offset = |from: i64, to: i64| to.wrapping_sub(from) as u64 / step as u64;
-        let definitions = u64::from(open.definition_count);
-        let reference = |reference: &Reference| match reference {
-            Reference::Definition(index) => u64::from(*index),
-            Reference::Number(number) => definitions + u64::from(*number),
-        };
-        let end = |(end, start): (&Option<i64>, &i64)| end.map_or(0, |end| offset(*start, end).saturating_add(1));
-        let amount = |amount: &Option<i128>| amount.map_or(0, |amount| zigzag(amount).saturating_add(1));
-        let columns = [
-            Values::narrow(open.series.iter().map(reference)),
-            Values::narrow(open.steps.iter().copied()),
-            Values::wide(open.quantities.iter().map(|quantity| zigzag(*quantity))),
-            Values::narrow(open.starts.iter().map(|start| offset(base, *start))),
-            Values::narrow(open.ends.iter().zip(&open.starts).map(end)),
-            Values::wide(open.amounts.iter().map(amount)),
-        ];
-        let nibbles = columns.each_ref().map(Values::nibble);
+        let (base, unit) = (open.starts.iter().copied().min().unwrap_or(0), open.unit());
+        let (step, definitions) = (10i64.pow(u32::from(unit)), u64::from(open.definition_count));
 
+        // The head comes first. The widths of the columns are filled in once those are written.
         let has_corrects = !open.corrects_lengths.is_empty();
         let (mode, previous) = match open.mode {
             // Without records there is no first number that a previous one could lie below.
@@ -249,8 +256,8 @@ impl Writer {
         };
         let out = &mut self.body;
         out.push(mode | u8::from(previous.is_some()) << 2 | u8::from(has_corrects) << 3);
-        out.extend(nibbles.chunks_exact(2).map(|pair| pair[0] | pair[1] << 4));
-        out.push(unit);
+        let widths_at = out.len();
+        out.extend_from_slice(&[0, 0, 0, unit]);
         put_varint(out, u64::from(open.slot.0));
         put_varint(out, u64::from(open.producer));
         put_varint(out, u64::from(open.generation));
@@ -269,13 +276,35 @@ impl Writer {
         }
         put_varint(out, open.series.len() as u64);
         put_varint(out, definitions);
-        let base = base / step;
         let from = if unit == self.before.unit { self.before.base } else { 0 };
-        put_zigzag(out, base.wrapping_sub(from));
+        put_zigzag(out, (base / step).wrapping_sub(from));
         out.extend_from_slice(&open.definitions);
-        for column in &columns {
-            column.put(out);
+
+        // The difference of two times fits 64 bits without a sign, the later being the second.
+        let offset = |from: i64, to: i64, step: i64| to.wrapping_sub(from) as u64 / step as u64;
+        let reference = |reference: &Reference| match reference {
+            Reference::Definition(index) => u64::from(*index),
+            Reference::Number(number) => definitions + u64::from(*number),
+        };
+        let end = |(end, start): (&Option<i64>, &i64)| end.map_or(0, |end| offset(*start, end, step).saturating_add(1));
+        let amount = |amount: &Option<i128>| amount.map_or(0, |amount| zigzag(amount).saturating_add(1));
+        let mut columns = Columns { out, values: &mut self.values };
+        let widths = [
+            columns.narrow(open.series.iter().map(reference)),
+            columns.narrow(open.steps.iter().copied()),
+            columns.wide(open.quantities.iter().map(|quantity| zigzag(*quantity))),
+            // A constant divides several times faster.
+            match step {
+                SECOND => columns.narrow(open.starts.iter().map(|start| offset(base, *start, SECOND))),
+                _ => columns.narrow(open.starts.iter().map(|start| offset(base, *start, step))),
+            },
+            columns.narrow(open.ends.iter().zip(&open.starts).map(end)),
+            columns.wide(open.amounts.iter().map(amount)),
+        ];
+        for (byte, pair) in out[widths_at..].iter_mut().zip(widths.chunks_exact(2)) {
+            *byte = pair[0] | pair[1] << 4;
         }
+
         out.extend_from_slice(&open.id_lengths);
         out.extend_from_slice(&open.ids);
         out.extend_from_slice(&open.corrects_lengths);
@@ -283,7 +312,7 @@ impl Writer {
         if !open.series.is_empty() && mode != 1 {
             self.before.last = open.last;
         }
-        (self.before.unit, self.before.base) = (unit, base);
+        (self.before.unit, self.before.base) = (unit, base / step);
         Some(open)
     }
 }
@@ -293,60 +322,38 @@ fn emptied<T>(mut buffer: Vec<T>) -> Vec<T> {
     buffer
 }
 
-/// One column's values, and the bits that any of them has.
-enum Values {
-    Narrow(Vec<u64>, u64),
-    Wide(Vec<u128>),
+/// Writes columns. Each answers its width: the fewest bytes that hold every value, 0 to 8, or 9 for 16.
+struct Columns<'a> {
+    out: &'a mut Vec<u8>,
+    values: &'a mut Vec<u64>,
 }
 
-impl Values {
-    fn narrow(values: impl Iterator<Item = u64>) -> Values {
-        let values: Vec<u64> = values.collect();
-        let bits = values.iter().fold(0, |all, value| all | value);
-        Values::Narrow(values, bits)
+impl Columns<'_> {
+    fn narrow(&mut self, values: impl Iterator<Item = u64>) -> u8 {
+        self.values.clear();
+        self.values.extend(values);
+        let bits = self.values.iter().fold(0, |all, value| all | value);
+        let width = (64 - bits.leading_zeros()).div_ceil(8) as usize;
+        if width > 0 {
+            // Each value is written with 8 bytes, and the next one covers those that it does not need.
+            let (begin, length) = (self.out.len(), self.values.len() * width);
+            self.out.resize(begin + length + 8, 0);
+            let bytes = &mut self.out[begin..];
+            for (at, value) in self.values.iter().enumerate() {
+                bytes[at * width..][..8].copy_from_slice(&value.to_le_bytes());
+            }
+            self.out.truncate(begin + length);
+        }
+        width as u8
     }
 
     /// Narrow, where they all fit.
-    fn wide(values: impl Iterator<Item = u128> + Clone) -> Values {
-        let bits = values.clone().fold(0, |all, value| all | value);
-        match u64::try_from(bits) {
-            Ok(_) => Values::narrow(values.map(|value| value as u64)),
-            Err(_) => Values::Wide(values.collect()),
+    fn wide(&mut self, values: impl Iterator<Item = u128> + Clone) -> u8 {
+        if values.clone().fold(0, |all, value| all | value) >> 64 == 0 {
+            return self.narrow(values.map(|value| value as u64));
         }
-    }
-
-    /// The narrowest width that holds every value: 0 to 8 bytes, or 9 for 16.
-    fn nibble(&self) -> u8 {
-        match self {
-            Values::Narrow(_, bits) => (64 - bits.leading_zeros()).div_ceil(8) as u8,
-            Values::Wide(_) => 9,
-        }
-    }
-
-    fn put(&self, out: &mut Vec<u8>) {
-        let values = match self {
-            Values::Narrow(values, _) => values,
-            Values::Wide(values) => return values.iter().for_each(|value| out.extend_from_slice(&value.to_le_bytes())),
-        };
-        match self.nibble() {
-            0 => {}
-            1 => put::<1>(values, out),
-            2 => put::<2>(values, out),
-            3 => put::<3>(values, out),
-            4 => put::<4>(values, out),
-            5 => put::<5>(values, out),
-            6 => put::<6>(values, out),
-            7 => put::<7>(values, out),
-            _ => put::<8>(values, out),
-        }
-    }
-}
-
-/// One width a copy, so that the compiler unrolls it.
-fn put<const WIDTH: usize>(values: &[u64], out: &mut Vec<u8>) {
-    out.reserve(values.len() * WIDTH);
-    for value in values {
-        out.extend_from_slice(&value.to_le_bytes()[..WIDTH]);
+        values.for_each(|value| self.out.extend_from_slice(&value.to_le_bytes()));
+        9
     }
 }
 

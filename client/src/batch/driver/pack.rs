@@ -51,7 +51,7 @@ impl Driver {
         };
         writer.segment(&Head { slot: run.slot, generation, producer: self.shared.producer.as_str(), mode });
 
-        self.numbers.begin();
+        self.numbers.begin(run.records());
         let mut definitions = Vec::new();
         let mut full_after = None;
         let body = run.body.clone();

@@ -205,12 +205,9 @@ pub(super) async fn apply(client: &Client, job: &str, text: String) -> Result<()
 pub(super) struct Producer {
     pub(super) batcher: Batcher,
     pub(super) draws: Arc<Vec<Draw>>,
-    series: Vec<Series>,
-    /// What was handed over and acknowledged: per hierarchy, records and quantity.
-    sent: Vec<(u64, i128)>,
+    /// The draws as the batcher takes them.
+    records: Vec<(Series, i128, Timestamp)>,
     pushed: u64,
-    accounts_per_root: u32,
-    meters: u32,
     pub(super) latencies: Arc<Mutex<Histogram<u64>>>,
     name: ProducerId,
     epoch: u64,
@@ -240,12 +237,9 @@ impl Producer {
         let draws = Arc::new(draws(shape, options.seed + u64::from(index), DRAWS));
         Ok(Producer {
             batcher,
+            records: draws.iter().map(|draw| record(&series, draw)).collect(),
             draws,
-            series,
-            sent: vec![(0, 0); shape.roots as usize],
             pushed: 0,
-            accounts_per_root: shape.accounts_per_root,
-            meters: shape.meters,
             latencies,
             name,
             epoch,
@@ -255,12 +249,10 @@ impl Producer {
     /// Pushes for a time, and at least `count` records.
     pub(super) async fn push_for(&mut self, wanted: Duration, count: usize) -> Result<()> {
         let started = Instant::now();
-        let mut chunk = Vec::with_capacity(CHUNK);
         let (mut at, mut done) = (self.pushed as usize % self.draws.len(), 0);
         while done < count || started.elapsed() < wanted {
-            chunk.clear();
             let end = (at + CHUNK).min(self.draws.len());
-            chunk.extend(self.draws[at..end].iter().map(|draw| record(&self.series, draw)));
+            let chunk = &self.records[at..end];
             let mut from = 0;
             while from < chunk.len() {
                 match self.batcher.try_push_all(&chunk[from..]) {
@@ -274,11 +266,6 @@ impl Producer {
                     Err(why) => bail!("the batcher took no more: {why:?}"),
                 }
             }
-            for draw in &self.draws[at..end] {
-                let (account, _) = (draw.counter / self.meters, draw.counter % self.meters);
-                let sent = &mut self.sent[(account / self.accounts_per_root) as usize];
-                *sent = (sent.0 + 1, sent.1 + i128::from(draw.quantity));
-            }
             self.pushed += chunk.len() as u64;
             done += chunk.len();
             at = if end == self.draws.len() { 0 } else { end };
@@ -286,6 +273,16 @@ impl Producer {
             tokio::task::yield_now().await;
         }
         Ok(())
+    }
+
+    /// What it has pushed for each hierarchy: records and quantity.
+    fn sent(&self, shape: &Shape) -> Vec<(u64, i128)> {
+        let mut sent = vec![(0, 0); shape.roots as usize];
+        for draw in self.draws.iter().cycle().take(self.pushed as usize) {
+            let own = &mut sent[(shape.split(draw.counter).0 / shape.accounts_per_root) as usize];
+            *own = (own.0 + 1, own.1 + i128::from(draw.quantity));
+        }
+        sent
     }
 }
 
@@ -315,6 +312,7 @@ fn record(series: &[Series], draw: &Draw) -> (Series, i128, Timestamp) {
 /// Compares every hierarchy's counters with what was sent, then sends the beginning again: all of it must be duplicate.
 pub(super) async fn check(client: &Client, options: &Options, producers: &mut [Producer]) -> Result<bool> {
     let shape = &options.shape;
+    let sent: Vec<_> = producers.iter().map(|producer| producer.sent(shape)).collect();
     let mut good = true;
 
     // Each customer's record count and quantity must equal the sums over all producers.
@@ -340,10 +338,7 @@ pub(super) async fn check(client: &Client, options: &Options, producers: &mut [P
             }
         }
 
-        let sent = producers.iter().fold((0, 0), |sum, producer| {
-            let sent = producer.sent[root as usize];
-            (sum.0 + sent.0, sum.1 + sent.1)
-        });
+        let sent = sent.iter().map(|own| own[root as usize]).fold((0, 0), |sum, own| (sum.0 + own.0, sum.1 + own.1));
         if found != sent {
             eprintln!("{}: {found:?} counted, {sent:?} sent", shape.root_name(root));
             good = false;

@@ -1,9 +1,9 @@
 //! `diff`: what applying files would change in the cluster, field by field. Nothing is applied.
 
-use std::collections::BTreeSet;
-
 use reckoner_shard::account::document::HierarchyDocument;
+use reckoner_shard::account::excerpt::nobody_to_change;
 use reckoner_shard::account::tree::Hierarchy;
+use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::base::time::CycleId;
 use serde::Serialize;
 use serde_json::Value;
@@ -96,13 +96,17 @@ pub async fn run(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Er
 }
 
 /// What a document speaks of in the cluster's hierarchy: a partial one only of its own accounts.
-fn spoken_of(document: &HierarchyDocument, known: &[u8]) -> Vec<u8> {
-    let Some(mut whole) = HierarchyDocument::from_json(known).ok().filter(|_| document.partial) else {
-        return known.to_vec();
+///
+/// # Errors
+/// `apply` would refuse the partial document.
+fn spoken_of(document: &HierarchyDocument, known: Option<&[u8]>) -> Result<Option<Vec<u8>>, Refusal> {
+    if !document.partial {
+        return Ok(known.map(<[u8]>::to_vec));
+    }
+    let Ok(whole) = HierarchyDocument::from_json(known.ok_or_else(|| nobody_to_change(document))?) else {
+        return Ok(known.map(<[u8]>::to_vec));
     };
-    let named: BTreeSet<_> = document.accounts.iter().map(|row| &row.id).collect();
-    whole.accounts.retain(|row| named.contains(&row.id));
-    Hierarchy::create(&whole).document(None).canonical()
+    Ok(Some(Hierarchy::create(&whole).excerpt(document)?.document(None).canonical()))
 }
 
 async fn row(placed: &SourceDocument, client: &Client) -> Result<Row, Error> {
@@ -113,7 +117,7 @@ async fn row(placed: &SourceDocument, client: &Client) -> Result<Row, Error> {
         }
         Document::Hierarchy(document) => {
             let reply = found(client.documents(&document.root, None).await)?;
-            let known = reply.map(|reply| spoken_of(document, &reply.hierarchy));
+            let known = spoken_of(document, reply.as_ref().map(|reply| &reply.hierarchy[..]))?;
             let known = known.map(|json| known_json(&json, "as it stands".to_owned(), true)).transpose()?;
             // In the same form as the cluster's: what goes without saying left out.
             (known, serde_json::to_value(Hierarchy::create(document).document(None)))

@@ -7,6 +7,12 @@ use crate::base::id::AccountId;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::CycleId;
 
+/// The answer to a partial document whose customer is not there.
+pub fn nobody_to_change(document: &HierarchyDocument) -> Refusal {
+    let detail = format!("there is no customer '{}' to be changed; apply it without partial", document.root);
+    Refusal::new(Reason::UnknownCustomer, detail)
+}
+
 impl Hierarchy {
     /// The same with only those accounts that a partial document has rows for.
     ///

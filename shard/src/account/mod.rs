@@ -3,7 +3,7 @@
 
 pub mod directory;
 pub mod document;
-mod excerpt;
+pub mod excerpt;
 mod single;
 pub mod transfer;
 pub mod tree;

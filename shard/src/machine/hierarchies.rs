@@ -14,6 +14,7 @@ use super::transfer_table::{Transfer, TransferState};
 use super::versions::{check_balances, check_successor};
 use crate::account::directory::ALWAYS;
 use crate::account::document::HierarchyDocument;
+use crate::account::excerpt::nobody_to_change;
 use crate::account::tree::{Account, CountedUsage, Hierarchy};
 use crate::base::id::{AccountId, CatalogueName};
 use crate::base::problem::Problem;
@@ -38,9 +39,7 @@ impl State {
         let live = self.slots[usize::from(slot.0)].as_ref();
         if live.is_none_or(|live| live.data.root_number(&document.root).is_err()) {
             if document.partial {
-                let detail =
-                    format!("there is no customer '{}' to be changed; apply it without partial", document.root);
-                return Err(Refusal::new(Reason::UnknownCustomer, detail));
+                return Err(nobody_to_change(&document));
             }
             self.check_catalogue(&document)?;
             return self.create_hierarchy(&document, bytes, job, generation);

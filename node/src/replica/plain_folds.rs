@@ -20,7 +20,7 @@ use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::command::PlainBill;
 use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::fold_source::NoSource;
-use reckoner_shard::machine::plain_fold::DoubleFold;
+use reckoner_shard::machine::plain_fold::{DoubleFold, PlainWriters};
 use reckoner_shard::machine::query::View;
 use tokio::sync::watch;
 
@@ -50,11 +50,13 @@ pub struct PlainFolds {
     shard: ShardId,
     resources: Arc<Resources>,
     slots: Arc<Mutex<BTreeMap<Slot, Fold>>>,
+    /// Those that no job uses at the moment, while any slot waits for its bills.
+    writers: Arc<Mutex<Vec<PlainWriters>>>,
 }
 
 impl PlainFolds {
     pub fn new(shard: ShardId, resources: &Arc<Resources>) -> Self {
-        Self { shard, resources: resources.clone(), slots: Arc::default() }
+        Self { shard, resources: resources.clone(), slots: Arc::default(), writers: Arc::default() }
     }
 
     /// Begins the folds of those slots that have a cut in `view`, unless they were begun.
@@ -87,7 +89,11 @@ impl PlainFolds {
 
     /// Lets go of bills that are recorded.
     pub fn forget(&self, slot: Slot) {
-        self.slots.lock().remove(&slot);
+        let mut slots = self.slots.lock();
+        slots.remove(&slot);
+        if slots.is_empty() {
+            self.writers.lock().clear();
+        }
     }
 
     /// Whether all of `agreed` is on this disk, and its fold was not begun since the start: then it was compared.
@@ -148,8 +154,13 @@ impl PlainFolds {
     async fn work(&self, view: Arc<View>, slots: Vec<Slot>) -> Vec<PlainBills> {
         while !self.resources.stopping.is_cancelled() {
             self.resources.disks.room_for_bills(&format!("the bills of {} slots", slots.len())).await;
-            let (resources, view, slots) = (self.resources.clone(), view.clone(), slots.clone());
-            let folded = workers::run(self.resources.workers.as_ref(), move || fold_all(&resources, &view, &slots));
+            let (folds, view, slots) = (self.clone(), view.clone(), slots.clone());
+            let folded = workers::run(self.resources.workers.as_ref(), move || {
+                let mut writers = folds.writers.lock().pop().unwrap_or_default();
+                let folded = fold_all(&folds.resources, &view, &slots, &mut writers);
+                folds.writers.lock().push(writers);
+                folded
+            });
             let why = match folded.await {
                 Ok(Ok(Ok(all))) => return all,
                 Ok(Ok(Err(missing))) => match billing::supply(&self.resources, missing.into()).await {
@@ -167,14 +178,19 @@ impl PlainFolds {
 }
 
 /// Folds slots, and stores what they came to with one flush. Blocks.
-fn fold_all(resources: &Resources, view: &View, slots: &[Slot]) -> io::Result<Result<Vec<PlainBills>, NoSource>> {
+fn fold_all(
+    resources: &Resources,
+    view: &View,
+    slots: &[Slot],
+    writers: &mut PlainWriters,
+) -> io::Result<Result<Vec<PlainBills>, NoSource>> {
     let (mut all, mut contents) = (Vec::new(), Vec::new());
     for &slot in slots {
         let (cycle, _) = view.slot(slot).and_then(|data| data.roots.plain_cut()).expect("a job has slots with a cut");
         // A writer that was wrong once is not believed again.
         let counts = &resources.counts;
         let double = if counts.writer_differences.get() == 0 { DoubleFold::Drawn } else { DoubleFold::All };
-        let fold = match view.fold_plain(slot, resources.catalogues.as_ref(), double) {
+        let fold = match view.fold_plain(slot, resources.catalogues.as_ref(), double, writers) {
             Ok(fold) => fold,
             Err(missing) => return Ok(Err(missing)),
         };

@@ -42,21 +42,27 @@ impl Pack for Vec<u8> {
     }
 }
 
-/// Spreads seven bits to a byte without a loop: amounts have six to eight bytes, and a bill has a hundred of them.
 #[inline(always)]
 fn long_number(out: &mut Vec<u8>, value: u64) {
+    let Some((bytes, length)) = varint(value) else { return longest_number(out, value) };
+    let end = out.len() + length;
+    out.extend_from_slice(&bytes);
+    out.truncate(end);
+}
+
+/// The bytes of a number, and how many of them count; `None` where it needs more than eight. It spreads seven bits to
+/// a byte without a loop: amounts have six to eight bytes, and a bill has a hundred of them.
+#[inline(always)]
+pub fn varint(value: u64) -> Option<([u8; 8], usize)> {
     if value >> 56 != 0 {
-        return longest_number(out, value);
+        return None;
     }
-    let length = (value.ilog2() / 7 + 1) as usize;
+    let length = ((value | 1).ilog2() / 7 + 1) as usize;
     let mut bits = value & 0x0fff_ffff | (value & 0x00ff_ffff_f000_0000) << 4;
     bits = bits & 0x0000_3fff_0000_3fff | (bits & 0x0fff_c000_0fff_c000) << 2;
     bits = bits & 0x007f_007f_007f_007f | (bits & 0x3f80_3f80_3f80_3f80) << 1;
-    bits |= 0x8080_8080_8080_8080 >> (8 * (9 - length));
-
-    let end = out.len() + length;
-    out.extend_from_slice(&bits.to_le_bytes());
-    out.truncate(end);
+    bits |= 0x0080_8080_8080_8080 >> (8 * (8 - length));
+    Some((bits.to_le_bytes(), length))
 }
 
 #[inline(never)]

@@ -61,8 +61,17 @@ pub fn multiply_divide(a: i128, b: i128, c: i128, mode: Rounding) -> Option<i128
 }
 
 /// 10 to the power `exponent`; the exponent is at most 38.
+#[inline]
 pub const fn power_of_ten(exponent: u32) -> i128 {
-    10i128.pow(exponent)
+    const POWERS: [i128; 39] = {
+        let (mut powers, mut at) = ([1; 39], 1);
+        while at < powers.len() {
+            powers[at] = powers[at - 1] * 10;
+            at += 1;
+        }
+        powers
+    };
+    POWERS[exponent as usize]
 }
 
 /// Divides `total` in proportion to `weights` so that the parts sum to `total` exactly: every part is rounded down, and

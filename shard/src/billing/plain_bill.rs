@@ -118,7 +118,8 @@ impl PlainWriter {
         let (items, prices) = (&mut self.items, &self.prices);
         let new = |id, counted| Item { id, counted, quantity: Quantity::ZERO, net: Money::ZERO };
         items.clear();
-        for (id, counted) in customer.counters.iter().filter(|(_, (value, _))| *value != 0) {
+        // Series come newest first, and the other way round they are mostly in order already.
+        for (id, counted) in customer.counters.iter().rev().filter(|(_, (value, _))| *value != 0) {
             if counted.0 < 0 || items.iter().any(|other| prices[other.id].pool == prices[*id].pool) {
                 return None;
             }

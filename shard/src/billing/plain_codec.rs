@@ -1,7 +1,8 @@
 //! The canonical bytes of a plain bill, written from parts that many bills share. They must equal those of
 //! [`super::codec::encode`]; the numbers of fields are those of `wire.rs`. What a bill says is up to `plain_bill.rs`.
 
-use std::hash::Hash;
+use std::borrow::Borrow;
+use std::hash::{Hash, Hasher};
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
@@ -11,7 +12,7 @@ use super::bill::{ContractVersion, FIRST_MACHINE, Source};
 use super::codec::{BODY_FORMAT, source_to_wire};
 use super::wire::{self, stage_number, wide};
 use crate::base::money::{Money, Quantity, Rate};
-use crate::base::packed::Pack;
+use crate::base::packed::{Pack, varint};
 use crate::base::time::CycleId;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::order::Stage;
@@ -67,7 +68,7 @@ struct SourceParts {
 }
 
 /// Some bytes that are copied often. Most are short, and a copy of a fixed length needs no call.
-#[derive(Clone, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Default, PartialEq, Eq)]
 struct Snippet {
     /// [`SHORT`] bytes at least.
     padded: Box<[u8]>,
@@ -98,6 +99,18 @@ impl Snippet {
             Err(_) => out.extend_from_slice(&self.padded),
         }
         out.truncate(end);
+    }
+}
+
+impl Borrow<[u8]> for Snippet {
+    fn borrow(&self) -> &[u8] {
+        &self.padded[..self.length]
+    }
+}
+
+impl Hash for Snippet {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        Borrow::<[u8]>::borrow(self).hash(hasher);
     }
 }
 
@@ -162,6 +175,8 @@ pub(super) struct PlainCodec {
     head: [PartId; 2],
     items: Vec<u8>,
     lines: Vec<u8>,
+    /// Kept for their memory.
+    scratch: Scratch,
     body: Vec<u8>,
 }
 
@@ -172,7 +187,8 @@ impl PlainCodec {
         let head =
             [catalogue.currency.as_str(), catalogue.name.as_str()].map(|text| strings.id(Snippet::of_string(text)));
         let (dimensions, sources) = (PartTable::new(), PartTable::new());
-        PlainCodec { strings, dimensions, sources, head, items: Vec::new(), lines: Vec::new(), body: Vec::new() }
+        let (items, lines, body) = Default::default();
+        PlainCodec { strings, dimensions, sources, head, items, lines, scratch: [0; _], body }
     }
 
     pub fn string(&mut self, text: &str) -> PartId {
@@ -202,9 +218,9 @@ impl PlainCodec {
         self.lines.clear();
 
         // A customer who is called like anything else on its bill shares that string.
-        let name = Snippet::of_string(customer);
-        let id = self.strings.ids.get(&name).copied().unwrap_or(CUSTOMER);
-        self.strings.number(id, |_, out| name.write(out));
+        delimited(&mut self.strings.bytes, 2, customer.as_bytes());
+        let id = self.strings.ids.get(self.strings.bytes.as_slice()).copied().unwrap_or(CUSTOMER);
+        self.strings.number(id, |_, _| ());
         self.head.into_iter().for_each(|id| _ = self.strings.string(id));
     }
 
@@ -220,18 +236,25 @@ impl PlainCodec {
                 }
             });
         });
-        nested(&mut self.items, 12, |out| {
-            unless_zero(out, 2, dimensions);
-            names.meter.into_iter().for_each(|meter| field(out, 3, strings.string(meter)));
-            unless_zero(out, 4, strings.string(names.sku));
-            unless_zero(out, 5, strings.string(names.unit));
-            nested(out, 6, |out| {
-                amount(out, 1, value);
-                unless_zero(out, 2, names.scale);
-                unless_zero(out, 3, records);
-            });
-            amount(out, 7, quantity.0);
-        });
+        let meter = names.meter.map(|meter| strings.string(meter));
+        let (sku, unit) = (strings.string(names.sku), strings.string(names.unit));
+
+        let mut out = Numbers::new(&mut self.scratch);
+        let item = out.begin(12);
+        out.unless_zero(2, dimensions);
+        if let Some(meter) = meter {
+            out.field(3, meter);
+        }
+        out.unless_zero(4, sku);
+        out.unless_zero(5, unit);
+        let counted = out.begin(6);
+        out.amount(1, value);
+        out.unless_zero(2, names.scale);
+        out.unless_zero(3, records);
+        out.end(counted);
+        out.amount(7, quantity.0);
+        out.end(item);
+        out.append_to(&mut self.items);
     }
 
     pub fn line(&mut self, line: &PlainLine) {
@@ -245,14 +268,23 @@ impl PlainCodec {
                 parts.rest.write(out);
             });
         });
-        nested(&mut self.lines, 15, |out| {
-            field(out, 1, stage_number(line.stage));
-            line.item.into_iter().for_each(|item| field(out, 2, item));
-            unless_zero(out, 3, source);
-            line.base.into_iter().for_each(|base| amount(out, 4, base.0));
-            line.quantity.into_iter().for_each(|quantity| amount(out, 5, quantity.0));
-            amount(out, 6, line.amount.0);
-        });
+
+        let mut out = Numbers::new(&mut self.scratch);
+        let begun = out.begin(15);
+        out.field(1, stage_number(line.stage));
+        if let Some(item) = line.item {
+            out.field(2, item);
+        }
+        out.unless_zero(3, source);
+        if let Some(base) = line.base {
+            out.amount(4, base.0);
+        }
+        if let Some(quantity) = line.quantity {
+            out.amount(5, quantity.0);
+        }
+        out.amount(6, line.amount.0);
+        out.end(begun);
+        out.append_to(&mut self.lines);
     }
 
     pub fn finish(&mut self, summary: &Summary<'_>) -> &[u8] {
@@ -279,10 +311,96 @@ impl PlainCodec {
         for part in [&self.dimensions.bytes, &self.items, &self.sources.bytes, &self.lines] {
             out.extend_from_slice(part);
         }
-        amount(out, 17, summary.total.0);
-        amount(out, 18, summary.payable.0);
+        let mut sums = Numbers::new(&mut self.scratch);
+        sums.amount(17, summary.total.0);
+        sums.amount(18, summary.payable.0);
+        sums.append_to(out);
         unless_zero(out, 33, if summary.machine == FIRST_MACHINE { 0 } else { summary.machine });
         out
+    }
+}
+
+/// Room for eight bytes at any position that a byte can name, so that no write needs a check.
+type Scratch = [u8; 256 + 8];
+
+/// Writes a message of numbers alone, such as an item or a line. Those have 100 bytes at most.
+struct Numbers<'a> {
+    bytes: &'a mut Scratch,
+    length: u8,
+}
+
+impl Numbers<'_> {
+    #[inline(always)]
+    fn new(bytes: &mut Scratch) -> Numbers<'_> {
+        Numbers { bytes, length: 0 }
+    }
+
+    #[inline(always)]
+    fn byte(&mut self, byte: u8) {
+        self.bytes[usize::from(self.length)] = byte;
+        self.length += 1;
+    }
+
+    #[inline(always)]
+    fn number(&mut self, mut value: u64) {
+        if value < 0x80 {
+            return self.byte(value as u8);
+        }
+        loop {
+            if let Some((bytes, length)) = varint(value) {
+                self.bytes[usize::from(self.length)..][..8].copy_from_slice(&bytes);
+                return self.length += length as u8;
+            }
+            self.byte(value as u8 | 0x80);
+            value >>= 7;
+        }
+    }
+
+    #[inline(always)]
+    fn field(&mut self, tag: u64, value: impl Into<u64>) {
+        self.number(tag << 3);
+        self.number(value.into());
+    }
+
+    #[inline(always)]
+    fn unless_zero(&mut self, tag: u64, value: impl Into<u64>) {
+        let value = value.into();
+        if value != 0 {
+            self.field(tag, value);
+        }
+    }
+
+    /// Begins a message, and answers where [`Numbers::end`] has to put its length.
+    #[inline(always)]
+    fn begin(&mut self, tag: u64) -> u8 {
+        self.number(tag << 3 | 2);
+        self.byte(0);
+        self.length - 1
+    }
+
+    #[inline(always)]
+    fn end(&mut self, begun: u8) {
+        self.bytes[usize::from(begun)] = self.length - begun - 1;
+    }
+
+    /// A [`wire::Wide`], which has 22 bytes at most.
+    #[inline(always)]
+    fn amount(&mut self, tag: u64, value: i128) {
+        let wire::Wide { low, high } = wide(value);
+        let begun = self.begin(tag);
+        self.unless_zero(1, low);
+        self.unless_zero(2, high);
+        self.end(begun);
+    }
+
+    #[inline(always)]
+    fn append_to(self, out: &mut Vec<u8>) {
+        let end = out.len() + usize::from(self.length);
+        match usize::from(self.length) {
+            ..=SHORT => out.extend_from_slice(&self.bytes[..SHORT]),
+            length => out.extend_from_slice(&self.bytes[..length]),
+        }
+        out.truncate(end);
     }
 }
 
@@ -305,18 +423,6 @@ fn unless_zero(out: &mut Vec<u8>, tag: u32, value: impl Into<u64>) {
 fn delimited(out: &mut Vec<u8>, tag: u32, bytes: &[u8]) {
     out.number(tag << 3 | 2);
     out.bytes(bytes);
-}
-
-/// A [`wire::Wide`], which has 22 bytes at most.
-#[inline(always)]
-fn amount(out: &mut Vec<u8>, tag: u32, value: i128) {
-    let wire::Wide { low, high } = wide(value);
-    out.number(tag << 3 | 2);
-    let at = out.len();
-    out.push(0);
-    unless_zero(out, 1, low);
-    unless_zero(out, 2, high);
-    out[at] = (out.len() - at - 1) as u8;
 }
 
 /// A message, whose length is filled in afterwards. Nearly all have less than 128 bytes.

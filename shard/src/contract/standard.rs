@@ -110,7 +110,7 @@ impl StandardContract {
                 (Blank::Customer, Some(written)) => bytes.extend_from_within(written),
                 (Blank::Customer, None) => {
                     let begin = bytes.len();
-                    serde_json::to_writer(&mut *bytes, customer).expect("a vector takes a name");
+                    write_name(customer, bytes);
                     name = Some(begin..bytes.len());
                 }
                 (Blank::FirstCycle, _) => bytes.extend_from_slice(dates.cycle.as_bytes()),
@@ -120,6 +120,14 @@ impl StandardContract {
         }
         bytes.extend_from_slice(&self.text.as_bytes()[copied..]);
     }
+}
+
+/// Writes a name as JSON. It has no control characters, so nearly all need nothing but quotes.
+fn write_name(name: &AccountId, bytes: &mut Vec<u8>) {
+    if name.as_str().bytes().any(|byte| matches!(byte, b'"' | b'\\')) {
+        return serde_json::to_writer(bytes, name).expect("a vector takes a name");
+    }
+    [b"\"", name.as_str().as_bytes(), b"\""].into_iter().for_each(|part| bytes.extend_from_slice(part));
 }
 
 /// When a customer begins, as its contract writes that.

@@ -11,19 +11,21 @@ use crate::usage::series::{NONE, SERIES_PER_ACCOUNT_MAX, SeriesTable};
 const IDLE_MIN: usize = 1_024;
 
 /// Compacts the slot of a hierarchy whose cycle just left memory, where most of its series are idle, or where an
-/// account of the hierarchy has come half way to its limit.
-pub(super) fn compact_if_idle(live: &mut LiveSlot, root: u32, generation: u32) {
+/// account of the hierarchy has come half way to its limit. Answers whether it did, which gives series new numbers.
+pub(super) fn compact_if_idle(live: &mut LiveSlot, root: u32, generation: u32) -> bool {
     let data = &live.data;
     if (data.roots[root].series() as usize) < IDLE_MIN {
-        return;
+        return false;
     }
     let members = || data.series.members_from(data.roots[root].newest());
     let idle =
         members().flat_map(|member| data.series.series_of(member)).filter(|number| may_leave(data, *number)).count();
     let is_close = || members().any(|member| data.series.members[member as usize].series > SERIES_PER_ACCOUNT_MAX / 2);
-    if idle >= IDLE_MIN && (idle * 2 >= data.series.rows.len() || is_close()) {
+    let is_due = idle >= IDLE_MIN && (idle * 2 >= data.series.rows.len() || is_close());
+    if is_due {
         compact(live, generation);
     }
+    is_due
 }
 
 /// Whether no counter of a series is in memory, and its account has another: that anything was ever counted of an

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::catalogues::check_not_pending;
 use super::command::{BilledRoot, Done, Effect};
 use super::compact::compact_if_idle;
-use super::state::{LiveSlot, State, unknown_root};
+use super::state::{LiveSlot, SlotData, State, unknown_root};
 use crate::base::id::{AccountId, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
@@ -127,20 +127,18 @@ fn without_archive(billed: &BilledRoot) -> Refusal {
 
 /// Lets the counters of a closed cycle leave memory; levels are carried on.
 pub(super) fn forget_counters(live: &mut LiveSlot, root: u32, cycle: CycleId) {
-    let members: Vec<u32> = live.data.series.members_from(live.data.roots[root].newest()).collect();
-    for member in members {
-        let account = &live.data.series.members[member as usize].account;
-        let entry = live.data.roots[root].exception().and_then(|row| row.hierarchy.account(account));
-        let since = entry.map_or(Timestamp(i64::MIN), |entry| entry.latest_since(cycle));
-        let numbers: Vec<u32> = live.data.series.series_of(member).collect();
-        for number in numbers {
-            let metric = live.data.series.rows[number as usize].metric as usize;
-            let meter = &live.data.meters[usize::from(live.data.series.metrics[metric].meter)];
+    let SlotData { series, meters, roots, counters, .. } = &mut live.data;
+    for member in series.members_from(roots[root].newest()) {
+        for number in series.series_of(member) {
+            let meter = &meters[usize::from(series.metrics[series.rows[number as usize].metric as usize].meter)];
             if meter.is_carried() {
+                let account = &series.members[member as usize].account;
+                let entry = roots[root].exception().and_then(|row| row.hierarchy.account(account));
+                let since = entry.map_or(Timestamp(i64::MIN), |entry| entry.latest_since(cycle));
                 let changes = meter.level.records == LevelRecords::Change;
-                live.data.counters.carry(number, cycle.ordinal(), (since, cycle.end()), changes);
+                counters.carry(number, cycle.ordinal(), (since, cycle.end()), changes);
             }
-            live.data.counters.forget(number, cycle.ordinal());
+            counters.forget(number, cycle.ordinal());
         }
     }
 }

@@ -116,7 +116,13 @@ fn history() -> Vec<TestShard> {
     assert_eq!(store.shard.send("initech", "ids", HeadMode::ById, &rows("initech", 1, &[70])), "1 accepted");
     let (slot, september) = (slot_of("initech"), cycle("2024-09"));
     store.shard.ok(Command::CutPlain { slot, cycle: september, manual: true });
-    let bills = store.shard.state.view().fold_plain(slot, &store.shard.blobs, DoubleFold::All).unwrap().bills;
+    let bills = store
+        .shard
+        .state
+        .view()
+        .fold_plain(slot, &store.shard.blobs, DoubleFold::All, &mut Default::default())
+        .unwrap()
+        .bills;
     store.shard.ok(Command::BilledPlain { slot, cycle: september, cut: store.shard.index, bills });
 
     // The slot of acme migrates to a second shard.
@@ -175,8 +181,11 @@ impl Replay {
                     roots.iter().for_each(|agreed| self.bill(agreed));
                 }
                 if let Command::BilledPlain { slot, bills, .. } = command {
-                    let folded =
-                        self.state.view().fold_plain(*slot, &self.blobs, DoubleFold::Drawn).map(|own| own.bills);
+                    let folded = self
+                        .state
+                        .view()
+                        .fold_plain(*slot, &self.blobs, DoubleFold::Drawn, &mut Default::default())
+                        .map(|own| own.bills);
                     assert_eq!(folded.as_ref(), Ok(bills), "plain bills are other bytes than they were");
                     self.billed.extend(bills.iter().filter_map(|bill| bill.body));
                 }

@@ -117,7 +117,7 @@ impl State {
 
         live.thaw();
         live.data.deduplication.forget_before(&mut live.deduplication_index, cycle.ordinal());
-        live.data.roots.touch_names();
+        live.data.touch_plain(cycle);
         let of_cut = live.data.roots.plain().filter(|(_, plain)| plain.cut.is_some()).map(|(number, _)| number);
         let (mut bills, mut sums) = (bills.iter().peekable(), Vec::new());
         let (mut page, mut issued) = (RowWriter::new(self.stamp), 0);
@@ -143,11 +143,9 @@ impl State {
                 None => sums.iter().for_each(|sum| lane.forget(sum.series)),
                 Some(_) => forget_counters(live, number, cycle),
             }
-            let table = live.data.series.rows.len();
-            compact_if_idle(live, number, generation);
 
             // A table that was compacted numbers its metrics anew.
-            if page.len() >= PAGE_BYTES || live.data.series.rows.len() != table {
+            if compact_if_idle(live, number, generation) || page.len() >= PAGE_BYTES {
                 write_page(std::mem::replace(&mut page, RowWriter::new(self.stamp)), &mut live.data, cycle, effects);
             }
         }

@@ -3,6 +3,7 @@
 //! and a drawn few a second time. What the bills do to the state is in [`super::plain_close`].
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use hashbrown::HashMap;
 
 use super::command::PlainBill;
 use super::fold_source::NoSource;
-use super::plain_root::PlainRoot;
+use super::plain_root::{PlainCut, PlainRoot};
 use super::query::View;
 use super::state::{Blobs, ContractVersion, SlotData};
 use crate::base::hash::Hash;
@@ -33,6 +34,12 @@ const PLAIN_SERIES_MAX: u32 = 1_024;
 
 /// One written bill in so many is folded the general way too.
 const DRAWN_ONE_IN: u64 = 1_000;
+
+/// With more series for each customer, a slot is not read ahead: it would leave the cache before its turn.
+const TOUCHED_SERIES_MAX: usize = 32;
+
+/// Items and terms that a writer takes along to the next slot: a megabyte or so.
+const PREPARED_MAX: usize = 1_024;
 
 /// Which bills of the plain writer are compared with those of the general fold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,6 +74,16 @@ pub(super) struct MonthSum {
 }
 
 impl SlotData {
+    /// Reads through the names, series and counters of the slot in order, which is several times faster than meeting
+    /// them customer by customer. Counters are left out where most are those of exceptions.
+    pub(super) fn touch_plain(&self, cycle: CycleId) {
+        self.roots.touch_names();
+        if self.series.rows.len() <= self.roots.len() * TOUCHED_SERIES_MAX {
+            self.series.rows.touch(|row| row.next);
+            self.counters.lanes[lane_of(cycle.ordinal())].touch_all();
+        }
+    }
+
     /// Puts a plain customer's counters of its cut cycle into `sums`. False where a series keeps more than that.
     pub(super) fn month_sums(&self, plain: &PlainRoot, sums: &mut Vec<MonthSum>) -> bool {
         let lane = &self.counters.lanes[lane_of(plain.until.ordinal())];
@@ -82,14 +99,43 @@ impl SlotData {
     }
 }
 
+/// Plain writers by catalogue version, cycle and version of the machine. What they have prepared serves slot after
+/// slot, and no bill depends on it.
+#[derive(Default)]
+pub struct PlainWriters(BTreeMap<(Hash, CycleId, u32), CutWriter>);
+
+impl PlainWriters {
+    /// Forgets the numbers of the slot before, and writers that have grown large.
+    fn begin_slot(&mut self) {
+        self.0.retain(|_, writer| {
+            writer.items_before += writer.items.drain().count();
+            writer.items_before + writer.terms.len() <= PREPARED_MAX
+        });
+    }
+
+    fn of(&mut self, cut: &PlainCut, cycle: CycleId, blobs: &dyn Blobs) -> Result<&mut CutWriter, NoSource> {
+        Ok(match self.0.entry((cut.catalogue_hash, cycle, cut.machine)) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                let catalogue =
+                    blobs.catalogue(&cut.catalogue_hash).ok_or(NoSource::BlobMissing(cut.catalogue_hash))?;
+                new.insert(CutWriter::new(catalogue, cycle, cut.machine))
+            }
+        })
+    }
+}
+
 /// The plain writer of one cut, with what it has prepared so far.
 pub(super) struct CutWriter {
+    catalogue: Arc<Catalogue>,
     /// `None`: no bill of the catalogue is plain.
     writer: Option<PlainWriter>,
     /// By profile and first cycle, by the number of dimensions, by day. Looked up, never iterated.
     terms: HashMap<(Hash, CycleId), Option<PlainTerms>, FixedState>,
     items: HashMap<u32, Option<ItemId>, FixedState>,
     dates: HashMap<Timestamp, StartDates, FixedState>,
+    /// How many items it has prepared for earlier slots.
+    items_before: usize,
     /// Of the current customer; kept for their memory.
     counters: Vec<(ItemId, (i128, u64))>,
     contract: Vec<u8>,
@@ -97,9 +143,9 @@ pub(super) struct CutWriter {
 
 impl CutWriter {
     pub fn new(catalogue: Arc<Catalogue>, cycle: CycleId, machine: u32) -> CutWriter {
-        let writer = PlainWriter::new(catalogue, cycle, machine);
+        let writer = PlainWriter::new(catalogue.clone(), cycle, machine);
         let (terms, items, dates, counters, contract) = Default::default();
-        CutWriter { writer, terms, items, dates, counters, contract }
+        CutWriter { catalogue, writer, terms, items, dates, items_before: 0, counters, contract }
     }
 
     /// The body of a customer; `None` where it is not plain. `metric` answers the meter and dimensions of a number.
@@ -192,22 +238,23 @@ impl View {
     ///
     /// # Errors
     /// A catalogue is not here.
-    pub fn fold_plain(&self, slot: Slot, blobs: &dyn Blobs, double: DoubleFold) -> Result<PlainFold, NoSource> {
-        let Some(data) = self.slot(slot) else { return Ok(PlainFold::default()) };
+    pub fn fold_plain(
+        &self,
+        slot: Slot,
+        blobs: &dyn Blobs,
+        double: DoubleFold,
+        writers: &mut PlainWriters,
+    ) -> Result<PlainFold, NoSource> {
+        let cut = self.slot(slot).and_then(|data| Some((data, data.roots.plain_cut()?)));
+        let Some((data, (cycle, _))) = cut else { return Ok(PlainFold::default()) };
         let mut general = GeneralFold { view: self, data, contracts: BTreeMap::new() };
-        let (mut fold, mut writers, mut sums) = (PlainFold::default(), BTreeMap::new(), Vec::new());
+        let (mut fold, mut sums) = (PlainFold::default(), Vec::new());
         let metric = |number: u32| data.metric(number);
-        data.roots.touch_names();
+        data.touch_plain(cycle);
+        writers.begin_slot();
         for (number, plain) in data.roots.plain().filter(|(_, plain)| plain.series <= PLAIN_SERIES_MAX) {
             let Some(cut) = &plain.cut else { continue };
-            let (catalogue, writer) = match writers.get_mut(&cut.catalogue_hash) {
-                Some(known) => known,
-                None => {
-                    let own = blobs.catalogue(&cut.catalogue_hash).ok_or(NoSource::BlobMissing(cut.catalogue_hash))?;
-                    let writer = CutWriter::new(own.clone(), plain.until, cut.machine);
-                    writers.entry(cut.catalogue_hash).or_insert((own, writer))
-                }
-            };
+            let writer = writers.of(cut, cycle, blobs)?;
 
             // The writer begins each bill anew, so a panic leaves nothing behind for the next one.
             let write = || {
@@ -219,9 +266,9 @@ impl View {
                 fold.bills.extend(written);
                 continue;
             }
-            fold.add(&plain.name, number, written, general.bill(plain, catalogue));
+            fold.add(&plain.name, number, written, general.bill(plain, &writer.catalogue));
             if double == DoubleFold::Drawn && !fold.differences.is_empty() {
-                return self.fold_plain(slot, blobs, DoubleFold::All);
+                return self.fold_plain(slot, blobs, DoubleFold::All, writers);
             }
         }
         Ok(fold)

@@ -2,7 +2,7 @@
 //! one has its customers as rows, the other as documents that are written here without the machine's help. Verdicts,
 //! counters, contracts and every bill with its number and its chain must be equal.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::command::*;
 use super::due::DueStep;
 use super::history::{HistoryPage, read_record};
 use super::plain_close::{PLAIN_CUT_MAX, PlainStanding};
-use super::plain_fold::{DoubleFold, PlainFold};
+use super::plain_fold::{DoubleFold, PlainFold, PlainWriters};
 use super::query::View;
 use super::roots::Root;
 use super::state::State;
@@ -34,6 +34,7 @@ use crate::contract::document::ContractDocument;
 use crate::placement::slot_of;
 use crate::pricing::catalogue::Catalogue;
 use crate::usage::segment_writer::HeadMode;
+use crate::usage::series::SeriesKey;
 
 const DISCOUNT: &str = r#"{"id":"d","mechanism":"percent","kind":"cross_service","percent":"10"}"#;
 const CREDIT: &str = r#"{"id":"c","mechanism":"credit","amount":"3"}"#;
@@ -103,7 +104,7 @@ impl TestNode {
     fn fold_plain(&mut self) -> Option<Command> {
         let view = self.shard.state.view();
         let (cycle, cut) = view.slot(slot())?.roots.plain_cut()?;
-        let fold = view.fold_plain(slot(), &self.shard.blobs, DoubleFold::Drawn).unwrap();
+        let fold = view.fold_plain(slot(), &self.shard.blobs, DoubleFold::Drawn, &mut Default::default()).unwrap();
         self.contents.extend(fold.contents);
         Some(Command::BilledPlain { slot: slot(), cycle, cut, bills: fold.bills })
     }
@@ -307,7 +308,8 @@ fn cut_slot(customers: usize) -> (TestNode, Vec<String>) {
 fn a_bug_in_either_way_is_found_by_the_drawn_bills() {
     let (mut node, _) = cut_slot(3_000);
     let view = node.shard.state.view();
-    let fold = |view: &View| view.fold_plain(slot(), &node.shard.blobs, DoubleFold::Drawn).unwrap();
+    let fold =
+        |view: &View| view.fold_plain(slot(), &node.shard.blobs, DoubleFold::Drawn, &mut Default::default()).unwrap();
     let bodies = |fold: &PlainFold| fold.bills.iter().map(|bill| bill.body).collect::<Vec<_>>();
     let sound = fold(&view);
     assert!((1..10).contains(&sound.compared) && sound.differences.is_empty() && sound.contents.is_empty());
@@ -323,6 +325,31 @@ fn a_bug_in_either_way_is_found_by_the_drawn_bills() {
     let without_versions = View { catalogues: Arc::default(), ..view.clone() };
     let wrong_fold = fold(&without_versions);
     assert_eq!((wrong_fold.differences.len(), wrong_fold.bills.len()), (3_000, 0));
+}
+
+#[test]
+fn no_bill_depends_on_the_slots_that_were_written_before() {
+    // Each slot gives the same number to other dimensions, and there are more of those than a writer takes along.
+    let (mut node, names) = (TestNode::new(), Vec::from_iter((0..1_500).map(|number| format!("c{number}"))));
+    let customers: Vec<(&str, u8)> = (0..).zip(&names).map(|(at, name)| (name.as_str(), (1 + at % 30) as u8)).collect();
+    node.shard.ok(Command::Enrol(enrolment(&customers, Some(&standard(DISCOUNT, FEE)))));
+    for name in &names {
+        let mut rows = rows(name, 1, &[150]);
+        rows[0].key = SeriesKey::new(account(name), "s", "bytes", "", "", vec![("class".to_owned(), name.clone())]);
+        node.shard.send(name, "p", HeadMode::ById, &rows);
+    }
+
+    node.shard.stamp = cycle("2024-09").end();
+    let (mut writers, mut compared) = (PlainWriters::default(), 0);
+    for slot in BTreeSet::from_iter(names.iter().map(|name| slot_of(name))) {
+        node.shard.ok(Command::CutPlain { slot, cycle: cycle("2024-09"), manual: true });
+        let view = node.shard.state.view_of(slot);
+        let fold = view.fold_plain(slot, &node.shard.blobs, DoubleFold::All, &mut writers).unwrap();
+        assert_eq!(fold.differences, []);
+        assert!(view.slot(slot).is_some_and(|data| data.counters.records() == fold.compared));
+        compared += fold.compared;
+    }
+    assert_eq!(compared, 1_500);
 }
 
 #[test]

@@ -116,6 +116,11 @@ impl Lane {
         std::hint::black_box(seen);
     }
 
+    /// The same for all cells.
+    pub fn touch_all(&self) {
+        self.cells.touch(|cell| cell.records);
+    }
+
     /// Must follow every [`CounterCell::count`], with its answer.
     #[inline]
     pub fn note_record(&mut self, number: u32, is_first_or_carry: bool) {

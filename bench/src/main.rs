@@ -212,8 +212,11 @@ enum Scenario {
     },
 }
 
-#[tokio::main]
-async fn main() -> Result<()> {
+fn main() -> Result<()> {
+    reckoner_node::base::workers::runtime()?.block_on(start())
+}
+
+async fn start() -> Result<()> {
     match Arguments::parse().scenario {
         // The scenarios start these two as child processes.
         Scenario::Server { nodes, shards, folder } => server::serve(nodes, shards, &folder).await,

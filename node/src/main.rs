@@ -116,7 +116,7 @@ fn main() -> ExitCode {
         Ok(arguments) => arguments,
         Err(exit) => return exit.into(),
     };
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let runtime = match reckoner_node::base::workers::runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
             eprintln!("reckoner: no runtime: {error}");

@@ -2,9 +2,8 @@
 //! place, so that a simulation has one thread. Threads and blocking tasks of this crate begin here and nowhere else.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
 
-use reckoner_client::task;
+use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::sync::{Semaphore, oneshot};
 
 use reckoner_raft::machine::Workers;
@@ -14,16 +13,35 @@ pub fn processors() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Blocking threads of the runtime, a few at a time.
+/// Tasks that a busy thread of the runtime polls before it looks at sockets and timers. Some take milliseconds, so with
+/// tokio's 61 a batch could lie unread for a tenth of a second.
+const POLLS_BETWEEN_EVENTS: u32 = 7;
+
+/// The runtime that a node should run on.
+///
+/// # Errors
+/// The system gives no threads or no files.
+pub fn runtime() -> std::io::Result<Runtime> {
+    Builder::new_multi_thread().enable_all().event_interval(POLLS_BETWEEN_EVENTS).build()
+}
+
+/// How much less of a busy processor a worker gets than the threads that serve usage: about a tenth.
+#[cfg(target_os = "linux")]
+const NICENESS: i32 = 10;
+
+/// Threads of their own, a few at a time, which give way to those of the runtime. More jobs at once would only cost
+/// memory: each holds a view of a shard.
 pub struct ThreadWorkers {
-    /// Many jobs at once only cost memory: each holds a view of a shard.
-    room: Arc<Semaphore>,
+    /// Only its blocking threads are used. Present until dropped.
+    pool: Option<Runtime>,
 }
 
 impl ThreadWorkers {
     /// `parallel` jobs at a time, at least one.
     pub fn new(parallel: usize) -> Self {
-        Self { room: Arc::new(Semaphore::new(parallel.max(1))) }
+        let mut builder = Builder::new_current_thread();
+        builder.max_blocking_threads(parallel.max(1)).thread_name("worker").on_thread_start(give_way);
+        Self { pool: Some(builder.build().expect("a runtime without drivers asks nothing of the system")) }
     }
 
     /// More jobs at a time than folds may be under way, so that readers never wait for bills.
@@ -34,12 +52,36 @@ impl ThreadWorkers {
 
 impl Workers for ThreadWorkers {
     fn run(&self, job: Box<dyn FnOnce() + Send>) {
-        let room = self.room.clone();
-        task::spawn(async move {
-            // The semaphore is never closed.
-            let _permit = room.acquire_owned().await;
-            let _ = tokio::task::spawn_blocking(job).await;
+        // Tasks that a job starts belong to the caller's runtime.
+        let caller = Handle::current();
+        self.pool.as_ref().expect("it is there until it is dropped").spawn_blocking(move || {
+            let _entered = caller.enter();
+            job();
         });
+    }
+}
+
+impl Drop for ThreadWorkers {
+    fn drop(&mut self) {
+        // The last holder may be a task or a job, and neither may wait.
+        self.pool.take().into_iter().for_each(Runtime::shutdown_background);
+    }
+}
+
+/// Lowers the priority of this thread. Other systems have one for the whole process.
+fn give_way() {
+    #[cfg(target_os = "linux")]
+    if let Ok(own) = rustix::process::getpriority_process(Some(rustix::process::getpid())) {
+        // A system that refuses only makes usage wait longer.
+        let _ = rustix::process::setpriority_process(None, own + NICENESS);
+    }
+}
+
+/// Does work of some milliseconds here and now. Another thread serves this thread's tasks meanwhile.
+pub fn in_place<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::current().runtime_flavor() {
+        RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
+        _ => work(),
     }
 }
 
@@ -119,6 +161,23 @@ mod tests {
         let _medium = turns.of(500_000).try_acquire().unwrap();
         let _large = turns.of(SMALL_FOLD_MAX + 1).try_acquire().unwrap();
         assert!(turns.of(SMALL_FOLD_MAX).try_acquire().is_ok());
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn other_tasks_go_on_beside_work_in_place() {
+        let (give, take) = std::sync::mpsc::channel();
+        let work = tokio::spawn(async move {
+            tokio::spawn(async move { give.send(()) });
+            in_place(|| take.recv_timeout(std::time::Duration::from_secs(20)))
+        });
+        assert_eq!(work.await.unwrap(), Ok(()));
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn workers_give_way() {
+        let niceness = || rustix::process::getpriority_process(None).unwrap();
+        assert_eq!(run(&ThreadWorkers::new(1), niceness).await, Ok((niceness() + NICENESS).min(19)));
     }
 
     #[tokio::test]

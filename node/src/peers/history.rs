@@ -18,6 +18,7 @@ use reckoner_shard::placement::slot_of;
 
 use super::resources::Resources;
 use super::{blobs, contents};
+use crate::base::workers;
 
 /// Cycles of a hierarchy that have the bills and archives of one cycle.
 pub struct CyclesWith {
@@ -90,9 +91,12 @@ pub async fn stored(
     cycle: CycleId,
 ) -> Result<StoredCycle, Refusal> {
     for id in pages(view, slot_of(root.as_str()), cycle).into_iter().rev() {
-        let page = page(resources, id).await?;
+        let page = Arc::new(page(resources, id).await?);
         let found = loop {
-            match page.cycle_of(root, resources.catalogues.as_ref()) {
+            // A plain bill is written again from its row.
+            let (page, root, catalogues) = (page.clone(), root.clone(), resources.catalogues.clone());
+            let found = workers::run(resources.workers.as_ref(), move || page.cycle_of(&root, catalogues.as_ref()));
+            match found.await.map_err(|lost| unavailable(lost.to_string()))? {
                 Ok(found) => break found,
                 Err(NoSource::Refused(refusal)) => return Err(refusal),
                 Err(NoSource::BlobMissing(hash)) => blobs::catalogue(resources, &hash).await.map_err(unavailable)?,

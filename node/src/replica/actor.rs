@@ -48,6 +48,12 @@ use crate::store::write_behind::WriteBehind;
 /// Entries after which it is looked how full the machine is: a walk over all its slots.
 const LIMITS_EVERY: u64 = 1_000;
 
+/// Commands of so many bytes take about a millisecond.
+const LONG_ENTRY_BYTES: usize = 16 << 10;
+
+/// An entry that takes so many milliseconds is logged for whoever looks for the cause of waits.
+const SLOW_APPLY_MS: u128 = 25;
+
 /// Between two rounds of asking peers for a blob that an entry names.
 const BLOB_RETRY: Duration = Duration::from_millis(200);
 
@@ -206,14 +212,26 @@ impl ActorState {
 
     /// Applies an entry; cut cycles and billing runs are added to `cut`.
     async fn apply_one(&mut self, entry: &CommittedEntry, cut: &mut NewCuts) -> Result<Bytes, Halt> {
-        self.prepare(&entry.bytes, cut).await?;
+        // The machine itself says what it cannot read.
+        let commands = match codec::decode_entry(&entry.bytes) {
+            Ok(Entry::Commands { commands, .. }) => commands,
+            Ok(Entry::Usage { .. }) | Err(_) => Vec::new(),
+        };
+        let is_long = takes_long(&commands, entry.bytes.len());
+        self.prepare(commands, cut).await?;
+
+        let begun = Instant::now();
         let applied = loop {
-            match self.attempt(entry)? {
+            match if is_long { workers::in_place(|| self.attempt(entry)) } else { self.attempt(entry) }? {
                 Ok(applied) => break applied,
                 Err(command::Halt::BlobMissing { hash }) => self.wait_for_blob(&hash).await,
                 Err(halt) => return Err(Halt::new(halt.to_string())),
             }
         };
+        if let took @ SLOW_APPLY_MS.. = begun.elapsed().as_millis() {
+            let (index, bytes) = (entry.position.index, entry.bytes.len());
+            tracing::debug!(shard = %self.id, index, bytes, milliseconds = took, "usage waited behind an entry");
+        }
         self.position = entry.position;
         let has_contents = applied.effects.iter().any(|effect| matches!(effect, Effect::ContentMade { .. }));
         for effect in applied.effects {
@@ -268,11 +286,7 @@ impl ActorState {
     ///
     /// `cut` is what entries before it cut, and nobody folds yet: all of that is folded together. One by one, each
     /// would cost a flush, and a replica that reads the log of a month's end would be as slow as the disk is at that.
-    async fn prepare(&mut self, entry: &[u8], cut: &mut NewCuts) -> Result<(), Halt> {
-        let Ok(Entry::Commands { commands, .. }) = codec::decode_entry(entry) else {
-            // Usage records nothing of this kind, and the machine itself says what it cannot read.
-            return Ok(());
-        };
+    async fn prepare(&mut self, commands: Vec<Command>, cut: &mut NewCuts) -> Result<(), Halt> {
         for command in commands {
             match command {
                 // Read again after a start: it was compared then.
@@ -408,6 +422,13 @@ impl ActorState {
         *self.parts.unbillable.lock() = unbillable.map(|(root, cycle, reason)| ((root, cycle), reason)).collect();
         Ok(())
     }
+}
+
+/// Whether an entry of so many bytes may take milliseconds, in which other shards should be served.
+fn takes_long(commands: &[Command], bytes: usize) -> bool {
+    let is_of_many =
+        |own: &Command| matches!(own, Command::CutPlain { .. } | Command::Billed { .. } | Command::StoreCycle { .. });
+    commands.iter().any(|command| bytes >= LONG_ENTRY_BYTES || is_of_many(command))
 }
 
 /// Writes what machines have made. Where that fails, the next snapshot tries again.

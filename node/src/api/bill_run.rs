@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt as _;
 use futures::future::try_join_all;
 use reckoner_client::proto::{CloseLeft, CloseProgress};
 use reckoner_client::task;
@@ -28,7 +27,7 @@ use crate::routing::shard_client::{self, Freshness};
 /// How often a bill run says how far it is.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Looks take no more than a part in so many of the time of a bill run.
+/// Lists of the exceptions take no more than a part in so many of the time of a bill run.
 const LOOK_SHARE: u32 = 10;
 
 /// Cuts of one entry.
@@ -44,16 +43,8 @@ const LEFT_MAX: usize = 100;
 pub fn start(context: Arc<Context>, cycle: CycleId) -> ReceiverStream<Result<CloseProgress, ApiError>> {
     let (tell, told) = mpsc::channel(4);
     task::spawn(async move {
-        let new = || BillRun { context: context.clone(), cycle, refusals: Refusals::default() };
-        let (mut run, cutter) = (new(), new());
-
-        // Whatever ends the cutting is met by the run too, which tells it.
-        let cutting = cutter.keep_cutting().then(|_| std::future::pending());
-        let ended = tokio::select! {
-            ended = run.run(&tell) => ended,
-            never = cutting => never,
-        };
-        if let Err(error) = ended {
+        let mut run = BillRun { context, cycle, refusals: Refusals::default() };
+        if let Err(error) = run.run(&tell).await {
             // The caller may have gone; the run can be repeated.
             let _ = tell.send(Err(error)).await;
         }
@@ -77,14 +68,25 @@ struct Refusals {
 
 impl BillRun {
     async fn run(&mut self, tell: &mpsc::Sender<Result<CloseProgress, ApiError>>) -> Result<(), ApiError> {
-        let asked = RosterQuery { cycle: Some(self.cycle), counts_plain: true, ..RosterQuery::default() };
         let (mut issued, mut issued_at, mut first) = (0, Instant::now(), None);
+        let (mut exceptions, mut list_at) = (CloseProgress::default(), Some(Instant::now()));
         loop {
+            // Every look counts plain customers. Exceptions are listed while any of them is left, and once at the end.
             let begun = Instant::now();
+            let lists = list_at.is_some_and(|at| at <= begun);
+            let asked =
+                RosterQuery { cycle: Some(self.cycle), counts_plain: true, counts_only: !lists, ..Default::default() };
             let parts = roster::all(&self.context, &asked, |_| Freshness::Linearizable).await?;
-            let took = begun.elapsed();
             let hindered = self.context.disks.hinders_bills(self.context.node, &self.context.voters());
-            let mut progress = self.progress(&parts, hindered.as_deref());
+            if lists {
+                exceptions = self.of_exceptions(&parts, hindered.as_deref());
+                list_at = (!exceptions.done).then(|| begun + begun.elapsed() * LOOK_SHARE);
+            }
+            let mut progress = sum(self.of_plain(&parts, hindered.as_deref()), &exceptions);
+            if progress.done && !lists {
+                list_at = Some(begun);
+                continue;
+            }
             if progress.issued > issued {
                 (issued, issued_at) = (progress.issued, Instant::now());
             }
@@ -105,32 +107,13 @@ impl BillRun {
                 self.refusals.roots.extend(refusals.roots);
                 self.refusals.plain = self.refusals.plain.take().or(refusals.plain);
             }
-            // A look goes through all exceptions, so it is the rarer the more there are.
-            sleep(PROGRESS_INTERVAL.max(took * LOOK_SHARE)).await;
-        }
-    }
-
-    /// Keeps the shards busy with plain customers, however rare the looks are. It ends when none is left to be cut.
-    async fn keep_cutting(&self) -> Result<(), ApiError> {
-        let asked =
-            RosterQuery { cycle: Some(self.cycle), counts_plain: true, counts_only: true, ..Default::default() };
-        loop {
             sleep(PROGRESS_INTERVAL).await;
-            let parts = roster::all(&self.context, &asked, |_| Freshness::Linearizable).await?;
-            let refusals = try_join_all(parts.iter().map(|part| self.cut_plain(part))).await?;
-            let is_open = parts.iter().flat_map(|part| &part.plain).any(|own| own.open > 0);
-            if !is_open || refusals.iter().any(Option::is_some) {
-                return Ok(());
-            }
         }
     }
 
-    fn progress(&self, parts: &[Part], hindered: Option<&str>) -> CloseProgress {
-        let mut progress = CloseProgress { done: true, ..CloseProgress::default() };
-        let state = hindered.map_or_else(|| "are being computed".to_owned(), |why| format!("wait: {why}"));
-        let waits = |whose: String| Refusal::new(Reason::CycleNotOpen, format!("the bills of {whose} {state}"));
-
-        // Plain customers that are left are told by their number.
+    /// Plain customers that are left are told by their number.
+    fn of_plain(&self, parts: &[Part], hindered: Option<&str>) -> CloseProgress {
+        let mut progress = CloseProgress::default();
         let sum = |count: fn(&PlainSlot) -> u64| parts.iter().flat_map(|part| &part.plain).map(count).sum::<u64>();
         let (open, cut, behind) = (sum(|own| own.open.into()), sum(|own| own.cut.into()), sum(|own| own.behind.into()));
         (progress.issued, progress.bills) = (sum(|own| own.issued.into()), sum(|own| own.bills));
@@ -138,14 +121,18 @@ impl BillRun {
         progress.done = cut == 0 && (open == 0 || self.refusals.plain.is_some());
         let older = format!("a cycle before {} is not closed; close it first", self.cycle);
         for (customers, why) in [
-            (open + cut, self.refusals.plain.clone().unwrap_or_else(|| waits("plain customers".to_owned()))),
+            (open + cut, self.refusals.plain.clone().unwrap_or_else(|| waits("plain customers", hindered))),
             (behind, Refusal::new(Reason::CloseOldestFirst, older)),
         ] {
             let left = CloseLeft { customer: String::new(), customers, refusal: Some(refusal_out(&why)) };
             progress.left.extend((customers > 0).then_some(left));
         }
+        progress
+    }
 
-        // Exceptions that are left are told by their names.
+    /// Exceptions that are left are told by their names.
+    fn of_exceptions(&self, parts: &[Part], hindered: Option<&str>) -> CloseProgress {
+        let mut progress = CloseProgress { done: true, ..CloseProgress::default() };
         for row in parts.iter().flat_map(|part| &part.rows).filter(|row| row.standing != CycleStage::None) {
             progress.customers += 1;
             if let CycleStage::Issued(bills) = row.standing {
@@ -155,7 +142,7 @@ impl BillRun {
             let refused = self.refusals.roots.get(&row.root);
             progress.done &= refused.is_some();
             if progress.left.len() < LEFT_MAX {
-                let why = refusal_out(&refused.cloned().unwrap_or_else(|| waits(format!("'{}'", row.root))));
+                let why = refusal_out(&refused.cloned().unwrap_or_else(|| waits(&format!("'{}'", row.root), hindered)));
                 progress.left.push(CloseLeft { customer: row.root.to_string(), customers: 1, refusal: Some(why) });
             }
         }
@@ -207,6 +194,22 @@ impl BillRun {
         refused.retain(|(root, _)| !busy.contains(root));
         Ok(refused)
     }
+}
+
+fn sum(plain: CloseProgress, exceptions: &CloseProgress) -> CloseProgress {
+    CloseProgress {
+        customers: plain.customers + exceptions.customers,
+        issued: plain.issued + exceptions.issued,
+        bills: plain.bills + exceptions.bills,
+        done: plain.done && exceptions.done,
+        left: plain.left.into_iter().chain(exceptions.left.iter().cloned()).take(LEFT_MAX).collect(),
+        ..plain
+    }
+}
+
+fn waits(whose: &str, hindered: Option<&str>) -> Refusal {
+    let state = hindered.map_or_else(|| "are being computed".to_owned(), |why| format!("wait: {why}"));
+    Refusal::new(Reason::CycleNotOpen, format!("the bills of {whose} {state}"))
 }
 
 fn refusal_of(outcome: CommandOutcome) -> Option<Refusal> {

@@ -17,6 +17,7 @@ use reckoner_shard::machine::due::DueStep;
 use reckoner_shard::machine::plain_close::PlainDue;
 use reckoner_shard::placement::slot_of;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use super::agreement::{Agreement, PlainOutcome};
 use super::reconciler::{Reconcile, Wake};
@@ -44,6 +45,10 @@ const FOLD_INTERVAL: Duration = Duration::from_millis(20);
 /// Steps of one look.
 const STEPS_MAX: usize = 1_024;
 
+/// How long hierarchies are not listed again for each that was listed and had no fold yet. A list costs a fiftieth of
+/// that, and the folds need the processor more.
+const REST_A_FOLD: Duration = Duration::from_micros(100);
+
 /// Pages of history that one entry makes: usage waits behind it.
 const PAGES_MAX: usize = 32;
 
@@ -52,13 +57,15 @@ const RECALL_RETRY: Duration = Duration::from_secs(5);
 
 /// Bytes of bills in one entry, about: usage waits behind an entry, so it stays small. One hierarchy's bills are never
 /// divided.
-const ENTRY_BYTES: usize = 1 << 20;
+const ENTRY_BYTES: usize = 64 << 10;
 
 pub struct CycleClock {
     context: Arc<Context>,
     shard: Shard,
     versions: Versions,
     due: BillsDue,
+    /// Before this, looks are for plain customers alone.
+    lists_at: Instant,
     /// Looks which payers have come to their threshold.
     thresholds: Option<JoinHandle<()>>,
     /// Carries levels to where their accounts went.
@@ -73,10 +80,8 @@ impl Reconcile for CycleClock {
     fn begin((context, shard): Self::Arguments) -> (Self, Wake) {
         let wake = Wake { asked: shard.wake().clone(), tables: None };
         let due = BillsDue::new(shard.waiting_bills().clone());
-        (
-            Self { context, shard, versions: Versions::default(), due, thresholds: None, levels: None, recalls: None },
-            wake,
-        )
+        let (versions, thresholds, levels, recalls) = Default::default();
+        (Self { context, shard, versions, due, lists_at: Instant::now(), thresholds, levels, recalls }, wake)
     }
 
     async fn look(&mut self) -> Duration {
@@ -126,8 +131,9 @@ impl CycleClock {
 
         // Not by stamps: one that a wrong clock made stays ahead, and must not end a cycle.
         let is_idle = self.thresholds.as_ref().is_none_or(JoinHandle::is_finished);
-        let mut found = self.shard.due(time.now, STEPS_MAX, is_idle).await?;
-        let is_all = found.due.len() < STEPS_MAX;
+        let steps_max = if self.lists_at <= Instant::now() { STEPS_MAX } else { 0 };
+        let mut found = self.shard.due(time.now, steps_max, is_idle).await?;
+        let is_all = found.due.len() < steps_max;
         if !time.is_trusted {
             // What follows from the time alone waits until a majority of clocks agrees what time it is.
             found.due.retain(|due| {
@@ -173,7 +179,7 @@ impl CycleClock {
 
         let is_done = !commands.is_empty() && self.propose(commands).await?;
         let is_billed = self.bill(&tasks, &plain, is_all).await?;
-        Ok(match (is_done || is_billed, tasks.is_empty() && plain.is_empty()) {
+        Ok(match (is_done || is_billed, tasks.is_empty() && plain.is_empty() && steps_max > 0) {
             (true, _) => LookResult::Done,
             (false, false) => LookResult::Waiting,
             // Refused steps would be refused again at once.
@@ -221,6 +227,9 @@ impl CycleClock {
             folds.begin(&view, tasks.iter().map(|task| (&task.root, task.cycle)));
         }
         let folded: Vec<Arc<FoldOutcome>> = tasks.iter().filter_map(|task| folds.result(task)??.ok()).collect();
+        if tasks.len() > folded.len() {
+            self.lists_at = Instant::now() + REST_A_FOLD * (tasks.len() - folded.len()) as u32;
+        }
         let mut plain = self.folded_plain(plain).await?;
         let asked: Vec<&FoldOutcome> = folded.iter().map(Arc::as_ref).collect();
         let agreement = Agreement::ask(&self.context, &self.shard, &asked, &plain).await;
@@ -355,7 +364,7 @@ mod tests {
                 BilledRoot { root, cycle, bills, postings: Vec::new(), run: None, archive: None, failure: None };
             Arc::new(FoldOutcome { billed, digest: [0; 32], lacks_input: false })
         };
-        let all = [vec![folded(60_000)], (0..10_000).map(|_| folded(1)).collect(), vec![folded(60_000)]].concat();
+        let all = [vec![folded(60_000)], (0..1_000).map(|_| folded(1)).collect(), vec![folded(60_000)]].concat();
         let entries = entries(all.iter());
         assert_eq!((entries[0].len(), entries.last().unwrap().len()), (1, 1));
         assert!(entries.len() < 6 && entries.iter().map(Vec::len).sum::<usize>() == all.len());

@@ -413,7 +413,7 @@ pub fn plan(id: &str, documents: &[ParsedDocument], map: &ShardMap) -> JobRow {
 
     // Kind by kind, so that steps of a kind can go together: everything is on disk before anything is put.
     steps.sort_by_key(|step| step.kind);
-    JobRow { id: id.to_owned(), documents: rows.collect(), steps }
+    JobRow { id: id.to_owned(), documents: rows.collect(), steps, done: 0 }
 }
 
 /// Every account that a document speaks of, with its periods of membership. A whole one speaks of root and payers too.

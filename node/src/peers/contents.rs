@@ -329,10 +329,32 @@ pub fn parts(content: Bytes) -> impl Iterator<Item = (Bytes, bool)> {
     })
 }
 
-/// A content from this node's disk alone; what is damaged counts as missing.
-pub async fn here(resources: &Resources, id: ContentId) -> Option<Bytes> {
-    let bills: Arc<dyn BillStore> = resources.bills.clone();
-    workers::run(resources.workers.as_ref(), move || bills.get(&id).ok().flatten()).await.ok().flatten()
+/// What was read of some contents.
+pub struct Verification {
+    /// How many were looked at, and their bytes.
+    pub count: usize,
+    pub bytes: u64,
+    /// Those of them that are damaged or missing.
+    pub damaged: Vec<ContentId>,
+}
+
+/// Reads the first of `ids` from this node's disk alone, one at least, until they have `bytes_max` together.
+///
+/// # Errors
+/// The node stops.
+pub async fn verify(resources: &Resources, ids: &[ContentId], bytes_max: usize) -> Result<Verification, String> {
+    let ids = ids[..ids.len().min(ASKED_MAX)].to_vec();
+    in_store(resources, move |bills| {
+        let found = bills.get_many(&ids, bytes_max);
+        // A store may be careless with what it reads; the hash is not.
+        let is_bad = |(id, bytes): &(&ContentId, &Option<Bytes>)| {
+            bytes.as_ref().is_none_or(|bytes| blake3::hash(bytes).as_bytes() != &id.hash)
+        };
+        let damaged = ids.iter().zip(&found).filter(is_bad).map(|(id, _)| *id).collect();
+        let bytes = found.iter().flatten().map(|own| own.len() as u64).sum();
+        Ok(Verification { count: found.len(), bytes, damaged })
+    })
+    .await
 }
 
 /// Those of `ids` that this node's disk has, in their order. Many are read at a time.

@@ -341,7 +341,7 @@ impl ConsistencyCheck {
         if let Some(from) = from {
             cycles = cycles.split_off(&from.cycle);
         }
-        let mut read_bytes = 0;
+        let (begun, mut read_bytes) = (Instant::now(), 0);
         // A slot at a time: listing a whole month costs more than reading a part of it.
         let parts = cycles.into_iter().flat_map(|cycle| view.slots.keys().map(move |slot| (cycle, Slot(*slot))));
         let parts: Vec<_> = parts.filter(|part| from.is_none_or(|last| *part >= (last.cycle, last.slot))).collect();
@@ -350,31 +350,27 @@ impl ConsistencyCheck {
             let Ok(contents) = contents::named(&self.resources, &of_slot, cycle).await.map(|named| named.ids) else {
                 return;
             };
-            let begin = from.map_or(0, |last| contents.partition_point(|id| *id <= last));
-            for id in &contents[begin..] {
-                read_bytes += self.scrub_one(*id).await;
-                self.known.lock().scrubbed = Some(*id);
+            let mut left = &contents[from.map_or(0, |last| contents.partition_point(|id| *id <= last))..];
+            while !left.is_empty() {
+                let Ok(read) = contents::verify(&self.resources, left, BYTES_AT_ONCE as usize).await else { return };
+                for id in read.damaged {
+                    self.mend(id).await;
+                }
+                self.known.lock().scrubbed = Some(left[read.count - 1]);
+                (left, read_bytes) = (&left[read.count..], read_bytes + read.bytes);
                 if read_bytes >= SCRUBBED_BYTES_MAX {
                     return;
                 }
+                pace(begun, read_bytes).await;
             }
         }
         self.known.lock().scrubbed = None;
     }
 
-    /// Reads a bill or an archive; its bytes, or 0 where it had to be mended.
-    async fn scrub_one(&self, id: ContentId) -> u64 {
-        let begun = Instant::now();
-        if let Some(bytes) = contents::here(&self.resources, id).await {
-            // A store may be careless with what it reads; the hash is not.
-            if blake3::hash(&bytes).as_bytes() == &id.hash {
-                pace(begun, bytes.len() as u64).await;
-                return bytes.len() as u64;
-            }
-        }
+    async fn mend(&self, id: ContentId) {
         // A replica that has just got its state from another has not got all bills yet.
         if !self.completeness.is_whole() {
-            return 0;
+            return;
         }
         let (name, cycle) = (hex(&id.hash), id.cycle);
         self.resources.counts.mended.inc();
@@ -386,7 +382,6 @@ impl ConsistencyCheck {
                 tracing::error!(shard = %self.shard, %cycle, name, reason, "a bill or archive is damaged or missing")
             }
         }
-        0
     }
 }
 

@@ -9,7 +9,7 @@ use prost::Message as _;
 use super::access_rows::{AccessChange, AccessTables};
 
 /// Steps that are carried out together: enough to fill a flush of the log, few enough for one node's connections.
-pub const WAVE_MAX: usize = 64;
+pub const WAVE_MAX: usize = 128;
 
 /// What is desired of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
@@ -229,12 +229,15 @@ pub struct JobRow {
     pub documents: Vec<DocumentRow>,
     #[prost(message, repeated, tag = "3")]
     pub steps: Vec<StepRow>,
+    /// So many of the first steps are done, at least. Jobs that have ended are asked about often.
+    #[prost(uint32, tag = "4")]
+    pub done: u32,
 }
 
 impl JobRow {
     /// The first step that is not done, unless one was refused.
     pub fn next_step(&self) -> Option<usize> {
-        let open = self.steps.iter().position(|step| step.state() != StepState::Done)?;
+        let open = (self.done as usize..self.steps.len()).find(|at| self.steps[*at].state() != StepState::Done)?;
         (self.steps[open].state() == StepState::Waiting).then_some(open)
     }
 

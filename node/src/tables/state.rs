@@ -342,6 +342,7 @@ impl MetaState {
                 outcome.unchanged = false;
             }
         }
+        job.done = job.steps.iter().take_while(|step| step.state() == StepState::Done).count() as u32;
         Ok(outcome)
     }
 
@@ -517,7 +518,8 @@ mod tests {
         let mut state = MetaState::default();
         let step = |name: &str| StepRow { kind: StepKind::Stage as i32, name: name.into(), ..StepRow::default() };
         let document = DocumentRow { kind: "Catalogue".into(), hash: Bytes::from_static(b"h"), position: 0 };
-        let job = JobRow { id: "j".into(), documents: vec![document], steps: vec![step("a"), step("b"), step("c")] };
+        let job =
+            JobRow { id: "j".into(), documents: vec![document], steps: vec![step("a"), step("b"), step("c")], done: 0 };
         let open = |job: &JobRow| Command::OpenJob(OpenJob { job: Some(job.clone()) });
         assert!(!apply(&mut state, open(&job)).unchanged);
         assert!(apply(&mut state, open(&job)).unchanged);
@@ -546,7 +548,7 @@ mod tests {
                 state: if index < done { StepState::Done } else { StepState::Waiting } as i32,
                 ..StepRow::default()
             });
-            let job = JobRow { id: "j".into(), documents: vec![], steps: rows.collect() };
+            let job = JobRow { id: "j".into(), documents: vec![], steps: rows.collect(), done: 0 };
             assert_eq!(job.next_wave(), expected, "{steps:?} after {done}");
         }
         use StepKind::{Activate, Hierarchy, Register};

@@ -10,22 +10,32 @@ use super::fields::{self, Field, Shape};
 
 /// The JSON object of a message.
 pub fn object(message: &DynamicMessage) -> Map<String, Json> {
-    let is_there = |field: &&Field| !field.descriptor.supports_presence() || message.has_field(&field.descriptor);
-    let members = fields::of(&message.descriptor()).iter().filter(|field| field.is_member()).filter(is_there);
-    members.map(|field| (field.name.clone(), json(&field.shape, &message.get_field(&field.descriptor)))).collect()
+    outline(message, usize::MAX)
 }
 
-fn json(shape: &Shape, value: &Value) -> Json {
+/// The same where lists have only their first items, and `null` for each of the others.
+pub fn outline(message: &DynamicMessage, items_max: usize) -> Map<String, Json> {
+    let is_there = |field: &&Field| !field.descriptor.supports_presence() || message.has_field(&field.descriptor);
+    let members = fields::of(&message.descriptor()).iter().filter(|field| field.is_member()).filter(is_there);
+    members
+        .map(|field| (field.name.clone(), json(&field.shape, &message.get_field(&field.descriptor), items_max)))
+        .collect()
+}
+
+fn json(shape: &Shape, value: &Value, items_max: usize) -> Json {
     let embedded = |bytes: &[u8]| serde_json::from_slice(bytes).unwrap_or_default();
     match (shape, value) {
-        (_, Value::List(items)) => items.iter().map(|item| json(shape, item)).collect(),
+        (_, Value::List(items)) => {
+            let first = items.iter().take(items_max).map(|item| json(shape, item, items_max));
+            first.chain(std::iter::repeat(Json::Null)).take(items.len()).collect()
+        }
         (Shape::Json, Value::Bytes(bytes)) => embedded(bytes),
         (Shape::Json, Value::String(text)) => embedded(text.as_bytes()),
         (Shape::Instant, Value::I64(at)) => Timestamp(*at).to_string().into(),
         (Shape::Word(kind), Value::EnumNumber(number)) => {
             fields::words(kind).into_iter().find(|(_, own)| own == number).map(|(word, _)| word).into()
         }
-        (_, Value::Message(message)) => object(message).into(),
+        (_, Value::Message(message)) => outline(message, items_max).into(),
         (_, Value::String(text)) => text.as_str().into(),
         (_, Value::Bytes(bytes)) => hex(bytes).into(),
         (_, Value::Bool(flag)) => (*flag).into(),

@@ -47,9 +47,10 @@ pub async fn begin(
     caller: &Caller,
     call: &str,
     request: &DynamicMessage,
+    encoded: Option<&[u8]>,
 ) -> Result<u64, ApiError> {
-    let about = shortened(json_out::object(request).into());
-    let hash = hex(&sha256(&prost::Message::encode_to_vec(request)));
+    let about = shortened(json_out::outline(request, ITEMS_MAX).into());
+    let hash = hex(&encoded.map_or_else(|| sha256(&prost::Message::encode_to_vec(request)), sha256));
     let entry = json!({ "who": caller.name(), "from": caller.from, "call": call, "about": about, "request": hash });
     let written = write(context, entry).await.map_err(|error| {
         ApiError::unavailable(format!("nothing was done, since the audit log cannot be written: {}", error.words().1))

@@ -84,8 +84,15 @@ impl Gate {
         rule.is_some_and(|rule| rule.audited || (caller.is_confined() && rule.reach() == Reach::NamedCustomer))
     }
 
-    /// Admits one request. Answers the number of its entry in the audit log, if it has one, for [`Gate::leave`].
-    pub async fn admit(&self, caller: &Caller, call: &Call, request: &DynamicMessage) -> Result<Option<u64>, ApiError> {
+    /// Admits one request; `encoded` is its bytes, where it came as such. Answers the number of its entry in the audit
+    /// log, if it has one, for [`Gate::leave`].
+    pub async fn admit(
+        &self,
+        caller: &Caller,
+        call: &Call,
+        request: &DynamicMessage,
+        encoded: Option<&[u8]>,
+    ) -> Result<Option<u64>, ApiError> {
         self.noting(caller, call, check_rule(caller, call))?;
         let Some(rule) = call.rule.as_ref().filter(|_| caller.kind != CallerKind::Node) else { return Ok(None) };
         if rule.reach() == Reach::NamedCustomer {
@@ -103,7 +110,7 @@ impl Gate {
             self.learn_latest().await?;
             self.noting(caller, call, caller.check_valid(&self.context))?;
         }
-        audit::begin(&self.context, caller, &call.name, request).await.map(Some)
+        audit::begin(&self.context, caller, &call.name, request, encoded).await.map(Some)
     }
 
     /// Writes the result of an admitted request, where it has an entry: `ok` or a reason.

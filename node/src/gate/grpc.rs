@@ -78,7 +78,8 @@ async fn pass(
     }
     let message = DynamicMessage::decode(call.method.input(), frame.slice(FRAME_BYTES..)).map_err(|_| unreadable())?;
 
-    let entry = gate.admit(caller, call, &message).await?;
+    let entry = gate.admit(caller, call, &message, Some(&frame[FRAME_BYTES..])).await?;
+    drop(message);
     let response = next.run(Request::from_parts(parts, Body::from(frame))).await;
     gate.leave(entry, &result_of(&response)).await;
     Ok(response)

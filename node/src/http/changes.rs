@@ -61,7 +61,7 @@ pub async fn open(
 ) -> Result<Response, Problem> {
     let topics = topics_of(parts)?;
     for topic in &topics {
-        gate.admit(&caller, topic.call, &topic.request).await?;
+        gate.admit(&caller, topic.call, &topic.request, None).await?;
     }
     let full =
         || ApiError::rate_limited(format!("this node watches {WATCHES_MAX} topics already; ask another"), INTERVAL);

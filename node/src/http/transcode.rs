@@ -46,7 +46,7 @@ pub async fn answer(
 ) -> Result<Response, Problem> {
     let context = &gate.context;
     let (request, wants_csv) = request_of(context, call, route, parts, body).await?;
-    let entry = gate.admit(caller, call, &request).await?;
+    let entry = gate.admit(caller, call, &request, None).await?;
 
     if call.method.is_server_streaming() {
         let answers = forward::streaming(context, caller, call, &request).await.map_err(Problem::from);

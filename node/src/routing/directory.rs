@@ -17,6 +17,9 @@ use crate::base::internal::{AccountMembers, Member, MembersRequest};
 /// Accounts of one question to another node.
 const ASKED_MAX: usize = 10_000;
 
+/// For more accounts, one view of their whole shard costs less than a view of each one's slot.
+const ONE_BY_ONE_MAX: usize = 100;
+
 /// Memberships of each account, in order; `fresh`: as of now rather than as far as a replica is.
 pub async fn memberships(
     context: &Arc<Context>,
@@ -52,10 +55,15 @@ pub async fn here(
     if let Some(first) = accounts.first().filter(|_| fresh) {
         shard_client::read(context, id, Some(slot_of(first.as_str())), Freshness::Linearizable).await?;
     }
+    let view_of = async |slot| shard.view(slot).await.map_err(|error| ApiError::of_group(error, id.0, 0));
+    let whole = if accounts.len() > ONE_BY_ONE_MAX { Some(view_of(None).await?.view) } else { None };
     let mut all = Vec::with_capacity(accounts.len());
     for account in accounts {
         let slot = slot_of(account.as_str());
-        let view = shard.view(Some(slot)).await.map_err(|error| ApiError::of_group(error, id.0, 0))?.view;
+        let view = match &whole {
+            Some(whole) => whole.clone(),
+            None => view_of(Some(slot)).await?.view,
+        };
         view.check_owned(slot)?;
         all.push(view.slot(slot).map(|slot| slot.memberships(account)).unwrap_or_default());
     }

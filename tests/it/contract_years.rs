@@ -10,7 +10,7 @@ use reckoner_tests::customer::injected_bugs;
 use reckoner_tests::customer::life::live;
 
 /// How many in the quick suite.
-const YEARS: u64 = 1_000;
+const YEARS: u64 = 2_000;
 
 /// What the customers of one run must come across.
 const MEETS: &[&str] = &[

@@ -107,13 +107,17 @@ impl Process {
         Ok(resident.context("the system does not tell")?.parse::<u64>()? << 10)
     }
 
-    /// The value of one of its metrics that has no labels.
-    pub async fn metric(&self, name: &str) -> Result<f64> {
+    /// The values of some of its metrics at one moment, by their names with their labels.
+    pub async fn metrics<const N: usize>(&self, names: [&str; N]) -> Result<[f64; N]> {
         let (mut stream, mut page) = (TcpStream::connect(&self.address).await?, String::new());
         stream.write_all(b"GET /metrics HTTP/1.0\r\nhost: localhost\r\n\r\n").await?;
         stream.read_to_string(&mut page).await?;
-        let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-        Ok(value.with_context(|| format!("the node has no metric {name}: {page:.200}"))?.parse()?)
+        let mut values = [0.0; N];
+        for (value, name) in values.iter_mut().zip(names) {
+            let text = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+            *value = text.with_context(|| format!("the node has no metric {name}: {page:.200}"))?.parse()?;
+        }
+        Ok(values)
     }
 
     /// Sends it a signal.

@@ -6,10 +6,12 @@
 use std::fmt::Write as _;
 use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
 use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::BatchSettings;
 use reckoner_client::batch::records::AnsweredRecords;
@@ -21,6 +23,7 @@ use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::series::SeriesKey;
+use tokio::task::JoinHandle;
 
 use super::closes::close_all;
 use super::ingest::apply;
@@ -42,6 +45,12 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(20);
 /// Accounts that the producer sends before it starts anew: its client holds all their series in memory.
 const ACCOUNTS_A_PRODUCER: usize = 100_000;
 
+/// By then every shard has had a snapshot and a comparison of replicas, which are due each 15 and 10 minutes.
+const AFTERMATH: Duration = Duration::from_secs(15 * 60);
+
+/// Accounts whose exceptions are one job.
+const ACCOUNTS_A_JOB: usize = 500 * EXCEPTION_EVERY;
+
 /// The first month, which is long over.
 pub(super) const FIRST: &str = "2024-09";
 
@@ -62,49 +71,41 @@ pub async fn run(accounts: u32, months: u32, idle: Duration) -> Result<()> {
         let (wall, cpu) = (begun.elapsed().as_secs_f64(), process::cpu_seconds(node.pid()).unwrap_or(0.0) - before);
         let times = [wall, cpu, cpu * 1e6 / f64::from(accounts)].map(|own| format!("{own:>11.1}"));
         let peak = process::peak_rss_bytes(node.pid()).unwrap_or(0);
-        let memory = [node.metric("reckoner_memory_allocated_bytes").await? as u64, node.memory_bytes()?, peak];
+        let memory = [node.metrics(["reckoner_memory_allocated_bytes"]).await?[0] as u64, node.memory_bytes()?, peak];
         println!("{name:<15}{}{}", times.concat(), memory.map(|bytes| format!("{:>11}", bytes >> 20)).concat());
         anyhow::Ok(())
     };
-    step("import", &node, &mut Box::pin(import(&client, accounts))).await?;
-    step("exceptions", &node, &mut Box::pin(link_accounts(&client, accounts))).await?;
+    step("onboarding", &node, &mut Box::pin(onboard(&client, accounts))).await?;
     let (mut cycle, mut sent): (CycleId, u64) = (FIRST.parse()?, 0);
     for month in 0..months {
         let usage = async {
             if month > 0 {
                 fill(&client, (2..accounts).step_by(LATE_EVERY), cycle.previous(), &mut sent).await?;
             }
-            for some in parts(accounts, ACCOUNTS_A_PRODUCER) {
+            for some in parts(0..accounts, ACCOUNTS_A_PRODUCER) {
                 fill(&client, some, cycle, &mut sent).await?;
             }
             Ok(())
         };
         step(&format!("usage {cycle}"), &node, &mut Box::pin(usage)).await?;
 
-        let mut waits = Vec::new();
-        let close = async {
-            tokio::select! {
-                closed = close_all(&client, cycle, accounts) => closed.map(drop),
-                failed = probe(&client, "close", accounts, cycle.next(), &mut waits) => failed,
-            }
-        };
+        let probe = Probe::start(&client, "close", accounts, cycle.next()).await?;
+        let (close, flushes) = (close_all(&client, cycle, accounts).map_ok(drop), slow_flushes(&node).await?);
         step(&format!("close {cycle}"), &node, &mut Box::pin(close)).await?;
-        println!("  usage waited meanwhile: {}", waited(waits));
+        println!("  usage waited meanwhile: {}", probe.end().await?);
+        println!("  {} changes of the log waited over 50 ms for the disk", slow_flushes(&node).await? - flushes);
         cycle = cycle.next();
     }
-    let compared = node.metric("reckoner_plain_bills_compared_total").await?;
-    ensure!(
-        node.metric("reckoner_plain_bills_different_total").await? == 0.0,
-        "the plain writer differs from the fold"
-    );
+    let [compared, different] =
+        node.metrics(["reckoner_plain_bills_compared_total", "reckoner_plain_bills_different_total"]).await?;
+    ensure!(different == 0.0, "the plain writer differs from the fold");
     println!("  {compared} bills were made in both ways; {} MiB on disk", bytes_in(&node.folder)? >> 20);
     check_bill(&client).await?;
     if !idle.is_zero() {
-        let rest = async {
-            tokio::time::sleep(idle).await;
-            Ok(())
-        };
-        step("idle", &node, &mut Box::pin(rest)).await?;
+        // The node first writes snapshots of the new state, and hashes it for its next comparison of replicas.
+        let rest = |time| Box::pin(tokio::time::sleep(time).map(Ok));
+        step("after the close", &node, &mut rest(AFTERMATH.min(idle))).await?;
+        step("idle", &node, &mut rest(idle)).await?;
     }
 
     node.tell(9)?;
@@ -115,6 +116,11 @@ pub async fn run(accounts: u32, months: u32, idle: Duration) -> Result<()> {
     let (wall, cpu) = (begun.elapsed().as_secs_f64(), process::cpu_seconds(node.pid()).unwrap_or(0.0));
     println!("{:<15}{wall:>11.1}{cpu:>11.1}", "back after kill");
     Ok(())
+}
+
+async fn slow_flushes(node: &Process) -> Result<f64> {
+    let names = ["reckoner_log_flush_seconds_count", r#"reckoner_log_flush_seconds_bucket{le="0.05"}"#];
+    node.metrics(names).await.map(|[all, quick]| all - quick)
 }
 
 fn bytes_in(path: &Path) -> Result<u64> {
@@ -146,7 +152,16 @@ pub(super) fn catalogue() -> String {
     text
 }
 
-pub(super) async fn import(client: &Client, accounts: u32) -> Result<()> {
+/// Rows and documents come as one stream: the exceptions of some customers are applied while the next are imported.
+async fn onboard(client: &Client, accounts: u32) -> Result<()> {
+    let part = |some: Range<u32>| async move {
+        import(client, some.clone()).await?;
+        link_accounts(client, some).await
+    };
+    stream::iter(parts(0..accounts, ACCOUNTS_A_JOB)).map(part).buffered(3).try_collect().await
+}
+
+pub(super) async fn import(client: &Client, accounts: Range<u32>) -> Result<()> {
     let contract = |number: u32| {
         let clause = format!("{{id: deal, mechanism: percent, kind: cross_service, percent: '{}'}}", number + 1);
         format!("name: deal-{number}\nclauses: [{clause}]\nsubscriptions: [{{id: plan, fee: plan}}]\n")
@@ -164,19 +179,16 @@ pub(super) async fn import(client: &Client, accounts: u32) -> Result<()> {
         ensure!(reply.refused == 0, "{:?}", reply.customers.iter().find(|own| own.refusal.is_some()));
         Ok(())
     };
-    stream::iter(parts(accounts, IMPORT_ROWS_MAX)).map(call).buffered(2).try_collect().await
+    stream::iter(parts(accounts, IMPORT_ROWS_MAX)).then(call).try_collect().await
 }
 
-async fn link_accounts(client: &Client, accounts: u32) -> Result<()> {
+async fn link_accounts(client: &Client, accounts: Range<u32>) -> Result<()> {
     let document = |account: u32| {
         let (name, cycles) = (name(account), format!("{{first: {FIRST}, close: manual}}"));
         format!("kind: Hierarchy\ncustomer: {name}\ncatalogue: bench\naccounts: [{{id: {name}-a}}]\ncycles: {cycles}\n")
     };
-    for some in parts(accounts, 500 * EXCEPTION_EVERY) {
-        let text: Vec<String> = some.clone().step_by(EXCEPTION_EVERY).map(document).collect();
-        apply(client, &format!("exceptions-{}", some.start), text.join("---\n")).await?;
-    }
-    Ok(())
+    let text: Vec<String> = accounts.clone().step_by(EXCEPTION_EVERY).map(document).collect();
+    apply(client, &format!("exceptions-{}", accounts.start), text.join("---\n")).await
 }
 
 fn key(account: u32, meter: u32) -> Result<SeriesKey> {
@@ -209,32 +221,43 @@ async fn fill(client: &Client, accounts: impl Iterator<Item = u32>, cycle: Cycle
     Ok(())
 }
 
-/// Sends one record after the other, each to another account, and notes how long they take. It ends only by an error.
-pub(super) async fn probe(
-    client: &Client,
-    step: &str,
-    accounts: u32,
-    cycle: CycleId,
-    waits: &mut Vec<Duration>,
-) -> Result<()> {
-    let producer = ProducerId::new(&format!("probe {step} {cycle}"))?;
-    let epoch = client.open_producer(&producer, None, None).await?.epoch;
-    let (settings, sink) = (BatchSettings::default(), |_: AnsweredRecords<'_>| {});
-    let batcher = Batcher::sequenced(client.clone(), producer, epoch, settings, sink).await?;
-    for account in (0..accounts).cycle() {
-        let (key, begun) = (key(account, 0)?, Instant::now());
-        batcher.push(batcher.define(&key, slot_of(key.account.as_str()), 3), 1, cycle.start()).await?;
-        batcher.flush().await?;
-        waits.push(begun.elapsed());
-        tokio::time::sleep(PROBE_INTERVAL).await;
-    }
-    Ok(())
+/// A task that sends one record after the other, each to another account, and notes how long they take.
+pub(super) struct Probe {
+    stop: Arc<AtomicBool>,
+    waits: JoinHandle<Result<Vec<Duration>>>,
 }
 
-pub(super) fn waited(mut waits: Vec<Duration>) -> String {
-    waits.sort_unstable();
-    let ms = |percent: usize| waits.get(waits.len().saturating_sub(1) * percent / 100).map_or(0, Duration::as_millis);
-    format!("median {} ms, p99 {} ms, at most {} ms", ms(50), ms(99), ms(100))
+impl Probe {
+    pub async fn start(client: &Client, step: &str, accounts: u32, cycle: CycleId) -> Result<Probe> {
+        let producer = ProducerId::new(&format!("probe {step} {cycle}"))?;
+        let epoch = client.open_producer(&producer, None, None).await?.epoch;
+        let (settings, sink) = (BatchSettings::default(), |_: AnsweredRecords<'_>| {});
+        let batcher = Batcher::sequenced(client.clone(), producer, epoch, settings, sink).await?;
+        let stop = Arc::new(AtomicBool::new(false));
+        let stopped = stop.clone();
+        let waits = tokio::spawn(async move {
+            let mut waits = Vec::new();
+            for account in (0..accounts).cycle().take_while(|_| !stopped.load(Ordering::Relaxed)) {
+                let (key, begun) = (key(account, 0)?, Instant::now());
+                batcher.push(batcher.define(&key, slot_of(key.account.as_str()), 3), 1, cycle.start()).await?;
+                batcher.flush().await?;
+                waits.push(begun.elapsed());
+                tokio::time::sleep(PROBE_INTERVAL).await;
+            }
+            Ok(waits)
+        });
+        Ok(Probe { stop, waits })
+    }
+
+    /// Waits for the last record, and tells how long they took.
+    pub async fn end(self) -> Result<String> {
+        self.stop.store(true, Ordering::Relaxed);
+        let mut waits = self.waits.await??;
+        waits.sort_unstable();
+        let ms = |share: usize| waits.get(waits.len().saturating_sub(1) * share / 100).map_or(0, Duration::as_millis);
+        let (slow, all) = (waits.iter().filter(|wait| wait.as_millis() > 50).count(), waits.len());
+        Ok(format!("median {} ms, p99 {}, at most {}; {slow} of {all} over 50", ms(50), ms(99), ms(100)))
+    }
 }
 
 /// Customer 1 uses 1, 51, ... 351 units. Even meters: (0 + 91 + 191 + 291) x 0.02 = 11.46. Odd ones: 51 x 0.09 +
@@ -247,6 +270,6 @@ async fn check_bill(client: &Client) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn parts(accounts: u32, size: usize) -> impl Iterator<Item = Range<u32>> {
-    (0..accounts).step_by(size).map(move |first| first..accounts.min(first + size as u32))
+pub(super) fn parts(accounts: Range<u32>, size: usize) -> impl Iterator<Item = Range<u32>> {
+    accounts.clone().step_by(size).map(move |first| first..accounts.end.min(first + size as u32))
 }

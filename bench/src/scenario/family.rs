@@ -17,7 +17,7 @@ use reckoner_shard::base::time::CycleId;
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::series::SeriesKey;
 
-use super::bill_run::{FIRST, catalogue, import, parts, probe, waited};
+use super::bill_run::{FIRST, Probe, catalogue, import, parts};
 use super::ingest::apply;
 use crate::nodes::Process;
 use crate::process;
@@ -37,24 +37,20 @@ pub async fn run(accounts: u32) -> Result<()> {
     let client = Client::connect(std::slice::from_ref(&node.address), local::administrator()).await?;
     let (client, root, cycle) = (client.with_deadline(Duration::from_secs(300)), AccountId::new(ROOT)?, FIRST.parse()?);
     apply(&client, "catalogue", catalogue()).await?;
-    import(&client, NEIGHBOURS).await?;
+    import(&client, 0..NEIGHBOURS).await?;
     apply(&client, ROOT, document(0..0)).await?;
     println!("one customer of {accounts} accounts · {}", process::machine());
     println!("{:<12}{:>8}{:>10}  usage of others waited", "step", "wall s", "MiB peak");
 
     let step = async |name: &str, work: &mut (dyn Future<Output = Result<()>> + Unpin)| {
-        let (begun, mut waits) = (Instant::now(), Vec::new());
-        tokio::select! {
-            done = work => done?,
-            failed = probe(&client, name, NEIGHBOURS, cycle, &mut waits) => failed?,
-        }
+        let (probe, begun) = (Probe::start(&client, name, NEIGHBOURS, cycle).await?, Instant::now());
+        work.await?;
         let (wall, peak) = (begun.elapsed().as_secs_f64(), process::peak_rss_bytes(node.pid()).unwrap_or(0) >> 20);
-        println!("{name:<12}{wall:>8.2}{peak:>10}  {}", waited(waits));
+        println!("{name:<12}{wall:>8.2}{peak:>10}  {}", probe.end().await?);
         anyhow::Ok(())
     };
     let link = async |some: Range<u32>| {
-        for part in parts(some.len() as u32, ACCOUNTS_A_PART) {
-            let part = some.start + part.start..some.start + part.end;
+        for part in parts(some, ACCOUNTS_A_PART) {
             apply(&client, &format!("part-{}", part.start), document(part)).await?;
         }
         Ok(())
@@ -63,8 +59,11 @@ pub async fn run(accounts: u32) -> Result<()> {
     step("one more", &mut Box::pin(link(0..1))).await?;
     step("usage", &mut Box::pin(fill(&client, accounts, cycle))).await?;
 
-    let estimate = async { Ok(client.estimate(&root, None, Some(cycle), BillForm::Canonical).await.map(drop)?) };
-    step("estimate", &mut Box::pin(estimate)).await?;
+    // The first estimate also waits until the system has found it memory.
+    for name in ["estimate", "again"] {
+        let estimate = async { Ok(client.estimate(&root, None, Some(cycle), BillForm::Canonical).await.map(drop)?) };
+        step(name, &mut Box::pin(estimate)).await?;
+    }
     step("close", &mut Box::pin(close(&client, &root, accounts, cycle))).await
 }
 

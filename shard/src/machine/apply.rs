@@ -49,16 +49,13 @@ impl State {
             Entry::Usage { batch, .. } => Outcome::Usage(self.ingest(batch)),
             Entry::Commands { generation, commands, .. } => {
                 let one = |command| {
-                    // A refused command leaves no effects behind.
-                    let before = effects.len();
-                    let work = |state: &mut State| {
-                        let done = state.command(command, generation, &mut effects);
-                        state.keep_plain();
-                        done
-                    };
-                    let done = self.part(|_| roots_of_command(command), work);
-                    if done.is_err() {
-                        effects.truncate(before);
+                    let mut done = self.command_as_part(command, generation, &mut effects);
+                    // Nobody knows whose bill broke the entry off. Billed one by one, only that customer is halted.
+                    if let (Command::BilledPlain { slot, cycle, cut, .. }, Err(refusal)) = (command, &done)
+                        && refusal.reason == Reason::HierarchyHalted
+                    {
+                        let without = Command::BilledPlain { slot: *slot, cycle: *cycle, cut: *cut, bills: Vec::new() };
+                        done = self.command_as_part(&without, generation, &mut effects);
                     }
                     done.map_or_else(CommandOutcome::Refused, CommandOutcome::Done)
                 };
@@ -70,6 +67,22 @@ impl State {
             }
         };
         Ok(EntryResult { outcome: encode_outcome(&outcome), effects })
+    }
+
+    /// A refused command leaves no effects behind.
+    fn command_as_part(
+        &mut self,
+        command: &Command,
+        generation: u32,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Done, Refusal> {
+        let before = effects.len();
+        let work = |state: &mut State| {
+            let done = state.command(command, generation, effects);
+            state.keep_plain();
+            done
+        };
+        self.part(|_| roots_of_command(command), work).inspect_err(|_| effects.truncate(before))
     }
 
     fn command(&mut self, command: &Command, generation: u32, effects: &mut Vec<Effect>) -> Result<Done, Refusal> {

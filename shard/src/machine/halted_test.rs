@@ -5,6 +5,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::codec::{decode_outcome, encode_commands, encode_usage_entry};
 use super::command::*;
+use super::due::DueStep;
+use super::plain_fold::DoubleFold;
 use super::state::State;
 use super::test_shard::*;
 use crate::base::refusal::Reason;
@@ -129,4 +131,24 @@ fn a_command_that_panics_halts_its_hierarchy_alone() {
     assert_eq!(undone.iter().flat_map(|own| own.roots.clone()).collect::<Vec<_>>(), [account("acme")]);
     assert!(shard.state.view().contracts(&account("acme")).unwrap().is_empty(), "nothing of it was done");
     assert_eq!(shard.ok(contract("globex")), Done::Changed);
+}
+
+#[test]
+fn plain_customers_whose_bills_break_an_entry_off_are_billed_one_by_one() {
+    let (mut shard, slot, september) = (TestShard::new(), slot_of("acme"), cycle("2024-09"));
+    shard.ok(Command::Enrol(enrolment(&[("acme", 1), (&neighbour(), 1)], None)));
+    shard.stamp = september.end();
+    shard.ok(Command::CutPlain { slot, cycle: september, manual: true });
+    let fold = shard.state.view().fold_plain(slot, &shard.blobs, DoubleFold::Drawn, &mut Default::default()).unwrap();
+    let billed = Command::BilledPlain { slot, cycle: september, cut: shard.index, bills: fold.bills };
+
+    let any_page = |state: &State| state.slots.iter().flatten().any(|live| !live.data.pages.is_empty());
+    let entry = encode_commands(shard.stamp, 1, &[billed]);
+    let (outcome, undone) = halted(&mut shard, any_page, entry);
+    assert_eq!((outcome, undone.len()), (Outcome::Commands(vec![CommandOutcome::Done(Done::Changed)]), 1));
+
+    // The entry is not due again, and each of them is.
+    assert_eq!(shard.state.plain_due(shard.stamp), []);
+    let due: Vec<DueStep> = shard.state.due(shard.stamp, 9).into_iter().map(|due| due.step).collect();
+    assert_eq!(due, [DueStep::Bill { run: None }, DueStep::Bill { run: None }]);
 }

@@ -1,5 +1,7 @@
 //! `diff`: what applying files would change in the cluster, field by field. Nothing is applied.
 
+use std::collections::BTreeSet;
+
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::excerpt::nobody_to_change;
 use reckoner_shard::account::tree::Hierarchy;
@@ -103,10 +105,14 @@ fn spoken_of(document: &HierarchyDocument, known: Option<&[u8]>) -> Result<Optio
     if !document.partial {
         return Ok(known.map(<[u8]>::to_vec));
     }
-    let Ok(whole) = HierarchyDocument::from_json(known.ok_or_else(|| nobody_to_change(document))?) else {
+    let Ok(mut whole) = HierarchyDocument::from_json(known.ok_or_else(|| nobody_to_change(document))?) else {
         return Ok(known.map(<[u8]>::to_vec));
     };
-    Ok(Some(Hierarchy::create(&whole).excerpt(document)?.document(None).canonical()))
+    let named: BTreeSet<_> = document.accounts.iter().map(|row| &row.id).collect();
+    whole.accounts.retain(|row| named.contains(&row.id));
+    let spoken_of = Hierarchy::create(&whole);
+    spoken_of.excerpt(document)?;
+    Ok(Some(spoken_of.document(None).canonical()))
 }
 
 async fn row(placed: &SourceDocument, client: &Client) -> Result<Row, Error> {

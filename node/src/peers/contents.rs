@@ -22,6 +22,7 @@ use crate::base::internal::ContentsRequest;
 use crate::base::internal::internal_client::InternalClient;
 use crate::base::workers;
 use crate::store::bills::BillStore;
+use crate::store::packs::Copies;
 
 /// Contents of one call between nodes.
 pub const ASKED_MAX: usize = 8_192;
@@ -329,30 +330,23 @@ pub fn parts(content: Bytes) -> impl Iterator<Item = (Bytes, bool)> {
     })
 }
 
-/// What was read of some contents.
-pub struct Verification {
-    /// How many were looked at, and their bytes.
-    pub count: usize,
-    pub bytes: u64,
-    /// Those of them that are damaged or missing.
-    pub damaged: Vec<ContentId>,
-}
-
-/// Reads the first of `ids` from this node's disk alone, one at least, until they have `bytes_max` together.
+/// Reads every copy on this node's disk of the first of `ids`, one at least, until they have `bytes_max` together.
 ///
 /// # Errors
 /// The node stops.
-pub async fn verify(resources: &Resources, ids: &[ContentId], bytes_max: usize) -> Result<Verification, String> {
+pub async fn verify(resources: &Resources, ids: &[ContentId], bytes_max: usize) -> Result<Vec<Copies>, String> {
     let ids = ids[..ids.len().min(ASKED_MAX)].to_vec();
+    in_store(resources, move |bills| Ok(bills.verify(&ids, bytes_max))).await
+}
+
+/// Writes a content of this node's disk once more.
+///
+/// # Errors
+/// It is not here, or the disk fails.
+pub async fn copy(resources: &Resources, id: ContentId) -> Result<(), String> {
     in_store(resources, move |bills| {
-        let found = bills.get_many(&ids, bytes_max);
-        // A store may be careless with what it reads; the hash is not.
-        let is_bad = |(id, bytes): &(&ContentId, &Option<Bytes>)| {
-            bytes.as_ref().is_none_or(|bytes| blake3::hash(bytes).as_bytes() != &id.hash)
-        };
-        let damaged = ids.iter().zip(&found).filter(is_bad).map(|(id, _)| *id).collect();
-        let bytes = found.iter().flatten().map(|own| own.len() as u64).sum();
-        Ok(Verification { count: found.len(), bytes, damaged })
+        bills.mend(&id, bills.get(&id)?.ok_or_else(|| io::Error::other(nowhere(&id)))?)?;
+        bills.flush()
     })
     .await
 }

@@ -353,11 +353,16 @@ impl ConsistencyCheck {
             let mut left = &contents[from.map_or(0, |last| contents.partition_point(|id| *id <= last))..];
             while !left.is_empty() {
                 let Ok(read) = contents::verify(&self.resources, left, BYTES_AT_ONCE as usize).await else { return };
-                for id in read.damaged {
-                    self.mend(id).await;
+                for (id, copies) in left.iter().zip(&read) {
+                    // A page is kept twice, so that a node alone survives the loss of one.
+                    let is_weak = copies.sound == 1 && copies.damaged > 0 && of_slot.pages_of(cycle).contains(id);
+                    if copies.sound == 0 || is_weak {
+                        self.mend(*id, is_weak).await;
+                    }
+                    self.known.lock().scrubbed = Some(*id);
+                    read_bytes += copies.bytes;
                 }
-                self.known.lock().scrubbed = Some(left[read.count - 1]);
-                (left, read_bytes) = (&left[read.count..], read_bytes + read.bytes);
+                left = &left[read.len()..];
                 if read_bytes >= SCRUBBED_BYTES_MAX {
                     return;
                 }
@@ -367,14 +372,16 @@ impl ConsistencyCheck {
         self.known.lock().scrubbed = None;
     }
 
-    async fn mend(&self, id: ContentId) {
+    /// Takes it from a peer, or from its own other copy.
+    async fn mend(&self, id: ContentId, has_copy: bool) {
         // A replica that has just got its state from another has not got all bills yet.
-        if !self.completeness.is_whole() {
+        if !has_copy && !self.completeness.is_whole() {
             return;
         }
         let (name, cycle) = (hex(&id.hash), id.cycle);
         self.resources.counts.mended.inc();
-        match contents::mend(&self.resources, id).await {
+        let resources = &self.resources;
+        match if has_copy { contents::copy(resources, id).await } else { contents::mend(resources, id).await } {
             Ok(()) => {
                 tracing::error!(shard = %self.shard, %cycle, name, "a bill or archive was damaged or missing and is mended")
             }

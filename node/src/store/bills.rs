@@ -16,7 +16,7 @@ use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::contents::ContentId;
 
 use super::database::DiskAccess;
-use super::packs::PackStore;
+use super::packs::{Copies, Extent, PackStore};
 
 /// Files that are open at a time: the month that is closed, its corrections, and what readers look up. So memory does
 /// not grow with the months that are kept.
@@ -38,7 +38,17 @@ pub trait BillStore: Send + Sync + 'static {
 
     /// The first of `ids`, one at least, until they have `bytes_max` together. What cannot be read is `None`.
     fn get_many(&self, ids: &[ContentId], bytes_max: usize) -> Vec<Option<Bytes>> {
-        up_to(bytes_max, ids.iter().map(|id| self.get(id).ok().flatten()))
+        up_to(bytes_max, ids.iter().map(|id| self.get(id).ok().flatten()), length)
+    }
+
+    /// Reads every copy of the first of `ids`, one at least, until they have `bytes_max` together.
+    fn verify(&self, ids: &[ContentId], bytes_max: usize) -> Vec<Copies> {
+        // A store may be careless with what it reads; the hash is not.
+        let copies = |(bytes, id): (Option<Bytes>, &ContentId)| {
+            let is_sound = bytes.as_ref().is_some_and(|bytes| blake3::hash(bytes).as_bytes() == &id.hash);
+            Copies { sound: is_sound.into(), damaged: (!is_sound).into(), bytes: length(&bytes) as u64 }
+        };
+        self.get_many(ids, bytes_max).into_iter().zip(ids).map(copies).collect()
     }
 
     /// Those of `wanted` that are not here. It costs least where ids of one cycle come together.
@@ -54,16 +64,20 @@ pub trait BillStore: Send + Sync + 'static {
 }
 
 /// Takes contents until they have `bytes_max` together.
-fn up_to(bytes_max: usize, contents: impl Iterator<Item = Option<Bytes>>) -> Vec<Option<Bytes>> {
+fn up_to<T>(bytes_max: usize, contents: impl Iterator<Item = T>, length: fn(&T) -> usize) -> Vec<T> {
     let (mut taken, mut bytes) = (Vec::new(), 0);
     for content in contents {
-        bytes += content.as_ref().map_or(0, Bytes::len);
+        bytes += length(&content);
         taken.push(content);
         if bytes >= bytes_max {
             break;
         }
     }
     taken
+}
+
+fn length(content: &Option<Bytes>) -> usize {
+    content.as_ref().map_or(0, Bytes::len)
 }
 
 /// On disk, a file a cycle, of which few are open.
@@ -112,6 +126,19 @@ impl DiskBills {
         Ok(Some(opened))
     }
 
+    /// Reads one content after the other, with the index of its slot at hand where there is one.
+    fn each<T: Default>(
+        &self,
+        ids: &[ContentId],
+        read: fn(&PackStore, &[Extent], &ContentId) -> T,
+    ) -> impl Iterator<Item = T> {
+        ids.chunk_by(|one, next| (one.cycle, one.slot) == (next.cycle, next.slot)).flat_map(move |some| {
+            let packs = self.packs(some[0].cycle, false).ok().flatten();
+            let open = packs.and_then(|packs| Some((packs.index(some[0].slot).ok()?, packs)));
+            some.iter().map(move |id| open.as_ref().map_or_else(T::default, |(index, packs)| read(packs, index, id)))
+        })
+    }
+
     /// Closes the files that were not used for longest, but none that is in use.
     fn close_unused(&self) -> io::Result<()> {
         let mut open: Vec<Arc<Cycle>> = self.cycles.lock().values().cloned().collect();
@@ -150,13 +177,12 @@ impl BillStore for DiskBills {
     }
 
     fn get_many(&self, ids: &[ContentId], bytes_max: usize) -> Vec<Option<Bytes>> {
-        let by_slot = ids.chunk_by(|one, next| (one.cycle, one.slot) == (next.cycle, next.slot));
-        let contents = by_slot.flat_map(|some| {
-            let packs = self.packs(some[0].cycle, false).ok().flatten();
-            let open = packs.and_then(|packs| Some((packs.index(some[0].slot).ok()?, packs)));
-            some.iter().map(move |id| open.as_ref().and_then(|(index, packs)| packs.read(index, &id.hash).ok()?))
-        });
-        up_to(bytes_max, contents)
+        up_to(bytes_max, self.each(ids, |packs, index, id| packs.read(index, &id.hash).ok()?), length)
+    }
+
+    fn verify(&self, ids: &[ContentId], bytes_max: usize) -> Vec<Copies> {
+        let copies = self.each(ids, |packs, index, id| packs.verify(id.slot, index, &id.hash));
+        up_to(bytes_max, copies, |own| own.bytes as usize)
     }
 
     fn missing(&self, wanted: &[ContentId]) -> io::Result<Vec<ContentId>> {

@@ -5,7 +5,7 @@ pub mod blobs;
 pub mod catalogues;
 pub mod content;
 pub mod database;
-mod packs;
+pub mod packs;
 pub mod probe;
 pub mod timed_journal;
 pub mod write_behind;

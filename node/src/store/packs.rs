@@ -66,6 +66,15 @@ pub struct Extent {
     length: u64,
 }
 
+/// What a disk has of one content.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Copies {
+    pub sound: u32,
+    pub damaged: u32,
+    /// Of all of them.
+    pub bytes: u64,
+}
+
 impl PackStore {
     /// Opens the packs in the file at `path`, or makes it. What damage took of them is missing.
     ///
@@ -240,17 +249,36 @@ impl PackStore {
     /// As [`PackStore::get`], with the slot's index at hand.
     pub fn read(&self, index: &[Extent], hash: &Hash) -> io::Result<Option<Bytes>> {
         let mut damaged_at = None;
-        for &Extent { begin, length, .. } in index.iter().filter(|extent| extent.hash == *hash) {
-            // A block names what was written, so memory for it was there before.
-            let mut bytes = vec![0; length as usize];
-            if self.read_at(&mut bytes, begin)? && blake3::hash(&bytes).as_bytes() == hash {
-                return Ok(Some(bytes.into()));
+        for extent in index.iter().filter(|extent| extent.hash == *hash) {
+            if let Some(bytes) = self.copy_at(extent)? {
+                return Ok(Some(bytes));
             }
-            damaged_at = Some(begin);
+            damaged_at = Some(extent.begin);
         }
         let Some(at) = damaged_at else { return Ok(None) };
         let why = format!("{}: bill or archive {} is damaged, at byte {at}", self.path.display(), hex(hash));
         Err(io::Error::new(io::ErrorKind::InvalidData, why))
+    }
+
+    /// Reads every copy of a content, where a reader stops at the first that is sound.
+    pub fn verify(&self, slot: Slot, index: &[Extent], hash: &Hash) -> Copies {
+        let mut copies = Copies::default();
+        for extent in index.iter().filter(|extent| extent.hash == *hash) {
+            *if matches!(self.copy_at(extent), Ok(Some(_))) { &mut copies.sound } else { &mut copies.damaged } += 1;
+            copies.bytes += extent.length;
+        }
+        if copies.sound == 0 && copies.damaged > 0 {
+            self.lost.write().insert((slot, *hash));
+        }
+        copies
+    }
+
+    /// `None` where it is damaged.
+    fn copy_at(&self, extent: &Extent) -> io::Result<Option<Bytes>> {
+        // A block names what was written, so memory for it was there before.
+        let mut bytes = vec![0; extent.length as usize];
+        let is_sound = self.read_at(&mut bytes, extent.begin)? && blake3::hash(&bytes).as_bytes() == &extent.hash;
+        Ok(is_sound.then(|| bytes.into()))
     }
 
     /// The hashes of everything that is here of a slot.

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use reckoner_shard::machine::contents::ContentId;
 
 use super::bills::BillStore;
+use super::packs::Copies;
 
 /// A store of bills with a queue in front of it. Readers see both.
 pub struct WriteBehind {
@@ -66,6 +67,15 @@ impl BillStore for WriteBehind {
         found.map(|(bytes, id)| bytes.or_else(|| self.get(id).ok().flatten())).collect()
     }
 
+    fn verify(&self, ids: &[ContentId], bytes_max: usize) -> Vec<Copies> {
+        // The queue is asked first: what is written meanwhile would else be missed in both.
+        let queued: Vec<bool> = ids.iter().map(|id| self.queue.lock().contains_key(id)).collect();
+        let found = self.store.verify(ids, bytes_max).into_iter().zip(queued);
+        found
+            .map(|(copies, is_queued)| if is_queued { Copies { sound: 1, ..Copies::default() } } else { copies })
+            .collect()
+    }
+
     fn missing(&self, wanted: &[ContentId]) -> io::Result<Vec<ContentId>> {
         // What is queued is as durable as the log that makes it again.
         let others: Vec<ContentId> = {
@@ -111,6 +121,12 @@ mod tests {
             damaged[at] ^= 1;
             std::fs::write(&file, damaged).unwrap();
             assert_eq!(open().get_many(&[id], 1), [Some(page.clone())], "byte {at}");
+
+            // A reader does not notice that one copy is damaged.
+            let is_in_page =
+                sound.windows(page.len()).take(at + 1).skip(at.saturating_sub(page.len() - 1)).any(|own| own == page);
+            let copies = open().verify(&[id], 1)[0];
+            assert_eq!((copies.sound, copies.damaged), if is_in_page { (1, 1) } else { (2, 0) }, "byte {at}");
         }
     }
 }

@@ -3,6 +3,7 @@
 use super::compile::Compiler;
 use super::currency::{DatedRate, Invoicing};
 use super::document_clause::CurrencyDocument;
+use super::standard::ANY_CUSTOMER;
 use super::terms::{Clause, Mechanism};
 use crate::base::money::{RATE_SCALE, Rate};
 use crate::base::problem::DocumentPath;
@@ -57,9 +58,10 @@ impl Compiler<'_> {
             rates.push(DatedRate { since: row.effective, rate: value });
         }
 
-        // The first cycle needs a rate by its end.
+        // The first cycle needs a rate by its end. A standard contract learns that cycle from each row.
         let first = effective.max(self.document.effective);
-        if let Some(row) = own.rates.first().filter(|row| row.effective >= first.end()) {
+        let is_open = first == CycleId::FIRST && self.document.root.as_str() == ANY_CUSTOMER;
+        if let Some(row) = own.rates.first().filter(|row| row.effective >= first.end() && !is_open) {
             self.problems.error(
                 &rates_place.index(0).key("effective"),
                 format!(

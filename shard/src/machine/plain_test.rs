@@ -353,6 +353,21 @@ fn no_bill_depends_on_the_slots_that_were_written_before() {
 }
 
 #[test]
+fn a_standard_contract_needs_an_exchange_rate_from_each_customers_first_cycle_on() {
+    let contract = |since: &str| {
+        let rates = format!(r#""rates":[{{"effective":"{since}","rate":"0.9"}}]"#);
+        standard(&format!(r#"{{"id":"e","mechanism":"currency","from":"USD","to":"EUR",{rates}}}"#), "")
+    };
+    let problems = ContractDocument::from_json(contract("2024-10-01").as_bytes()).unwrap().check(None, None);
+    assert!(problems.is_empty(), "by itself it has no first cycle: {problems:?}");
+
+    let mut shard = TestShard::new();
+    let mut enrol = |since| shard.command(Command::Enrol(enrolment(&[("acme", 1)], Some(&contract(since)))));
+    assert_eq!(enrol("2024-10-01"), Err(Reason::InvalidDocument));
+    assert_eq!(enrol("2024-09-30"), Ok(Done::Enrolled { same: Vec::new(), refused: Vec::new() }));
+}
+
+#[test]
 fn a_page_gives_no_other_bill_than_was_issued() {
     let ((mut node, _), september) = (cut_slot(1), cycle("2024-09"));
     node.settle();

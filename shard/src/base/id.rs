@@ -3,9 +3,9 @@
 
 use std::fmt;
 use std::str::FromStr;
-use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use smol_str::SmolStr;
 
 /// Longest name in bytes that any id may have: it bounds what one series or one account costs in memory.
 pub const NAME_BYTES_MAX: usize = 128;
@@ -39,19 +39,21 @@ pub fn check_name(kind: &'static str, value: &str) -> Result<(), BadId> {
     Ok(())
 }
 
+/// A name of up to 23 bytes lies in its row, so a pass over many rows follows no pointer. Longer ones are shared.
 macro_rules! name_id {
     ($(#[$doc:meta])* $name:ident, $kind:literal) => {
         $(#[$doc])*
         #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub struct $name(Arc<str>);
+        pub struct $name(SmolStr);
 
         impl $name {
             /// Parses a name of 1 to 128 bytes without control characters.
             pub fn new(value: &str) -> Result<Self, BadId> {
                 check_name($kind, value)?;
-                Ok(Self(value.into()))
+                Ok(Self(SmolStr::new(value)))
             }
 
+            #[inline]
             pub fn as_str(&self) -> &str {
                 &self.0
             }

@@ -1,4 +1,4 @@
-//! A plain customer: one account, on terms that it shares with many. It is a row of 88 bytes, from which its
+//! A plain customer: one account, on terms that it shares with many. It is a row of 96 bytes, from which its
 //! hierarchy, its contract and its cycles follow. All its issued cycles are in pages of history.
 //!
 //! Its first special fact makes it an exception with a [`RootRow`], for good. Readers cannot tell the two apart.

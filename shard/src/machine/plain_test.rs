@@ -290,7 +290,7 @@ fn a_plain_bill_is_what_the_terms_say() {
     // (60 - 10) x 0.02 = 1, and 15 of 30 days of 30 are 15; a tenth off. October has the fee alone.
     assert_eq!(payables, [(1, "14.4".to_owned()), (2, "27".to_owned())]);
     assert_eq!(node.plain(), 1, "a fee, free units, tiers and a discount are plain");
-    assert_eq!(size_of::<Root>(), 88);
+    assert_eq!(size_of::<Root>(), 96);
     assert!(node.contents.is_empty(), "their pages are all that is stored");
 }
 

@@ -164,8 +164,8 @@ impl Roots {
         (0..).zip(self.iter()).filter_map(|(number, root)| Some((number, root.plain()?)))
     }
 
-    /// Reads a byte of every name. Names lie all over the heap, and so their memory is on its way all at once before a
-    /// pass over the slot needs them one by one.
+    /// Reads a byte of every name. Long ones lie all over the heap, and so their memory is on its way all at once
+    /// before a pass over the slot needs them one by one.
     pub(super) fn touch_names(&self) {
         std::hint::black_box(self.iter().fold(0, |seen, root| seen ^ root.name().as_str().as_bytes()[0]));
     }

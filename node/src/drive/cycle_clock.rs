@@ -45,8 +45,8 @@ const FOLD_INTERVAL: Duration = Duration::from_millis(20);
 /// Steps of one look.
 const STEPS_MAX: usize = 1_024;
 
-/// How long hierarchies are not listed again for each that was listed and had no fold yet. A list costs a fiftieth of
-/// that, and the folds need the processor more.
+/// How long hierarchies are not listed again for each that was listed and had no fold yet: the folds need the
+/// processor more.
 const REST_A_FOLD: Duration = Duration::from_micros(100);
 
 /// Pages of history that one entry makes: usage waits behind it.

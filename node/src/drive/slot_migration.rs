@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use reckoner_client::task;
-use reckoner_shard::base::id::ShardId;
+use reckoner_shard::base::id::{CatalogueName, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::machine::command::{Command, CommandOutcome};
+use reckoner_shard::machine::command::{CatalogueVersion, Command, CommandOutcome};
 use reckoner_shard::placement::SlotRange;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -163,17 +163,9 @@ async fn carry(context: &Arc<Context>, shard: &Shard, row: &MoveRow) -> Result<(
     let (from, to, slots, id) = (shard.id(), ShardId(row.to), slots_of(row), row.id);
     room_at(context, to).await?;
     let read = shard_client::read(context, from, None, Freshness::Linearizable).await?;
-    // A shard that never had a hierarchy of a catalogue may not know it.
-    for (name, versions) in read.view.catalogues_of(slots) {
-        let activate = versions.into_iter().map(|known| Command::ActivateCatalogue {
-            name: name.clone(),
-            version: known.version,
-            hash: known.hash,
-            effective: known.effective,
-        });
-        let commands: Vec<Command> = activate.collect();
-        refused(shard_client::execute(context, to, &commands).await?.0)?;
-    }
+    // Before the freeze, for a catalogue may take seconds to be fetched and compiled.
+    let catalogues = read.view.catalogues_of(slots);
+    activate(context, to, &catalogues).await?;
     let frozen = shard.command(&[Command::FreezeSlots { id, slots }]).await;
     let (outcomes, _) = frozen.map_err(|error| ApiError::of_group(error, from.0, 0))?;
     // Over already, as this node will learn.
@@ -184,6 +176,10 @@ async fn carry(context: &Arc<Context>, shard: &Shard, row: &MoveRow) -> Result<(
     let view = shard.view(None).await.map_err(|error| ApiError::of_group(error, from.0, 0))?.view;
     let packed = workers::run(context.workers.as_ref(), move || view.pack_slots(slots)).await;
     let (chunks, manifest) = packed.map_err(|lost| ApiError::unavailable(lost.to_string()))??;
+    // An import waits for no move, so its customers may have brought another catalogue meanwhile.
+    if manifest.catalogues != catalogues {
+        activate(context, to, &manifest.catalogues).await?;
+    }
     let bytes: usize = chunks.iter().map(Vec::len).sum();
     for (at, chunk) in (0..).zip(chunks) {
         let stage = Command::ImportSlots { id, slots, at, chunk };
@@ -191,6 +187,25 @@ async fn carry(context: &Arc<Context>, shard: &Shard, row: &MoveRow) -> Result<(
     }
     refused(shard_client::execute(context, to, &[Command::VerifySlots { id, slots, manifest }]).await?.0)?;
     tracing::info!(slot_move = id, %slots, %from, %to, bytes, "slots are carried over and wait for the decision");
+    Ok(())
+}
+
+/// Gives a shard the versions of catalogues: one that never had a hierarchy of a catalogue may not know it.
+async fn activate(
+    context: &Arc<Context>,
+    shard: ShardId,
+    catalogues: &[(CatalogueName, Vec<CatalogueVersion>)],
+) -> Result<(), ApiError> {
+    for (name, versions) in catalogues {
+        let activate = versions.iter().map(|known| Command::ActivateCatalogue {
+            name: name.clone(),
+            version: known.version,
+            hash: known.hash,
+            effective: known.effective,
+        });
+        let commands: Vec<Command> = activate.collect();
+        refused(shard_client::execute(context, shard, &commands).await?.0)?;
+    }
     Ok(())
 }
 

@@ -70,7 +70,7 @@ pub async fn run(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Er
     out.findings(&warnings(&documents, &client).await?);
     let mut rows = Vec::with_capacity(documents.len());
     for placed in &documents {
-        rows.push(row(placed, &client).await?);
+        rows.push(row(placed, &documents, &client).await?);
     }
     let differs = rows.iter().any(|row| row.state != State::Same);
     let exit = if differs { Exit::Differences } else { Exit::Ok };
@@ -98,24 +98,26 @@ pub async fn run(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Er
 }
 
 /// What a document speaks of in the cluster's hierarchy: a partial one only of its own accounts.
-///
-/// # Errors
-/// `apply` would refuse the partial document.
-fn spoken_of(document: &HierarchyDocument, known: Option<&[u8]>) -> Result<Option<Vec<u8>>, Refusal> {
-    if !document.partial {
-        return Ok(known.map(<[u8]>::to_vec));
-    }
-    let Ok(mut whole) = HierarchyDocument::from_json(known.ok_or_else(|| nobody_to_change(document))?) else {
-        return Ok(known.map(<[u8]>::to_vec));
+fn spoken_of(document: &HierarchyDocument, known: &[u8]) -> Vec<u8> {
+    let Some(mut whole) = HierarchyDocument::from_json(known).ok().filter(|_| document.partial) else {
+        return known.to_vec();
     };
     let named: BTreeSet<_> = document.accounts.iter().map(|row| &row.id).collect();
     whole.accounts.retain(|row| named.contains(&row.id));
-    let spoken_of = Hierarchy::create(&whole);
-    spoken_of.excerpt(document)?;
-    Ok(Some(spoken_of.document(None).canonical()))
+    Hierarchy::create(&whole).document(None).canonical()
 }
 
-async fn row(placed: &SourceDocument, client: &Client) -> Result<Row, Error> {
+/// Refuses a partial document as `apply` would. Where the files have its whole hierarchy too, that may come first.
+fn check_partial(document: &HierarchyDocument, known: Option<&[u8]>, all: &[SourceDocument]) -> Result<(), Refusal> {
+    let is_whole = |other: &SourceDocument| matches!(&other.document, Document::Hierarchy(own) if own.root == document.root && !own.partial);
+    if !document.partial || all.iter().any(is_whole) {
+        return Ok(());
+    }
+    let known = HierarchyDocument::from_json(known.ok_or_else(|| nobody_to_change(document))?);
+    known.map_or(Ok(()), |known| Hierarchy::create(&known).excerpt(document).map(drop))
+}
+
+async fn row(placed: &SourceDocument, all: &[SourceDocument], client: &Client) -> Result<Row, Error> {
     let (known, own) = match &placed.document {
         Document::Catalogue(document) => {
             let known = catalogue(client, document.name.as_str(), document.effective).await?;
@@ -123,7 +125,8 @@ async fn row(placed: &SourceDocument, client: &Client) -> Result<Row, Error> {
         }
         Document::Hierarchy(document) => {
             let reply = found(client.documents(&document.root, None).await)?;
-            let known = spoken_of(document, reply.as_ref().map(|reply| &reply.hierarchy[..]))?;
+            let known = reply.map(|reply| spoken_of(document, &reply.hierarchy));
+            check_partial(document, known.as_deref(), all)?;
             let known = known.map(|json| known_json(&json, "as it stands".to_owned(), true)).transpose()?;
             // In the same form as the cluster's: what goes without saying left out.
             (known, serde_json::to_value(Hierarchy::create(document).document(None)))

@@ -3,11 +3,12 @@
 
 use std::path::PathBuf;
 
-const FILES: [&str; 9] = [
+const FILES: [&str; 10] = [
     "options.proto",
     "common.proto",
     "usage.proto",
     "accounts.proto",
+    "subscriptions.proto",
     "bills.proto",
     "catalogue.proto",
     "documents.proto",

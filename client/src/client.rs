@@ -290,6 +290,33 @@ impl Client {
         self.ask(at(root), request, |channel, request| async move { bills(channel).refund(request).await }).await
     }
 
+    /// Starts, changes or ends a subscription to a plan, or tells what that would cost. Safe to repeat.
+    pub async fn change_subscription(
+        &self,
+        root: &AccountId,
+        request: proto::SubscriptionRequest,
+    ) -> Result<proto::SubscriptionReply, Error> {
+        self.ask(at(root), request, |channel, request| async move { bills(channel).change_subscription(request).await })
+            .await
+    }
+
+    /// Which plans a customer has when.
+    pub async fn subscriptions(&self, root: &AccountId) -> Result<Vec<proto::SubscriptionPhase>, Error> {
+        let request = proto::ListSubscriptionsRequest { customer: root.to_string(), freshness: None };
+        let reply = self
+            .ask(at(root), request, |channel, request| async move { bills(channel).list_subscriptions(request).await });
+        Ok(reply.await?.phases)
+    }
+
+    /// May this customer still? What is left of its allowances, free units, credits and prepayments.
+    pub async fn allowance(
+        &self,
+        root: &AccountId,
+        request: proto::AllowanceRequest,
+    ) -> Result<proto::AllowanceReply, Error> {
+        self.ask(at(root), request, |channel, request| async move { bills(channel).allowance(request).await }).await
+    }
+
     /// Closes a cycle of all hierarchies; progress arrives until a message says `done`. Safe to repeat.
     pub async fn close_all(&self, cycle: CycleId) -> Result<Streaming<proto::CloseProgress>, Error> {
         let request = proto::CloseAllRequest { cycle: cycle.to_string() };

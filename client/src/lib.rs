@@ -8,6 +8,7 @@ pub mod client;
 pub mod directory;
 pub mod error;
 pub mod files;
+mod plans;
 pub mod proto;
 mod resolve;
 pub mod retry;

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::base::wide::Rounding;
 use reckoner_shard::placement::slot_of;
-use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::pricing::catalogue::{Catalogue, Meter};
 use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::usage::series::SeriesKey;
 use tokio::time::Instant;
@@ -111,13 +112,37 @@ impl Client {
         Ok(catalogue)
     }
 
+    /// How the meter of a series rounds; `None` where it does not. A later version of its catalogue may say so, which
+    /// is asked unless that was done after `since`.
+    pub async fn rounding(&self, key: &SeriesKey, at: Timestamp, since: Instant) -> Result<Option<Rounding>, Error> {
+        let of = |members: Arc<[Member]>| async move {
+            let Some(member) = members.iter().find(|member| member.holds(at)) else { return Ok(None) };
+            self.of_meter(member, key, |meter| meter.round).await
+        };
+        let known = of(self.members(&key.account, at, since).await?).await?;
+        let cached = self.directory().cached(&key.account);
+        if known.is_some() || cached.is_some_and(|cached| cached.is_fresh && cached.asked >= since) {
+            return Ok(known);
+        }
+        of(self.ask_for(std::slice::from_ref(&key.account), true).await?).await
+    }
+
     async fn scale(&self, member: &Member, key: &SeriesKey) -> Result<Option<u8>, Error> {
+        self.of_meter(member, key, |meter| u8::try_from(meter.scale).ok()).await
+    }
+
+    async fn of_meter<T>(
+        &self,
+        member: &Member,
+        key: &SeriesKey,
+        read: fn(&Meter) -> Option<T>,
+    ) -> Result<Option<T>, Error> {
         let Some(hash) = &member.catalogue else { return Ok(None) };
         let catalogue = self.catalogue(hash).await?;
         // Attributes do not choose the meter; one that it does not keep is refused by the machine.
         let none: &[(&str, &str)] = &[];
         let meter = catalogue.meter_of(&key.service, &key.usage_type, &key.operation, &key.region, none);
-        Ok(meter.ok().and_then(|index| u8::try_from(catalogue.meter(index).scale).ok()))
+        Ok(meter.ok().and_then(|index| read(catalogue.meter(index))))
     }
 
     /// Asks the accounts' own slots again, whatever is known.

@@ -342,9 +342,8 @@ fn work_on_a_directory_that_is_not_what_it_should_be_is_refused() {
     assert!(!folder.path().join("d").exists() && !folder.path().join("e").exists(), "nothing was made");
 }
 
-/// Deals in `plans/` that documents cannot express yet, with a cycle and what it should cost. Usage and amounts stay;
-/// whoever builds a deal's words rewrites its documents and moves it to a test that expects the amount.
-const EXPECTED_TO_FAIL: [(&str, &str, &str); 8] = [
+/// The deals in `plans/`, each with a cycle and what that costs.
+const DEALS: [(&str, &str, &str); 8] = [
     // 21 % VAT is in the prices: 1 km at 0.65, 1 minute at 0.07 and 3 kWh at 0.45.
     ("prices-with-tax-in-them", "2026-09", "2.07"),
     // 10 calls of 61 seconds are 10 x 66 seconds at 0.05 a minute.
@@ -359,20 +358,20 @@ const EXPECTED_TO_FAIL: [(&str, &str, &str); 8] = [
     ("plan-changed-in-mid-month", "2026-09", "220.00"),
     // September leaves 60 of its 100 free units, so 10 of October's 170 cost 0.10.
     ("allowance-carried-over", "2026-10", "1.00"),
-    // Amounts such as 3.5e-7 sum to 0.55012, and are passed on with 10 %.
+    // Amounts such as 3.5e-7 sum to 0.55012, and are passed on with 10 %. The row without an amount is refused.
     ("numbers-as-programs-write-them", "2026-09", "0.61"),
 ];
 
 #[test]
-fn deals_that_cannot_be_expressed_yet_are_refused_or_priced_otherwise() {
-    for (deal, cycle, due) in EXPECTED_TO_FAIL {
+fn deals_cost_what_their_sellers_mean() {
+    for (deal, cycle, due) in DEALS {
         let file = |name: &str| format!("{}/tests/plans/{deal}/{name}", env!("CARGO_MANIFEST_DIR"));
         let usage = ["usage.jsonl", "usage.csv"].map(file).into_iter().find(|path| Path::new(path).exists());
         let usage = usage.expect("each deal has usage");
         let came = run(&["-o", "json", "simulate", "-f", &file("documents.yaml"), "--usage", &usage, "--cycle", cycle]);
-        assert!(came.code == 0 || came.code == 1, "{deal}: {}", came.stderr);
+        assert_eq!(came.code == 1, came.stderr.contains("this one has none"), "{deal}: {}", came.stderr);
 
-        let bills: serde_json::Value = serde_json::from_str(&came.stdout).unwrap_or_default();
-        assert!(came.code == 1 || bills["bills"][0]["payable"] != due, "{deal} is priced right now");
+        let bills: serde_json::Value = serde_json::from_str(&came.stdout).expect("JSON");
+        assert_eq!(bills["bills"][0]["payable"], due, "{deal}");
     }
 }

@@ -53,6 +53,16 @@ fn recipes_come_to_their_amounts() {
 }
 
 #[test]
+fn a_customer_takes_a_plan_switches_and_cancels() {
+    check_page("docs/pricing/plans.md", Comparison::Lines);
+}
+
+#[test]
+fn special_recipes_come_to_their_amounts() {
+    check_page("docs/pricing/special.md", Comparison::Lines);
+}
+
+#[test]
 fn settings_come_from_where_the_page_says() {
     check_page("docs/operate/settings.md", Comparison::Lines);
 }

@@ -10,14 +10,14 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use reckoner_client::files::documents::{Document, check, read_source};
+use reckoner_client::files::documents::{Document, check, join_plans, read_source};
 use reckoner_client::files::finding::Source;
 use reckoner_client::files::usage::UsageReader;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::{Money, print_scaled};
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::bill::{BillBody, Source as Origin};
+use reckoner_shard::billing::bill::{BillBody, LineKind, Source as Origin};
 use reckoner_shard::billing::codec::{decode, encode};
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::simulate::{Simulation, simulate};
@@ -36,13 +36,14 @@ struct Case {
 
 fn read_case(name: &str, tables: &Tables) -> Case {
     let (mut catalogue, mut hierarchy, mut contract, mut placed) = (None, None, None, Vec::new());
-    for section in ["catalogue", "hierarchy", "contract"] {
+    for section in ["catalogue", "plans", "hierarchy", "contract"] {
         let Some(text) = tables.section(section) else { continue };
         let source = Arc::new(Source { name: format!("{name} [{section}]"), text: text.to_owned() });
         let (documents, findings) = read_source(&source);
         assert!(findings.is_empty(), "{}", findings.iter().map(|finding| finding.plain()).collect::<String>());
         placed.extend(documents);
     }
+    join_plans(&mut placed);
     let wrong: Vec<String> = check(&placed).iter().map(|finding| finding.plain()).collect();
     assert!(wrong.is_empty(), "{name}: {}", wrong.join("\n"));
     for document in placed {
@@ -50,6 +51,7 @@ fn read_case(name: &str, tables: &Tables) -> Case {
             Document::Catalogue(document) => catalogue = Some(*document),
             Document::Hierarchy(document) => hierarchy = Some(*document),
             Document::Contract(document) => contract = Some(*document),
+            Document::Plan(plan) => panic!("{name}: plan {} has no catalogue", plan.name),
         }
     }
     Case {
@@ -62,7 +64,8 @@ fn read_case(name: &str, tables: &Tables) -> Case {
 
 /// The rows through the client's reader of CSV files; the place in the table is the id.
 fn read_usage(rows: &[Cells]) -> Vec<UsageRecord> {
-    let columns: Vec<&String> = rows[0].keys().collect();
+    let Some(first) = rows.first() else { return Vec::new() };
+    let columns: Vec<&String> = first.keys().collect();
     let mut file = tempfile::Builder::new().suffix(".csv").tempfile().expect("a temporary file");
     let header: Vec<&str> = columns.iter().map(|column| column.as_str()).collect();
     writeln!(file, "id,{}", header.join(",")).expect("written");
@@ -99,9 +102,13 @@ fn lines_of(bills: &[BillBody]) -> BTreeMap<Key, Value> {
             let Some(item) = bill.item(line) else { continue };
             let (tier, is_usage) = match &line.source {
                 Origin::FreeUnits { .. } | Origin::FreePool { .. } => ("free".to_owned(), true),
+                Origin::Price { price, tier, .. } if price.as_str().contains('/') => {
+                    (format!("{price}:{}", tier.index), true)
+                }
                 Origin::Price { tier, .. } => (tier.index.to_string(), true),
                 Origin::PricePart { part, .. } => (part.name().to_owned(), true),
                 Origin::Fee { subscription, .. } => (subscription.to_string(), true),
+                Origin::Clause { .. } if line.kind() == LineKind::InPrices => ("in_prices".to_owned(), false),
                 Origin::Clause { clause, .. } => (clause.to_string(), false),
                 Origin::Rounding | Origin::Refund { .. } => continue,
             };
@@ -171,7 +178,8 @@ fn run(path: &Path) {
 
     // The state machine gets the case's documents at the start of the first cycle.
     let first: CycleId = case.hierarchy.cycles.first;
-    let mut machine = Machine::new(Timestamp(first.start().0 + 1));
+    let calendar = case.hierarchy.cycles.calendar().expect("checked");
+    let mut machine = Machine::new(Timestamp(calendar.instants(first).from.0 + 1));
     machine.activate(&case.catalogue);
     machine.put_hierarchy(&case.hierarchy, "hierarchy");
     if let Some(contract) = &case.contract {
@@ -184,7 +192,7 @@ fn run(path: &Path) {
     // From the first cycle on, each closed before the next, since balances outlive it.
     let (mut id, mut billed) = (first, Vec::new());
     while id <= last {
-        let in_cycle = |record: &&UsageRecord| record.start.cycle() == id;
+        let in_cycle = |record: &&UsageRecord| calendar.cycle_at(record.start) == id;
         let records: Vec<UsageRecord> = case.records.iter().filter(in_cycle).cloned().collect();
         push_rows(&mut machine, &case.hierarchy.root, &case.catalogue, &records);
         let simulation = Simulation {

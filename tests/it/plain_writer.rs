@@ -35,7 +35,9 @@ const FIRST: &str = "2024-01";
 const NAMES: [&str; 8] = ["root", "root-0", "other", "USD", "random", "m0", "units", "clause0"];
 
 /// What the written bills of one run must come across.
-const MEETS: [&str; 13] = [
+const MEETS: [&str; 15] = [
+    "allowance",
+    "plan",
     "nothing billed",
     "no contract",
     "free units",
@@ -142,8 +144,45 @@ fn draw_catalogue(rng: &mut SmallRng) -> (Value, Arc<Catalogue>) {
             }
         }
     }
+    for (part, field) in [("meters", "signed"), ("prices", "payout")] {
+        let mut below_zero = document.clone();
+        below_zero[part].as_array_mut().into_iter().flatten().take(1).for_each(|own| own[field] = json!(true));
+        if chance(rng, 15) && compile(&below_zero).is_some() {
+            document = below_zero;
+        }
+    }
+    for (field, parts) in draw_plan(rng, &document) {
+        let mut with = document.clone();
+        let empty = json!([{ "kind": "Plan", "name": "pro", "catalogue": with["name"], "effective": "2024-01-01" }]);
+        with.as_object_mut().unwrap().entry("plans").or_insert(empty)[0][field] = parts;
+        if chance(rng, 60) && compile(&with).is_some() {
+            document = with;
+        }
+    }
     let compiled = compile(&document).expect("a drawn catalogue is valid");
     (document, Arc::new(compiled))
+}
+
+/// The fields of a plan, of which a catalogue takes those that fit it.
+fn draw_plan(rng: &mut SmallRng, catalogue: &Value) -> Vec<(&'static str, Value)> {
+    let Some(skus) = Some(list(catalogue, "skus")).filter(|skus| !skus.is_empty()) else { return Vec::new() };
+    let (due, period) = (*one(rng, &["arrears", "arrears", "advance"]), *one(rng, &["month", "month", "year", "once"]));
+    let allowance = json!({
+        "id": "some", "units": decimal(rng, 60, 2), "skus": [one(rng, skus)["id"]], "per_seat": chance(rng, 50),
+        "carry_over": one(rng, &[0, 0, 0, 1]), "prorate": one(rng, &["days", "none"]),
+    });
+    let discount = json!({
+        "id": "off", "percent": decimal(rng, 100, 2), "of": one(rng, &["all", "fees", "usage"]),
+        "months": one(rng, &[None, None, Some(1), Some(2)]),
+    });
+    vec![
+        ("fees", json!([{ "id": "base", "amount": decimal(rng, 200, 2), "period": period, "in": due }])),
+        ("allowances", json!([allowance])),
+        ("prices", json!([{ "id": one(rng, skus)["id"], "model": "per_unit", "rate": decimal(rng, 3, 4) }])),
+        ("discounts", json!([discount])),
+        ("trial_days", json!(one(rng, &[0, 7, 40]))),
+        ("anchor", json!(one(rng, &["calendar", "calendar", "start"]))),
+    ]
 }
 
 /// A contract with blanks. Most keep only the clauses that may be plain.
@@ -163,7 +202,11 @@ fn draw_contract(rng: &mut SmallRng, catalogue: &Value, first: CycleId) -> Strin
     for at in 0..if takes_more { rng.random_range(0..4) } else { 0 } {
         let percent = json!({ "mechanism": "percent", "kind": "cross_service", "percent": decimal(rng, 100, 9) });
         let tax = terms::clause(rng, ("tax", "tax"), (&hierarchy, effective), catalogue).filter(|_| chance(rng, 50));
-        clauses.push(tax.unwrap_or(percent));
+        let included = |mut tax: Value| {
+            tax["included"] = json!(chance(rng, 20));
+            tax
+        };
+        clauses.push(tax.map_or(percent, included));
         clauses.last_mut().unwrap()["id"] = json!(format!("more{at}"));
     }
 
@@ -172,7 +215,11 @@ fn draw_contract(rng: &mut SmallRng, catalogue: &Value, first: CycleId) -> Strin
         let (fee, quantity) = (&one(rng, list(catalogue, "fees"))["id"], *one(rng, &["1", "1", "0", "2.5"]));
         json!({ "id": format!("s{at}"), "account": "$customer", "fee": fee, "quantity": quantity, "from": "$since" })
     };
-    own["subscriptions"] = (0..subscriptions).map(subscription).collect();
+    let mut all: Vec<Value> = (0..subscriptions).map(subscription).collect();
+    if !list(catalogue, "plans").is_empty() && chance(rng, 40) {
+        all.push(json!({ "id": "main", "account": "$customer", "plan": "pro", "seats": "3", "from": "$since" }));
+    }
+    own["subscriptions"] = json!(all);
     own["customer"] = json!("$customer");
     own.to_string()
 }
@@ -229,6 +276,8 @@ fn cases(body: Option<&BillBody>) -> Vec<&'static str> {
     }
     cases.extend(body.lines.iter().map(|line| match &line.source {
         Source::FreeUnits { .. } => "free units",
+        Source::FreePool { .. } => "allowance",
+        Source::Fee { subscription, .. } if subscription.as_str().starts_with("main/") => "plan",
         Source::Price { package: Some(_), .. } => "package",
         Source::Price { tier, .. } if tier.index > 1 => "later tier",
         Source::Fee { of, part, .. } if of != part => "part of a fee",

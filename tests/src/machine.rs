@@ -129,7 +129,8 @@ impl Machine {
 
     /// Cuts and bills the oldest cycle of a root, once it has ended.
     pub fn close(&mut self, root: &AccountId, cycle: CycleId) {
-        self.stamp = self.stamp.max(cycle.end());
+        let hierarchy = self.state.view().hierarchy(root).expect("a customer");
+        self.stamp = self.stamp.max(hierarchy.calendar.instants(cycle).until);
         self.done(Command::Cut { root: root.clone(), cycle, manual: true });
         let bodies = self.bills(root, cycle);
         let hash = |body: &BillBody| BillHash {

@@ -93,6 +93,7 @@ fn record(random: &mut SmallRng, id: String, target: RecordTarget, amount: i128)
         attributes: BTreeMap::new(),
         amount: None,
         corrects: None,
+        excess: Default::default(),
     };
     (record, target, amount)
 }

@@ -1,9 +1,8 @@
 //! Claim: what an account costs at a month's end does not depend on how many there are. One node imports plain
-//! customers on 20 standard contracts with a monthly fee, free units, tiers and a discount. One in a hundred gets a
-//! linked account and so is an exception; one in a thousand more sends usage late for each closed month. Each has 8
-//! counters, and a bill run closes them all.
+//! customers on 20 plans with a monthly fee, an allowance and a discount, beside free units and tiers. One in a hundred
+//! gets a linked account, another switches its plan each month, and so both are exceptions; one in a thousand more
+//! sends usage late for each closed month. Each has 8 counters, and a bill run closes them all.
 
-use std::fmt::Write as _;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -27,11 +26,11 @@ use tokio::task::JoinHandle;
 
 use super::closes::close_all;
 use super::ingest::apply;
+use super::subscribers::{
+    FIRST, METERS, PLANS, catalogue, check_switches, first_day, name, switch, time_allowances, units,
+};
 use crate::nodes::{Process, in_place};
 use crate::process;
-
-const METERS: u32 = 8;
-const CONTRACTS: u32 = 20;
 
 /// One customer in so many is an exception.
 const EXCEPTION_EVERY: usize = 100;
@@ -50,9 +49,6 @@ const AFTERMATH: Duration = Duration::from_secs(15 * 60);
 
 /// Accounts whose exceptions are one job.
 const ACCOUNTS_A_JOB: usize = 500 * EXCEPTION_EVERY;
-
-/// The first month, which is long over.
-pub(super) const FIRST: &str = "2024-09";
 
 /// Runs so many months and prints a line for each step; then the node is killed and started again.
 pub async fn run(accounts: u32, months: u32, idle: Duration) -> Result<()> {
@@ -88,6 +84,8 @@ pub async fn run(accounts: u32, months: u32, idle: Duration) -> Result<()> {
             Ok(())
         };
         step(&format!("usage {cycle}"), &node, &mut Box::pin(usage)).await?;
+        step(&format!("plans {cycle}"), &node, &mut Box::pin(switch(&client, accounts, month))).await?;
+        println!("  an allowance is told in: {}", time_allowances(&client, accounts, cycle).await?);
 
         let probe = Probe::start(&client, "close", accounts, cycle.next()).await?;
         let (close, flushes) = (close_all(&client, cycle, accounts).map_ok(drop), slow_flushes(&node).await?);
@@ -101,6 +99,7 @@ pub async fn run(accounts: u32, months: u32, idle: Duration) -> Result<()> {
     ensure!(different == 0.0, "the plain writer differs from the fold");
     println!("  {compared} bills were made in both ways; {} MiB on disk", bytes_in(&node.folder)? >> 20);
     check_bill(&client).await?;
+    println!("  {} who switched have the bills of their rows in a contract", check_switches(&client, accounts).await?);
     if !idle.is_zero() {
         // The node first writes snapshots of the new state, and hashes it for its next comparison of replicas.
         let rest = |time| Box::pin(tokio::time::sleep(time).map(Ok));
@@ -129,29 +128,6 @@ fn bytes_in(path: &Path) -> Result<u64> {
     entries.map(|entry| bytes_in(&entry?.path())).sum()
 }
 
-fn name(account: u32) -> String {
-    format!("c{account:08}")
-}
-
-/// Even meters have 10 free units and cost 0.02; odd ones cost 0.09 up to 100 units and 0.05 beyond.
-pub(super) fn catalogue() -> String {
-    let mut text = format!("kind: Catalogue\nname: bench\ncurrency: USD\neffective: {FIRST}\nmeters:\n");
-    for meter in 0..METERS {
-        let _ = writeln!(text, "- {{id: m{meter}, service: bench, usage_type: units-{meter}, scale: 3}}");
-    }
-    text.push_str("skus:\n");
-    for meter in 0..METERS {
-        let _ = writeln!(text, "- {{id: s{meter}, match: {{usage_type: units-{meter}}}, unit: unit, price: p{meter}}}");
-    }
-    text.push_str("fees: [{id: plan, amount: '30', period: month}]\nprices:\n");
-    for meter in 0..METERS {
-        let tiers = "model: graduated, tiers: [{up_to: '100', rate: '0.09'}, {rate: '0.05'}]";
-        let price = if meter % 2 == 0 { "model: per_unit, rate: '0.02', free_units: '10'" } else { tiers };
-        let _ = writeln!(text, "- {{id: p{meter}, {price}}}");
-    }
-    text
-}
-
 /// Rows and documents come as one stream: the exceptions of some customers are applied while the next are imported.
 async fn onboard(client: &Client, accounts: u32) -> Result<()> {
     let part = |some: Range<u32>| async move {
@@ -162,18 +138,15 @@ async fn onboard(client: &Client, accounts: u32) -> Result<()> {
 }
 
 pub(super) async fn import(client: &Client, accounts: Range<u32>) -> Result<()> {
-    let contract = |number: u32| {
-        let clause = format!("{{id: deal, mechanism: percent, kind: cross_service, percent: '{}'}}", number + 1);
-        format!("name: deal-{number}\nclauses: [{clause}]\nsubscriptions: [{{id: plan, fee: plan}}]\n")
-    };
+    let contract = |number: u32| format!("name: deal-{number}\nsubscriptions: [{{id: main, plan: plan-{number}}}]\n");
     let row = |account: u32| CustomerRow {
         customer: name(account),
-        since: format!("{FIRST}-{:02}", account / CONTRACTS % 30 + 1),
-        contract: format!("deal-{}", account % CONTRACTS),
+        since: format!("{FIRST}-{:02}", first_day(account)),
+        contract: format!("deal-{}", account % PLANS),
         catalogue: String::new(),
     };
     let call = |some: Range<u32>| async move {
-        let (contracts, rows) = ((0..CONTRACTS).map(contract).collect(), some.map(row).collect());
+        let (contracts, rows) = ((0..PLANS).map(contract).collect(), some.map(row).collect());
         let (catalogue, close) = ("bench".to_owned(), "manual".to_owned());
         let reply = client.import(ImportRequest { catalogue, close, contracts, rows, ..Default::default() }).await?;
         ensure!(reply.refused == 0, "{:?}", reply.customers.iter().find(|own| own.refusal.is_some()));
@@ -195,8 +168,7 @@ fn key(account: u32, meter: u32) -> Result<SeriesKey> {
     Ok(SeriesKey::new(AccountId::new(&name(account))?, "bench", format!("units-{meter}"), "", "", Vec::new()))
 }
 
-/// Gives every counter of some accounts a record: so many units as 50 times its meter's number, and the account's
-/// number modulo 7. `sent` is the producer's last number.
+/// Gives every counter of some accounts a record. `sent` is the producer's last number.
 async fn fill(client: &Client, accounts: impl Iterator<Item = u32>, cycle: CycleId, sent: &mut u64) -> Result<()> {
     let keys = (0..METERS).map(|meter| key(0, meter)).collect::<Result<Vec<_>>>()?;
     let producer = ProducerId::new("fill")?;
@@ -209,7 +181,7 @@ async fn fill(client: &Client, accounts: impl Iterator<Item = u32>, cycle: Cycle
         for (meter, own) in (0..).zip(&keys) {
             let key = SeriesKey { account: account.clone(), dimensions: own.dimensions.clone() };
             let series = batcher.define(&key, slot_of(account.as_str()), 3);
-            batcher.push(series, i128::from(50 * meter + number % 7) * 1_000, start).await?;
+            batcher.push(series, i128::from(units(number, meter)) * 1_000, start).await?;
             *sent += 1;
         }
     }
@@ -260,13 +232,13 @@ impl Probe {
     }
 }
 
-/// Customer 1 uses 1, 51, ... 351 units. Even meters: (0 + 91 + 191 + 291) x 0.02 = 11.46. Odd ones: 51 x 0.09 +
-/// 3 x 9 + (51 + 151 + 251) x 0.05 = 54.24. With the fee of 30 that is 95.70, and 2 % off leave 93.786.
+/// Customer 1 uses 1, 51, ... 351 units. Even meters: (0 + 81 + 191 + 291) x 0.02 = 11.26. Odd ones: 51 x 0.09 +
+/// 3 x 9 + (51 + 151 + 251) x 0.05 = 54.24. With the fee of 30 that is 95.50, and 2 % off leave 93.59.
 async fn check_bill(client: &Client) -> Result<()> {
     let request = ShowBillsRequest { customer: name(1), cycle: FIRST.to_owned(), ..Default::default() };
     let bills = client.bills(request).await?.bills;
     let payable: Vec<&str> = bills.iter().flat_map(|bill| &bill.detail).map(|own| own.payable.as_str()).collect();
-    ensure!(payable == ["93.79"], "the first bill of {} is {payable:?}, not 93.79", name(1));
+    ensure!(payable == ["93.59"], "the first bill of {} is {payable:?}, not 93.59", name(1));
     Ok(())
 }
 

@@ -17,8 +17,9 @@ use reckoner_shard::base::time::CycleId;
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::series::SeriesKey;
 
-use super::bill_run::{FIRST, Probe, catalogue, import, parts};
+use super::bill_run::{Probe, import, parts};
 use super::ingest::apply;
+use super::subscribers::{FIRST, catalogue};
 use crate::nodes::Process;
 use crate::process;
 

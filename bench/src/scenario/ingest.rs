@@ -14,7 +14,7 @@ use reckoner_client::batch::batcher::Batcher;
 use reckoner_client::batch::gather::{BatchSettings, NotTaken, Sink};
 use reckoner_client::batch::records::{AnsweredRecords, Series};
 use reckoner_client::client::{Client, ClientConfig};
-use reckoner_client::files::documents::read_source;
+use reckoner_client::files::documents::{join_plans, read_source};
 use reckoner_client::files::finding::Source;
 use reckoner_client::proto;
 use reckoner_client::trust::credentials::Credentials;
@@ -185,7 +185,8 @@ pub(super) async fn set_up(client: &Client, shape: &Shape) -> Result<()> {
 /// Applies documents and waits for the job.
 pub(super) async fn apply(client: &Client, job: &str, text: String) -> Result<()> {
     let source = Arc::new(Source { name: job.to_owned(), text });
-    let (placed, findings) = read_source(&source);
+    let (mut placed, findings) = read_source(&source);
+    join_plans(&mut placed);
     if let Some(finding) = findings.first() {
         bail!("the workload's own documents are wrong: {finding:?}");
     }

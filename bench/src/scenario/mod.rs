@@ -13,3 +13,4 @@ pub mod reshard;
 pub mod roofline;
 pub mod rows;
 pub mod steady;
+mod subscribers;

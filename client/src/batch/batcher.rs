@@ -206,12 +206,8 @@ impl Batcher {
     /// number is skipped, and since the same check gives the same refusal every time, a repeat is refused again.
     pub async fn push_record(&self, number: Option<u64>, record: &UsageRecord) -> Result<(), Error> {
         let key = record.series();
-        let (series, extra) = match self.prepare(&key, record).await? {
+        let (series, quantity, extra) = match self.prepare(&key, record).await? {
             Ok(prepared) => prepared,
-            Err(refusal) => return self.refuse(number, &record.id, refusal),
-        };
-        let quantity = match record.scaled(series.scale()) {
-            Ok(quantity) => quantity,
             Err(refusal) => return self.refuse(number, &record.id, refusal),
         };
         loop {
@@ -242,7 +238,7 @@ impl Batcher {
         &self,
         key: &SeriesKey,
         record: &UsageRecord,
-    ) -> Result<Result<(Series, Option<OptionalFields>), Refusal>, Error> {
+    ) -> Result<Result<(Series, i128, Option<OptionalFields>), Refusal>, Error> {
         if let Err(refusal) = record.check() {
             return Ok(Err(refusal));
         }
@@ -251,13 +247,23 @@ impl Batcher {
             return Ok(Err(Refusal::new(Reason::InvalidValue, detail)));
         }
         let (series, _) = self.resolve(key, record.start).await?;
+
+        // Only a record with too many digits asks whether its meter rounds.
+        let (mut quantity, mut amount) = (record.scaled(series.scale()), record.amount);
+        if quantity.is_err() {
+            let since = self.shared.looked_up.lock().unwrap_or_else(Instant::now);
+            if let Some(mode) = self.shared.client.rounding(key, record.start, since).await? {
+                let rounded = record.rounded(series.scale(), mode);
+                (quantity, amount) = (rounded.scaled(series.scale()), rounded.amount);
+            }
+        }
         let extra =
             (record.end.is_some() || record.amount.is_some() || record.corrects.is_some()).then(|| OptionalFields {
                 end: record.end,
-                amount: record.amount.map(|amount| amount.0),
+                amount: amount.map(|amount| amount.0),
                 corrects: record.corrects.clone().unwrap_or_default(),
             });
-        Ok(Ok((series, extra)))
+        Ok(quantity.map(|quantity| (series, quantity, extra)))
     }
 
     fn refuse(&self, number: Option<u64>, id: &str, refusal: Refusal) -> Result<(), Error> {

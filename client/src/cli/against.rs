@@ -53,7 +53,7 @@ pub async fn run(
     globals: &Globals,
     out: &Out,
 ) -> Result<Exit, Error> {
-    let (placed, findings) = read_files(&expand(files)?)?;
+    let (mut placed, findings) = read_files(&expand(files)?)?;
     out.findings(&findings);
     if findings.iter().any(|finding| finding.is_error()) {
         return Err(Error::invalid("the files above have errors; nothing was simulated"));
@@ -61,6 +61,7 @@ pub async fn run(
 
     // Documents from the files replace those of the cluster, but the currency must stay the same.
     let client = globals.connect().await?;
+    client.complete_plans(&mut placed, cycle).await?;
     let bundle = fetch(&client, customer, None, cycle, false).await?;
     let mut billed: Vec<BillBody> = bundle.bills.iter().map(BundledBill::body).collect::<Result<_, _>>()?;
     let own = choose(&placed, customer, cycle, out)?;
@@ -158,6 +159,7 @@ fn choose(placed: &[SourceDocument], customer: &AccountId, cycle: CycleId, out: 
                 }
                 own.hierarchy.replace((**document).clone()).map_or(Ok(()), |_| Err(second("Hierarchy")))?;
             }
+            Document::Plan(_) => (),
             Document::Catalogue(document) => {
                 let mut document = (**document).clone();
                 document.effective = moved(document.effective, cycle, "catalogue", out);

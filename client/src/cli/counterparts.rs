@@ -5,25 +5,49 @@ use std::collections::BTreeMap;
 
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::tree::Hierarchy;
-use reckoner_shard::base::id::CatalogueName;
 use reckoner_shard::base::refusal::Reason;
+use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::pricing::catalogue::Catalogue;
-use reckoner_shard::pricing::document::CatalogueDocument;
 
+use super::output::Out;
 use crate::client::Client;
 use crate::error::Error;
-use crate::files::documents::{Document, SourceDocument};
+use crate::files::documents::{Document, SourceDocument, check};
 use crate::files::finding::Finding;
 
+/// Joins plans and catalogues with what the cluster has of them, and shows what is found beside the `told` findings.
+pub(super) async fn complete(
+    documents: &mut Vec<SourceDocument>,
+    told: &[Finding],
+    client: &Client,
+    out: &Out,
+) -> Result<(), Error> {
+    if client.complete_plans(documents, this_month()).await? {
+        let mut findings = check(documents);
+        findings.retain(|own| own.is_error() || told.is_empty());
+        out.findings(&findings);
+        if findings.iter().any(Finding::is_error) {
+            return Err(Error::invalid("the plans and their catalogue do not fit each other; nothing was applied"));
+        }
+    }
+    out.findings(&warnings(documents, client).await?);
+    Ok(())
+}
+
+/// By the clock of this machine, which only chooses among cycles that the cluster checks.
+pub(super) fn this_month() -> CycleId {
+    Timestamp(i64::try_from(jiff::Timestamp::now().as_nanosecond()).unwrap_or_default()).cycle()
+}
+
 /// Warnings alone: what is refused is for the cluster to say.
-pub(super) async fn warnings(documents: &[SourceDocument], client: &Client) -> Result<Vec<Finding>, Error> {
+async fn warnings(documents: &[SourceDocument], client: &Client) -> Result<Vec<Finding>, Error> {
     let (mut hierarchies, mut catalogues, mut findings) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
     for placed in documents {
         match &placed.document {
             Document::Hierarchy(document) if document.partial => {}
             Document::Hierarchy(document) => drop(hierarchies.insert(&document.root, document)),
             Document::Catalogue(document) => drop(catalogues.insert(document.name.clone(), None)),
-            Document::Contract(_) => {}
+            Document::Contract(_) | Document::Plan(_) => {}
         }
     }
 
@@ -40,7 +64,8 @@ pub(super) async fn warnings(documents: &[SourceDocument], client: &Client) -> R
         };
         let name = &hierarchy.catalogue;
         if !catalogues.get(name).is_some_and(Option::is_some) {
-            catalogues.insert(name.clone(), newest(client, name).await?);
+            let newest = client.newest_catalogue(name).await?;
+            catalogues.insert(name.clone(), newest.and_then(|document| Catalogue::read(&document).ok()));
         }
         let catalogue = catalogues.get(name).and_then(Option::as_ref);
 
@@ -50,12 +75,6 @@ pub(super) async fn warnings(documents: &[SourceDocument], client: &Client) -> R
         findings.extend(news.map(|problem| placed.finding(&problem)));
     }
     Ok(findings)
-}
-
-/// The newest version of a price list in the cluster.
-async fn newest(client: &Client, name: &CatalogueName) -> Result<Option<Catalogue>, Error> {
-    let Some(reply) = found(client.show_catalogue(name.as_str(), None).await)? else { return Ok(None) };
-    Ok(Catalogue::read(&CatalogueDocument::from_json(&reply.json).map_err(unreadable)?).ok())
 }
 
 /// An answer, or nothing where the cluster does not know what was asked for.

@@ -7,10 +7,11 @@ use reckoner_shard::account::excerpt::nobody_to_change;
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::refusal::Refusal;
 use reckoner_shard::base::time::CycleId;
+use reckoner_shard::contract::document::ContractDocument;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::counterparts::{found, warnings};
+use super::counterparts::{complete, found};
 use super::documents::Files;
 use super::output::Out;
 use super::{Exit, Globals};
@@ -61,13 +62,13 @@ struct CurrentDocument {
 
 /// Runs `diff`. Exit 2 where something differs.
 pub async fn run(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Error> {
-    let (documents, findings) = read_files(&expand(&files.files)?)?;
+    let (mut documents, findings) = read_files(&expand(&files.files)?)?;
     out.findings(&findings);
     if findings.iter().any(|finding| finding.is_error()) {
         return Err(Error::invalid("the files above have errors; correct them first"));
     }
     let client = globals.connect().await?;
-    out.findings(&warnings(&documents, &client).await?);
+    complete(&mut documents, &findings, &client, out).await?;
     let mut rows = Vec::with_capacity(documents.len());
     for placed in &documents {
         rows.push(row(placed, &documents, &client).await?);
@@ -137,6 +138,7 @@ async fn row(placed: &SourceDocument, all: &[SourceDocument], client: &Client) -
             let known = contract(&versions, document.effective)?;
             (known, serde_json::to_value(document))
         }
+        Document::Plan(document) => (None, serde_json::to_value(document)),
     };
     let own = own.expect("a document of strings is always JSON");
     let (state, against, changes) = match known {
@@ -180,7 +182,8 @@ async fn catalogue(client: &Client, name: &str, effective: CycleId) -> Result<Op
 fn contract(versions: &[proto::ContractText], effective: CycleId) -> Result<Option<CurrentDocument>, Error> {
     let versions = versions.iter().filter_map(|row| {
         let version = row.version.as_ref()?;
-        Some((row.effective.parse().ok()?, version.version, row))
+        // A version that only changes plans governs from a later cycle than its document says.
+        Some((ContractDocument::from_json(&row.json).ok()?.effective, version.version, row))
     });
     let Some((from, number, row)) = nearest(versions.collect(), effective) else { return Ok(None) };
     known_json(&row.json, format!("version {number}, effective {from}"), from == effective).map(Some)

@@ -11,7 +11,7 @@ use super::output::{Out, count};
 use super::{Exit, Globals, counterparts};
 use crate::client::Client;
 use crate::error::Error;
-use crate::files::documents::{Document, JOB_DOCUMENTS_MAX, SourceDocument, expand, read_files};
+use crate::files::documents::{Document, JOB_DOCUMENTS_MAX, SourceDocument, expand, hints, read_files};
 use crate::files::finding::{Finding, FindingRow};
 use crate::proto;
 
@@ -50,8 +50,16 @@ impl DocumentRow {
 
 /// `validate`: exit 1 where something would be refused.
 pub fn validate(files: &Files, out: &Out) -> Result<Exit, Error> {
-    let (documents, findings) = read_files(&expand(&files.files)?)?;
+    let (documents, mut findings) = read_files(&expand(&files.files)?)?;
     let errors = findings.iter().filter(|finding| finding.is_error()).count();
+    if errors == 0 {
+        findings.extend(hints(&documents));
+    }
+    for alone in documents.iter().filter(|placed| matches!(placed.document, Document::Plan(_))) {
+        out.warn(&format!("plan {} is checked only in part; give its catalogue too", alone.document.name()));
+    }
+    let documents: Vec<SourceDocument> =
+        documents.iter().flat_map(|placed| std::iter::once(placed).chain(&placed.plans)).cloned().collect();
     if out.is_json() {
         out.json(&ValidateReport {
             valid: errors == 0,
@@ -105,9 +113,9 @@ pub async fn apply(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, 
     if errors > 0 {
         return Err(Error::invalid(format!("{} in the files above; nothing was applied", count(errors, "error"))));
     }
-    out.findings(&counterparts::warnings(&documents, &globals.connect().await?).await?);
+    counterparts::complete(&mut documents, &findings, &globals.connect().await?, out).await?;
     documents.sort_by_key(|placed| match placed.document {
-        Document::Catalogue(_) => 0,
+        Document::Catalogue(_) | Document::Plan(_) => 0,
         Document::Hierarchy(_) => 1,
         Document::Contract(_) => 2,
     });

@@ -59,6 +59,7 @@ pub mod push_arguments;
 pub mod schema;
 pub mod shards;
 pub mod simulate;
+pub mod subscriptions;
 mod summary;
 mod survey;
 mod table;
@@ -164,9 +165,9 @@ impl Globals {
 // The verbs. No doc comment, as above.
 #[derive(Subcommand, Clone, Debug)]
 pub enum Command {
-    /// Check catalogues, hierarchies and contracts without a server
+    /// Check catalogues, plans, hierarchies and contracts without a server
     Validate(documents::Files),
-    /// Apply catalogues, hierarchies and contracts to the cluster
+    /// Apply catalogues, plans, hierarchies and contracts to the cluster
     Apply(documents::Files),
     /// Tell what applying files would change in the cluster; exit 2 where they differ from it
     Diff(documents::Files),
@@ -184,6 +185,9 @@ pub enum Command {
     /// Customers and their accounts
     #[command(subcommand, aliases = ["account", "customers", "customer"])]
     Accounts(accounts::AccountsCommand),
+    /// Customers take plans, switch, pause and cancel them
+    #[command(subcommand, alias = "subscription")]
+    Subscriptions(subscriptions::SubscriptionsCommand),
     /// Catalogues and their versions
     #[command(subcommand, alias = "catalogues")]
     Catalogue(catalogue::CatalogueCommand),
@@ -238,6 +242,7 @@ pub async fn run(command: Command, globals: &Globals) -> Exit {
         Command::Cycles(command) => close::run(command, globals, &out).await,
         Command::Bills(command) => bills::run(command, globals, &out).await,
         Command::Accounts(command) => accounts::run(command, globals, &out).await,
+        Command::Subscriptions(command) => subscriptions::run(command, globals, &out).await,
         Command::Catalogue(command) => catalogue::run(command, globals, &out).await,
         Command::Cluster(command) => cluster::run(command, globals, &out).await,
         Command::Token(command) => access::token(command, globals, &out).await,

@@ -22,6 +22,7 @@ pub enum Name {
     Catalogue,
     Hierarchy,
     Contract,
+    Plan,
 }
 
 /// Runs `schema`; a schema is JSON in whatever form.
@@ -30,6 +31,7 @@ pub fn run(arguments: &SchemaArguments, out: &Out) -> Result<Exit, Error> {
         Name::Catalogue => Kind::Catalogue,
         Name::Hierarchy => Kind::Hierarchy,
         Name::Contract => Kind::Contract,
+        Name::Plan => Kind::Plan,
     };
     out.json(&schema(kind));
     Ok(Exit::Ok)

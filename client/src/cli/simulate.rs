@@ -30,8 +30,8 @@ pub struct Simulate {
     /// with --against only what is to be different
     #[arg(short = 'f', long = "file", required = true, num_args = 1.., value_name = "PATH")]
     pub files: Vec<PathBuf>,
-    /// Usage, JSON lines or CSV; - is standard input
-    #[arg(long, value_name = "FILE", required_unless_present = "against", conflicts_with = "against")]
+    /// Usage, JSON lines or CSV; - is standard input; by default none
+    #[arg(long, value_name = "FILE", conflicts_with = "against")]
     pub usage: Option<PathBuf>,
     /// Cycle, like 2024-09
     #[arg(long, required_unless_present = "against", conflicts_with = "against")]
@@ -76,13 +76,14 @@ struct SimulateReport {
 pub async fn run(arguments: &Simulate, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     match (arguments.against, &arguments.customer, arguments.cycle, &arguments.usage) {
         (Some(cycle), Some(customer), ..) => against::run(&arguments.files, customer, cycle, globals, out).await,
-        (_, _, Some(cycle), Some(usage)) => of_files(arguments, cycle, usage, out),
-        _ => Err(Error::invalid("simulate needs --usage and --cycle, or --against and --customer")),
+        (_, _, Some(cycle), usage) => of_files(arguments, cycle, usage.as_deref(), out),
+        _ => Err(Error::invalid("simulate needs --cycle, or --against and --customer")),
     }
 }
 
-fn of_files(arguments: &Simulate, cycle: CycleId, usage: &Path, out: &Out) -> Result<Exit, Error> {
-    if usage == Path::new(STANDARD_INPUT) && arguments.files.iter().any(|file| file == usage) {
+fn of_files(arguments: &Simulate, cycle: CycleId, usage: Option<&Path>, out: &Out) -> Result<Exit, Error> {
+    if usage.is_some_and(|usage| usage == Path::new(STANDARD_INPUT) && arguments.files.iter().any(|file| file == usage))
+    {
         return Err(Error::invalid("documents and usage cannot both come from standard input; put one into a file"));
     }
     let (documents, findings) = read_files(&expand(&arguments.files)?)?;
@@ -98,7 +99,7 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: &Path, out: &Out) -> Re
 
     // Each record keeps its line number, so that a refusal can point into the file.
     let (mut records, mut lines, mut refused) = (Vec::new(), Vec::new(), Problems::new(usize::MAX));
-    for row in UsageReader::open(usage)? {
+    for row in usage.map(UsageReader::open).transpose()?.into_iter().flatten() {
         let row = row?;
         match row.record {
             Ok(record) => {
@@ -166,7 +167,7 @@ struct ChosenDocuments<'d> {
 fn choose(documents: &[SourceDocument], cycle: CycleId) -> Result<ChosenDocuments<'_>, Error> {
     let mut hierarchies = documents.iter().filter_map(|placed| match &placed.document {
         Document::Hierarchy(document) => Some(document),
-        Document::Catalogue(_) | Document::Contract(_) => None,
+        Document::Catalogue(_) | Document::Contract(_) | Document::Plan(_) => None,
     });
     let (Some(hierarchy), None) = (hierarchies.next(), hierarchies.next()) else {
         return Err(Error::invalid("simulate needs exactly one hierarchy among the files; name its file with -f"));

@@ -10,17 +10,19 @@ use std::sync::Arc;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::id::{AccountId, CatalogueName};
-use reckoner_shard::base::problem::Problem;
+use reckoner_shard::base::problem::{PathPart, Problem};
 use reckoner_shard::contract::document::ContractDocument;
+use reckoner_shard::contract::hints;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_shard::pricing::document_plan::PlanDocument;
 
 use super::clauses::read_contract;
 use super::finding::{Finding, Source};
 use super::input::{Input, STANDARD_INPUT};
 use super::tree::{Kind, Node, parse};
 use super::typed::read;
-use super::zones::list_zones;
+use super::zones::{list_offsets, list_zones};
 use crate::error::Error;
 use crate::proto;
 
@@ -39,6 +41,8 @@ pub enum Document {
     Catalogue(Box<CatalogueDocument>),
     Hierarchy(Box<HierarchyDocument>),
     Contract(Box<ContractDocument>),
+    /// Until [`join_plans`] has put it into its catalogue, without which no node takes it.
+    Plan(Box<PlanDocument>),
 }
 
 impl Document {
@@ -48,6 +52,7 @@ impl Document {
             Document::Catalogue(_) => "Catalogue",
             Document::Hierarchy(_) => "Hierarchy",
             Document::Contract(_) => "Contract",
+            Document::Plan(_) => "Plan",
         }
     }
 
@@ -57,6 +62,7 @@ impl Document {
             Document::Catalogue(document) => document.name.as_str(),
             Document::Hierarchy(document) => document.root.as_str(),
             Document::Contract(document) => document.root.as_str(),
+            Document::Plan(document) => &document.name,
         }
     }
 
@@ -66,6 +72,7 @@ impl Document {
             Document::Catalogue(document) => document.canonical(),
             Document::Hierarchy(document) => document.canonical(),
             Document::Contract(document) => document.canonical(),
+            Document::Plan(document) => document.canonical(),
         }
     }
 
@@ -81,12 +88,28 @@ pub struct SourceDocument {
     pub document: Document,
     pub source: Arc<Source>,
     node: Node,
+    /// Of a catalogue: the plans that were read from documents of their own.
+    pub plans: Vec<SourceDocument>,
 }
 
 impl SourceDocument {
     /// A problem of the domain at its place in the file.
     pub fn finding(&self, problem: &Problem) -> Finding {
+        if let (Document::Catalogue(own), [PathPart::Key(key), PathPart::Index(index), rest @ ..]) =
+            (&self.document, &problem.path[..])
+            && let Some(plan) = own.plans.get(*index).filter(|_| key == "plans")
+            && let Some(placed) =
+                self.plans.iter().rfind(|placed| matches!(&placed.document, Document::Plan(own) if **own == *plan))
+        {
+            return Finding::of_problem(&placed.source, Some(placed.node.span_of(rest)), problem);
+        }
         Finding::of_problem(&self.source, Some(self.node.span_of(&problem.path)), problem)
+    }
+
+    /// Another document, whose problems are told at the beginning of this one.
+    pub(crate) fn in_place_of(&self, document: Document) -> SourceDocument {
+        let node = Node { span: self.node.start(), kind: Kind::Null };
+        SourceDocument { document, source: self.source.clone(), node, plans: Vec::new() }
     }
 
     fn check_size(&self) -> Option<Finding> {
@@ -171,7 +194,7 @@ pub fn read_source(source: &Arc<Source>) -> (Vec<SourceDocument>, Vec<Finding>) 
     let (mut placed, mut findings) = (Vec::new(), Vec::new());
     for node in nodes {
         match read_node(source, &node) {
-            Ok(document) => placed.push(SourceDocument { document, source: source.clone(), node }),
+            Ok(document) => placed.push(SourceDocument { document, source: source.clone(), node, plans: Vec::new() }),
             Err(finding) => findings.push(finding),
         }
     }
@@ -207,7 +230,7 @@ impl Draft {
     pub fn complete(mut self, defaults: &serde_json::Value) -> Result<SourceDocument, Finding> {
         fill(&mut self.node, defaults);
         let document = read_node(&self.source, &self.node)?;
-        Ok(SourceDocument { document, source: self.source, node: self.node })
+        Ok(SourceDocument { document, source: self.source, node: self.node, plans: Vec::new() })
     }
 }
 
@@ -242,12 +265,16 @@ fn read_node(source: &Arc<Source>, node: &Node) -> Result<Document, Finding> {
             list_zones(&mut document);
             Document::Catalogue(Box::new(document))
         }),
-        Some("Hierarchy") => read(source, node).map(|document| Document::Hierarchy(Box::new(document))),
+        Some("Hierarchy") => read(source, node).map(|mut document| {
+            list_offsets(&mut document);
+            Document::Hierarchy(Box::new(document))
+        }),
+        Some("Plan") => read(source, node).map(|document| Document::Plan(Box::new(document))),
         Some("Contract") => read_contract(source, node).map(|document| Document::Contract(Box::new(document))),
         Some(other) => {
             let span = node.get("kind").map(|kind| kind.span.clone());
             Err(Finding::error(source, span, format!("kind '{other}' is not known"))
-                .with_help("write Catalogue, Hierarchy or Contract"))
+                .with_help("write Catalogue, Hierarchy, Contract or Plan"))
         }
         None => Err(Finding::error(source, Some(node.start()), "the document does not say its kind")
             .with_help("add 'kind: Catalogue', 'kind: Hierarchy' or 'kind: Contract'")),
@@ -263,8 +290,63 @@ pub fn read_files(files: &[PathBuf]) -> Result<(Vec<SourceDocument>, Vec<Finding
         placed.extend(documents);
         findings.extend(wrong);
     }
+    join_plans(&mut placed);
+
+    // What could not be read may be a plan, which no contract should be told to lack.
+    let takes_plans = |own: &SourceDocument| matches!(&own.document, Document::Contract(own) if own.subscriptions.iter().any(|own| own.plan.is_some()));
+    if !findings.is_empty() {
+        placed.retain(|own| !takes_plans(own));
+    }
     findings.extend(check(&placed));
     Ok((placed, findings))
+}
+
+/// Puts each plan into the versions of its catalogue from the one of its month on. A plan without any stays.
+pub fn join_plans(documents: &mut Vec<SourceDocument>) {
+    let (plans, mut others): (Vec<_>, Vec<_>) =
+        std::mem::take(documents).into_iter().partition(|placed| matches!(placed.document, Document::Plan(_)));
+    for placed in plans {
+        let Document::Plan(plan) = &placed.document else { continue };
+        let effective = |other: &SourceDocument| match &other.document {
+            Document::Catalogue(own) if own.name == plan.catalogue => Some(own.effective),
+            _ => None,
+        };
+        let first = others.iter().filter_map(effective).filter(|own| *own <= plan.effective.cycle()).max();
+        let mut is_alone = true;
+        for other in others.iter_mut().filter(|other| effective(other).is_some() && effective(other) >= first) {
+            let Document::Catalogue(catalogue) = &mut other.document else { continue };
+            let at = catalogue.plans.partition_point(|own| (&own.name, own.effective) <= (&plan.name, plan.effective));
+            catalogue.plans.insert(at, PlanDocument::clone(plan));
+            other.plans.push(placed.clone());
+            is_alone = false;
+        }
+        others.extend(is_alone.then_some(placed));
+    }
+    *documents = others;
+}
+
+/// What is valid in documents and may not be meant.
+pub fn hints(documents: &[SourceDocument]) -> Vec<Finding> {
+    let (mut findings, mut catalogues, mut names) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
+    for placed in documents {
+        match &placed.document {
+            Document::Catalogue(document) => {
+                let Ok(catalogue) = Catalogue::read(document) else { continue };
+                findings.extend(hints::of_catalogue(document, &catalogue).iter().map(|hint| placed.finding(hint)));
+                catalogues.insert(&document.name, catalogue);
+            }
+            Document::Hierarchy(document) => drop(names.insert(&document.root, &document.catalogue)),
+            Document::Contract(_) | Document::Plan(_) => (),
+        }
+    }
+    for placed in documents {
+        let Document::Contract(document) = &placed.document else { continue };
+        let only = catalogues.values().next().filter(|_| catalogues.len() == 1);
+        let catalogue = names.get(&document.root).map_or(only, |name| catalogues.get(name));
+        let hints = catalogue.map(|catalogue| hints::of_contract(document, catalogue)).unwrap_or_default();
+        findings.extend(hints.iter().map(|hint| placed.finding(hint)));
+    }
+    findings
 }
 
 /// All that is wrong or doubtful with documents that were read.
@@ -294,7 +376,7 @@ pub fn check(documents: &[SourceDocument]) -> Vec<Finding> {
                     hierarchies.insert(&document.root, Hierarchy::create(document));
                 }
             }
-            Document::Contract(_) => {}
+            Document::Contract(_) | Document::Plan(_) => {}
         }
     }
 

@@ -116,6 +116,7 @@ impl Finding {
         match self.severity {
             Severity::Error => "error",
             Severity::Warning => "warning",
+            Severity::Hint => "hint",
         }
     }
 

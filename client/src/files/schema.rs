@@ -9,6 +9,7 @@ pub enum Kind {
     Catalogue,
     Hierarchy,
     Contract,
+    Plan,
 }
 
 /// The schema of a kind, JSON Schema 2020-12.
@@ -17,6 +18,7 @@ pub fn schema(kind: Kind) -> Value {
         Kind::Catalogue => include_str!("../../schemas/catalogue.json"),
         Kind::Hierarchy => include_str!("../../schemas/hierarchy.json"),
         Kind::Contract => include_str!("../../schemas/contract.json"),
+        Kind::Plan => include_str!("../../schemas/plan.json"),
     };
     serde_json::from_str(text).expect("the schemas are JSON")
 }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::contract::standard::{ANY_CUSTOMER, StandardContract};
+use reckoner_shard::contract::document::{ANY_CUSTOMER, ContractDocument};
+use reckoner_shard::contract::standard::StandardContract;
 use reckoner_shard::machine::enrolment::ENROLLED_MAX;
 use serde_json::json;
 

@@ -464,7 +464,8 @@ mod tests {
             check(written, Ok(expected));
             check(&format!("\"{written}\""), Ok(expected));
         }
-        check("0.30000000000000004", Err("17 decimals, at most 12 are kept"));
+        // The meter decides what becomes of further decimals.
+        check("0.30000000000000004", Ok("0.3"));
         check("1e99", Err("too large"));
         check("true", Err("not true"));
         check("01", Err("invalid number"));

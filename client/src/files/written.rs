@@ -1,7 +1,7 @@
 //! The fields of a usage record as a file has them, in JSON or CSV, and what they make.
 
 use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::{BadNumber, Quantity};
+use reckoner_shard::base::money::{BadNumber, Excess, Money, Quantity};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::usage::record::UsageRecord;
@@ -27,7 +27,7 @@ impl RecordTexts<'_> {
     /// The record after all checks that need no catalogue, or its verdict.
     pub fn checked(self) -> Result<UsageRecord, Refusal> {
         let quantity = self.quantity;
-        let reason = || quantity.parse::<Quantity>().map_or_else(|bad| reason_of(&bad), |_| Reason::InvalidValue);
+        let reason = || Excess::parse(quantity).map_or_else(|bad| reason_of(&bad), |_| Reason::InvalidValue);
         let record = self.record().map_err(|why| Refusal::new(reason(), why))?;
         record.check().map(|()| record)
     }
@@ -42,6 +42,10 @@ impl RecordTexts<'_> {
         }
         let some = |value: &str| (!value.is_empty()).then(|| value.to_owned());
         let account = needed("account", self.account)?;
+        let number = |name: &str, value: &str| Excess::parse(value).map_err(|bad| format!("{name}: {bad}"));
+        let (quantity, amount) =
+            (needed("quantity", self.quantity).and_then(|own| number("quantity", own)), some(self.amount));
+        let amount = amount.map(|value| number("amount", &value)).transpose();
         Ok(UsageRecord {
             id: self.id.to_owned(),
             account: AccountId::new(account).map_err(|bad| format!("account: {bad}"))?,
@@ -49,11 +53,12 @@ impl RecordTexts<'_> {
             usage_type: needed("usage_type", self.usage_type)?.to_owned(),
             operation: self.operation.to_owned(),
             region: self.region.to_owned(),
-            quantity: read("quantity", needed("quantity", self.quantity)?)?,
+            quantity: Quantity(quantity.clone()?.0),
             start: read::<Timestamp>("start", needed("start", self.start)?)?,
             end: some(self.end).map(|value| read("end", &value)).transpose()?,
             attributes: self.attributes.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
-            amount: some(self.amount).map(|value| read("amount", &value)).transpose()?,
+            amount: amount.clone()?.map(|(value, _)| Money(value)),
+            excess: [quantity?.1, amount?.unwrap_or_default().1],
             corrects: some(self.corrects),
         })
     }

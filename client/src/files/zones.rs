@@ -5,16 +5,18 @@
 
 use jiff::Timestamp as Instant;
 use jiff::tz::{Offset, TimeZoneDatabase};
+use reckoner_shard::account::document::HierarchyDocument;
+use reckoner_shard::base::calendar::{ZoneOffsetDocument, read_offset};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::pricing::document_hours::{ZoneDocument, ZoneOffsetDocument};
+use reckoner_shard::pricing::document_hours::ZoneDocument;
 use reckoner_shard::pricing::zones::offset;
 
 /// How far ahead of a catalogue's first cycle a zone is written down: no version of a catalogue lasts longer.
 const YEARS_LISTED: i16 = 30;
 
 /// Lists the zones that hours name and the document does not, as the table of this program has them. Those that it does
-/// not have, or that are not of whole hours, stay away: what then is wrong with the document is said by its own checks.
+/// not have stay away: what then is wrong with the document is said by its own checks.
 pub fn list_zones(document: &mut CatalogueDocument) {
     let table = TimeZoneDatabase::bundled();
     let named = document.skus.iter().filter_map(|sku| sku.matches.hours.as_ref()?.zone.as_deref());
@@ -26,18 +28,29 @@ pub fn list_zones(document: &mut CatalogueDocument) {
     document.zones.extend(found);
 }
 
-/// A zone from an instant on; `None` where it is not known or not of whole hours.
+/// Lists the offsets of a customer's zone, where its document names one and lists none.
+pub fn list_offsets(document: &mut HierarchyDocument) {
+    let cycles = &mut document.cycles;
+    let Some(name) = cycles.zone.as_deref().filter(|name| read_offset(name).is_none() && cycles.offsets.is_empty())
+    else {
+        return;
+    };
+    let zone = zone(&TimeZoneDatabase::bundled(), name, cycles.first.previous().start());
+    cycles.offsets = zone.map(|zone| zone.offsets).unwrap_or_default();
+}
+
+/// A zone from an instant on; `None` where it is not known.
 fn zone(table: &TimeZoneDatabase, name: &str, start: Timestamp) -> Option<ZoneDocument> {
     let zone = table.get(name).ok()?;
     let first = Instant::from_nanosecond(i128::from(start.0)).ok()?;
     let last = start.date().year() + YEARS_LISTED;
-    let mut offsets = vec![ZoneOffsetDocument { from: start, offset: whole_hours(zone.to_offset(first))? }];
+    let mut offsets = vec![ZoneOffsetDocument { from: start, offset: in_minutes(zone.to_offset(first))? }];
     for change in zone.following(first) {
         let from = Timestamp(i64::try_from(change.timestamp().as_nanosecond()).ok()?);
         if from.date().year() >= last {
             break;
         }
-        let offset = whole_hours(change.offset())?;
+        let offset = in_minutes(change.offset())?;
         // Some changes are of the name alone.
         if offsets.last().is_none_or(|before| before.offset != offset) {
             offsets.push(ZoneOffsetDocument { from, offset });
@@ -46,10 +59,10 @@ fn zone(table: &TimeZoneDatabase, name: &str, start: Timestamp) -> Option<ZoneDo
     Some(ZoneDocument { id: name.to_owned(), offsets })
 }
 
-fn whole_hours(offset: Offset) -> Option<String> {
-    let (hours, rest) = (offset.seconds() / 3_600, offset.seconds() % 3_600);
-    let sign = if hours < 0 { '-' } else { '+' };
-    (rest == 0).then(|| format!("{sign}{:02}:00", hours.abs()))
+fn in_minutes(offset: Offset) -> Option<String> {
+    let (hours, rest) = (offset.seconds().abs() / 3_600, offset.seconds().abs() % 3_600);
+    let sign = if offset.seconds() < 0 { '-' } else { '+' };
+    (rest % 60 == 0).then(|| format!("{sign}{hours:02}:{:02}", rest / 60))
 }
 
 #[cfg(test)]
@@ -106,6 +119,6 @@ mod tests {
         let own = json!([{"id": "Europe/Berlin", "offsets": [{"from": "2026-01-01", "offset": "+01:00"}]}]);
         check(&["Europe/Berlin"], own, &[("Europe/Berlin", 1)]);
         check(&["Asia/Tokyo"], json!([]), &[("Asia/Tokyo", 1)]);
-        check(&["Asia/Kolkata", "Australia/Lord_Howe", "Europe/Nowhere"], json!([]), &[]);
+        check(&["Asia/Kolkata", "Europe/Nowhere"], json!([]), &[("Asia/Kolkata", 1)]);
     }
 }

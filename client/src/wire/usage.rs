@@ -1,6 +1,7 @@
 //! Rows of usage and their verdicts.
 
 use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::money::{Excess, Money, Quantity};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::machine::command::Verdict;
@@ -20,11 +21,11 @@ pub fn row(record: &UsageRecord, sequence: u64) -> proto::UsageRow {
         usage_type: record.usage_type.clone(),
         operation: record.operation.clone(),
         region: record.region.clone(),
-        quantity: record.quantity.to_string(),
+        quantity: record.excess[0].print(record.quantity.0),
         start_ns: record.start.0,
         end_ns: record.end.map(|end| end.0),
         attributes: attributes(record.attributes.iter()),
-        amount: record.amount.map(|amount| amount.to_string()),
+        amount: record.amount.map(|amount| record.excess[1].print(amount.0)),
         corrects: record.corrects.clone(),
     }
 }
@@ -38,6 +39,10 @@ pub fn record(row: &proto::UsageRow) -> Result<UsageRecord, Refusal> {
             return Err(invalid("attributes", format!("'{}' is given twice; give it once", attribute.name)));
         }
     }
+    let (quantity, excess) =
+        Excess::parse(&row.quantity).map_err(|bad| Refusal::new(reason_of(&bad), format!("quantity: {bad}")))?;
+    let amount =
+        row.amount.as_deref().map(Excess::parse).transpose().map_err(|bad| invalid("amount", bad.to_string()))?;
     let record = UsageRecord {
         id: row.id.clone(),
         account: AccountId::new(&row.account).map_err(|bad| invalid("account", bad.to_string()))?,
@@ -45,15 +50,12 @@ pub fn record(row: &proto::UsageRow) -> Result<UsageRecord, Refusal> {
         usage_type: row.usage_type.clone(),
         operation: row.operation.clone(),
         region: row.region.clone(),
-        quantity: row.quantity.parse().map_err(|bad| Refusal::new(reason_of(&bad), format!("quantity: {bad}")))?,
+        quantity: Quantity(quantity),
         start: Timestamp(row.start_ns),
         end: row.end_ns.map(Timestamp),
         attributes,
-        amount: row
-            .amount
-            .as_ref()
-            .map(|amount| amount.parse().map_err(|bad| invalid("amount", format!("{bad}"))))
-            .transpose()?,
+        amount: amount.map(|(amount, _)| Money(amount)),
+        excess: [excess, amount.unwrap_or_default().1],
         corrects: row.corrects.clone(),
     };
     record.check()?;

@@ -11,6 +11,7 @@ use reckoner_client::files::tree::{Kind as Form, Node, parse};
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_shard::pricing::document_plan::PlanDocument;
 use schemars::generate::SchemaSettings;
 use schemars::transform::{Transform, transform_subschemas};
 use schemars::{JsonSchema, Schema};
@@ -56,6 +57,7 @@ fn validator(kind: &str) -> Validator {
         "Catalogue" => Kind::Catalogue,
         "Hierarchy" => Kind::Hierarchy,
         "Contract" => Kind::Contract,
+        "Plan" => Kind::Plan,
         other => panic!("kind {other}"),
     };
     jsonschema::validator_for(&schema(kind)).unwrap()
@@ -130,6 +132,7 @@ fn the_files_are_the_schemas_of_the_types() {
         ("catalogue", schema_of::<CatalogueDocument>()),
         ("hierarchy", schema_of::<HierarchyDocument>()),
         ("contract", schema_of::<ContractDocument>()),
+        ("plan", schema_of::<PlanDocument>()),
     ] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("schemas/{name}.json"));
         if std::env::var("RECKONER_DOCS").is_ok_and(|wish| wish == "write") {

@@ -311,7 +311,7 @@ impl AccountReader<'_> {
 /// The cycle whose payers and groups are shown: the calendar's, unless the hierarchy begins later.
 fn running(view: &View, root: &AccountId, now: Timestamp) -> Result<CycleId, ApiError> {
     let cycles = view.cycles(root)?;
-    Ok(now.cycle().max(cycles.open))
+    Ok(cycles.calendar.cycle_at(now).max(cycles.open))
 }
 
 /// What the latest interim bills of a cycle were made by; `None` where it has none.

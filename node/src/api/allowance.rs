@@ -1,16 +1,21 @@
-//! May this customer still? What is left of free units, credits and prepayments is read off one fold of the cycle, so
-//! it is what the bill will say.
+//! May this customer still? What is left of allowances, free units, credits and prepayments is read off one fold of the
+//! cycle, so it is what the bill will say.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use reckoner_client::proto::{AllowanceReply, AllowanceRequest, AllowanceRow};
-use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::id::{AccountId, ClauseId, PriceId};
 use reckoner_shard::base::money::{Money, Quantity};
 use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::billing::bill::{BillBody, Source};
+use reckoner_shard::billing::fold::{GrantsLeft, fold_with_grants};
 use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
+use reckoner_shard::contract::subscription::Subscription;
 use reckoner_shard::contract::terms::{Clause, Mechanism};
 use reckoner_shard::machine::fold_source::FoldSource;
+use reckoner_shard::pricing::catalogue::SkuIndex;
 use reckoner_shard::pricing::document_pool::PoolPeriod;
 use reckoner_shard::pricing::pool::SplitKey;
 
@@ -25,8 +30,9 @@ use crate::routing::context::Context;
 pub async fn allowance(context: &Arc<Context>, request: AllowanceRequest) -> Result<AllowanceReply, ApiError> {
     let root = wire::account_in(&request.customer)?;
     let (shard, read) = wire::read_of(context, &root, request.freshness).await?;
-    let open = read.view.cycles(&root)?.open;
-    let cycle = wire::cycle_in(&request.cycle)?.unwrap_or_else(|| caller::now(context).cycle().max(open));
+    let (cycles, now) = (read.view.cycles(&root)?, caller::now(context));
+    let (open, now) = (cycles.open, cycles.calendar.local(now));
+    let cycle = wire::cycle_in(&request.cycle)?.unwrap_or_else(|| cycles.calendar.cycle_of(now).max(open));
     if cycle < open {
         return Err(Refusal::new(
             Reason::CycleClosed,
@@ -39,8 +45,12 @@ pub async fn allowance(context: &Arc<Context>, request: AllowanceRequest) -> Res
     let mut source = billing::source(context, &read.view, &root, cycle, FoldScope::Now).await?.fold;
     source.earlier.clear();
     let rows = workers::run(context.workers.as_ref(), move || {
-        let bodies = source.bills(&[]).map_err(|error| ApiError::Broken { message: error.to_string() })?;
-        let mut rows = if request.sku.is_empty() { Vec::new() } else { free_units(&source, &bodies, &request)? };
+        let folded = fold_with_grants(&source.input());
+        let (bodies, grants) = folded.map_err(|error| ApiError::Broken { message: error.to_string() })?;
+        let mut rows = of_plans(&source, &grants, &request, now)?;
+        if !request.sku.is_empty() {
+            rows.extend(free_units(&source, &bodies, &request)?);
+        }
         let clauses = source.contract.iter().flat_map(|own| &own.contract.clauses);
         rows.extend(clauses.filter_map(|clause| balance(&source, &bodies, clause)));
         Ok::<_, ApiError>(rows)
@@ -50,6 +60,52 @@ pub async fn allowance(context: &Arc<Context>, request: AllowanceRequest) -> Res
         allowances: rows.await.map_err(|lost| ApiError::unavailable(lost.to_string()))??,
         position: Some(wire::position_out(shard, read.position, context.meta.state().epoch())),
     })
+}
+
+/// What is left of each allowance, with all that was carried over. In the running cycle: what can be used `now`.
+fn of_plans(
+    source: &FoldSource,
+    grants: &GrantsLeft,
+    request: &AllowanceRequest,
+    now: Timestamp,
+) -> Result<Vec<AllowanceRow>, Refusal> {
+    let (catalogue, hierarchy, cycle) = (&source.catalogue, &source.hierarchy, source.cycle);
+    let unknown = || Refusal::new(Reason::NotFound, format!("this customer has no account '{:.128}'", request.account));
+    let account = Some(&request.account).filter(|own| !own.is_empty());
+    let account = account
+        .map(|own| AccountId::new(own).ok().and_then(|own| hierarchy.account(&own)).ok_or_else(unknown))
+        .transpose()?;
+    let covers = |subscription: &Subscription| {
+        account.is_none_or(|account| {
+            let (holder, payer) = (subscription.who.account(), hierarchy.payer_at(account, cycle));
+            match subscription.who.group() {
+                Some(group) => holder == payer && hierarchy.group_at(account, cycle) == Some(group),
+                None => [&account.id, payer, &hierarchy.root].contains(&holder),
+            }
+        })
+    };
+    let plans = source.contract.iter().flat_map(|own| own.contract.plans());
+    let own: BTreeSet<&ClauseId> = plans.filter(|(own, _)| covers(own)).map(|(own, _)| &own.id).collect();
+
+    let (sku, is_running) = (catalogue.sku_by_id(&request.sku), hierarchy.calendar.period(cycle).contains(now));
+    let mut sums: BTreeMap<_, (SkuIndex, i128, i128)> = BTreeMap::new();
+    for (grant, left) in grants.iter().filter(|(grant, _)| grant.is_shared || own.contains(&grant.subscription)) {
+        let usable = grant.usable.iter().filter(|(time, _)| !is_running || time.contains(now));
+        let Some(unit) = usable.flat_map(|(_, skus)| skus).find(|own| sku.is_none_or(|sku| sku == **own)) else {
+            continue;
+        };
+        let sum = sums.entry((&grant.subscription, &grant.name)).or_insert((*unit, 0, 0));
+        (sum.1, sum.2) = (sum.1.saturating_add(grant.units.0), sum.2.saturating_add(left.0));
+    }
+    let row = |((subscription, name), (sku, granted, left)): ((&ClauseId, &PriceId), _)| AllowanceRow {
+        kind: "allowance".into(),
+        id: name.to_string(),
+        unit: catalogue.sku(sku).unit.to_string(),
+        granted: Quantity(granted).to_string(),
+        left: Some(Quantity(left).to_string()),
+        subscription: subscription.to_string(),
+    };
+    Ok(sums.into_iter().map(row).collect())
 }
 
 /// The free pools of a SKU, then the free units of its price: the order in which they are used.
@@ -93,6 +149,7 @@ fn free_units(
                 unit: sku.unit.to_string(),
                 granted: units.to_string(),
                 left,
+                subscription: String::new(),
             }
         },
     );
@@ -106,7 +163,7 @@ fn balance(source: &FoldSource, bodies: &[BillBody], clause: &Clause) -> Option<
         Mechanism::Prepayment(prepayment) => (BalanceKind::Prepayment, "prepayment", prepayment.amount),
         _ => return None,
     };
-    if source.cycle < clause.effective || clause.until.is_some_and(|until| until <= source.cycle) {
+    if !clause.is_active(source.cycle, &source.hierarchy.calendar) {
         return None;
     }
     let (key, currency) = (BalanceKey::new(kind, clause.id.as_str()), source.catalogue.currency);
@@ -124,5 +181,6 @@ fn balance(source: &FoldSource, bodies: &[BillBody], clause: &Clause) -> Option<
         unit: currency.to_string(),
         granted: amount.digits(currency),
         left,
+        subscription: String::new(),
     })
 }

@@ -7,7 +7,8 @@ use reckoner_client::proto::bills_server::Bills;
 use reckoner_client::proto::{
     AllowanceReply, AllowanceRequest, Bill, BillsReply, CloseAllRequest, CloseProgress, CloseReply, CloseRequest,
     EstimateRequest, ExplainReply, ExplainRequest, GetUsageReply, GetUsageRequest, ListBillsReply, ListBillsRequest,
-    QueryUsageReply, QueryUsageRequest, RefundRequest, ShowBillsRequest,
+    ListSubscriptionsReply, ListSubscriptionsRequest, QueryUsageReply, QueryUsageRequest, RefundRequest,
+    ShowBillsRequest, SubscriptionReply, SubscriptionRequest,
 };
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -25,7 +26,7 @@ use super::issued::{
     IssuedBillRow, body_of, by_number, cycles_of, estimate, estimate_out, issued_out, lost_cycle, number_of, of_cycle,
     page, pro_forma, summary,
 };
-use super::{allowance, bill_run, close, explain, usage_query, wire};
+use super::{allowance, bill_run, close, explain, subscriptions, usage_query, wire};
 use crate::base::error::ApiError;
 use crate::gate::caller;
 use crate::replica::actor::Read;
@@ -199,6 +200,21 @@ impl Bills for BillsService {
 
     async fn query_usage(&self, request: Request<QueryUsageRequest>) -> Result<Response<QueryUsageReply>, Status> {
         Ok(Response::new(usage_query::query(&self.0, request.into_inner()).await?))
+    }
+
+    async fn change_subscription(
+        &self,
+        request: Request<SubscriptionRequest>,
+    ) -> Result<Response<SubscriptionReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(subscriptions::change(&self.0, &caller, request).await?))
+    }
+
+    async fn list_subscriptions(
+        &self,
+        request: Request<ListSubscriptionsRequest>,
+    ) -> Result<Response<ListSubscriptionsReply>, Status> {
+        Ok(Response::new(subscriptions::list(&self.0, request.into_inner()).await?))
     }
 
     async fn allowance(&self, request: Request<AllowanceRequest>) -> Result<Response<AllowanceReply>, Status> {

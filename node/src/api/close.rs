@@ -187,5 +187,5 @@ fn is_busy(view: &View, root: &AccountId) -> bool {
 
 fn grace_end(view: &View, root: &AccountId, cycle: CycleId) -> Option<i64> {
     let hierarchy = view.hierarchy(root).ok()?;
-    Some(cycle.end().0.saturating_add(hierarchy.grace.nanoseconds()))
+    Some(hierarchy.calendar.instants(cycle).until.0.saturating_add(hierarchy.grace.nanoseconds()))
 }

@@ -1,22 +1,26 @@
 //! The counters of a hierarchy, a page at a time.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use reckoner_client::files::bundle::unhex;
 use reckoner_client::proto::{GetUsageReply, GetUsageRequest, UsageCounter};
 use reckoner_client::wire::usage::attributes;
+use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::print_scaled;
-use reckoner_shard::base::time::{CycleId, DAY, HOUR, Timestamp};
+use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::cycle::Phase;
 use reckoner_shard::machine::archive::read_archive;
 use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::query::{UsageLine, View};
+use reckoner_shard::machine::state::MeterRow;
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::{Aggregation, Bucket};
+use reckoner_shard::pricing::document_record::{EachRecord, with_size};
 use reckoner_shard::usage::series::SeriesKey;
 
 use super::wire;
@@ -35,7 +39,7 @@ pub async fn get(context: &Arc<Context>, request: GetUsageRequest) -> Result<Get
         Some(cycle) => cycle,
         None => read.view.cycles(&root)?.open,
     };
-    let (view, account) = (read.view.clone(), request.account);
+    let (view, account, hierarchy) = (read.view.clone(), request.account, read.view.hierarchy(&root)?);
     let (counters, next_page_token) = with_lines(context, &read.view, root.clone(), cycle, move |lines| {
         let is_left = |line: &&UsageLine| {
             after.as_ref().is_none_or(|(series, bucket, _)| (&line.series, line.bucket) >= (series, *bucket))
@@ -44,8 +48,10 @@ pub async fn get(context: &Arc<Context>, request: GetUsageRequest) -> Result<Get
             lines.iter().filter(is_left).filter(|line| account.is_empty() || line.series.account.as_str() == account);
 
         // Only what is on the page is put into words: a customer may have a million counters.
-        let all =
-            wanted.flat_map(|line| counters_out(line, cycle, kind_of(&view, &root, line)).map(move |own| (line, own)));
+        let all = wanted.flat_map(|line| {
+            let meter = meter_of(&view, &root, line);
+            counters_out(line, meter, cycle, &hierarchy.calendar).map(move |own| (line, own))
+        });
         let key = |(line, counter): &(&UsageLine, UsageCounter)| (line.series.clone(), line.bucket, counter.late);
         let mut page: Vec<_> = all.skip_while(|own| Some(key(own)) <= after).take(rows + 1).collect();
         let next = if page.len() > rows { key_out(key(&page[rows - 1])) } else { String::new() };
@@ -185,16 +191,28 @@ fn put_back(lines: &mut Vec<UsageLine>, bytes: &[u8], catalogue: &Catalogue, is_
 }
 
 /// What the meter of a line counts by.
-fn kind_of(view: &View, root: &AccountId, line: &UsageLine) -> Bucket {
+fn meter_of<'v>(view: &'v View, root: &AccountId, line: &UsageLine) -> Option<&'v MeterRow> {
     let meters = view.slot(slot_of(root.as_str())).map(|slot| slot.meters.iter()).into_iter().flatten();
-    meters.into_iter().find(|meter| meter.id == line.meter).map_or(Bucket::Month, |meter| meter.bucket)
+    meters.into_iter().find(|meter| meter.id == line.meter)
 }
 
-fn counters_out(line: &UsageLine, cycle: CycleId, kind: Bucket) -> impl Iterator<Item = UsageCounter> {
-    let start = bucket_start(cycle, line.bucket, kind);
+fn counters_out(
+    line: &UsageLine,
+    meter: Option<&MeterRow>,
+    cycle: CycleId,
+    calendar: &Calendar,
+) -> impl Iterator<Item = UsageCounter> + use<> {
+    let line = &*with_its_size(line, meter.and_then(|meter| meter.each_record.as_deref()));
+    let start = bucket_start(calendar, cycle, line.bucket, meter.map_or(Bucket::Month, |meter| meter.bucket));
     let on_time = (line.records > 0).then(|| counter(line, start, line.value, line.records, false));
     let late = (line.late_records > 0).then(|| counter(line, start, line.late_value, line.late_records, true));
     on_time.into_iter().chain(late)
+}
+
+/// A counter of a meter with sizes, with its size as an attribute and its time alone as the bucket.
+pub(super) fn with_its_size<'l>(line: &'l UsageLine, rules: Option<&EachRecord>) -> Cow<'l, UsageLine> {
+    let Some((size, time)) = rules.and_then(|rules| rules.size_of(line.bucket)) else { return Cow::Borrowed(line) };
+    Cow::Owned(UsageLine { series: with_size(&line.series, size), bucket: Some(time), ..line.clone() })
 }
 
 fn counter(line: &UsageLine, start: Timestamp, value: i128, records: u64, late: bool) -> UsageCounter {
@@ -215,12 +233,6 @@ fn counter(line: &UsageLine, start: Timestamp, value: i128, records: u64, late: 
 }
 
 /// First instant of a bucket, which counts hours or days from the cycle's start as its meter says.
-pub(super) fn bucket_start(cycle: CycleId, bucket: Option<u16>, kind: Bucket) -> Timestamp {
-    let step = match kind {
-        Bucket::Month => 0,
-        Bucket::Day => DAY,
-        Bucket::Hour => HOUR,
-        Bucket::FiveMinutes => HOUR / 12,
-    };
-    Timestamp(cycle.start().0 + i64::from(bucket.unwrap_or(0)) * step)
+pub(super) fn bucket_start(calendar: &Calendar, cycle: CycleId, bucket: Option<u16>, kind: Bucket) -> Timestamp {
+    calendar.instant(kind.start(&calendar.period(cycle), bucket))
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use reckoner_client::proto::{ExplainEntry, ExplainReply, ExplainRequest, UsageBehind, Version};
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::{BillBody, Line, Source};
 use reckoner_shard::billing::explain;
 use reckoner_shard::billing::kind::Kind;
@@ -178,12 +179,18 @@ async fn entries(
     // Prices and fees come from the catalogue, clauses and subscriptions from the contract.
     let mut entries = Vec::with_capacity(named.len());
     for ((kind, id), ()) in named {
+        let of_plan = of_plan(&catalogue.1, kind, &id, body.cycle).map(|json| (json, &catalogue.0));
         let found = match kind {
+            _ if of_plan.is_some() => of_plan,
             "price" => entry(&catalogue.1, &["prices", "pools", "skus"], &id).map(|json| (json, &catalogue.0)),
             "fee" => entry(&catalogue.1, &["fees"], &id).map(|json| (json, &catalogue.0)),
             _ => {
                 let lists = ["clauses", "subscriptions"];
-                contract.as_ref().and_then(|(out, document)| Some((entry(document, &lists, &id)?, out)))
+                contract.as_ref().and_then(|(out, document)| {
+                    // The fees of a plan are numbered behind the id of their subscription.
+                    let numbered = || entry(document, &["subscriptions"], id.rsplit_once('/')?.0);
+                    Some((entry(document, &lists, &id).or_else(numbered)?, out))
+                })
             }
         };
         if let Some((json, version)) = found {
@@ -202,6 +209,29 @@ fn parse(json: &[u8]) -> Result<Value, ApiError> {
 fn entry(document: &Value, lists: &[&str], id: &str) -> Option<String> {
     let all = lists.iter().filter_map(|list| document.get(list)?.as_array()).flatten();
     all.into_iter().find(|entry| entry.get("id").and_then(Value::as_str) == Some(id)).map(Value::to_string)
+}
+
+/// A part of a plan, `pro/base`, as each version has it that may have begun by the end of a cycle.
+fn of_plan(catalogue: &Value, kind: &str, id: &str, cycle: CycleId) -> Option<String> {
+    let (name, id) = id.split_once('/')?;
+    let lists: &[&str] = match kind {
+        "price" => &["prices", "allowances"],
+        "fee" => &["fees"],
+        "clause" => &["discounts"],
+        _ => &[],
+    };
+    let has_begun = |plan: &&Value| plan["effective"].as_str().is_some_and(|day| *day < *cycle.next().to_string());
+    let versions = catalogue["plans"].as_array()?.iter().filter(|plan| plan["name"] == name).filter(has_begun);
+    let parts = versions.filter_map(|plan| {
+        let own = |list: &&str| {
+            Some(((*list).to_owned(), plan[list].as_array()?.iter().find(|own| own["id"] == id)?.clone()))
+        };
+        let parts: serde_json::Map<String, Value> = lists.iter().filter_map(own).collect();
+        (!parts.is_empty()).then(|| Some((plan["effective"].as_str()?.get(..10)?.to_owned(), Value::Object(parts))))?
+    });
+    Some(parts.collect::<serde_json::Map<_, _>>())
+        .filter(|all| !all.is_empty())
+        .map(|all| Value::Object(all).to_string())
 }
 
 /// What was counted behind each line.

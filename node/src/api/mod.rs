@@ -26,6 +26,7 @@ mod shards;
 mod sign_up;
 #[cfg(test)]
 mod strangers_test;
+mod subscriptions;
 mod survey;
 mod texts;
 pub mod usage;

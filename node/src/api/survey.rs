@@ -83,14 +83,16 @@ async fn survey_all(context: &Arc<Context>) -> BTreeMap<ShardId, Survey> {
 
 impl Survey {
     fn add(&mut self, view: &View, data: &SlotData, now: Timestamp, catalogues: &Catalogues) {
-        let cohorts = data.roots.cohorts().map(|(own, size)| (own.until, own.cut.is_some(), own.grace, size));
+        let cohorts =
+            data.roots.cohorts().map(|(own, size)| (own.until, own.until.end(), own.cut.is_some(), own.grace, size));
         let exceptions = data.roots.exceptions().map(|(_, row)| {
             let closing = row.cycles.closing();
-            (closing.unwrap_or(row.cycles.open), closing.is_some(), row.hierarchy.grace, 1)
+            let cycle = closing.unwrap_or(row.cycles.open);
+            (cycle, row.cycles.end(cycle), closing.is_some(), row.hierarchy.grace, 1)
         });
         let mut oldest = CycleId::LAST;
-        for (cycle, is_closing, grace, customers) in cohorts.chain(exceptions) {
-            let state = match now.0.saturating_sub(cycle.end().0) {
+        for (cycle, end, is_closing, grace, customers) in cohorts.chain(exceptions) {
+            let state = match now.0.saturating_sub(end.0) {
                 _ if is_closing => 3,
                 ..0 => 0,
                 since_end if since_end < grace.nanoseconds() + OVERDUE_NS => 1,

@@ -17,7 +17,7 @@ use super::wire;
 use crate::apply::job::ACCOUNT_MOVE;
 use crate::base::error::ApiError;
 use crate::base::workers;
-use crate::gate::caller::Caller;
+use crate::gate::caller::{self, Caller};
 use crate::gate::usage::unknown_account;
 use crate::peers::resources::TEXT_ROOM_BYTES;
 use crate::routing::context::Context;
@@ -41,11 +41,21 @@ pub fn room<'c>(context: &'c Context, text: &[u8]) -> Result<SemaphorePermit<'c>
 
 /// All documents of a text.
 pub async fn all(context: &Context, text: Bytes) -> Result<Vec<Document>, ApiError> {
-    on_worker(context, move || {
-        let (read, findings) = documents::read_source(&source(BODY, &text)?);
-        checked(&read, findings)
-    })
-    .await
+    let (read, findings) = on_worker(context, move || Ok(documents::read_source(&source(BODY, &text)?))).await?;
+    with_plans(context, read, findings).await
+}
+
+/// Documents with the plans among them in their catalogues, checked.
+async fn with_plans(
+    context: &Context,
+    mut read: Vec<SourceDocument>,
+    findings: Vec<Finding>,
+) -> Result<Vec<Document>, ApiError> {
+    documents::join_plans(&mut read);
+    if findings.is_empty() {
+        context.client.complete_plans(&mut read, caller::now(context).cycle()).await.map_err(ApiError::of_client)?;
+    }
+    on_worker(context, move || checked(&read, findings)).await
 }
 
 /// The one document of a text, which is of this kind and has this name in its field `key`, or leaves them out.
@@ -56,7 +66,8 @@ pub async fn one(
     key: &'static str,
     name: String,
 ) -> Result<Vec<Document>, ApiError> {
-    on_worker(context, move || Ok(vec![complete(draft(BODY, &text)?, kind, (key, &name), json!({}))?])).await
+    let read = on_worker(context, move || read_draft(draft(BODY, &text)?, kind, (key, &name), json!({}))).await?;
+    with_plans(context, vec![read], Vec::new()).await
 }
 
 /// Reads a text that holds one document.
@@ -65,7 +76,16 @@ pub fn draft(name: &str, text: &[u8]) -> Result<Draft, Refusal> {
 }
 
 /// A draft with its kind, its name and these other defaults, checked by itself.
-pub fn complete(draft: Draft, kind: &str, (key, name): (&str, &str), mut defaults: Value) -> Result<Document, Refusal> {
+pub fn complete(draft: Draft, kind: &str, name: (&str, &str), defaults: Value) -> Result<Document, Refusal> {
+    Ok(checked(&[read_draft(draft, kind, name, defaults)?], Vec::new())?.remove(0))
+}
+
+fn read_draft(
+    draft: Draft,
+    kind: &str,
+    (key, name): (&str, &str),
+    mut defaults: Value,
+) -> Result<SourceDocument, Refusal> {
     for (field, expected) in [("kind", kind), (key, name)] {
         if let Some(other) = draft.text(field).filter(|stated| *stated != expected) {
             let detail =
@@ -74,8 +94,7 @@ pub fn complete(draft: Draft, kind: &str, (key, name): (&str, &str), mut default
         }
         defaults[field] = expected.into();
     }
-    let document = draft.complete(&defaults).map_err(|finding| refusal(&[finding]))?;
-    Ok(checked(&[document], Vec::new())?.remove(0))
+    draft.complete(&defaults).map_err(|finding| refusal(&[finding]))
 }
 
 /// Reading and checking a document may take a second, in which this thread serves others.

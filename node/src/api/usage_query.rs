@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::civil::Date;
-use jiff::tz::TimeZone;
+use jiff::tz::{Offset, TimeZone};
 use jiff::{Span, Zoned};
 use reckoner_client::proto::{Attribute, QueryUsageReply, QueryUsageRequest, UsageWindow};
 use reckoner_shard::account::tree::Hierarchy;
+use reckoner_shard::base::calendar::Calendar;
 use reckoner_shard::base::money::print_scaled;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, Timestamp};
@@ -16,7 +17,7 @@ use reckoner_shard::machine::query::{UsageLine, View};
 use reckoner_shard::pricing::catalogue::Meter;
 use reckoner_shard::pricing::document::{Aggregation, Bucket};
 
-use super::counters::{bucket_start, with_lines};
+use super::counters::{bucket_start, with_its_size, with_lines};
 use super::wire;
 use crate::base::error::ApiError;
 use crate::gate::caller;
@@ -64,14 +65,15 @@ pub async fn query(context: &Arc<Context>, request: QueryUsageRequest) -> Result
     let (shard, read) = wire::read_of(context, &root, request.freshness).await?;
     let hierarchy = read.view.hierarchy(&root)?;
     let meter = meter_of(context, &read.view, &hierarchy, &request.meter).await?;
-    let bounds = bounds_of(&request, caller::now(context))?;
-    check_buckets(&meter, &bounds)?;
+    let bounds = bounds_of(&request, &hierarchy.calendar, caller::now(context))?;
+    check_buckets(&meter, &hierarchy.calendar, &bounds)?;
     let (group_by, filters) = dimensions_of(&request, &meter)?;
     let query = Arc::new(Query { meter, hierarchy, bounds, group_by, filters });
 
     let (first, last) = (instant(&query.bounds[0]), instant(&query.bounds[query.bounds.len() - 1]));
     let mut sums = Sums::new();
-    for cycle in (first.cycle().ordinal()..=Timestamp(last.0 - 1).cycle().ordinal()).filter_map(CycleId::from_ordinal) {
+    let [first, last] = [first, Timestamp(last.0 - 1)].map(|at| query.hierarchy.calendar.cycle_at(at).ordinal());
+    for cycle in (first..=last).filter_map(CycleId::from_ordinal) {
         let own = query.clone();
         sums = with_lines(context, &read.view, root.clone(), cycle, move |lines| own.add(sums, cycle, &lines)).await?;
         if sums.len() * (query.bounds.len() - 1) > ROWS_MAX {
@@ -93,7 +95,8 @@ impl Query {
     fn add(&self, mut sums: Sums, cycle: CycleId, lines: &[UsageLine]) -> Sums {
         let time = instant(&self.bounds[0]).0..instant(&self.bounds[self.bounds.len() - 1]).0;
         for line in lines.iter().filter(|line| line.meter == self.meter.id) {
-            let start = bucket_start(cycle, line.bucket, self.meter.bucket).0;
+            let line = &*with_its_size(line, self.meter.each_record.as_deref());
+            let start = bucket_start(&self.hierarchy.calendar, cycle, line.bucket, self.meter.bucket).0;
             let is_wanted =
                 |(name, values): (&String, &Vec<String>)| values.contains(&self.dimension(name, line, cycle));
             if !time.contains(&start) || !self.filters.iter().all(is_wanted) {
@@ -176,16 +179,29 @@ async fn meter_of(context: &Arc<Context>, view: &View, hierarchy: &Hierarchy, id
 }
 
 /// Windows begin at `from`, and then wherever the calendar of the zone begins one.
-fn bounds_of(request: &QueryUsageRequest, now: Timestamp) -> Result<Vec<Zoned>, ApiError> {
+fn bounds_of(request: &QueryUsageRequest, calendar: &Calendar, now: Timestamp) -> Result<Vec<Zoned>, ApiError> {
     let invalid = |error: jiff::Error| ApiError::invalid(format!("{:.200}", error.to_string()));
-    let zone = if request.zone.is_empty() { TimeZone::UTC } else { TimeZone::get(&request.zone).map_err(invalid)? };
-    let month = |at: &Zoned| at.first_of_month()?.start_of_day();
+    let zone = match (request.zone.as_str(), calendar.zone()) {
+        ("", None) => TimeZone::UTC,
+        ("", Some(own)) => TimeZone::get(own).unwrap_or_else(|_| {
+            let seconds = (calendar.local(now).0 - now.0) / 1_000_000_000;
+            Offset::from_seconds(seconds as i32).map_or(TimeZone::UTC, TimeZone::fixed)
+        }),
+        (stated, _) => TimeZone::get(stated).map_err(invalid)?,
+    };
+    // The months of a customer with a day of its own are its cycles.
+    let cycle = |at: &Zoned| Some(calendar.instants(calendar.cycle_at(instant(at)))).filter(|_| calendar.day() > 1);
+    let month =
+        |at: &Zoned| cycle(at).map_or_else(|| at.first_of_month()?.start_of_day(), |own| Ok(zoned(own.from, &zone)));
+    let next_month = |at: &Zoned| {
+        cycle(at).map_or_else(|| at.last_of_month()?.tomorrow()?.start_of_day(), |own| Ok(zoned(own.until, &zone)))
+    };
     let from = match request.from.as_str() {
         "" => month(&zoned(now, &zone)).map_err(invalid)?,
         stated => time_in(stated, &zone)?,
     };
     let to = match request.to.as_str() {
-        "" => month(&from).and_then(|start| start.checked_add(Span::new().months(1))).map_err(invalid)?,
+        "" => next_month(&from).map_err(invalid)?,
         stated => time_in(stated, &zone)?,
     };
     let cycles =
@@ -201,7 +217,7 @@ fn bounds_of(request: &QueryUsageRequest, now: Timestamp) -> Result<Vec<Zoned>, 
             "hour" => last.checked_add(Span::new().hours(1)),
             "day" => last.tomorrow().and_then(|day| day.start_of_day()),
             "week" => last.nth_weekday(1, jiff::civil::Weekday::Monday).and_then(|day| day.start_of_day()),
-            "month" => last.last_of_month().and_then(|day| day.tomorrow()?.start_of_day()),
+            "month" => next_month(last),
             _ => return Err(ApiError::invalid("`window` is hour, day, week or month")),
         };
         bounds.push(next.map_err(invalid)?.min(to.clone()));
@@ -209,19 +225,21 @@ fn bounds_of(request: &QueryUsageRequest, now: Timestamp) -> Result<Vec<Zoned>, 
     Ok(bounds)
 }
 
-fn check_buckets(meter: &Meter, bounds: &[Zoned]) -> Result<(), ApiError> {
-    let (seconds, name) = match meter.bucket {
-        Bucket::Month => (None, "month"),
-        Bucket::Day => (Some(86_400), "day"),
-        Bucket::Hour => (Some(3_600), "hour"),
-        Bucket::FiveMinutes => (Some(300), "five minutes"),
+fn check_buckets(meter: &Meter, calendar: &Calendar, bounds: &[Zoned]) -> Result<(), ApiError> {
+    let name = match meter.bucket {
+        Bucket::Month => "month",
+        Bucket::Day => "day",
+        Bucket::Hour => "hour",
+        Bucket::FiveMinutes => "five minutes",
     };
-    let begins_one =
-        |at: Timestamp| seconds.map_or(at == at.cycle().start(), |seconds| at.0 % (seconds * 1_000_000_000) == 0);
+    let begins_one = |at: Timestamp| {
+        let at = calendar.local(at);
+        meter.bucket.length().map_or(at == calendar.start(calendar.cycle_of(at)), |length| at.0 % length == 0)
+    };
     let Some(within) = bounds.iter().find(|bound| !begins_one(instant(bound))) else { return Ok(()) };
-    let (id, at) = (&meter.id, text(within));
+    let (id, at, zone) = (&meter.id, text(within), calendar.zone().unwrap_or("UTC"));
     Err(ApiError::window_too_fine(format!(
-        "meter {id} counts by {name} in UTC, and {at} lies within one; ask for wider windows, or use a meter with a finer `bucket`"
+        "meter {id} counts by {name} in {zone}, and {at} lies within one; ask for wider windows, or use a meter with a finer `bucket`"
     )))
 }
 
@@ -279,7 +297,7 @@ mod tests {
         let check = |from: &str, to: &str, window: &str, hours: &[i64]| {
             let (from, to, window, zone) = (from.into(), to.into(), window.into(), "Europe/Berlin".into());
             let request = QueryUsageRequest { from, to, window, zone, ..QueryUsageRequest::default() };
-            let bounds = bounds_of(&request, "2026-02-10".parse().unwrap()).unwrap();
+            let bounds = bounds_of(&request, &Calendar::default(), "2026-02-10".parse().unwrap()).unwrap();
             let lengths = bounds.windows(2).map(|pair| pair[0].duration_until(&pair[1]).as_hours());
             assert_eq!(lengths.collect::<Vec<_>>(), hours, "{request:?}");
         };

@@ -234,8 +234,12 @@ async fn check_catalogue(
     };
     let before = known(context, catalogues, document.name.as_str()).await?;
     let own = document.clone();
-    let successor = move || before.map(|before| before.check_successor(&own)).unwrap_or_default();
-    let mut problems = on_worker(context, successor).await?;
+    let mut problems =
+        before.as_ref().map(|own| own.check_begun_plans(&compiled, context.clock.now())).unwrap_or_default();
+    if problems.is_empty() {
+        let successor = move || before.map(|before| before.check_successor(&own)).unwrap_or_default();
+        problems = on_worker(context, successor).await?;
+    }
     problems.extend(check_left_behind(context, document).await?);
     catalogues.insert(document.name.to_string(), Arc::new(compiled));
     Ok(problems)

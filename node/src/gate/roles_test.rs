@@ -26,16 +26,17 @@ enum Confinement {
 use Confinement::{ByCustomer, Closed, Open};
 
 /// The first letters of the roles that may make the calls.
-const TABLE: [(&str, Confinement, &str); 17] = [
+const TABLE: [(&str, Confinement, &str); 18] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
     ("P", Open, "Usage.PushRows"),
     ("PRBOA", Open, "Usage.Resolve"),
     ("PRBOAG", Open, "Cluster.Routes Access.WhoAmI"),
     ("RBA", ByCustomer, "Bills.Estimate Bills.Show Bills.List Bills.Explain Bills.GetUsage Bills.QueryUsage"),
-    ("RBA", ByCustomer, "Bills.Allowance Documents.ListAccounts Documents.ShowDocuments"),
+    ("RBA", ByCustomer, "Bills.Allowance Bills.ListSubscriptions Documents.ListAccounts Documents.ShowDocuments"),
     ("RBA", Open, "Documents.ShowAccount"),
     ("RBA", Closed, "Documents.ListCatalogues Documents.ShowCatalogue"),
     ("PRBA", Open, "Documents.Blob"),
+    ("B", ByCustomer, "Bills.ChangeSubscription"),
     ("B", ByCustomer, "Bills.Close Bills.Issue Bills.Refund Documents.PutContract Documents.PutCustomer"),
     (
         "B",

@@ -205,7 +205,7 @@ fn record_of(
     let (catalogue, meter) = meter_of(event, catalogues)?;
     let mut data = BTreeMap::new();
     for (name, raw) in event.data.iter().flat_map(|data| &data.0) {
-        if FIELDS.contains(&name.as_str()) || meter.attributes.iter().any(|kept| **kept == **name) {
+        if FIELDS.contains(&name.as_str()) || meter.takes(name) {
             let value: Value =
                 serde_json::from_str(raw.get()).map_err(|_| invalid(format!("{name}: expected a text or a number")))?;
             if data.insert(name.as_str(), value.0).is_some() {

@@ -229,7 +229,10 @@ impl Shard {
 
         // Clauses are compared with each other and with the price list, as all that was acknowledged before has left
         // them.
-        if !commands.iter().any(|command| matches!(command, Command::PutContract { .. })) {
+        if !commands
+            .iter()
+            .any(|command| matches!(command, Command::PutContract { .. } | Command::AmendContract { .. }))
+        {
             return Ok(Ok(()));
         }
         self.group.read_barrier(PROPOSE_TIMEOUT).await?;

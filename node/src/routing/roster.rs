@@ -314,7 +314,7 @@ fn cycles_out(tree: &Tree, cycles: &Cycles, now: Timestamp) -> Vec<Cycle> {
     let cut = cut.or(stored.map(|cycle| Cycle { cycle, state: "issued".to_owned(), ..Cycle::default() }));
     let open = cycles.counting(now).filter_map(|cycle| {
         let state = match cycles.status(cycle, now) {
-            CycleStatus::Open if cycle == cycles.open || cycle.start() <= now => "open",
+            CycleStatus::Open if cycle == cycles.open || cycles.calendar.instants(cycle).from <= now => "open",
             CycleStatus::Grace => "grace",
             _ => return None,
         };

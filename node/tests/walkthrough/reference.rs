@@ -73,7 +73,7 @@ fn commands_are_those_of_the_help() {
 fn fields_are_those_of_the_schemas() {
     let opening = "# All fields\n\nThis is what `reckoner schema` says of each kind of document. The \
                    [recipes](recipes.md) show the fields at work.\n";
-    let kinds = ["Catalogue", "Hierarchy", "Contract"]
+    let kinds = ["Catalogue", "Plan", "Hierarchy", "Contract"]
         .map(|kind| fields::chapter(kind, &serde_json::from_str(&reckoner(&["schema", kind])).expect("JSON")));
     check_generated("docs/pricing/fields.md", &format!("{opening}{}", kinds.concat()));
 }

@@ -8,6 +8,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::base::calendar::{Calendar, ZoneOffsetDocument};
 use crate::base::id::{AccountId, BadId, CatalogueName, Currency, GroupName};
 use crate::base::money::Money;
 use crate::base::problem::{DocumentPath, Problem, Problems};
@@ -110,6 +111,26 @@ pub struct CyclesDocument {
     /// Interim bills by themselves.
     #[serde(default, skip_serializing_if = "Interim::is_none")]
     pub interim: Interim,
+    /// Cycles begin on this day of the month, 1 to 31, and bear that month's name; default 1. It never changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub day: Option<u8>,
+    /// Whose midnight begins days and cycles: `Asia/Tokyo`, or an offset, `+05:30`; default UTC. It never changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// The rules of a named zone, oldest first. Whoever reads the file lists 30 years, so no node looks them up.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub offsets: Vec<ZoneOffsetDocument>,
+}
+
+impl CyclesDocument {
+    /// The customer's calendar, or what is wrong with it.
+    pub fn calendar(&self) -> Result<Calendar, String> {
+        let calendar = Calendar::new(self.day, self.zone.as_deref(), &self.offsets)?;
+        if !calendar.is_default() && self.first == CycleId::FIRST {
+            return Err(format!("cycles with a day or a zone begin after {}", CycleId::FIRST));
+        }
+        Ok(calendar)
+    }
 }
 
 /// When interim bills are made unasked. One cycle has them at a time, the oldest that is not closed, until it ends.
@@ -117,7 +138,7 @@ pub struct CyclesDocument {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Interim {
-    /// Days of the month, from their beginning (UTC), ascending, 2 to 28.
+    /// Days of the cycle, from their beginning, ascending, 2 to 28.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub days: Vec<u8>,
     /// Decimal: as soon as so much of a payer is not billed yet, in the price list's currency.
@@ -235,6 +256,13 @@ impl HierarchyDocument {
         self.check_lists(&top, &mut problems);
         self.check_accounts(&top.key("accounts"), &mut problems);
         self.check_interim(&top.key("cycles").key("interim"), &mut problems);
+        if let Err(why) = self.cycles.calendar() {
+            problems.error(
+                &top.key("cycles"),
+                why,
+                "write a day from 1 to 31, and a zone like Europe/Berlin or +05:30",
+            );
+        }
         problems.into_vec()
     }
 

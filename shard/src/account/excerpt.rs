@@ -44,6 +44,7 @@ impl Hierarchy {
             root: self.root.clone(),
             catalogue: self.catalogue.clone(),
             interim: self.interim.clone(),
+            calendar: self.calendar.clone(),
             payers: self.payers.clone(),
             groups: self.groups.clone(),
             accounts,

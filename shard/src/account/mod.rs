@@ -4,6 +4,7 @@
 pub mod directory;
 pub mod document;
 pub mod excerpt;
+pub mod parts;
 mod single;
 pub mod transfer;
 pub mod tree;

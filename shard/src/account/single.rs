@@ -2,6 +2,7 @@
 
 use super::document::{Close, Grace, Interim};
 use super::tree::{Account, Hierarchy, NO_GROUP, Term, Terms};
+use crate::base::calendar::Calendar;
 use crate::base::id::{AccountId, CatalogueName};
 use crate::base::time::CycleId;
 
@@ -23,6 +24,7 @@ impl Hierarchy {
             close,
             grace,
             interim: Interim::default(),
+            calendar: Calendar::default(),
             payers: vec![root.clone()],
             groups: Vec::new(),
             accounts: vec![Account { id: root.clone(), periods: None, terms }],

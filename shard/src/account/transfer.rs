@@ -86,10 +86,13 @@ impl Hierarchy {
         open: CycleId,
     ) -> Result<(), Refusal> {
         let root = &self.root;
-        let since = at.cycle();
+        let since = self.calendar.cycle_at(at);
         if since < self.first {
-            let detail =
-                format!("'{root}' begins with {}; the earliest possible date is {}", self.first, self.first.start());
+            let detail = format!(
+                "'{root}' begins with {}; the earliest possible date is {}",
+                self.first,
+                self.calendar.instants(self.first).from
+            );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         }
 
@@ -136,7 +139,7 @@ impl Hierarchy {
             if since < earliest {
                 let detail = format!(
                     "payer or group of account '{id}' cannot change from {since}; the earliest possible date is {}",
-                    earliest.start()
+                    self.calendar.instants(earliest).from
                 );
                 return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
             }

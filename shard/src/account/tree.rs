@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::document::{AccountDocument, Close, CyclesDocument, Grace, HierarchyDocument, HierarchyKind, Interim};
+use crate::base::calendar::Calendar;
 use crate::base::id::{AccountId, CatalogueName, Currency, GroupName};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Period, Timestamp};
@@ -19,6 +20,7 @@ pub struct Hierarchy {
     pub close: Close,
     pub grace: Grace,
     pub interim: Interim,
+    pub calendar: Calendar,
     /// In the order in which they were added: terms point into it, so nothing is ever removed.
     pub(super) payers: Vec<AccountId>,
     /// As `payers`.
@@ -80,8 +82,8 @@ impl Account {
     }
 
     /// Since when it has belonged to the hierarchy by a cycle's end, or had until it left; levels begin anew then.
-    pub fn latest_since(&self, cycle: CycleId) -> Timestamp {
-        let begun = |period: &&Period| period.from < cycle.end();
+    pub fn latest_since(&self, end: Timestamp) -> Timestamp {
+        let begun = |period: &&Period| period.from < end;
         self.periods().and_then(|periods| periods.iter().rfind(begun)).map_or(Timestamp(i64::MIN), |own| own.from)
     }
 
@@ -112,6 +114,7 @@ impl Hierarchy {
             close: document.cycles.close,
             grace: document.cycles.grace,
             interim: document.cycles.interim.clone(),
+            calendar: document.cycles.calendar().unwrap_or_default(),
             payers: document.payers(),
             groups: document.groups.clone(),
             accounts: Vec::new(),
@@ -128,8 +131,9 @@ impl Hierarchy {
     /// time; payer and group change at a cycle's start; a period changes only where no usage would lose its owner. A
     /// partial document amends an [`Hierarchy::excerpt`].
     pub fn amend(&self, document: &HierarchyDocument, counted: &CountedUsage<'_>) -> Result<Hierarchy, Refusal> {
-        self.check_fixed(document)?;
+        self.check_fixed(document, counted.running)?;
         let mut next = self.clone();
+        next.calendar = document.cycles.calendar().unwrap_or_default();
         (next.close, next.grace) = (document.cycles.close, document.cycles.grace);
         next.interim = document.cycles.interim.clone();
         let indexes = self.indexes();
@@ -166,7 +170,7 @@ impl Hierarchy {
     }
 
     /// What a document may never change.
-    fn check_fixed(&self, document: &HierarchyDocument) -> Result<(), Refusal> {
+    fn check_fixed(&self, document: &HierarchyDocument, running: CycleId) -> Result<(), Refusal> {
         let fixed = |what: &str, was: String, is: String| {
             let detail =
                 format!("{what} of hierarchy '{}' is {was} and cannot become {is}; use a new customer", self.root);
@@ -177,6 +181,13 @@ impl Hierarchy {
         }
         if document.cycles.first != self.first {
             return fixed("first cycle", self.first.to_string(), document.cycles.first.to_string());
+        }
+        // A zone may get other rules for the time of which nothing can have been counted.
+        let calendar = document.cycles.calendar().unwrap_or_default();
+        if !self.calendar.agrees_until(&calendar, running.next().next().end()) {
+            let name = |own: &Calendar| format!("day {} in {}", own.day(), own.zone().unwrap_or("UTC"));
+            let offsets = if name(&calendar) == name(&self.calendar) { " with other offsets" } else { "" };
+            return fixed("calendar", name(&self.calendar), name(&calendar) + offsets);
         }
         if document.currency != self.currency {
             let name = |currency: Option<Currency>| currency.map_or("the catalogue's".to_owned(), |c| c.to_string());
@@ -359,6 +370,7 @@ impl Hierarchy {
             close: self.close,
             grace: self.grace,
             interim: Interim::default(),
+            calendar: self.calendar.clone(),
         }
     }
 
@@ -419,99 +431,11 @@ impl Hierarchy {
                 close: self.close,
                 grace: self.grace,
                 interim: self.interim.clone(),
+                day: Some(self.calendar.day()).filter(|day| *day > 1),
+                zone: self.calendar.zone().map(str::to_owned),
+                offsets: self.calendar.listed().to_vec(),
             },
         }
-    }
-}
-
-/// A hierarchy taken apart, for durable bytes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Parts {
-    pub root: AccountId,
-    pub catalogue: CatalogueName,
-    pub currency: Option<Currency>,
-    pub first: CycleId,
-    pub close: Close,
-    pub grace: Grace,
-    pub interim: Interim,
-    pub payers: Vec<AccountId>,
-    pub groups: Vec<GroupName>,
-    pub accounts: Vec<AccountParts>,
-}
-
-/// An account taken apart.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AccountParts {
-    pub id: AccountId,
-    pub periods: Option<Vec<Period>>,
-    pub terms: Vec<TermParts>,
-}
-
-/// Payer and group (places in their lists) from a cycle on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TermParts {
-    pub since: CycleId,
-    pub payer: u16,
-    pub group: Option<u16>,
-}
-
-impl Hierarchy {
-    /// Takes a hierarchy apart.
-    pub fn parts(&self) -> Parts {
-        let term = |term: &Term| {
-            let group = (term.group != NO_GROUP).then_some(term.group);
-            TermParts { since: term.since, payer: term.payer, group }
-        };
-        let account = |account: &Account| AccountParts {
-            id: account.id.clone(),
-            periods: account.periods.as_ref().map(|periods| periods.to_vec()),
-            terms: account.terms.as_slice().iter().map(term).collect(),
-        };
-        Parts {
-            root: self.root.clone(),
-            catalogue: self.catalogue.clone(),
-            currency: self.currency,
-            first: self.first,
-            close: self.close,
-            grace: self.grace,
-            interim: self.interim.clone(),
-            payers: self.payers.clone(),
-            groups: self.groups.clone(),
-            accounts: self.accounts.iter().map(account).collect(),
-        }
-    }
-
-    /// Puts a hierarchy together again; `None` where the parts do not fit each other.
-    pub fn from_parts(parts: Parts) -> Option<Hierarchy> {
-        let mut accounts = Vec::with_capacity(parts.accounts.len());
-        for account in parts.accounts {
-            let mut terms = Vec::with_capacity(account.terms.len());
-            for term in account.terms {
-                let knows_group = term.group.is_none_or(|group| usize::from(group) < parts.groups.len());
-                if usize::from(term.payer) >= parts.payers.len() || !knows_group {
-                    return None;
-                }
-                terms.push(Term { since: term.since, payer: term.payer, group: term.group.unwrap_or(NO_GROUP) });
-            }
-            let terms = match terms.as_slice() {
-                [] => return None,
-                [one] => Terms::One(*one),
-                many => Terms::Many(many.into()),
-            };
-            accounts.push(Account { id: account.id, periods: account.periods.map(Into::into), terms });
-        }
-        accounts.is_sorted_by(|one, next| one.id < next.id).then_some(Hierarchy {
-            root: parts.root,
-            catalogue: parts.catalogue,
-            currency: parts.currency,
-            first: parts.first,
-            close: parts.close,
-            grace: parts.grace,
-            interim: parts.interim,
-            payers: parts.payers,
-            groups: parts.groups,
-            accounts,
-        })
     }
 }
 

@@ -5,11 +5,12 @@ use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
+use ethnum::I256;
 use rust_decimal::Decimal;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::id::Currency;
-use super::wide::{Rounding, multiply_divide, power_of_ten};
+use super::wide::{Rounding, divide, multiply_divide, power_of_ten};
 
 /// Decimals of [`Money`] and [`Quantity`].
 pub const SCALE: u32 = 12;
@@ -75,6 +76,45 @@ pub fn parse_scaled(value: &str, scale: u32) -> Result<i128, BadNumber> {
     let number = Decimal::from_str_exact(&kept).map_err(|_| too_large())?;
     let scaled = number.mantissa().checked_mul(power_of_ten(scale - number.scale())).ok_or_else(too_large)?;
     Ok(if value.starts_with('-') { -scaled } else { scaled })
+}
+
+/// What a number has beyond the 12 decimals that are kept, as far as any rounding needs to know: nothing (0), or less
+/// than half a step (1), half (2) or more (3), with the number's sign.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Excess(i8);
+
+impl Excess {
+    /// Reads a decimal string of any length as an integer at [`SCALE`], cut towards zero, and what was cut.
+    pub fn parse(value: &str) -> Result<(i128, Excess), BadNumber> {
+        match parse_scaled(value, SCALE) {
+            Err(BadNumber::TooFine { .. }) => (),
+            exact => return exact.map(|value| (value, Excess(0))),
+        }
+        let plain = without_exponent(value);
+        let (kept, rest) = plain.split_at(plain.find('.').unwrap_or(0) + 1 + SCALE as usize);
+        let quarters = 2 + rest.trim_end_matches('0').cmp("5") as i8;
+        Ok((parse_scaled(kept, SCALE)?, Excess(if value.starts_with('-') { -quarters } else { quarters })))
+    }
+
+    pub fn is_none(self) -> bool {
+        self.0 == 0
+    }
+
+    /// The number that it is the excess of, rounded to 0 to 12 decimals and still at [`SCALE`].
+    pub fn round(self, value: i128, decimals: u32, mode: Rounding) -> i128 {
+        let step = I256::from(power_of_ten(SCALE.saturating_sub(decimals)));
+        let steps = divide(I256::from(value) * 4 + I256::from(self.0), step * 4, mode);
+        i128::try_from(steps * step).unwrap_or(value)
+    }
+
+    /// A text that every rounding takes as it takes the number that was read.
+    pub fn print(self, value: i128) -> String {
+        if self.is_none() {
+            return print_scaled(value, SCALE);
+        }
+        let (sign, size, unit) = (if self.0 < 0 { "-" } else { "" }, value.unsigned_abs(), Money::ONE.0 as u128);
+        format!("{sign}{}.{:012}{}", size / unit, size % unit, 4 * self.0.abs() - 3)
+    }
 }
 
 /// Prints an integer at `scale` as the shortest exact decimal string: `-0.05`, `12`, `6720`.

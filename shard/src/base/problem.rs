@@ -17,6 +17,8 @@ pub enum PathPart {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
+    /// It is valid, and may not be meant.
+    Hint,
     /// Worth reading, does not stop an apply.
     Warning,
     /// The document is refused.
@@ -107,6 +109,10 @@ impl Problems {
     /// Adds a warning.
     pub fn warning(&mut self, path: &DocumentPath, message: impl Into<String>, help: impl Into<String>) {
         self.push(path, message.into(), help.into(), Severity::Warning);
+    }
+
+    pub fn hint(&mut self, path: &DocumentPath, message: impl Into<String>, help: impl Into<String>) {
+        self.push(path, message.into(), help.into(), Severity::Hint);
     }
 
     /// Adds an error whose sentence already says what to do, as those of ids and numbers do.

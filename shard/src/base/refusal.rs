@@ -1,6 +1,7 @@
 //! Refusals: every reason why the domain turns a command or a record down, with a stable code and a sentence that says
 //! what, why and what next. A refusal is data: replicated, stored, compared; it is not an error of the world.
 
+use super::problem::Problem;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -162,6 +163,17 @@ impl fmt::Display for Refusal {
 }
 
 impl std::error::Error for Refusal {}
+
+/// The first few problems in one sentence: a person has seen all of them before, when the file was checked.
+pub fn refusal_of(problems: &[Problem]) -> Refusal {
+    let errors: Vec<String> = problems.iter().filter(|problem| problem.is_error()).map(Problem::to_string).collect();
+    let shown = errors[..errors.len().min(3)].join("; ");
+    let detail = match errors.len() {
+        count @ 4.. => format!("{shown}; and {} more problems", count - 3),
+        _ => shown,
+    };
+    Refusal::new(Reason::InvalidDocument, detail)
+}
 
 #[cfg(test)]
 mod tests {

@@ -99,6 +99,9 @@ impl FromStr for Timestamp {
     fn from_str(value: &str) -> Result<Self, BadId> {
         match value.parse::<Date>() {
             Ok(date) if value.len() == 10 => Self::of_date(date),
+            _ if value.parse::<CycleId>().is_ok() => {
+                Err(BadId::BadForm { kind: "day", value: value.to_owned(), example: "2024-09-18" })
+            }
             _ => Self::parse(value),
         }
     }
@@ -236,6 +239,57 @@ macro_rules! as_text {
 // A date alone is its first instant.
 as_text!(Timestamp, "time", {"type": "string", "pattern": "^[0-9]{4}-[0-9]{2}-[0-9]{2}"});
 as_text!(CycleId, "cycle", {"type": "string", "pattern": "^[0-9]{4}-[0-9]{2}$"});
+
+/// Where something begins or ends: with a cycle, `2026-09`, or with a day of the customer, `2026-09-16`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CycleOrDay {
+    Cycle(CycleId),
+    Day(Timestamp),
+}
+
+impl CycleOrDay {
+    pub fn day(self) -> Option<Timestamp> {
+        if let CycleOrDay::Day(day) = self { Some(day) } else { None }
+    }
+
+    /// The first cycle that what begins here can reach, in any calendar.
+    pub fn first(self) -> CycleId {
+        match self {
+            CycleOrDay::Cycle(cycle) => cycle,
+            CycleOrDay::Day(day) => day.cycle().previous(),
+        }
+    }
+
+    /// The first cycle that what ends here cannot reach, in any calendar.
+    pub fn after(self) -> CycleId {
+        match self {
+            CycleOrDay::Cycle(cycle) => cycle,
+            CycleOrDay::Day(day) => day.cycle().next(),
+        }
+    }
+}
+
+impl fmt::Display for CycleOrDay {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            CycleOrDay::Cycle(cycle) => cycle.fmt(f),
+            CycleOrDay::Day(day) => day.date().fmt(f),
+        }
+    }
+}
+
+impl FromStr for CycleOrDay {
+    type Err = BadId;
+
+    fn from_str(value: &str) -> Result<Self, BadId> {
+        match value.len() {
+            10 => value.parse().map(CycleOrDay::Day),
+            _ => value.parse().map(CycleOrDay::Cycle),
+        }
+    }
+}
+
+as_text!(CycleOrDay, "cycle or day", {"type": "string", "pattern": "^[0-9]{4}-[0-9]{2}(-[0-9]{2})?$"});
 
 #[cfg(test)]
 mod tests {

@@ -50,7 +50,15 @@ pub(super) fn year_pools<'a>(input: &FoldInput<'a>) -> Vec<IdleSeries<'a>> {
             // Whose pool it is pays for it, also where it pays for no account any more.
             let payer = if owner(price, account).is_some() { &entry.id } else { hierarchy.payer_at(entry, cycle) };
             let group = hierarchy.group_at(entry, cycle);
-            idle_series.push(IdleSeries { series, sku, meter, payer, group, reason: ChargeReason::Subscribed });
+            idle_series.push(IdleSeries {
+                at: None,
+                series,
+                sku,
+                meter,
+                payer,
+                group,
+                reason: ChargeReason::Subscribed,
+            });
         }
     }
     idle_series

@@ -14,8 +14,9 @@ use crate::base::id::PriceId;
 use crate::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE, checked_sum};
 use crate::base::wide::power_of_ten;
 use crate::pricing::catalogue::{Price, PriceIndex, ReachedBy};
-use crate::pricing::document::{RoundingAt, TierBound};
+use crate::pricing::document::RoundingAt;
 use crate::pricing::document_pool::Attribution;
+use crate::pricing::document_price::TierBound;
 use crate::pricing::pool::{SplitBy, SplitKey};
 use crate::pricing::rate::{Ladder, Slice};
 
@@ -47,10 +48,25 @@ impl<'a> UsageStage<'a> {
         if pool.is_none() {
             self.share_with_home(first, price, keys, members)?;
         }
+        if price.pays_out != self.used[members[0]].is_negative {
+            self.pay_out(first);
+        }
         if self.catalogue.rounding.at == RoundingAt::Line {
             self.round_charge(first, &price.id)?;
         }
         Ok(())
+    }
+
+    /// Turns the charges from `first` on, and the slices of their pool, into what the customer is paid.
+    fn pay_out(&mut self, first: usize) {
+        let charges = &mut self.charges[first..];
+        for charge in charges.iter_mut() {
+            (charge.amount, charge.rate) = (-charge.amount, charge.rate.map(|rate| Rate(-rate.0)));
+        }
+        let Some(pool) = charges.first().and_then(|charge| charge.pool) else { return };
+        for slice in &mut self.pools[pool as usize].slices {
+            (slice.amount, slice.rate) = (-slice.amount, Rate(-slice.rate.0));
+        }
     }
 
     /// What is due of one series' pool without usage may stand on its payer's: then these two share the pool.
@@ -93,7 +109,7 @@ impl<'a> UsageStage<'a> {
         window: Option<&Window>,
     ) -> Result<(), FoldError> {
         let overflow = || FoldError::Overflow { what: format!("the amount under price {}", price.id) };
-        let changed = (!price.changes.is_empty()).then(|| price.ladders(self.measure.cycle));
+        let changed = (!price.changes.is_empty()).then(|| price.ladders(&self.measure.cycle));
         if let Some(ladders) = changed.as_ref().filter(|ladders| ladders.len() > 1) {
             return self.apply_tiers_by_part(price, ladders, pool, members);
         }

@@ -267,6 +267,8 @@ pub enum LineKind {
     /// What is missing of a commitment.
     Shortfall,
     Tax,
+    /// Takes a tax off again that the prices have in them.
+    InPrices,
     Rounding,
     /// Paid back of another bill; above zero what refunds had paid back before.
     Refund,
@@ -285,6 +287,7 @@ impl LineKind {
             LineKind::TrueUp => "true_up",
             LineKind::Shortfall => "shortfall",
             LineKind::Tax => "tax",
+            LineKind::InPrices => "in_prices",
             LineKind::Rounding => "rounding",
             LineKind::Refund => "refund",
         }
@@ -305,7 +308,9 @@ impl Line {
                 Stage::Prepayment if *drawn => LineKind::Prepaid,
                 Stage::Fees => LineKind::Fee,
                 Stage::Shortfall => LineKind::Shortfall,
+                Stage::Tax if *drawn => LineKind::InPrices,
                 Stage::Tax => LineKind::Tax,
+                Stage::Limits if *drawn => LineKind::Credit,
                 Stage::Limits if self.amount > Money::ZERO => LineKind::TrueUp,
                 // What lies beyond the commitment is of its second tier.
                 Stage::UsageCommitment if tier.is_none() => LineKind::TrueUp,

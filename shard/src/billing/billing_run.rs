@@ -93,13 +93,23 @@ impl Cycles {
             Cause::Day(day) => self.schedule.day = day,
             Cause::Purchases => {
                 let contract = run.inputs.contract.as_ref().map_or(0, |(version, _)| *version);
-                self.schedule.purchases = Some((contract, day_of(run.at)));
+                self.schedule.purchases = Some((contract, self.day_of(run.at)));
             }
             Cause::Shortfall => self.schedule.shortfall = Some(cycle),
             Cause::Spend(_) | Cause::Refund(_) => {}
         }
         self.run = Some(run.clone());
         Ok(Step { now: run, changed: true })
+    }
+
+    /// The instant at which a day of a cycle begins.
+    fn begin_of(&self, cycle: CycleId, day: u8) -> Timestamp {
+        self.calendar.instant(Timestamp(self.calendar.start(cycle).0 + (i64::from(day) - 1) * DAY))
+    }
+
+    /// The customer's day of an instant, counted from 1970.
+    fn day_of(&self, at: Timestamp) -> i64 {
+        self.calendar.local(at).0.div_euclid(DAY)
     }
 
     /// Why there is nothing to bill.
@@ -123,7 +133,7 @@ impl Cycles {
             }
             Cause::Day(day) => {
                 counts("interim bills")?;
-                if *day <= self.schedule.day || run.at < begin_of(cycle, *day) {
+                if *day <= self.schedule.day || run.at < self.begin_of(cycle, *day) {
                     let detail = format!("day {day} of {cycle} has its interim bill, or has not begun");
                     return refuse(Reason::CycleRunning, detail);
                 }
@@ -213,15 +223,15 @@ impl Cycles {
         if !can_be_billed(&self.open) {
             return None;
         }
-        let is_over = stamp >= self.open.end();
-        let begun = |day: &&u8| **day > self.schedule.day && begin_of(self.open, **day) <= stamp;
+        let is_over = stamp >= self.end(self.open);
+        let begun = |day: &&u8| **day > self.schedule.day && self.begin_of(self.open, **day) <= stamp;
         // Days that passed unseen are one bill, the last; once the cycle is over its close bills everything.
         if let Some(day) = plan.days.iter().rev().find(begun).filter(|_| !is_over) {
             return Some((self.open, Cause::Day(*day)));
         }
         let running = if is_over { self.open.next() } else { self.open };
-        let is_new = |version: &u32| self.schedule.purchases != Some((*version, day_of(stamp)));
-        if plan.purchases.as_ref().is_some_and(is_new) && running.period().contains(stamp) {
+        let is_new = |version: &u32| self.schedule.purchases != Some((*version, self.day_of(stamp)));
+        if plan.purchases.as_ref().is_some_and(is_new) && self.calendar.instants(running).contains(stamp) {
             return Some((running, Cause::Purchases));
         }
         None
@@ -260,7 +270,8 @@ impl Cycles {
     }
 
     /// The closed cycles that built on what a correction of an earlier one changes, oldest first. Each has a correction
-    /// too: it gave back a part of a fee whose payment changes, or it stands on a ladder of the same contract year.
+    /// too: it gave back a part of a fee whose payment changes, it stands on a ladder of the same contract year, or it
+    /// used what was carried over.
     pub fn dependents(&self, corrected: CycleId, postings: &[Posting]) -> Vec<CycleId> {
         // All ways in which one fee was paid are one matter, and so is all that a price's year counts.
         let matter = |key: &BalanceKey| match (key.ahead(), key.pool_year()) {
@@ -269,7 +280,10 @@ impl Cycles {
                 let period = Some(Period { from: until, until });
                 Some(BalanceKey { period, ..BalanceKey::new(BalanceKind::PoolUnits, &price) })
             }
-            _ => matches!(key.kind, BalanceKind::Spend | BalanceKind::Units).then(|| key.clone()),
+            // Any allowance may have stepped in where another was used up.
+            _ if key.kind == BalanceKind::Allowance => Some(BalanceKey::new(key.kind, "")),
+            _ => matches!(key.kind, BalanceKind::Spend | BalanceKind::Units | BalanceKind::CarriedOver)
+                .then(|| key.clone()),
         };
         let changed: BTreeSet<BalanceKey> = postings.iter().filter_map(|own| matter(&own.balance)).collect();
 
@@ -294,7 +308,7 @@ impl Cycles {
     /// Notes a document that changed who was a member in closed cycles, from an instant on: each counts it as a late
     /// record.
     pub fn note_late_from(&mut self, at: Timestamp) {
-        let first = if at <= self.first.start() { self.first } else { at.cycle() };
+        let first = self.calendar.cycle_at(at).max(self.first);
         let closed = std::iter::successors(Some(first), |cycle| Some(cycle.next()));
         let open = self.open;
         closed.take_while(|cycle| *cycle < open).for_each(|cycle| self.note_late(cycle));
@@ -399,16 +413,6 @@ impl Cycles {
 
 fn with_run(own_run: &OffCycleBills) -> impl Iterator<Item = (Option<&BillingRun>, &IssuedBill)> {
     own_run.bills.iter().map(|bill| (Some(&own_run.run), bill))
-}
-
-/// When a day of a cycle begins.
-fn begin_of(cycle: CycleId, day: u8) -> Timestamp {
-    Timestamp(cycle.start().0.saturating_add((i64::from(day) - 1) * DAY))
-}
-
-/// Days since 1970.
-fn day_of(at: Timestamp) -> i64 {
-    at.0.div_euclid(DAY)
 }
 
 /// A refund is above zero and whole in the minor unit.

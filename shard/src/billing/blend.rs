@@ -26,7 +26,9 @@ impl Sums {
         // A bill's lines were summed without overflow when it was made, so parts of them can be.
         match kind {
             LineKind::Usage => self.usage.0 += amount.0,
-            LineKind::Fee | LineKind::TrueUp | LineKind::Shortfall | LineKind::Tax => self.charges.0 += amount.0,
+            LineKind::Fee | LineKind::TrueUp | LineKind::Shortfall | LineKind::Tax | LineKind::InPrices => {
+                self.charges.0 += amount.0
+            }
             LineKind::Discount | LineKind::Surcharge | LineKind::Credit | LineKind::Prepaid | LineKind::Rounding => {
                 self.discounts.0 += amount.0
             }

@@ -201,7 +201,7 @@ impl UsageStage<'_> {
             let by_price = self.catalogue.price(sku.price).attribution == Attribution::Sequence;
             let changes = &self.catalogue.price(sku.price).changes;
             let by_change =
-                !changes.is_empty() && self.catalogue.price(sku.price).ladders(self.measure.cycle).len() > 1;
+                !changes.is_empty() && self.catalogue.price(sku.price).ladders(&self.measure.cycle).len() > 1;
             if !by_pool && !by_price && !by_change || self.lots.contains_key(&index) {
                 continue;
             }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::kind::{Cause, Kind};
 use crate::account::document::{Close, Grace};
+use crate::base::calendar::Calendar;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::Money;
@@ -212,6 +213,8 @@ pub struct Chain {
 /// The cycles of one hierarchy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cycles {
+    /// Its hierarchy's, which stores it.
+    pub calendar: Calendar,
     pub first: CycleId,
     /// The oldest cycle that is not cut. It and the next count.
     pub open: CycleId,
@@ -255,6 +258,7 @@ pub struct Step<T> {
 impl Cycles {
     pub fn new(first: CycleId) -> Cycles {
         Cycles {
+            calendar: Calendar::default(),
             first,
             open: first,
             carried: None,
@@ -313,6 +317,11 @@ impl Cycles {
         balances
     }
 
+    /// The first instant after a cycle.
+    pub fn end(&self, cycle: CycleId) -> Timestamp {
+        self.calendar.instant(self.calendar.period(cycle).until)
+    }
+
     /// Where a cycle stands at a stamp.
     pub fn status(&self, cycle: CycleId, stamp: Timestamp) -> Status {
         if cycle < self.first {
@@ -323,7 +332,7 @@ impl Cycles {
             Some(Phase::Issued { .. }) => Status::Issued,
             None if self.is_stored(cycle) => Status::Issued,
             None if cycle.ordinal() > self.newest(stamp.cycle().ordinal()) => Status::Ahead,
-            None if stamp < cycle.end() => Status::Open,
+            None if stamp < self.end(cycle) => Status::Open,
             None => Status::Grace,
         }
     }
@@ -357,7 +366,7 @@ impl Cycles {
         match close {
             Close::Manual => None,
             Close::Automatic if self.open == CycleId::LAST => None,
-            Close::Automatic => Some(Timestamp(self.open.end().0.saturating_add(grace.nanoseconds()))),
+            Close::Automatic => Some(Timestamp(self.end(self.open).0.saturating_add(grace.nanoseconds()))),
         }
     }
 
@@ -372,7 +381,7 @@ impl Cycles {
             return Ok(Step { now: done.clone(), changed: false });
         }
         self.check_cut(cycle, asked)?;
-        let due_at = Timestamp(cycle.end().0.saturating_add(asked.grace.nanoseconds()));
+        let due_at = Timestamp(self.end(cycle).0.saturating_add(asked.grace.nanoseconds()));
         let done = CutCycle {
             cycle,
             index: asked.index,
@@ -421,8 +430,8 @@ impl Cycles {
         if self.is_stored(cycle) {
             return refuse(Reason::CycleClosed, format!("cycle {cycle} is closed; list its bills"));
         }
-        if asked.stamp < cycle.end() {
-            let detail = format!("cycle {cycle} runs until {}, it is {}; close it then", cycle.end(), asked.stamp);
+        if asked.stamp < self.end(cycle) {
+            let detail = format!("cycle {cycle} runs until {}, it is {}; close it then", self.end(cycle), asked.stamp);
             return refuse(Reason::CycleRunning, detail);
         }
         if cycle == CycleId::LAST {

@@ -5,23 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::attribute::{prorata, prorata_steps};
-use super::bill::{BalanceChange, Line, Source, Tier};
+use super::bill::{BalanceChange, Line, Source};
+use super::derived::{DerivedLine, derived};
 use super::input::{Counter, FoldError, FoldInput, LINES_MAX};
 use super::returned::ReturnedCharge;
 use super::tallies::ReturnedTally;
 use super::usage_stage::{ChargeReason, PricedSeries};
 use crate::account::tree::Hierarchy;
 use crate::base::id::{AccountId, ClauseId};
-use crate::base::money::{Money, Quantity, Rate, checked_sum};
-use crate::base::time::CycleId;
+use crate::base::money::{Money, Quantity, checked_sum};
+use crate::base::time::{CycleId, Timestamp};
 use crate::contract::balance::{BalanceKey, BalanceKind, Tally};
 use crate::contract::document_scope::Per;
 use crate::contract::scope::{Granularity, Scope, Subject};
-use crate::contract::steps::Steps;
 use crate::contract::terms::{Clause, Contract};
-use crate::pricing::catalogue::{Catalogue, RoundingRule};
+use crate::pricing::catalogue::Catalogue;
 use crate::pricing::document::RoundingAt;
 use crate::pricing::order::Stage;
+use crate::pricing::rounding::RoundingRule;
 use crate::usage::series::SeriesKey;
 
 /// A bill in the making. Its items are its series, then what clauses charge.
@@ -254,10 +255,10 @@ impl<'a> Draft<'a> {
         usage.amount.checked_add(self.repriced.get(&usage.id).copied().unwrap_or_default())
     }
 
-    /// The usage lines of an item that a price charged, with their quantities.
+    /// The usage lines of an item that a price charged, with their quantities. What it pays out is none of them.
     pub fn paid_slices(&self, item: usize) -> impl Iterator<Item = (&Line, Quantity)> {
         self.charged(item).filter_map(|line| match (&line.source, line.quantity) {
-            (Source::Price { .. }, Some(quantity)) => Some((line, quantity)),
+            (Source::Price { .. }, Some(quantity)) if line.amount >= Money::ZERO => Some((line, quantity)),
             _ => None,
         })
     }
@@ -306,6 +307,7 @@ impl<'a> Terms<'a> {
                     account: charge.series.account.as_str(),
                     group: group.map_or("", |group| group.as_str()),
                     payer: draft.payer.as_str(),
+                    at: Timestamp(self.input.period().until.0 - 1),
                 }
             }
         }
@@ -528,6 +530,7 @@ fn subject_of<'d>(catalogue: &'d Catalogue, used: &'d PricedSeries<'_>) -> Subje
         account: used.series.account.as_str(),
         group: used.group.map_or("", |group| group.as_str()),
         payer: used.payer.as_str(),
+        at: used.at,
     }
 }
 
@@ -544,49 +547,4 @@ pub fn narrowest<'a>(
         used.iter().map(|used| contract.narrowest(group, cycle, &subject_of(catalogue, used))).collect()
     };
     groups.into_iter().map(|group| (group, of_series(group))).collect()
-}
-
-/// What a derived line says.
-#[derive(Clone, Debug, Default)]
-pub struct DerivedLine {
-    pub base: Money,
-    pub quantity: Option<Quantity>,
-    pub rate: Option<Rate>,
-    pub tier: Option<Tier>,
-    pub drawn: bool,
-    pub amount: Money,
-    /// The line whose slice it changes.
-    pub slice: Option<u32>,
-    /// `None`: the clause's only one.
-    pub stage: Option<Stage>,
-    /// `None`: the clause's.
-    pub text: Option<Arc<str>>,
-}
-
-/// A clause's line; item and id come with its draft.
-pub fn derived(clause: &Clause, own: DerivedLine) -> Line {
-    let DerivedLine { base, quantity, rate, tier, drawn, amount, slice, stage, text } = own;
-    let text = text.unwrap_or_else(|| clause.text.clone());
-    Line {
-        id: 0,
-        stage: stage.unwrap_or(clause.stages()[0]),
-        item: None,
-        source: Source::Clause { clause: clause.id.clone(), text, base, tier, drawn },
-        quantity,
-        rate,
-        amount,
-        pool: None,
-        slice,
-    }
-}
-
-/// A step of a clause's own ladder, as a bill names it.
-pub fn tier_of(steps: &Steps, index: usize) -> Tier {
-    let step = steps.steps[index];
-    Tier { index: index as u32 + 1, begin: Quantity(step.begin), end: step.end.map(Quantity) }
-}
-
-/// What a clause came to does not fit.
-pub fn overflow(clause: &Clause) -> FoldError {
-    FoldError::Overflow { what: format!("the amount under clause {}", clause.id) }
 }

@@ -340,6 +340,10 @@ fn clause_sentence(body: &BillBody, line: &Line) -> String {
             (None, _) if is_flat => "is a flat line".to_owned(),
             (None, _) => format!("fills the fee on {base} of spend up to its minimum"),
         },
+        (Stage::Limits, None) if *drawn => {
+            format!("takes off what it filled up in earlier cycles; {base} was left of {sku}")
+        }
+        (Stage::Tax, None) if *drawn => format!("takes the tax off again, for {base} have it in them"),
         (Stage::Limits, None) if line.amount > Money::ZERO => {
             format!("fills {base} up to the minimum of its scope")
         }

@@ -13,10 +13,10 @@ use super::usage_stage::{ChargePart, ChargeReason, PricedSeries};
 use crate::account::tree::Account;
 use crate::base::id::{AccountId, GroupName, SkuId};
 use crate::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
-use crate::base::time::{CycleId, Period, Timestamp};
+use crate::base::time::{Period, Timestamp};
 use crate::base::wide::power_of_ten;
 use crate::contract::balance::BalanceKey;
-use crate::contract::subscription::{SubscribedItem, Subscriber, Subscription};
+use crate::contract::subscription::{ScheduledFee, Subscriber, Subscription};
 use crate::contract::terms::Contract;
 use crate::pricing::active::Span;
 use crate::pricing::catalogue::{Fee, MeterIndex, SkuIndex};
@@ -43,42 +43,48 @@ fn taker<'a>(input: &FoldInput<'a>, subscription: &'a Subscription) -> Option<Ta
     Some(Taker { entry, payer, group })
 }
 
-/// When a subscription counts: while its contract lasts, and its account belongs to the hierarchy (BILLING.md decision
-/// 14).
-pub(crate) fn spans_of(contract: &Contract, subscription: &Subscription, entry: &Account) -> Vec<Span> {
-    const ALWAYS: Period = Period { from: Timestamp(i64::MIN), until: Timestamp(i64::MAX) };
-    let to = [subscription.span.to, contract.until.map(CycleId::start)].into_iter().flatten().min();
-    let inside = |member: &Period| {
-        let from = subscription.span.from.max(member.from);
-        let until = to.unwrap_or(ALWAYS.until).min(member.until);
-        (from < until).then_some(Span { from, to: Some(until).filter(|until| *until < ALWAYS.until) })
-    };
-    entry.periods().unwrap_or(&[ALWAYS]).iter().filter_map(inside).collect()
-}
-
 /// What of a fee is due of a subscription in this cycle. `None` on overflow.
 fn due(
     input: &FoldInput<'_>,
     contract: &Contract,
     subscription: &Subscription,
-    (fee, quantity): (&Fee, Quantity),
+    own: &ScheduledFee,
     entry: &Account,
 ) -> Option<Vec<FeePart>> {
-    let mut spans = spans_of(contract, subscription, entry);
-    if fee.period == FeePeriod::Once {
+    let mut spans = contract.spans_of(subscription, entry, &input.hierarchy.calendar);
+    if own.fee.period == FeePeriod::Once {
         spans.truncate(1);
     }
     let mut parts = Vec::new();
-    for span in &spans {
-        parts.extend(fee.due_in(
-            input.cycle,
-            quantity,
-            span,
-            input.until,
-            contract.until == Some(input.cycle.next()),
-        )?);
+    let (cycle, by, is_last) = (input.period(), input.local_until(), contract.until == Some(input.cycle.next()));
+    for span in spans {
+        parts.extend(own.fee.due_in(&cycle, own.quantity, &subscription.schedule(own, span), by, is_last)?);
     }
     Some(parts)
+}
+
+/// The days on which the clauses that a fee meets change.
+struct ClauseDays {
+    cycle: Period,
+    /// Within the cycle, in order.
+    bounds: Vec<Timestamp>,
+}
+
+impl ClauseDays {
+    fn of(input: &FoldInput<'_>, contract: &Contract) -> ClauseDays {
+        let spans = contract.clauses.iter().filter(|own| own.meets_fees_on_a_day()).flat_map(|own| &own.days);
+        let (cycle, bounds) = (input.period(), spans.flat_map(|span| [span.from, span.end()]));
+        ClauseDays { cycle, bounds: Vec::from_iter(bounds.filter(|at| cycle.contains(*at)).collect::<BTreeSet<_>>()) }
+    }
+
+    /// The time that stands for the first day of the cycle for which a period is charged. What comes back of that
+    /// charge in the same cycle stays with it.
+    fn time_of(&self, part: &FeePart, all: &[FeePart]) -> Timestamp {
+        let charge =
+            all.iter().rfind(|own| own.of == part.of && own.amount > Money::ZERO && own.part.from <= part.part.from);
+        let first = charge.unwrap_or(part).part.from;
+        self.bounds.iter().copied().rfind(|bound| *bound <= first).unwrap_or(self.cycle.from)
+    }
 }
 
 /// Who paid how much for a period that a part comes back of. Who left and came again paid for each time: the latest
@@ -90,7 +96,7 @@ fn paid_for<'a>(
     taker: &Taker<'a>,
 ) -> Vec<(EarlierPayment<'a>, Money)> {
     let began = |key: &BalanceKey| {
-        let period = key.period.filter(|period| period.until == part.of.until && period.from < part.part.from)?;
+        let period = key.period.filter(|period| period.until == part.of.until && period.from <= part.part.from)?;
         Some(period.from)
     };
     let all = || BalanceKey::all_paid_ahead(&input.balances, subscription.id.as_str());
@@ -107,31 +113,26 @@ fn paid_for<'a>(
 
 /// A series for each account and fee, and each account and SKU, that is subscribed to in the cycle.
 pub(super) fn idle_series<'a>(input: &FoldInput<'a>, contract: &'a Contract) -> Vec<IdleSeries<'a>> {
-    let catalogue = input.catalogue;
+    let (catalogue, calendar, cycle) = (input.catalogue, &input.hierarchy.calendar, input.period());
     let mut idle_series: Vec<IdleSeries<'a>> = Vec::new();
-    let mut known: BTreeSet<(ChargeReason, SkuIndex, &AccountId, Option<&GroupName>, &AccountId)> = BTreeSet::new();
+    let (mut known, days) = (BTreeSet::new(), ClauseDays::of(input, contract));
     // Where a SKU's series are is looked for once.
     let mut indexes: BTreeMap<SkuIndex, Option<(MeterIndex, SeriesKey)>> = BTreeMap::new();
     for subscription in &contract.subscriptions {
         let Some(taker) = taker(input, subscription) else { continue };
         let account = &taker.entry.id;
 
-        // A later catalogue may have dropped what an earlier one had; then nothing is due.
-        let (sku, reason, parts) = match &subscription.what {
-            SubscribedItem::Fee(id, quantity) => {
-                let Some(fee) = catalogue.fee_by_id(id.as_str()) else { continue };
-                let parts = due(input, contract, subscription, (fee, *quantity), taker.entry);
-                (fee.sku, ChargeReason::Fee, parts.unwrap_or_default())
-            }
-            SubscribedItem::Sku(id) => {
-                let spans = spans_of(contract, subscription, taker.entry);
-                let Some(sku) = catalogue.sku_by_id(id.as_str()) else { continue };
-                if !spans.iter().any(|span| span.is_active(&input.cycle.period())) {
-                    continue;
-                }
-                (sku, ChargeReason::Subscribed, Vec::new())
-            }
+        let (sku, reason, parts, times) = if let Some(own) = subscription.fee(catalogue, calendar) {
+            let parts = due(input, contract, subscription, &own, taker.entry).unwrap_or_default();
+            let times: Vec<Timestamp> = parts.iter().map(|part| days.time_of(part, &parts)).collect();
+            (own.fee.sku, ChargeReason::Fee, parts, times)
+        } else {
+            let spans = contract.spans_of(subscription, taker.entry, calendar);
+            let last = spans.iter().rev().find_map(|span| span.part_of(&cycle));
+            let Some((sku, last)) = subscription.sku(catalogue).zip(last) else { continue };
+            (sku, ChargeReason::Subscribed, Vec::new(), vec![Timestamp(last.until.0 - 1)])
         };
+        let Some(&last) = times.last() else { continue };
         let Some((meter, index)) = indexes.entry(sku).or_insert_with(|| catalogue.series_of(sku, account)) else {
             continue;
         };
@@ -144,13 +145,21 @@ pub(super) fn idle_series<'a>(input: &FoldInput<'a>, contract: &'a Contract) -> 
                 paid_for(input, subscription, part, &taker).into_iter().map(|(payment, _)| payment.payer).collect()
             }
         });
-        let back = back.map(|payer| (ChargeReason::Returned, payer));
+        let back = back.map(|payer| (ChargeReason::Returned, payer, last));
 
         // Several subscriptions to the same item share one series.
-        for (reason, payer) in std::iter::once((reason, taker.payer)).chain(back) {
-            if known.insert((reason, sku, account, taker.group, payer)) {
+        for (reason, payer, at) in times.iter().map(|at| (reason, taker.payer, *at)).chain(back) {
+            if known.insert((reason, sku, account, taker.group, payer, time_of(reason, at))) {
                 let series = SeriesKey { account: account.clone(), dimensions: index.dimensions.clone() };
-                idle_series.push(IdleSeries { series, sku, meter: *meter, payer, group: taker.group, reason });
+                idle_series.push(IdleSeries {
+                    series,
+                    sku,
+                    meter: *meter,
+                    payer,
+                    group: taker.group,
+                    reason,
+                    at: Some(at),
+                });
             }
         }
     }
@@ -167,10 +176,9 @@ pub(super) fn spans(
     let prorates = |sku: SkuIndex| catalogue.price(catalogue.sku(sku).price).prorate_limits != Prorate::None;
     let mut known: BTreeMap<(SkuIndex, &AccountId, Option<&GroupName>), Vec<Span>> = BTreeMap::new();
     for subscription in &contract.subscriptions {
-        let SubscribedItem::Sku(id) = &subscription.what else { continue };
-        let Some(sku) = catalogue.sku_by_id(id.as_str()).filter(|sku| prorates(*sku)) else { continue };
+        let Some(sku) = subscription.sku(catalogue).filter(|sku| prorates(*sku)) else { continue };
         let Some(taker) = taker(input, subscription) else { continue };
-        let spans = spans_of(contract, subscription, taker.entry);
+        let spans = contract.spans_of(subscription, taker.entry, &input.hierarchy.calendar);
         known.entry((sku, &taker.entry.id, taker.group)).or_default().extend(spans);
     }
     let subscribed = used.iter().enumerate().filter(|(_, used)| used.reason == ChargeReason::Subscribed);
@@ -196,35 +204,47 @@ pub(super) fn fees<'a>(
 ) -> Result<Fees<'a>, FoldError> {
     let stand = |used: &&PricedSeries<'_>| matches!(used.reason, ChargeReason::Fee | ChargeReason::Returned);
     let key = |used: &PricedSeries<'_>| {
-        (used.reason, used.sku, used.series.account.clone(), used.group.cloned(), used.payer.clone())
+        (
+            used.reason,
+            used.sku,
+            used.series.account.clone(),
+            used.group.cloned(),
+            used.payer.clone(),
+            time_of(used.reason, used.at),
+        )
     };
     let series = used.iter().enumerate().filter(|(_, used)| stand(used)).map(|(index, used)| (key(used), index));
     let mut stage = FeeStage { input, tallies, series: series.collect(), fees: Fees::default() };
+    let days = ClauseDays::of(input, contract);
     for subscription in &contract.subscriptions {
-        let SubscribedItem::Fee(id, quantity) = &subscription.what else { continue };
-        let fee = input.catalogue.fee_by_id(id.as_str());
+        let fee = subscription.fee(input.catalogue, &input.hierarchy.calendar);
         let (Some(fee), Some(taker)) = (fee, taker(input, subscription)) else { continue };
         let overflow = || FoldError::Overflow { what: format!("the fee of subscription {}", subscription.id) };
-        let own = SubscribedFee { subscription, id, fee, quantity: *quantity, taker };
-        for part in due(input, contract, subscription, (fee, *quantity), own.taker.entry).ok_or_else(overflow)? {
-            stage.add(&own, &part).ok_or_else(overflow)?;
+        let parts = due(input, contract, subscription, &fee, taker.entry).ok_or_else(overflow)?;
+        let own = SubscribedFee { subscription, id: fee.id, fee: fee.fee, quantity: fee.quantity, taker };
+        for part in &parts {
+            stage.add(&own, part, days.time_of(part, &parts)).ok_or_else(overflow)?;
         }
     }
     Ok(stage.fees)
 }
 
 /// A fee and who subscribes to it.
-#[derive(Clone, Copy)]
 struct SubscribedFee<'a> {
     subscription: &'a Subscription,
-    id: &'a SkuId,
-    fee: &'a Fee,
+    id: SkuId,
+    fee: Fee,
     quantity: Quantity,
     taker: Taker<'a>,
 }
 
-/// Why a series stands for a fee, and whose it is.
-type FeeSeries = (ChargeReason, SkuIndex, AccountId, Option<GroupName>, AccountId);
+/// Why a series stands for a fee, whose it is, and when.
+type FeeSeries = (ChargeReason, SkuIndex, AccountId, Option<GroupName>, AccountId, Option<Timestamp>);
+
+/// Charges of a fee that meet other clauses stand on series of their own.
+fn time_of(reason: ChargeReason, at: Timestamp) -> Option<Timestamp> {
+    (reason == ChargeReason::Fee).then_some(at)
+}
 
 /// Makes the parts of fees charges of the series that stand for them. Every step is `None` on overflow.
 struct FeeStage<'s, 'a> {
@@ -236,7 +256,7 @@ struct FeeStage<'s, 'a> {
 }
 
 impl<'a> FeeStage<'_, 'a> {
-    fn add(&mut self, own: &SubscribedFee<'a>, part: &FeePart) -> Option<()> {
+    fn add(&mut self, own: &SubscribedFee<'a>, part: &FeePart, at: Timestamp) -> Option<()> {
         let (fee, subscription) = (own.id.clone(), own.subscription.id.clone());
         let source = Source::Fee { fee, subscription: subscription.clone(), of: part.of, part: part.part };
         let rounding = &self.input.catalogue.rounding;
@@ -245,7 +265,7 @@ impl<'a> FeeStage<'_, 'a> {
             returned => {
                 let reason = if returned.is_some() { ChargeReason::Returned } else { ChargeReason::Fee };
                 let amount = rounding.of_line(part.amount)?;
-                if let Some(item) = self.series_of(own, reason, own.taker.payer).filter(|_| !amount.is_zero()) {
+                if let Some(item) = self.series_of(own, reason, own.taker.payer, at).filter(|_| !amount.is_zero()) {
                     // At most 10^21 in steps of 10^-12.
                     let rate = Some(Rate(own.fee.amount.0 * power_of_ten(RATE_SCALE - SCALE)));
                     let quantity = Some(if part.amount < Money::ZERO { -own.quantity.0 } else { own.quantity.0 });
@@ -259,7 +279,7 @@ impl<'a> FeeStage<'_, 'a> {
         let mut charges = BTreeMap::new();
         for (payment, paid) in paid_for(self.input, own.subscription, part, &own.taker) {
             let amount = -rounding.of_line(-unused.of(paid)?)?;
-            let item = self.series_of(own, ChargeReason::Returned, payment.payer);
+            let item = self.series_of(own, ChargeReason::Returned, payment.payer, at);
             let (source, of) = (source.clone(), subscription.clone());
             if !amount.is_zero() {
                 let BalanceKey { period, payer, .. } = &payment.balance;
@@ -270,8 +290,14 @@ impl<'a> FeeStage<'_, 'a> {
         charges.iter().try_for_each(|(charge, payer)| self.tallies.take_back(charge, payer, |tally| unused.of(tally)))
     }
 
-    fn series_of(&self, own: &SubscribedFee<'_>, reason: ChargeReason, payer: &AccountId) -> Option<usize> {
+    fn series_of(
+        &self,
+        own: &SubscribedFee<'_>,
+        reason: ChargeReason,
+        payer: &AccountId,
+        at: Timestamp,
+    ) -> Option<usize> {
         let (account, group) = (own.taker.entry.id.clone(), own.taker.group.cloned());
-        self.series.get(&(reason, own.fee.sku, account, group, payer.clone())).copied()
+        self.series.get(&(reason, own.fee.sku, account, group, payer.clone(), time_of(reason, at))).copied()
     }
 }

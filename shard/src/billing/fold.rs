@@ -10,13 +10,14 @@ use super::bill::{
 use super::deficit::charge_deficit;
 use super::draft::{Charge, Draft, Terms, narrowest};
 use super::fees::{self, Fees};
+use super::grants::Grant;
 use super::input::{FoldError, FoldInput};
 use super::paid_terms::{exchange_of, return_taxes};
 use super::payments::PaymentNotes;
-use super::rating_input::{RatingInput, gather};
+use super::plan_terms::{PlanTerms, expand};
+use super::rating_input::{RatingInput, gather, sized_series, with_sizes};
 use super::return_stage::{Returns, give_back};
-use super::tallies::ReturnedTally;
-use super::tallies::Tallies;
+use super::tallies::{ReturnedTally, Tallies};
 use super::usage_stage::{ChargeContext, Draw, PricedSeries, UsageCharges, charge};
 use super::year_ladders::{YearLadders, year_of_fold};
 use super::year_returns::{self, YearReturns, year_returns};
@@ -24,15 +25,36 @@ use crate::base::id::{AccountId, SkuId};
 use crate::base::money::{Money, Quantity, checked_sum};
 use crate::contract::balance::BalanceKind;
 use crate::contract::terms::Contract;
-use crate::pricing::catalogue::RoundingRule;
 use crate::pricing::order::Stage;
+use crate::pricing::rounding::RoundingRule;
 
 /// The bills of a hierarchy's cycle, one for each payer with usage, by payer.
 pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
+    fold_with_grants(input).map(|(bodies, _)| bodies)
+}
+
+/// The grants that can be used in a cycle, each with the units that its usage so far leaves.
+pub type GrantsLeft = Vec<(Grant, Quantity)>;
+
+/// The same, and what is left of allowances.
+pub fn fold_with_grants(input: &FoldInput<'_>) -> Result<(Vec<BillBody>, GrantsLeft), FoldError> {
+    let contract = input.contract.filter(|contract| contract.is_in_force(input.cycle));
+    let (expanded, plans) = contract.and_then(|own| expand(own, input.catalogue, input.hierarchy, input.cycle)).unzip();
+    let plans = plans.unwrap_or_default();
+    let (bodies, left) = fold_under(input, expanded.as_ref().or(contract), &plans)?;
+    Ok((bodies, plans.grants.into_iter().zip(left).collect()))
+}
+
+/// Folds under a contract that is in force and has its plans expanded.
+fn fold_under<'a>(
+    input: &FoldInput<'a>,
+    contract: Option<&'a Contract>,
+    plans: &'a PlanTerms,
+) -> Result<(Vec<BillBody>, Vec<Quantity>), FoldError> {
     let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
-    let contract = input.contract.filter(|contract| contract.is_in_force(cycle));
-    let mut counters = input.counters.clone();
-    let gathered = gather(input, &mut counters)?;
+    let sized = sized_series(input);
+    let mut counters = with_sizes(input, &sized);
+    let gathered = gather(input, (contract, plans), &mut counters)?;
     let mut idle_series = gathered.homes(input);
     idle_series.extend(contract.map_or_else(Vec::new, |contract| fees::idle_series(input, contract)));
     idle_series.extend(year_pools(input));
@@ -42,6 +64,9 @@ pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
     let context = ChargeContext {
         root: &hierarchy.root,
         cycle,
+        calendar: &hierarchy.calendar,
+        plans,
+        balances: &input.balances,
         interim: input.interim,
         spans: &spans,
         year: year_of_fold(input),
@@ -112,7 +137,8 @@ pub fn fold(input: &FoldInput<'_>) -> Result<Vec<BillBody>, FoldError> {
     charge_deficit(input, &mut drafts)?;
     drafts.retain(|draft| !draft.is_empty());
     let builder = BillBuilder { input, contract, stages, used: &used, charged: &charged };
-    drafts.into_iter().map(|draft| builder.body(unpriced.remove(draft.payer).unwrap_or_default(), draft)).collect()
+    let bodies = drafts.into_iter().map(|draft| builder.body(unpriced.remove(draft.payer).unwrap_or_default(), draft));
+    Ok((bodies.collect::<Result<_, _>>()?, charged.grants_left))
 }
 
 /// Hands each payer's draft the tallies that come back to it, and posts that they did. `None` on overflow.

@@ -6,7 +6,7 @@ use super::year_terms::YearTerms;
 use crate::account::tree::Hierarchy;
 use crate::base::id::AccountId;
 use crate::base::money::Money;
-use crate::base::time::{CycleId, Timestamp};
+use crate::base::time::{CycleId, Period, Timestamp};
 use crate::contract::balance::BalanceKey;
 use crate::contract::currency::Exchange;
 use crate::contract::terms::Contract;
@@ -49,6 +49,18 @@ pub struct FoldInput<'a> {
     /// Payers that the cycle was billed to before, with how their bills were converted: a cycle's first bill settles
     /// it.
     pub settled: BTreeMap<AccountId, Option<Exchange>>,
+}
+
+impl FoldInput<'_> {
+    /// The cycle in the customer's local time.
+    pub fn period(&self) -> Period {
+        self.hierarchy.calendar.period(self.cycle)
+    }
+
+    /// [`FoldInput::until`] in local time.
+    pub fn local_until(&self) -> Timestamp {
+        self.hierarchy.calendar.local(self.until)
+    }
 }
 
 /// What one series counted in one bucket.

@@ -9,7 +9,7 @@ use ethnum::I256;
 use super::attribute::netted;
 use super::bill::UnpricedReason;
 use super::input::Counter;
-use crate::base::time::{CycleId, HOUR, Period, Timestamp};
+use crate::base::time::{HOUR, Period, Timestamp};
 use crate::base::wide::{Rounding, divide};
 use crate::pricing::catalogue::{Catalogue, Meter, MeterIndex};
 use crate::pricing::document::{Aggregation, Bucket, LevelRecords, LevelWeigh};
@@ -58,7 +58,7 @@ impl MeasuredSeries {
     pub fn of(
         meter: &Meter,
         (index, active): (MeterIndex, &[ActivePeriod]),
-        cycle: CycleId,
+        cycle: &Period,
         counters: &[Counter<'_>],
         position: (i128, usize),
     ) -> Result<MeasuredSeries, (MeasuredSeries, UnpricedReason)> {
@@ -108,7 +108,7 @@ impl MeasuredSeries {
                 })?;
 
                 // The bill shows the average level over the cycle.
-                let length = I256::from(cycle.end().0 - cycle.start().0);
+                let length = I256::from(cycle.until.0 - cycle.from.0);
                 let shown = divide(I256::from(integral), length, Rounding::HalfUp);
                 Ok(whole(integral, i128::try_from(shown).unwrap_or(i128::MAX), integral))
             }
@@ -125,7 +125,8 @@ impl MeasuredSeries {
 #[derive(Clone, Copy)]
 pub struct Measure<'a> {
     pub catalogue: &'a Catalogue,
-    pub cycle: CycleId,
+    /// In local time.
+    pub cycle: Period,
     pub counters: &'a [Counter<'a>],
 }
 
@@ -182,7 +183,7 @@ impl<'a> Measure<'a> {
             Some(Aggregation::Maximum) => self.buckets(members, window).into_values().max().unwrap_or_default(),
             Some(Aggregation::Percentile95) => {
                 let bucket = self.catalogue.meter(members[0].meter).bucket;
-                percentile_95(self.buckets(members, window).into_values().collect(), intervals(self.cycle, bucket))
+                percentile_95(self.buckets(members, window).into_values().collect(), intervals(&self.cycle, bucket))
             }
             Some(Aggregation::Unique) => match members {
                 [_] => values.iter().map(|value| I256::from(*value)).sum(),
@@ -221,7 +222,7 @@ impl<'a> Measure<'a> {
     pub fn additions(&self, series: &MeasuredSeries) -> Vec<Addition> {
         let entries: Vec<Entry> =
             self.of(series).iter().flat_map(|counter| counter.observations.iter().cloned()).collect();
-        additions(self.catalogue.meter(series.meter), &entries, self.cycle, &series.active)
+        additions(self.catalogue.meter(series.meter), &entries, &self.cycle, &series.active)
     }
 
     /// What several series keep, as (instant, id, place of the series, value), in order.
@@ -251,7 +252,7 @@ impl<'a> Measure<'a> {
     /// What the measure of a meter is to be divided by to be at its scale: of a level, the cycle's length.
     pub fn length(&self, aggregation: Aggregation) -> i128 {
         match aggregation {
-            Aggregation::TimeWeighted => i128::from(self.cycle.end().0 - self.cycle.start().0),
+            Aggregation::TimeWeighted => i128::from(self.cycle.until.0 - self.cycle.from.0),
             _ => 1,
         }
     }
@@ -264,9 +265,9 @@ pub fn within<T>(sorted: &[T], hour: impl Fn(&T) -> u32, window: Option<&Window>
     before(window.start)..before(window.end)
 }
 
-fn additions(meter: &Meter, entries: &[Entry], cycle: CycleId, active: &[ActivePeriod]) -> Vec<Addition> {
+fn additions(meter: &Meter, entries: &[Entry], cycle: &Period, active: &[ActivePeriod]) -> Vec<Addition> {
     let active: Vec<Period> = active.iter().map(|own| own.period).collect();
-    observation::additions(entries, &cycle.period(), &active, meter.level.weigh == LevelWeigh::Day)
+    observation::additions(entries, cycle, &active, meter.level.weigh == LevelWeigh::Day)
 }
 
 /// What added units come to, each times the nanoseconds that it is there for.
@@ -288,8 +289,8 @@ fn leveling(meter: &Meter) -> LevelRules {
 }
 
 /// Buckets of a cycle.
-fn intervals(cycle: CycleId, bucket: Bucket) -> usize {
-    let hours = ((cycle.end().0 - cycle.start().0) / HOUR) as usize;
+fn intervals(cycle: &Period, bucket: Bucket) -> usize {
+    let hours = ((cycle.until.0 - cycle.from.0) / HOUR) as usize;
     match bucket {
         Bucket::Month => 1,
         Bucket::Day => hours / 24,

@@ -1,6 +1,7 @@
 //! From counters, a catalogue and a contract to bills: how a cycle becomes one, the stages, the lines they make, and
 //! what can be read from them.
 
+mod allowances;
 mod annual_tiers;
 mod apply_tiers;
 pub mod attribute;
@@ -13,11 +14,13 @@ pub mod codec;
 mod convert;
 pub mod cycle;
 pub mod deficit;
+pub mod derived;
 pub mod difference;
 pub mod draft;
 pub mod explain;
-pub(crate) mod fees;
+mod fees;
 pub mod fold;
+pub mod grants;
 pub mod history;
 pub mod input;
 pub mod kind;
@@ -29,6 +32,10 @@ mod payments;
 pub mod plain_bill;
 mod plain_codec;
 mod plain_terms;
+mod plan_discounts;
+mod plan_fees;
+pub mod plan_purchases;
+pub mod plan_terms;
 pub mod pro_forma;
 mod rating_input;
 mod records;
@@ -40,6 +47,7 @@ pub mod stage_amount;
 pub mod stage_charge;
 pub mod stage_commitment;
 pub mod stage_rate;
+mod stage_tax;
 pub mod stage_waiver;
 mod tallies;
 mod time_weighted_tiers;

@@ -14,8 +14,8 @@ use crate::base::wide::{Rounding, multiply_divide};
 use crate::contract::balance::BalanceKey;
 use crate::contract::currency::Exchange;
 use crate::contract::terms::Mechanism;
-use crate::pricing::catalogue::RoundingRule;
 use crate::pricing::order::Stage;
+use crate::pricing::rounding::RoundingRule;
 
 /// The text of a line by which an amount that comes back is worth as much as was paid.
 pub const AT_RATE_OF_THEN: &str = "at the exchange rate of then";
@@ -69,7 +69,11 @@ pub fn exchange_of(input: &FoldInput<'_>, payer: &AccountId) -> Option<Exchange>
     if let Some(settled) = input.settled.get(payer) {
         return settled.clone();
     }
-    input.contract.filter(|contract| contract.is_in_force(input.cycle))?.exchange(payer, input.cycle)
+    input.contract.filter(|contract| contract.is_in_force(input.cycle))?.exchange(
+        payer,
+        input.cycle,
+        &input.hierarchy.calendar,
+    )
 }
 
 impl Terms<'_> {
@@ -85,7 +89,8 @@ impl Terms<'_> {
             for item in items {
                 let net = if items.len() == 1 { 1 } else { draft.net[*item].0.max(0) };
                 whole = whole.checked_add(net)?;
-                if let Some(rate) = tax.rate_of(&self.subject(draft, *item)).filter(|_| net > 0) {
+                let subject = self.subject(draft, *item);
+                if let Some(rate) = tax.rate_of(&subject).filter(|_| net > 0 && clause.holds(&subject)) {
                     let base = bases.entry(rate).or_default();
                     *base = base.checked_add(net)?;
                 }
@@ -93,6 +98,8 @@ impl Terms<'_> {
             for (rate, base) in bases {
                 let rate = &tax.rates[rate];
                 let share = Rate(multiply_divide(rate.share.0, base, whole, Rounding::HalfUp)?);
+                // A tax that is in the price is noted below zero.
+                let share = if tax.is_included { Rate(-share.0) } else { share };
                 noted.push((charge.taxed(clause.id.as_str(), &rate.text), share));
             }
         }
@@ -107,23 +114,37 @@ impl Terms<'_> {
 
 /// Gives back the taxes of what comes back.
 pub(super) fn return_taxes(draft: &mut Draft<'_>, rounding: &RoundingRule) -> Result<(), FoldError> {
-    let mut bases: BTreeMap<(PaidTax, Box<str>), Money> = BTreeMap::new();
+    let mut bases: BTreeMap<(PaidTax, Box<str>, Rate), Money> = BTreeMap::new();
     let overflow = || FoldError::Overflow { what: "the taxes of what comes back".to_owned() };
     for ReturnedCharge { service, amount, taxes, .. } in std::mem::take(&mut draft.returned) {
+        let included = Rate(taxes.iter().map(|tax| (-tax.share.0).max(0)).sum());
         for tax in taxes {
-            let base = bases.entry((tax, service.clone())).or_default();
+            let base = bases.entry((tax, service.clone(), included)).or_default();
             *base = base.checked_sub(amount).ok_or_else(overflow)?;
         }
     }
-    for ((PaidTax { clause, text, share }, service), base) in bases {
-        let amount = rounding.share(base, share).ok_or_else(overflow)?;
-        if !amount.is_zero() {
-            let source = Source::Clause { clause: clause.clone(), text, base, tier: None, drawn: false };
-            let (rate, stage) = (Some(share), Stage::Tax);
-            let line = Line { id: 0, stage, item: None, source, quantity: None, rate, amount, pool: None, slice: None };
-            let payer = draft.payer;
+    for ((PaidTax { clause, text, share }, service, included), base) in bases {
+        let source = Source::Clause { clause: clause.clone(), text, base, tier: None, drawn: false };
+        let (rate, stage, amount) = (Some(Rate(share.0.abs())), Stage::Tax, Money::ZERO);
+        let line = Line { id: 0, stage, item: None, source, quantity: None, rate, amount, pool: None, slice: None };
+        let payer = draft.payer;
+        for line in tax_lines(line, Some(included).filter(|_| share < Rate::ZERO), rounding).ok_or_else(overflow)? {
             draft.charge(payer, &service, &clause, line)?;
         }
     }
     Ok(())
+}
+
+/// Gives a line its tax, of its base at its rate. Where the base has taxes of `included` in it, a second line takes the
+/// same off again. A tax of nothing has no line. `None` on overflow.
+pub(super) fn tax_lines(mut tax: Line, included: Option<Rate>, rounding: &RoundingRule) -> Option<Vec<Line>> {
+    let Source::Clause { clause, text, base, .. } = &mut tax.source else { return None };
+    tax.amount = rounding.share_within(*base, tax.rate?, included.unwrap_or_default())?;
+    let Some(included) = included.filter(|_| !tax.amount.is_zero()) else {
+        return Some(Vec::from_iter((!tax.amount.is_zero()).then_some(tax)));
+    };
+    let source = Source::Clause { clause: clause.clone(), text: text.clone(), base: *base, tier: None, drawn: true };
+    *base = base.checked_sub(rounding.share_within(*base, included, included)?)?;
+    let within = Line { source, rate: None, amount: -tax.amount, ..tax.clone() };
+    Some(vec![tax, within])
 }

@@ -121,16 +121,16 @@ impl<'a> PaymentNotes<'a> {
 
     /// Notes what was paid for an item's fees, for each part that goes on after the cycle. `None` on overflow.
     fn note_fees(&self, draft: &mut Draft<'_>, item: usize, payments: &Payments) -> Option<()> {
-        let FoldInput { catalogue, cycle, .. } = self.input;
-        let comes_back =
-            |fee: &SkuId| catalogue.fee_by_id(fee.as_str()).is_some_and(|fee| fee.prorate != Prorate::None);
+        let (catalogue, cycle) = (self.input.catalogue, self.input.period());
+        // Any fee of a plan may come back, where another takes its place.
+        let comes_back = |fee: &SkuId| catalogue.fee_by_id(fee.as_str()).is_none_or(|fee| fee.prorate != Prorate::None);
         // By subscription and the period's end: what was charged, and for which part where that goes on.
         let mut charged: BTreeMap<(&ClauseId, Timestamp), (i128, Option<Period>)> = BTreeMap::new();
         for line in draft.charged(item) {
             if let Source::Fee { fee, subscription, of, part } = &line.source {
                 let own = charged.entry((subscription, of.until)).or_default();
                 own.0 += line.amount.0;
-                let goes_on = line.amount > Money::ZERO && part.until == of.until && of.until > cycle.end();
+                let goes_on = line.amount > Money::ZERO && part.until == of.until && of.until > cycle.until;
                 own.1 = Some(*part).filter(|_| goes_on && comes_back(fee));
             }
         }

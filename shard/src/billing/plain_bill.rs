@@ -12,7 +12,7 @@ use ethnum::I256;
 use super::attribute::prorata;
 use super::bill::{ContractVersion, Source};
 use super::plain_codec::{ItemNames, PartId, PlainLine, Summary};
-use super::plain_terms::{FeeLine, PriceList, Step};
+use super::plain_terms::{DayTerms, PriceList, Step};
 pub use super::plain_terms::{ItemId, PlainTerms};
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
@@ -61,6 +61,8 @@ pub struct PlainWriter {
 struct Item {
     id: ItemId,
     counted: (i128, u64),
+    /// The time at which it meets clauses.
+    at: Timestamp,
     quantity: Quantity,
     /// What its lines come to so far.
     net: Money,
@@ -82,14 +84,14 @@ impl PlainWriter {
 
     /// Prepares a standard contract as any one of its customers has it; `None` where it is not plain.
     pub fn terms(&mut self, contract: Option<Contract>) -> Option<PlainTerms> {
-        PlainTerms::new(&mut self.prices, contract)
+        PlainTerms::new(&self.prices, contract)
     }
 
     /// `None` where the bill is not plain after all: usage is below zero, series share a ladder, a fee may come back,
     /// or an amount overflows.
     pub fn write(&mut self, terms: &mut PlainTerms, customer: &PlainCustomer<'_>) -> Option<PlainBody<'_>> {
-        let fees = terms.fees(&mut self.prices, customer.since)?;
-        self.list_items(customer, fees)?;
+        let day = terms.of_day(&mut self.prices, customer.since)?;
+        self.list_items(customer, day)?;
         if self.items.is_empty() {
             return Some(PlainBody { bytes: None, payable: Money::ZERO });
         }
@@ -97,10 +99,12 @@ impl PlainWriter {
         // Stage by stage, as the general fold goes.
         self.lines.clear();
         self.taxes.clear();
-        (0..self.items.len()).try_for_each(|item| self.charge(item, fees))?;
-        for step in &mut terms.steps {
+        (0..self.items.len()).try_for_each(|item| self.charge(item, day))?;
+        for step in &mut day.steps {
             match step {
-                Step::Percent { clause, share, source } => self.take_off(customer.name, clause, *share, *source)?,
+                Step::Percent { clause, share, source, fees } => {
+                    self.take_off(customer.name, (clause, fees), *share, *source)?
+                }
                 Step::Tax { .. } => self.tax(customer.name, step)?,
             }
         }
@@ -114,23 +118,27 @@ impl PlainWriter {
     }
 
     /// Lists what was used or is subscribed to, by SKU and dimensions.
-    fn list_items(&mut self, customer: &PlainCustomer<'_>, fees: &[FeeLine]) -> Option<()> {
-        let (items, prices) = (&mut self.items, &self.prices);
-        let new = |id, counted| Item { id, counted, quantity: Quantity::ZERO, net: Money::ZERO };
+    fn list_items(&mut self, customer: &PlainCustomer<'_>, day: &DayTerms) -> Option<()> {
+        let (items, prices) = (&mut self.items, &mut self.prices);
+        let new = |id, counted, at| Item { id, counted, at, quantity: Quantity::ZERO, net: Money::ZERO };
         items.clear();
         // Series come newest first, and the other way round they are mostly in order already.
         for (id, counted) in customer.counters.iter().rev().filter(|(_, (value, _))| *value != 0) {
-            if counted.0 < 0 || items.iter().any(|other| prices[other.id].pool == prices[*id].pool) {
+            let id = day.forms.get(&prices[*id].sku).map_or(Some(*id), |form| prices.in_plan(*id, *form))?;
+            let shares_allowance =
+                |other: &Item| prices[other.id].sku == prices[id].sku && day.allowances.contains_key(&prices[id].sku);
+            if counted.0 < 0
+                || items.iter().any(|other| prices[other.id].pool == prices[id].pool || shares_allowance(other))
+            {
                 return None;
             }
-            items.push(new(*id, *counted));
+            items.push(new(id, *counted, day.at));
         }
-        for fee in fees {
+        for fee in &day.fees {
             if items.iter().all(|other| other.id != fee.item) {
-                items.push(new(fee.item, (0, 0)));
+                items.push(new(fee.item, (0, 0), fee.part.from.max(prices.cycle.start())));
             }
         }
-
         let key = |item: &Item| (&prices.catalogue.sku(prices[item.id].sku).id, &prices[item.id].dimensions);
         let order = |item: &Item| prices[item.id].order;
         items.sort_by(|one, other| order(one).cmp(&order(other)).then_with(|| key(one).cmp(&key(other))));
@@ -138,7 +146,7 @@ impl PlainWriter {
     }
 
     /// Adds the lines of an item's price, or of its fees.
-    fn charge(&mut self, at: usize, fees: &[FeeLine]) -> Option<()> {
+    fn charge(&mut self, at: usize, day: &DayTerms) -> Option<()> {
         let (item, lines, catalogue) = (&mut self.items[at], &mut self.lines, &self.prices.catalogue);
         let own = &self.prices[item.id];
         let mut add = |source, quantity, amount| {
@@ -147,25 +155,37 @@ impl PlainWriter {
             item.net.checked_add(amount).map(|net| item.net = net)
         };
         if own.pool.is_none() {
-            let mut fees = fees.iter().filter(|fee| fee.item == item.id);
+            let mut fees = day.fees.iter().filter(|fee| fee.item == item.id);
             return fees.try_for_each(|fee| add(fee.source, fee.quantity, fee.amount));
         }
 
         let sku = catalogue.sku(own.sku);
         let price = catalogue.price(sku.price);
         item.quantity = converted(item.counted.0, own.names.scale, sku.convert, self.hours)?;
-        let free = price.free_units.min(item.quantity);
+        let mut left = item.quantity;
+        if let Some((units, source)) = day.allowances.get(&own.sku).filter(|_| !left.is_zero()) {
+            add(*source, left.min(*units), Money::ZERO)?;
+            left = left.checked_sub(left.min(*units))?;
+        }
+        let free = price.free_units.min(left);
         if !free.is_zero() {
             add(own.free, free, Money::ZERO)?;
         }
-        let slices = price.ladder.charge(item.quantity.checked_sub(free)?)?;
+        let slices = price.ladder.charge(left.checked_sub(free)?)?;
         let mut slices = slices.into_iter().filter(|slice| !slice.quantity.is_zero() || !slice.amount.is_zero());
         slices.try_for_each(|slice| add(own.tiers[slice.tier], slice.quantity, slice.amount))
     }
 
     /// Takes a share off all items in a clause's scope together, and divides it over them.
-    fn take_off(&mut self, name: &AccountId, clause: &Clause, share: Rate, source: PartId) -> Option<()> {
-        let owes = |item: &Item| item.net > Money::ZERO && clause.holds(&subject(&self.prices, item, name));
+    fn take_off(
+        &mut self,
+        name: &AccountId,
+        (clause, fees): (&Clause, &[ItemId]),
+        share: Rate,
+        source: PartId,
+    ) -> Option<()> {
+        let holds = |item: &Item| fees.contains(&item.id) || clause.holds(&subject(&self.prices, item, name));
+        let owes = |item: &Item| item.net > Money::ZERO && holds(item);
         let mut places = Vec::with_capacity(self.items.len());
         places.extend((0..self.items.len()).filter(|at| owes(&self.items[*at])));
         let bases: Vec<i128> = places.iter().map(|at| self.items[*at].net.0).collect();
@@ -242,7 +262,7 @@ fn converted(value: i128, scale: u32, convert: Convert, hours: i128) -> Option<Q
 fn subject<'a>(prices: &'a PriceList, item: &Item, name: &'a AccountId) -> Subject<'a> {
     let own = &prices[item.id];
     let sku = prices.catalogue.sku(own.sku).id.as_str();
-    Subject { sku, dimensions: &own.dimensions, account: name.as_str(), group: "", payer: name.as_str() }
+    Subject { sku, dimensions: &own.dimensions, account: name.as_str(), group: "", payer: name.as_str(), at: item.at }
 }
 
 /// A bug that a test injects: the first line of a bill is off by the least amount.

@@ -6,14 +6,16 @@ use std::sync::Arc;
 
 use super::bill::{Source, Tier};
 use super::plain_codec::{ItemNames, PartId, PlainCodec};
-use crate::base::id::{AccountId, ClauseId, SkuId};
+use super::plan_terms::{PlanTerms, User, expand};
+use crate::account::document::{Close, Grace};
+use crate::account::tree::Hierarchy;
+use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
-use crate::base::time::{CycleId, Timestamp};
+use crate::base::time::{CycleId, Period, Timestamp};
 use crate::base::wide::power_of_ten;
 use crate::contract::document_scope::PercentBase;
 use crate::contract::subscription::SubscribedItem;
 use crate::contract::terms::{Clause, Contract, Mechanism};
-use crate::pricing::active::Span;
 use crate::pricing::catalogue::{Catalogue, MeterIndex, Price, PriceIndex, SkuIndex};
 use crate::pricing::document::{Aggregation, Bucket, RoundingAt};
 use crate::pricing::document_fee::Prorate;
@@ -29,6 +31,7 @@ pub struct ItemId(usize);
 /// Dimensions with their SKU: an item of any customer's bill.
 pub(super) struct PricedItem {
     pub dimensions: Arc<Dimensions>,
+    meter: MeterIndex,
     pub sku: SkuIndex,
     /// The first bytes of the SKU's id, which put nearly all items in order without a look at their names.
     pub order: u128,
@@ -49,6 +52,7 @@ pub(super) struct PriceList {
     /// The number of each pool, by its price and the values of its keys.
     pools: BTreeMap<(PriceIndex, Vec<String>), usize>,
     fees: BTreeMap<SkuIndex, Option<ItemId>>,
+    forms: BTreeMap<(usize, SkuIndex), Option<ItemId>>,
 }
 
 impl std::ops::Index<ItemId> for PriceList {
@@ -64,7 +68,15 @@ impl PriceList {
         let has_minimum = |price: &Price| price.period == PoolPeriod::ContractYear && !price.minimum.is_zero();
         let is_plain = catalogue.rounding.at != RoundingAt::Line && !catalogue.prices().iter().any(has_minimum);
         let (codec, pools, fees) = (PlainCodec::new(&catalogue), BTreeMap::new(), BTreeMap::new());
-        is_plain.then_some(PriceList { catalogue, cycle, codec, items: Vec::new(), pools, fees })
+        is_plain.then_some(PriceList {
+            catalogue,
+            cycle,
+            codec,
+            items: Vec::new(),
+            pools,
+            fees,
+            forms: BTreeMap::new(),
+        })
     }
 
     /// The item of what a meter counts. `None` unless it is a month's sum on nothing but a ladder with free units.
@@ -73,10 +85,30 @@ impl PriceList {
         let index = catalogue.meter_by_id(meter)?;
         let meter = catalogue.meter(index);
         let is_sum = matches!(meter.aggregation, Aggregation::Sum | Aggregation::Count);
-        if !is_sum || meter.bucket != Bucket::Month || meter.keeps_records || meter.names_hours {
+        if !is_sum
+            || meter.bucket != Bucket::Month
+            || meter.keeps_records
+            || meter.names_hours
+            || !meter.sizes().is_empty()
+        {
             return None;
         }
         let sku_index = catalogue.sku_of(index, &dimensions.operation, &dimensions.region, &dimensions.attributes)?;
+        self.priced(index, sku_index, dimensions)
+    }
+
+    /// The same item under the form that its SKU has in a plan.
+    pub fn in_plan(&mut self, item: ItemId, form: SkuIndex) -> Option<ItemId> {
+        if let Some(known) = self.forms.get(&(item.0, form)) {
+            return *known;
+        }
+        let (meter, dimensions) = (self[item].meter, self[item].dimensions.clone());
+        let own = self.priced(meter, form, &dimensions);
+        *self.forms.entry((item.0, form)).or_insert(own)
+    }
+
+    fn priced(&mut self, index: MeterIndex, sku_index: SkuIndex, dimensions: &Arc<Dimensions>) -> Option<ItemId> {
+        let catalogue = self.catalogue.clone();
         let sku = catalogue.sku(sku_index);
         let price = Some(catalogue.price(sku.price)).filter(|price| is_plain(price) && sku.pools.is_empty())?;
 
@@ -121,7 +153,7 @@ impl PriceList {
         dimensions: Arc<Dimensions>,
         (pool, free, tiers): (Option<usize>, PartId, Vec<PartId>),
     ) -> ItemId {
-        let (meter, own) = (self.catalogue.meter(meter), self.catalogue.sku(sku));
+        let (index, meter, own) = (meter, self.catalogue.meter(meter), self.catalogue.sku(sku));
         let names = ItemNames {
             dimensions: self.codec.dimensions(&dimensions),
             meter: Some(self.codec.string(meter.id.as_str())),
@@ -130,7 +162,7 @@ impl PriceList {
             scale: meter.scale,
         };
         let order = u128::from_be_bytes(std::array::from_fn(|at| *own.id.as_str().as_bytes().get(at).unwrap_or(&0)));
-        self.items.push(PricedItem { dimensions, sku, order, names, pool, free, tiers });
+        self.items.push(PricedItem { dimensions, meter: index, sku, order, names, pool, free, tiers });
         ItemId(self.items.len() - 1)
     }
 }
@@ -153,6 +185,8 @@ fn is_plain(price: &Price) -> bool {
         flat_when_zero: false,
         prorates: false,
         records: None,
+        pays_out: false,
+        is_signed: _,
         changes,
         reached_by,
     } = price
@@ -167,16 +201,38 @@ pub struct PlainTerms {
     /// `None` also where it is not in force.
     pub(super) contract: Option<Contract>,
     pub(super) stages: Vec<Stage>,
+    /// By the day from which a customer subscribes; `None` where its terms are not plain.
+    days: BTreeMap<Timestamp, Option<DayTerms>>,
+}
+
+/// What those of them have in common who began on the same day.
+#[derive(Default)]
+pub(super) struct DayTerms {
+    pub fees: Vec<FeeLine>,
     /// The clauses in the order in which they apply.
-    pub(super) steps: Vec<Step>,
-    /// By the instant from which a customer subscribes; `None` where the fees are not plain.
-    fees: BTreeMap<Timestamp, Option<Vec<FeeLine>>>,
+    pub steps: Vec<Step>,
+    /// The SKUs that a plan prices, each with its form there.
+    pub forms: BTreeMap<SkuIndex, SkuIndex>,
+    /// By the SKU as it is priced: the units of its allowance, and the source of their line.
+    pub allowances: BTreeMap<SkuIndex, (Quantity, PartId)>,
+    /// The time that stands for usage.
+    pub at: Timestamp,
 }
 
 /// A clause with the sources of its lines.
 pub(super) enum Step {
-    Percent { clause: Clause, share: Rate, source: PartId },
-    Tax { clause: Clause, sources: Vec<PartId>, items: TaxItems },
+    /// `fees` are those that it is taken off as a plan's.
+    Percent {
+        clause: Clause,
+        share: Rate,
+        source: PartId,
+        fees: Vec<ItemId>,
+    },
+    Tax {
+        clause: Clause,
+        sources: Vec<PartId>,
+        items: TaxItems,
+    },
 }
 
 /// The items on which a clause charges taxes, by service.
@@ -184,65 +240,115 @@ pub(super) enum Step {
 pub(super) struct TaxItems(BTreeMap<String, ItemNames>);
 
 /// What a subscription is charged.
-#[derive(Clone, Copy)]
 pub(super) struct FeeLine {
     pub item: ItemId,
     pub source: PartId,
     pub quantity: Quantity,
     pub amount: Money,
+    pub subscription: ClauseId,
+    pub part: Period,
 }
 
 impl PlainTerms {
-    /// `None` where the contract has anything but fees, taxes and percentages of what remains.
-    pub(super) fn new(prices: &mut PriceList, contract: Option<Contract>) -> Option<PlainTerms> {
+    /// `None` where the contract has anything but fees, plans, taxes and percentages of what remains.
+    pub(super) fn new(prices: &PriceList, contract: Option<Contract>) -> Option<PlainTerms> {
         let contract = contract.filter(|own| own.is_in_force(prices.cycle));
         let stages = contract.as_ref().and_then(|own| own.stages.as_ref()).unwrap_or(&prices.catalogue.stages).clone();
-        let mut steps = Vec::new();
-        if let Some(contract) = &contract {
-            let is_known = |own: &Clause| matches!(own.mechanism, Mechanism::Percent(_) | Mechanism::Tax(_));
-            if !contract.clauses.iter().all(|own| is_known(own) && own.exclusive_group.is_none()) {
-                return None;
-            }
-            for clause in stages.iter().flat_map(|stage| contract.clauses_of(*stage, prices.cycle)) {
-                steps.push(Step::of(clause, &mut prices.codec)?);
-            }
-        }
-        Some(PlainTerms { contract, stages, steps, fees: BTreeMap::new() })
+        let is_known = |own: &Clause| matches!(own.mechanism, Mechanism::Percent(_) | Mechanism::Tax(_));
+        let is_plain =
+            contract.iter().flat_map(|own| &own.clauses).all(|own| is_known(own) && own.exclusive_group.is_none());
+        is_plain.then(|| PlainTerms { contract, stages, days: BTreeMap::new() })
     }
 
-    /// The lines of a customer's subscriptions. `None` where something of them may come back, or does.
-    pub(super) fn fees(&mut self, prices: &mut PriceList, since: Timestamp) -> Option<&[FeeLine]> {
-        let Some(contract) = &self.contract else { return Some(&[]) };
-        self.fees.entry(since).or_insert_with(|| fee_lines(prices, contract, since)).as_deref()
+    /// The terms of a customer's first day. `None` where something of its fees may come back or does, or where an
+    /// allowance outlives the cycle or is for several SKUs.
+    pub(super) fn of_day(&mut self, prices: &mut PriceList, since: Timestamp) -> Option<&mut DayTerms> {
+        let since = if self.contract.as_ref().is_some_and(|own| !own.subscriptions.is_empty()) {
+            since
+        } else {
+            Timestamp::FIRST
+        };
+        let new = || {
+            self.contract
+                .as_ref()
+                .map_or(Some(DayTerms::default()), |own| DayTerms::new(prices, own, &self.stages, since))
+        };
+        self.days.entry(since).or_insert_with(new).as_mut()
     }
 }
 
-fn fee_lines(prices: &mut PriceList, contract: &Contract, since: Timestamp) -> Option<Vec<FeeLine>> {
-    let (catalogue, cycle) = (prices.catalogue.clone(), prices.cycle);
-    let span = Span { from: since, to: contract.until.map(CycleId::start) };
+impl DayTerms {
+    fn new(prices: &mut PriceList, contract: &Contract, stages: &[Stage], since: Timestamp) -> Option<DayTerms> {
+        let (catalogue, cycle, mut contract) = (prices.catalogue.clone(), prices.cycle, contract.clone());
+        contract.subscriptions.iter_mut().for_each(|own| own.span.from = since);
+        let root = contract.root.clone();
+        let hierarchy = Hierarchy::single(&root, &catalogue.name, cycle, Close::default(), Grace::default());
+        let (contract, plans) =
+            expand(&contract, &catalogue, &hierarchy, cycle).unwrap_or((contract, PlanTerms::default()));
+
+        let clauses = stages.iter().flat_map(|stage| contract.clauses_of(*stage, cycle));
+        let fees = fee_lines(prices, &contract, &hierarchy)?;
+        let steps = clauses.map(|clause| Step::of(clause, &fees, &mut prices.codec)).collect::<Option<_>>()?;
+        let user = User { account: &root, group: None, payer: &root, root: &root };
+        let at = plans.last_moment(user, &cycle.period());
+        let forms = plans
+            .priced_skus()
+            .map(|sku| (sku, plans.sku_at(user, sku, at)))
+            .filter(|(sku, form)| sku != form)
+            .collect();
+
+        let mut allowances = BTreeMap::new();
+        for grant in &plans.grants {
+            let [(_, skus)] = &grant.usable[..] else { return None };
+            let sku = plans.sku_at(user, *skus.first().filter(|_| skus.len() == 1 && grant.balance.is_none())?, at);
+            let source = prices.codec.source(&Source::FreePool { pool: grant.name.clone() }, Some(Rate::ZERO));
+            allowances.insert(sku, (grant.units, source)).is_none().then_some(())?;
+        }
+        Some(DayTerms { fees, steps, forms, allowances, at })
+    }
+}
+
+fn fee_lines(prices: &mut PriceList, contract: &Contract, hierarchy: &Hierarchy) -> Option<Vec<FeeLine>> {
+    let (catalogue, cycle, calendar) = (prices.catalogue.clone(), prices.cycle.period(), &hierarchy.calendar);
+    let is_last = contract.until == Some(prices.cycle.next());
     let mut lines = Vec::new();
     for subscription in &contract.subscriptions {
-        let SubscribedItem::Fee(id, quantity) = &subscription.what else { return None };
-        let fee = catalogue.fee_by_id(id.as_str())?;
-        let item = prices.fee(fee.sku, &contract.root)?;
-        let rate = Rate(fee.amount.0 * power_of_ten(RATE_SCALE - SCALE));
-        for part in fee.due_in(cycle, *quantity, &span, Timestamp(i64::MAX), contract.until == Some(cycle.next()))? {
-            let may_come_back = part.of.until > cycle.end() && fee.prorate != Prorate::None;
-            if may_come_back || part.returned.is_some() || part.amount < Money::ZERO {
+        let own = subscription.fee(&catalogue, calendar)?;
+        let Some(span) = contract.spans_of(subscription, hierarchy.account(&contract.root)?, calendar).pop() else {
+            continue;
+        };
+        let item = prices.fee(own.fee.sku, &contract.root)?;
+        let rate = Rate(own.fee.amount.0 * power_of_ten(RATE_SCALE - SCALE));
+        let is_kept = own.fee.prorate == Prorate::None && matches!(subscription.what, SubscribedItem::Fee(..));
+        for part in
+            own.fee.due_in(&cycle, own.quantity, &subscription.schedule(&own, span), Timestamp(i64::MAX), is_last)?
+        {
+            if part.of.until > cycle.until && !is_kept || part.returned.is_some() || part.amount < Money::ZERO {
                 return None;
             }
-            let (fee, subscription): (SkuId, ClauseId) = (id.clone(), subscription.id.clone());
-            let source = Source::Fee { fee, subscription, of: part.of, part: part.part };
-            let source = prices.codec.source(&source, Some(rate));
-            lines.push(FeeLine { item, source, quantity: *quantity, amount: part.amount });
+            let source = Source::Fee {
+                fee: own.id.clone(),
+                subscription: subscription.id.clone(),
+                of: part.of,
+                part: part.part,
+            };
+            let (source, subscription) = (prices.codec.source(&source, Some(rate)), subscription.id.clone());
+            lines.push(FeeLine {
+                item,
+                source,
+                quantity: own.quantity,
+                amount: part.amount,
+                subscription,
+                part: part.part,
+            });
         }
     }
-    lines.retain(|line| !line.amount.is_zero());
     Some(lines)
 }
 
 impl Step {
-    fn of(clause: &Clause, codec: &mut PlainCodec) -> Option<Step> {
+    /// `None` also where the lines of one fee do not fare alike.
+    fn of(clause: &Clause, lines: &[FeeLine], codec: &mut PlainCodec) -> Option<Step> {
         let mut source = |text: &Arc<str>, share| {
             let (clause, text) = (clause.id.clone(), text.clone());
             codec.source(&Source::Clause { clause, text, base: Money::ZERO, tier: None, drawn: false }, Some(share))
@@ -250,9 +356,15 @@ impl Step {
         match &clause.mechanism {
             Mechanism::Percent(own) if own.trigger.is_none() && own.base == PercentBase::Remaining => {
                 let source = source(&clause.text, own.share);
-                Some(Step::Percent { clause: clause.clone(), share: own.share, source })
+                let covers = |line: &FeeLine| clause.covers(&line.subscription, &line.part);
+                let fees: Vec<ItemId> = lines.iter().filter(|line| covers(line).0 > 0).map(|line| line.item).collect();
+                let is_whole = |line: &FeeLine| !fees.contains(&line.item) || covers(line).0 == covers(line).1;
+                let is_alone = |line: &FeeLine| lines.iter().filter(|other| other.item == line.item).count() == 1;
+                let is_plain =
+                    lines.iter().all(|line| is_whole(line) && (!clause.meets_fees_on_a_day() || is_alone(line)));
+                is_plain.then(|| Step::Percent { clause: clause.clone(), share: own.share, source, fees })
             }
-            Mechanism::Tax(tax) => {
+            Mechanism::Tax(tax) if !tax.is_included && clause.days.is_empty() => {
                 let sources = tax.rates.iter().map(|rate| source(&rate.text, rate.share)).collect();
                 Some(Step::Tax { clause: clause.clone(), sources, items: TaxItems::default() })
             }

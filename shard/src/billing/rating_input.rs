@@ -8,11 +8,15 @@ use super::attribute::netted;
 use super::bill::{CounterValue, UnpricedReason, UnpricedUsage};
 use super::input::{Counter, FoldError, FoldInput};
 use super::measure::{ActivePeriod, MeasuredSeries};
+use super::plan_terms::{PlanTerms, User};
 use super::usage_stage::{ChargeReason, PricedSeries, TierSelector};
 use crate::base::id::{AccountId, GroupName};
-use crate::base::time::{CycleId, HOUR, Period, Timestamp};
-use crate::pricing::catalogue::{Catalogue, MeterIndex, SkuIndex};
-use crate::pricing::document::Aggregation;
+use crate::base::time::{Period, Timestamp};
+use crate::contract::scope::Subject;
+use crate::contract::terms::{Clause, Contract};
+use crate::pricing::catalogue::{MeterIndex, SkuIndex};
+use crate::pricing::document::{Aggregation, Bucket};
+use crate::pricing::document_record::with_size;
 use crate::usage::series::SeriesKey;
 
 pub(super) type UnpricedByPayer<'a> = BTreeMap<&'a AccountId, Vec<UnpricedUsage>>;
@@ -25,8 +29,38 @@ pub(super) struct RatingInput<'a> {
     pub unpriced: UnpricedByPayer<'a>,
 }
 
+/// The series of each counter whose meter has sizes, with its size as an attribute.
+pub(super) fn sized_series(input: &FoldInput<'_>) -> Vec<SeriesKey> {
+    let sized = |counter: &Counter<'_>| {
+        let (size, _) = input.catalogue.meter(counter.meter).each_record.as_ref()?.size_of(counter.bucket)?;
+        Some(with_size(counter.series, size))
+    };
+    input.counters.iter().filter_map(sized).collect()
+}
+
+/// The counters, those of meters with sizes under their `sized` series and with their time alone as the bucket.
+pub(super) fn with_sizes<'a>(input: &FoldInput<'a>, sized: &'a [SeriesKey]) -> Vec<Counter<'a>> {
+    let (mut counters, mut sized) = (input.counters.clone(), sized.iter().peekable());
+    for counter in &mut counters {
+        let Some(series) = sized.peek().copied() else { break };
+        let meter = input.catalogue.meter(counter.meter);
+        if let Some((_, time)) = meter.each_record.as_ref().and_then(|own| own.size_of(counter.bucket)) {
+            (counter.series, counter.bucket) = (series, Some(time).filter(|_| meter.bucket != Bucket::Month));
+            sized.next();
+        }
+    }
+    counters
+}
+
 /// Sorts the counters, joins those of a series and finds out what prices it.
-pub(super) fn gather<'a>(input: &FoldInput<'a>, counters: &mut [Counter<'a>]) -> Result<RatingInput<'a>, FoldError> {
+pub(super) fn gather<'a>(
+    input: &FoldInput<'a>,
+    (contract, plans): (Option<&Contract>, &PlanTerms),
+    counters: &mut [Counter<'a>],
+) -> Result<RatingInput<'a>, FoldError> {
+    let period = input.period();
+    let dated = contract.iter().flat_map(|own| &own.clauses).filter(|own| !own.days.is_empty());
+    let dated: Vec<&Clause> = dated.filter(|own| own.is_active(input.cycle, &input.hierarchy.calendar)).collect();
     let FoldInput { hierarchy, cycle, catalogue, .. } = *input;
     // By value too, so that the order in which two counters of one bucket come cannot matter.
     counters.sort_by(|a, b| a.series.cmp(b.series).then(a.bucket.cmp(&b.bucket)).then(a.value.cmp(&b.value)));
@@ -57,10 +91,14 @@ pub(super) fn gather<'a>(input: &FoldInput<'a>, counters: &mut [Counter<'a>]) ->
             let what = || FoldError::Overflow { what: format!("the usage of account {account}") };
             sum = (value.ok_or_else(what)?, sum.1.saturating_add(counter.records));
         }
-        let (sum, records) = sum;
         let meter = catalogue.meter(first.meter);
+        let is_negative = meter.is_signed && sum.0 < 0;
+        if is_negative {
+            counters[at..end].iter_mut().for_each(|counter| counter.value = -counter.value);
+        }
+        let (sum, records) = (if is_negative { -sum.0 } else { sum.0 }, sum.1);
         let active = if meter.aggregation == Aggregation::TimeWeighted { active(input, periods) } else { Vec::new() };
-        let measured = MeasuredSeries::of(meter, (first.meter, &active), cycle, &counters[at..end], (sum, at));
+        let measured = MeasuredSeries::of(meter, (first.meter, &active), &period, &counters[at..end], (sum, at));
         let (measured, wrong) = match measured {
             Ok(measured) => (measured, None),
             Err((measured, reason)) => (measured, Some(reason)),
@@ -71,7 +109,10 @@ pub(super) fn gather<'a>(input: &FoldInput<'a>, counters: &mut [Counter<'a>]) ->
 
         // Usage without a SKU or a valid measure is reported as unpriced.
         let series = first.series;
-        let mut settle = |sku: Option<SkuIndex>, measured: MeasuredSeries, records: u64| {
+        let user = User { account, group, payer, root: &hierarchy.root };
+        let mut settle = |sku: Option<SkuIndex>, measured: MeasuredSeries, records: u64, time: Period| {
+            let at = if meter.tells_days() { time.from } else { plans.last_moment(user, &period) };
+            let sku = sku.map(|sku| plans.sku_at(user, sku, at));
             let reason = match sku {
                 None => Some(UnpricedReason::NoSku),
                 Some(_) => wrong,
@@ -82,7 +123,19 @@ pub(super) fn gather<'a>(input: &FoldInput<'a>, counters: &mut [Counter<'a>]) ->
                         || records > 0 && catalogue.price(catalogue.sku(sku).price).charges_zero() =>
                 {
                     let reason = ChargeReason::Counted;
-                    used.push(PricedSeries { series, sku, payer, group, measured, records, reason, home: 0 });
+                    used.push(PricedSeries {
+                        series,
+                        sku,
+                        payer,
+                        group,
+                        measured,
+                        records,
+                        reason,
+                        home: 0,
+                        time,
+                        at,
+                        is_negative,
+                    });
                 }
                 (Some(reason), _) if measured.shown != 0 || wrong.is_some() => {
                     let counted = CounterValue { value: measured.shown, scale: meter.scale, records };
@@ -94,32 +147,71 @@ pub(super) fn gather<'a>(input: &FoldInput<'a>, counters: &mut [Counter<'a>]) ->
             }
         };
 
-        // SKUs for certain hours split the series; otherwise one SKU prices all of it.
-        if meter.names_hours && wrong.is_none() {
-            for (sku, part) in by_hours(catalogue, cycle, &mut counters[at..end]) {
-                let part = at + part.start..at + part.end;
-                let own = &counters[part.clone()];
-                // Parts of a whole that was summed.
-                let sum = own.iter().map(|counter| counter.value).sum();
-                let records = own.iter().fold(0, |sum: u64, counter| sum.saturating_add(counter.records));
-                let measured = MeasuredSeries::of(meter, (first.meter, &active), cycle, own, (sum, part.start));
-                settle(sku, measured.unwrap_or_else(|(measured, _)| measured), records);
-            }
+        // SKUs for certain hours split the series, and so does each day on which its terms change.
+        let cuts = |sku: Option<SkuIndex>| {
+            let Some(sku) = sku.filter(|_| meter.tells_days() && wrong.is_none()) else { return Vec::new() };
+            let (id, group) = (catalogue.sku(sku).id.as_str(), group.map_or("", GroupName::as_str));
+            let (account, payer) = (account.as_str(), payer.as_str());
+            let subject = Subject { sku: id, dimensions: &series.dimensions, account, group, payer, at: period.from };
+            plans.cuts(user, (sku, &subject), &dated, &period)
+        };
+        let parts = if meter.names_hours && wrong.is_none() {
+            by_hours(input, &mut counters[at..end])
         } else {
             let sku = catalogue.sku_of(first.meter, &series.operation, &series.region, &series.attributes);
-            settle(sku, measured, records);
+            if cuts(sku).is_empty() {
+                settle(sku, measured, records, period);
+                at = end;
+                continue;
+            }
+            net_corrections(&mut counters[at..end]);
+            vec![(sku, 0..end - at)]
+        };
+        for (sku, part) in parts {
+            let part = at + part.start..at + part.end;
+            for (time, part) in by_days(counters, part, meter.bucket, &cuts(sku), &period) {
+                // Parts of a whole that was summed.
+                let own = &counters[part.clone()];
+                let sum = own.iter().map(|counter| counter.value).sum();
+                let records = own.iter().fold(0, |sum: u64, counter| sum.saturating_add(counter.records));
+                let measured = MeasuredSeries::of(meter, (first.meter, &active), &period, own, (sum, part.start));
+                settle(sku, measured.unwrap_or_else(|(measured, _)| measured), records, time);
+            }
         }
         at = end;
     }
     Ok(RatingInput { used, selectors, unpriced })
 }
 
+/// The parts of a cycle between its `cuts`, each with those of some counters, in order of time, that begin in it.
+fn by_days(
+    counters: &[Counter<'_>],
+    some: Range<usize>,
+    bucket: Bucket,
+    cuts: &[Timestamp],
+    cycle: &Period,
+) -> Vec<(Period, Range<usize>)> {
+    let before =
+        |at: Timestamp| some.start + counters[some.clone()].partition_point(|own| bucket.start(cycle, own.bucket) < at);
+    let bounds = Vec::from_iter([cycle.from].into_iter().chain(cuts.iter().copied()).chain([cycle.until]));
+    let parts =
+        bounds.windows(2).map(|pair| (Period { from: pair[0], until: pair[1] }, before(pair[0])..before(pair[1])));
+    parts.filter(|(_, part)| !part.is_empty()).collect()
+}
+
+/// Takes corrections off what they correct, so that no part of a series is below zero.
+fn net_corrections(counters: &mut [Counter<'_>]) {
+    let values = netted(&counters.iter().map(|counter| counter.value).collect::<Vec<_>>());
+    counters.iter_mut().zip(values).for_each(|(counter, value)| counter.value = value);
+}
+
 /// When a level counts: while its account belongs to the hierarchy, and up to when the bill is made.
 fn active(input: &FoldInput<'_>, periods: Option<&[Period]>) -> Vec<ActivePeriod> {
-    let whole = Period { until: input.until.min(input.cycle.end()), ..input.cycle.period() };
-    let inside = |own: &Period| ActivePeriod {
-        period: Period { from: own.from.max(whole.from), until: own.until.min(whole.until) },
-        since: own.from,
+    let (cycle, calendar) = (input.period(), &input.hierarchy.calendar);
+    let whole = Period { until: input.local_until().min(cycle.until), ..cycle };
+    let inside = |own: &Period| {
+        let (since, until) = (calendar.local(own.from), calendar.local(own.until));
+        ActivePeriod { period: Period { from: since.max(whole.from), until: until.min(whole.until) }, since }
     };
     let always = || vec![ActivePeriod { period: whole, since: Timestamp(i64::MIN) }];
     let mut active = periods.map_or_else(always, |periods| periods.iter().map(inside).collect());
@@ -127,27 +219,20 @@ fn active(input: &FoldInput<'_>, periods: Option<&[Period]>) -> Vec<ActivePeriod
     active
 }
 
-/// Sorts the counters of a series by the SKUs that price their hours, and says which part is whose. Corrections are
-/// taken off what they correct before, so that no part is below zero.
-fn by_hours(
-    catalogue: &Catalogue,
-    cycle: CycleId,
-    counters: &mut [Counter<'_>],
-) -> Vec<(Option<SkuIndex>, Range<usize>)> {
-    let Counter { series, meter, .. } = counters[0];
+/// Sorts the counters of a series by the SKUs that price their hours, and says which part is whose.
+fn by_hours(input: &FoldInput<'_>, counters: &mut [Counter<'_>]) -> Vec<(Option<SkuIndex>, Range<usize>)> {
+    let (Counter { series, meter, .. }, catalogue, cycle) = (counters[0], input.catalogue, input.period());
     let skus = catalogue.skus_by_hours(meter, &series.operation, &series.region, &series.attributes);
-    if catalogue.meter(meter).aggregation != Aggregation::Maximum {
-        let values = netted(&counters.iter().map(|counter| counter.value).collect::<Vec<_>>());
-        counters.iter_mut().zip(values).for_each(|(counter, value)| counter.value = value);
+    let meter = catalogue.meter(meter);
+    if meter.aggregation != Aggregation::Maximum {
+        net_corrections(counters);
     }
-    let start = cycle.start().0;
-    let holds = |index: &&SkuIndex, hour: u16| {
-        let hours = catalogue.sku(**index).matches.hours.as_ref();
-        hours.is_none_or(|hours| hours.contains(Timestamp(start + i64::from(hour) * HOUR)))
+    let sku_at = |counter: &Counter<'_>| {
+        let at = input.hierarchy.calendar.instant(meter.bucket.start(&cycle, counter.bucket));
+        skus.iter().copied().find(|sku| catalogue.sku(*sku).matches.hours.as_ref().is_none_or(|own| own.contains(at)))
     };
-    let sku_at = |counter: &Counter<'_>| skus.iter().find(|index| holds(index, counter.bucket.unwrap_or(0))).copied();
     // Stable: the hours of each stay in order.
-    counters.sort_by_key(sku_at);
+    counters.sort_by_cached_key(sku_at);
     let mut parts: Vec<(Option<SkuIndex>, Range<usize>)> = Vec::new();
     for (position, counter) in counters.iter().enumerate() {
         let sku = sku_at(counter);
@@ -175,6 +260,8 @@ pub(super) struct IdleSeries<'a> {
     pub payer: &'a AccountId,
     pub group: Option<&'a GroupName>,
     pub reason: ChargeReason,
+    /// The local time that stands for it; `None`: the last of the cycle.
+    pub at: Option<Timestamp>,
 }
 
 impl<'a> RatingInput<'a> {
@@ -194,6 +281,7 @@ impl<'a> RatingInput<'a> {
                 payer,
                 group,
                 reason: ChargeReason::Home,
+                at: Some(used.at),
             });
         }
         if !homes.is_empty() {
@@ -212,9 +300,10 @@ impl<'a> RatingInput<'a> {
         let mut used: Vec<PricedSeries<'b>> = used;
         let subscribes = idle_series.iter().any(|extra| extra.reason == ChargeReason::Subscribed);
         let mut known = if subscribes { indexes(&used) } else { BTreeMap::new() };
-        for IdleSeries { series, sku, meter, payer, group, reason } in idle_series {
+        let time = input.period();
+        for IdleSeries { series, sku, meter, payer, group, reason, at } in idle_series {
             let (sku, group, reason) = (*sku, *group, *reason);
-            if subscribes && reason != ChargeReason::Returned {
+            if subscribes && !matches!(reason, ChargeReason::Returned | ChargeReason::Fee) {
                 let index = *known.entry((series.clone(), sku, group)).or_insert(used.len());
                 if index < used.len() && used[index].payer == *payer {
                     used[index].reason = reason;
@@ -222,7 +311,20 @@ impl<'a> RatingInput<'a> {
                 }
             }
             let measured = MeasuredSeries::nothing(*meter);
-            used.push(PricedSeries { series, sku, payer, group, measured, records: 0, reason, home: 0 });
+            let at = at.unwrap_or(Timestamp(time.until.0 - 1));
+            used.push(PricedSeries {
+                series,
+                sku,
+                payer,
+                group,
+                measured,
+                records: 0,
+                reason,
+                home: 0,
+                time,
+                at,
+                is_negative: false,
+            });
         }
         used.sort_by(|a, b| {
             let sku = |used: &PricedSeries<'b>| &catalogue.sku(used.sku).id;

@@ -5,10 +5,12 @@
 use std::collections::BTreeMap;
 
 use super::bill::{Line, Source};
-use super::draft::{DerivedLine, Draft, Terms, derived, overflow};
+use super::derived::{DerivedLine, derived, overflow};
+use super::draft::{Draft, Terms};
 use super::input::FoldError;
 use crate::base::id::PriceId;
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
+use crate::base::wide::{Rounding, multiply_divide};
 use crate::contract::document_scope::{Per, PercentBase};
 use crate::contract::percent::{Percent, Trigger};
 use crate::contract::private_rate::PrivateRate;
@@ -37,6 +39,21 @@ struct SlicePart {
     quantity: Quantity,
     /// What earlier clauses left of its amount.
     current: Money,
+}
+
+/// What is left of an item's fees for the days of a plan's discount. `None` on overflow.
+fn covered(clause: &Clause, draft: &Draft<'_>, item: usize) -> Option<Money> {
+    let (mut whole, mut within) = (0_i128, 0_i128);
+    for line in draft.charged(item) {
+        let Source::Fee { subscription, part, .. } = &line.source else { continue };
+        let (days, length) = clause.covers(subscription, part);
+        whole = whole.checked_add(line.amount.0)?;
+        within = within.checked_add(multiply_divide(line.amount.0, days.into(), length.into(), Rounding::HalfUp)?)?;
+    }
+    if whole <= 0 {
+        return Some(Money::ZERO);
+    }
+    multiply_divide(draft.net[item].0, within.clamp(0, whole), whole, Rounding::HalfUp).map(Money)
 }
 
 impl<'a> Terms<'a> {
@@ -119,7 +136,14 @@ impl<'a> Terms<'a> {
         let reached = self.triggered(percent.trigger.as_ref(), drafts)?;
         for index in (0..drafts.len()).filter(|index| reached[*index]) {
             let items = self.usage_items(clause, &drafts[index]);
-            self.share_off(clause, (percent.share, percent.base), items, index, drafts)?;
+            let mut bases = self.bases(clause, percent.base, items, &drafts[index])?;
+            if clause.plan_fees.as_ref().is_some_and(|fees| !fees.is_empty()) {
+                let fees =
+                    (0..drafts[index].items.len()).map(|item| Some((item, covered(clause, &drafts[index], item)?)));
+                bases.extend(fees.collect::<Option<Vec<_>>>().ok_or_else(|| overflow(clause))?);
+                bases.sort_unstable();
+            }
+            self.take_share(clause, (percent.share, percent.base), bases, &mut drafts[index])?;
         }
         Ok(())
     }
@@ -134,16 +158,33 @@ impl<'a> Terms<'a> {
         index: usize,
         drafts: &mut [Draft<'_>],
     ) -> Result<(), FoldError> {
-        let (overflow, draft) = (|| overflow(clause), &mut drafts[index]);
-        let mut bases: Vec<(usize, Money)> = Vec::with_capacity(items.len());
-        for item in items {
-            let base = match of {
-                PercentBase::Remaining => Some(draft.net[item]),
-                // Also of what those before took whole.
-                PercentBase::Stage => draft.net[item].checked_add(self.taken(clause, draft, item)),
-            };
-            bases.push((item, base.ok_or_else(overflow)?));
-        }
+        let bases = self.bases(clause, of, items, &drafts[index])?;
+        self.take_share(clause, (share, of), bases, &mut drafts[index])
+    }
+
+    fn bases(
+        &self,
+        clause: &Clause,
+        of: PercentBase,
+        items: Vec<usize>,
+        draft: &Draft<'_>,
+    ) -> Result<Vec<(usize, Money)>, FoldError> {
+        let base = |item: usize| match of {
+            PercentBase::Remaining => Some(draft.net[item]),
+            // Also of what those before took whole.
+            PercentBase::Stage => draft.net[item].checked_add(self.taken(clause, draft, item)),
+        };
+        items.into_iter().map(|item| Ok((item, base(item).ok_or_else(|| overflow(clause))?))).collect()
+    }
+
+    fn take_share(
+        &self,
+        clause: &Clause,
+        (share, of): (Rate, PercentBase),
+        mut bases: Vec<(usize, Money)>,
+        draft: &mut Draft<'_>,
+    ) -> Result<(), FoldError> {
+        let overflow = || overflow(clause);
         bases.retain(|(_, base)| *base > Money::ZERO);
 
         let whole = checked_sum(bases.iter().map(|(_, base)| *base)).ok_or_else(overflow)?;

@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::attribute::prorata;
-use super::draft::{DerivedLine, Draft, ItemIndex, Terms, derived, overflow, tier_of};
+use super::derived::{DerivedLine, derived, overflow, tier_of};
+use super::draft::{Draft, ItemIndex, Terms};
 use super::input::FoldError;
 use crate::base::id::AccountId;
 use crate::base::ladder_span::LadderSpan;

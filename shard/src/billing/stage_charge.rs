@@ -1,15 +1,15 @@
-//! What clauses charge beside usage: fees, lines by agreement, minima and maxima, what is missing of a commitment,
-//! taxes; which lines are their base, and on whose bill they are.
+//! What clauses charge beside usage: fees, lines by agreement, minima and maxima, what is missing of a commitment;
+//! which lines are their base, and on whose bill they are.
 
 use std::collections::BTreeMap;
 
 use super::bill::Line;
-use super::draft::{Charge, DerivedLine, Draft, Terms, derived, overflow, tier_of};
+use super::derived::{DerivedLine, derived, overflow, tier_of};
+use super::draft::{Charge, Draft, Terms};
 use super::input::FoldError;
 use super::paid_terms::{AT_RATE_OF_THEN, exchange_difference, exchange_of, taxes_of};
 use super::refund::{ALREADY_REFUNDED, PostedBalances};
 use super::returned::ReturnedCharge;
-use super::usage_stage::ChargeReason;
 use crate::base::id::AccountId;
 use crate::base::money::{Money, RATE_SCALE, Rate, SCALE, checked_sum};
 use crate::base::time::Period;
@@ -20,7 +20,6 @@ use crate::contract::document_clause::{FeeBase, FeePer};
 use crate::contract::document_scope::{Per, PercentBase};
 use crate::contract::fee::{Custom, CustomLine, Fee, Limit, PercentFee};
 use crate::contract::prepayment::Prepayment;
-use crate::contract::tax::Tax;
 use crate::contract::terms::Clause;
 use crate::pricing::order::Stage;
 
@@ -75,7 +74,7 @@ impl<'a> Terms<'a> {
 
             // Each tier and the minimum get a line. An interim bill does not charge the minimum.
             for (bearer, base) in bases {
-                let mut parts = fee.parts(base.sum, self.cycle).ok_or_else(overflow)?;
+                let mut parts = fee.parts(base.sum, self.cycle, &self.hierarchy.calendar).ok_or_else(overflow)?;
                 parts.retain(|part| part.tier.is_some() || !self.interim);
                 let exact: Vec<Money> = parts.iter().map(|part| part.amount).collect();
                 let mut charge = None;
@@ -245,7 +244,9 @@ impl<'a> Terms<'a> {
 
     pub(super) fn minimum(&self, clause: &Clause, limit: &Limit, drafts: &mut Vec<Draft<'a>>) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
-        let Some(amount) = limit.prorating.of(limit.amount, &self.cycle.period()).filter(|_| !self.interim) else {
+        let Some(amount) =
+            limit.prorating.of(limit.amount, self.cycle, &self.hierarchy.calendar).filter(|_| !self.interim)
+        else {
             return Ok(());
         };
         // Of a payer that is named also where it has no bill yet: then its group is empty.
@@ -273,13 +274,37 @@ impl<'a> Terms<'a> {
                 let index = Draft::index_of(payer, drafts);
                 drafts[index].charge(payer, &limit.service, &clause.id, line)?;
             }
+            if limit.carries_over {
+                self.carry_over(clause, payer, missing, drafts)?;
+            }
         }
         Ok(())
     }
 
+    /// Keeps what a minimum fills up for later, or takes what was kept off what lies above it.
+    fn carry_over(
+        &self,
+        clause: &Clause,
+        payer: &'a AccountId,
+        missing: Money,
+        drafts: &mut Vec<Draft<'a>>,
+    ) -> Result<(), FoldError> {
+        let balance = BalanceKey::new(BalanceKind::CarriedOver, clause.id.as_str()).of_payer(Some(payer));
+        let (before, index) = (self.used_of(&balance), Draft::index_of(payer, drafts));
+        let owing = self.owing(drafts, &[index], |draft| self.usage_items(clause, draft));
+        let owed = checked_sum(owing.iter().map(|(draft, item)| drafts[*draft].net[*item]));
+        let change = missing.max(-self.round_down(before.min(owed.ok_or_else(|| overflow(clause))?).max(Money::ZERO)));
+        if change < Money::ZERO {
+            self.take_off(clause, true, -change, &owing, drafts)?;
+        }
+        drafts[index].draw(&balance, before, change).ok_or_else(|| overflow(clause))
+    }
+
     pub(super) fn maximum(&self, clause: &Clause, limit: &Limit, drafts: &mut [Draft<'_>]) -> Result<(), FoldError> {
         let overflow = || overflow(clause);
-        let Some(amount) = limit.prorating.of(limit.amount, &self.cycle.period()) else { return Ok(()) };
+        let Some(amount) = limit.prorating.of(limit.amount, self.cycle, &self.hierarchy.calendar) else {
+            return Ok(());
+        };
         for group in self.together(limit.per, drafts) {
             let base = self.before_credits(clause, &group, drafts).ok_or_else(overflow)?;
             let indexes = self.owing(drafts, &group, |draft| self.usage_items(clause, draft));
@@ -497,52 +522,5 @@ impl<'a> Terms<'a> {
             draft.draw(market, before.1, of_market)?;
         }
         Some((retired, marketplace))
-    }
-
-    pub(super) fn tax(&self, clause: &Clause, tax: &Tax, drafts: &mut [Draft<'_>]) -> Result<(), FoldError> {
-        let overflow = || overflow(clause);
-        for draft in drafts.iter_mut() {
-            // Add up what is taxed, by rate and service.
-            let mut bases: BTreeMap<(usize, &str), Money> = BTreeMap::new();
-            let own: &Draft<'_> = draft;
-            for item in 0..own.net.len() {
-                let charge = item.checked_sub(own.items.len()).map(|index| &own.charges[index]);
-                let is_returned = match charge {
-                    Some(charge) => {
-                        let is_it = |other: &ReturnedCharge<'_>| {
-                            other.amount < Money::ZERO && *other.service == *charge.clause.as_str()
-                        };
-                        charge.stage == Stage::Shortfall
-                            && (own.net[item] < Money::ZERO || own.returned.iter().any(is_it))
-                    }
-                    None => self.used[own.items[item]].reason == ChargeReason::Returned && !self.input.without_history,
-                };
-                // What comes back takes the taxes of then with it.
-                if is_returned || charge.is_some_and(|charge| charge.stage == Stage::Tax) {
-                    continue;
-                }
-                let subject = self.subject(own, item);
-                if let Some(rate) = tax.rate_of(&subject) {
-                    let base = bases.entry((rate, &subject.dimensions.service)).or_default();
-                    *base = base.checked_add(own.net[item]).ok_or_else(overflow)?;
-                }
-            }
-
-            // Each sum gets one line, rounded once.
-            let bases: Vec<(usize, String, Money)> =
-                bases.into_iter().map(|((rate, service), base)| (rate, service.to_owned(), base)).collect();
-            let payer = draft.payer.clone();
-            for (rate, service, base) in bases {
-                let rate = &tax.rates[rate];
-                let amount = self.catalogue.rounding.share(base, rate.share).ok_or_else(overflow)?;
-                if !amount.is_zero() {
-                    let (share, text) = (Some(rate.share), Some(rate.text.clone()));
-                    let line =
-                        derived(clause, DerivedLine { base, rate: share, amount, text, ..DerivedLine::default() });
-                    draft.charge(&payer, &service, &clause.id, line)?;
-                }
-            }
-        }
-        Ok(())
     }
 }

@@ -3,7 +3,8 @@
 
 use super::attribute::prorata;
 use super::bill::Source;
-use super::draft::{DerivedLine, Draft, ItemIndex, Terms, derived, overflow, tier_of};
+use super::derived::{DerivedLine, derived, overflow, tier_of};
+use super::draft::{Draft, ItemIndex, Terms};
 use super::input::FoldError;
 use super::stage_rate::{Cuts, Ladder, PaidSlice, cut};
 use crate::base::money::{Money, Quantity, checked_sum};

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use super::attribute::prorata;
 use super::bill::Source;
-use super::draft::{DerivedLine, Draft, ItemIndex, Terms, derived, overflow, tier_of};
+use super::derived::{DerivedLine, derived, overflow, tier_of};
+use super::draft::{Draft, ItemIndex, Terms};
 use super::input::FoldError;
 use crate::base::ladder_span::LadderSpan;
 use crate::base::money::{Money, Quantity, Rate, checked_sum};

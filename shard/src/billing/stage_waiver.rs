@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::attribute::{netted, prorata};
 use super::bill::Source;
-use super::draft::{DerivedLine, Draft, ItemIndex, Terms, derived, overflow};
+use super::derived::{DerivedLine, derived, overflow};
+use super::draft::{Draft, ItemIndex, Terms};
 use super::input::FoldError;
 use super::usage_stage::PricedSeries;
 use crate::base::id::AccountId;

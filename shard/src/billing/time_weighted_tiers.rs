@@ -10,7 +10,8 @@ use super::usage_stage::{Members, UsageStage};
 use crate::base::money::{Quantity, SCALE};
 use crate::base::wide::{Rounding, divide, power_of_ten};
 use crate::pricing::catalogue::Price;
-use crate::pricing::document::{Aggregation, TierBound};
+use crate::pricing::document::Aggregation;
+use crate::pricing::document_price::TierBound;
 use crate::pricing::rate::Slice;
 use crate::usage::observation::Addition;
 
@@ -69,7 +70,7 @@ impl UsageStage<'_> {
                 level = own;
             }
         }
-        let end = i128::from(self.measure.cycle.end().0);
+        let end = i128::from(self.measure.cycle.until.0);
         let untils = changes.keys().skip(1).copied().chain(std::iter::once(end));
         let mut level = 0;
         let levels = changes.iter().zip(untils).map(|((at, change), until)| {

@@ -13,11 +13,13 @@ use super::attribute::{prorata, take_in_sequence};
 use super::bill::{SharedPool, Source, UnpricedReason};
 use super::input::{Counter, FoldError};
 use super::measure::{Measure, MeasuredSeries, Window, within};
+use super::plan_terms::{PlanTerms, User};
 use super::returned::{ReturnedCharge, TakenBack};
 use super::year_ladders::YearLadders;
+use crate::base::calendar::Calendar;
 use crate::base::id::{AccountId, GroupName, PriceId};
 use crate::base::money::{Money, Quantity, Rate};
-use crate::base::time::{CycleId, HOUR};
+use crate::base::time::{CycleId, HOUR, Period, Timestamp};
 use crate::contract::balance::BalanceKey;
 use crate::contract::year::PoolYear;
 use crate::pricing::active::{Span, prorated};
@@ -38,6 +40,12 @@ pub struct PricedSeries<'a> {
     pub reason: ChargeReason,
     /// Index of the series that has what is due for its pool without usage: the payer's own.
     pub home: usize,
+    /// The part of the cycle in which it was used, in local time.
+    pub time: Period,
+    /// The time at which it meets plans, and clauses that go by days.
+    pub at: Timestamp,
+    /// Its meter is signed and it sums to less than zero. It is measured by its size.
+    pub is_negative: bool,
 }
 
 /// Why a series is on a bill.
@@ -61,7 +69,11 @@ impl ChargeReason {
     }
 }
 
-impl PricedSeries<'_> {
+impl<'a> PricedSeries<'a> {
+    pub(super) fn user(&self, root: &'a AccountId) -> User<'a> {
+        User { account: &self.series.account, group: self.group, payer: self.payer, root }
+    }
+
     /// Its price, where the pools of that last a contract year.
     pub fn yearly_price<'c>(&self, catalogue: &'c Catalogue) -> Option<&'c PriceId> {
         let price = catalogue.price(catalogue.sku(self.sku).price);
@@ -113,6 +125,8 @@ pub struct UsageCharges<'a> {
     pub taken_back: Vec<TakenBack<'a>>,
     /// What comes back in money.
     pub returned: Vec<ReturnedCharge<'a>>,
+    /// What is left of each grant of an allowance.
+    pub grants_left: Vec<Quantity>,
 }
 
 impl UsageCharges<'_> {
@@ -129,6 +143,10 @@ impl UsageCharges<'_> {
 pub struct ChargeContext<'a> {
     pub root: &'a AccountId,
     pub cycle: CycleId,
+    pub calendar: &'a Calendar,
+    pub plans: &'a PlanTerms,
+    /// As they were before the cycle.
+    pub balances: &'a BTreeMap<BalanceKey, Money>,
     /// Of a cycle that goes on: then no minimum is due yet (decision 16).
     pub interim: bool,
     /// When series of prices whose limits are prorated are subscribed to, by their places.
@@ -155,11 +173,11 @@ pub fn charge<'a>(
     selectors: &'a [TierSelector<'a>],
     counters: &'a [Counter<'a>],
 ) -> Result<UsageCharges<'a>, FoldError> {
-    let cycle = context.cycle;
+    let (cycle, instants) = (context.calendar.period(context.cycle), context.calendar.instants(context.cycle));
     let mut stage = UsageStage {
         catalogue,
         context: *context,
-        hours: i128::from((cycle.end().0 - cycle.start().0) / HOUR),
+        hours: i128::from((instants.until.0 - instants.from.0 + HOUR / 2) / HOUR),
         used,
         selectors,
         measure: Measure { catalogue, cycle, counters },
@@ -174,12 +192,13 @@ pub fn charge<'a>(
         pools: Vec::new(),
         draws: Vec::new(),
         taken_back: Vec::new(),
+        grants_left: context.plans.grants.iter().map(|grant| grant.left(context.balances)).collect(),
     };
     stage.run()?;
-    let UsageStage { mut charges, pools, quantities, dropped, draws, taken_back, .. } = stage;
+    let UsageStage { mut charges, pools, quantities, dropped, draws, taken_back, grants_left, .. } = stage;
     // Stable: within a series charges stay in the order in which they were made. By their keys, for they are large.
     charges.sort_by_cached_key(|charge| charge.item);
-    Ok(UsageCharges { charges, pools, quantities, dropped, draws, taken_back, returned: Vec::new() })
+    Ok(UsageCharges { charges, pools, quantities, dropped, draws, taken_back, returned: Vec::new(), grants_left })
 }
 
 /// What chooses the tiers of one price: by the owner's keys, the tier that each owner reaches.
@@ -191,7 +210,7 @@ pub(super) type Members = Vec<usize>;
 pub(super) struct UsageStage<'a> {
     pub(super) catalogue: &'a Catalogue,
     pub(super) context: ChargeContext<'a>,
-    /// Of the cycle.
+    /// Of the cycle, as they really pass.
     pub(super) hours: i128,
     pub(super) used: &'a [PricedSeries<'a>],
     pub(super) selectors: &'a [TierSelector<'a>],
@@ -213,13 +232,15 @@ pub(super) struct UsageStage<'a> {
     pub(super) pools: Vec<SharedPool>,
     pub(super) draws: Vec<Draw<'a>>,
     pub(super) taken_back: Vec<TakenBack<'a>>,
+    pub(super) grants_left: Vec<Quantity>,
 }
 
 impl<'a> UsageStage<'a> {
     fn run(&mut self) -> Result<(), FoldError> {
         let catalogue = self.catalogue;
-        let mut ladders = self.group(|used| [catalogue.sku(used.sku).price], |price| &catalogue.price(price).split_by);
-        for (price, _, members) in &mut ladders {
+        let price_of = |used: &PricedSeries<'a>| [(catalogue.sku(used.sku).price, used.is_negative)];
+        let mut ladders = self.group(price_of, |(price, _)| &catalogue.price(price).split_by);
+        for ((price, _), _, members) in &mut ladders {
             self.drop_too_many(catalogue.price(*price), members);
             self.convert(catalogue.price(*price), members)?;
         }
@@ -228,7 +249,8 @@ impl<'a> UsageStage<'a> {
         self.bought = self.lots.clone();
         self.cut_lots();
         self.free_pools()?;
-        for (price, keys, members) in ladders {
+        self.allowances()?;
+        for ((price, _), keys, members) in ladders {
             self.apply_tiers(price, keys, &members)?;
         }
         Ok(())
@@ -350,7 +372,7 @@ impl<'a> UsageStage<'a> {
     pub(super) fn limits(&self, price: &Price, members: &Members) -> (Money, Option<Money>) {
         let spans: Vec<Span> =
             members.iter().filter_map(|index| self.context.spans.get(index)).flatten().copied().collect();
-        let period = self.measure.cycle.period();
+        let period = self.measure.cycle;
         let of = |amount: Money| match spans.is_empty() {
             true => Some(amount),
             false => prorated(amount, price.prorate_limits, &spans, &period),

@@ -115,8 +115,8 @@ pub struct RefundView {
 pub struct LineView {
     /// From 1.
     pub id: u32,
-    /// `usage`, `discount`, `surcharge`, `credit`, `prepaid`, `fee`, `true_up`, `shortfall`, `tax`, `rounding`,
-    /// `refund`.
+    /// `usage`, `discount`, `surcharge`, `credit`, `prepaid`, `fee`, `true_up`, `shortfall`, `tax`, `in_prices`,
+    /// `rounding`, `refund`.
     pub kind: &'static str,
     pub stage: Stage,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -2,8 +2,9 @@
 //! each price list has priced by then and from nothing else.
 
 use crate::base::money::Money;
-use crate::pricing::catalogue::{Price, RoundingRule};
-use crate::pricing::document::Model;
+use crate::pricing::catalogue::Price;
+use crate::pricing::document_price::Model;
+use crate::pricing::rounding::RoundingRule;
 
 /// A year's units on its ladder. Amounts and units have 12 decimals.
 pub(super) struct YearCost {

@@ -65,7 +65,7 @@ pub(super) fn idle_series<'a>(input: &FoldInput<'a>) -> Vec<IdleSeries<'a>> {
         for entry in payers {
             let Some((meter, series)) = catalogue.series_of(sku, &entry.id) else { continue };
             let (payer, group, reason) = (&entry.id, hierarchy.group_at(entry, cycle), ChargeReason::Returned);
-            idle_series.push(IdleSeries { series, sku, meter, payer, group, reason });
+            idle_series.push(IdleSeries { at: None, series, sku, meter, payer, group, reason });
         }
     }
     idle_series

@@ -1,7 +1,8 @@
 //! What a clause's yearly ladder charges or gives back because spend of other cycles left it (BILLING.md decision 4).
 //! That difference is a part of what usage costs, so later percentages, ladders and commitments count it like usage.
 
-use super::draft::{DerivedLine, Draft, Terms, derived, overflow};
+use super::derived::{DerivedLine, derived, overflow};
+use super::draft::{Draft, Terms};
 use super::input::FoldError;
 use crate::base::money::{Money, Rate};
 use crate::contract::document_scope::{Per, PercentBase};

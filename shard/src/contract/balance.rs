@@ -85,6 +85,10 @@ pub enum BalanceKind {
     /// The amount of a credit, a prepayment or a discount with the top-ups that later cycles drew of. It names that
     /// balance. No bill posts it: a correction is told it beside what they drew.
     LaterAmount,
+    /// The units that were used of a grant. It names the subscription, the plan and the allowance.
+    Allowance,
+    /// What a minimum has filled up, and later cycles have not had back yet.
+    CarriedOver,
 }
 
 /// What a clause of a contract year counts of a charge. Where a share of the charge comes back, that share of the tally
@@ -97,7 +101,7 @@ pub struct Tally {
 }
 
 /// The names in files and on the wire.
-const KINDS: [(BalanceKind, &str); 34] = [
+const KINDS: [(BalanceKind, &str); 36] = [
     (BalanceKind::Credit, "credit"),
     (BalanceKind::Discount, "discount"),
     (BalanceKind::Prepayment, "prepayment"),
@@ -132,6 +136,8 @@ const KINDS: [(BalanceKind, &str); 34] = [
     (BalanceKind::ExchangeRate, "exchange_rate"),
     (BalanceKind::Tally, "tally"),
     (BalanceKind::LaterAmount, "later_amount"),
+    (BalanceKind::Allowance, "allowance"),
+    (BalanceKind::CarriedOver, "carried_over"),
 ];
 
 /// What was paid for something of which a part may come back, in money, by a credit and by a prepayment: for a fee in
@@ -195,6 +201,7 @@ impl BalanceKey {
     pub fn is_of_catalogue(&self) -> bool {
         use BalanceKind::{ExchangeRate, PoolBilled, PoolRepriced, Refunded, RefundedUse, Tally, TaxShare};
         POOL_PROGRESS.iter().chain(PAYMENTS.iter().flatten()).any(|kind| *kind == self.kind)
+            || self.kind == BalanceKind::Allowance
             || matches!(self.kind, PoolBilled | PoolRepriced | Refunded | RefundedUse | TaxShare | ExchangeRate | Tally)
     }
 

@@ -24,8 +24,8 @@ use crate::base::problem::DocumentPath;
 use crate::base::time::{CycleId, Timestamp};
 use crate::pricing::active::{Prorating, Span};
 use crate::pricing::compile_ladder::{number, rate, units};
-use crate::pricing::document::TierBound;
 use crate::pricing::document_fee::Prorate;
+use crate::pricing::document_price::TierBound;
 use crate::pricing::order::Stage;
 
 /// Years of a commitment: the longest known have five.
@@ -308,13 +308,27 @@ impl Compiler<'_> {
         let amount = self.amount(&own.amount, "amount", path);
         let prorating = self.prorating(&own.id, own.prorate, (own.from, own.to), span, path);
         let service = self.service(&own.id, own.service.as_deref(), path);
-        Mechanism::Minimum(Limit { amount, prorating, per: own.per, payer: own.payer.clone(), service })
+        Mechanism::Minimum(Limit {
+            amount,
+            prorating,
+            per: own.per,
+            payer: own.payer.clone(),
+            service,
+            carries_over: own.carry_over,
+        })
     }
 
     pub(super) fn maximum(&mut self, own: &MaximumDocument, span: ClauseSpan, path: &DocumentPath) -> Mechanism {
         let amount = self.amount(&own.amount, "amount", path);
         let prorating = self.prorating(&own.id, own.prorate, (own.from, own.to), span, path);
-        Mechanism::Maximum(Limit { amount, prorating, per: own.per, payer: None, service: own.id.as_str().into() })
+        Mechanism::Maximum(Limit {
+            amount,
+            prorating,
+            per: own.per,
+            payer: None,
+            service: own.id.as_str().into(),
+            carries_over: false,
+        })
     }
 
     /// How a limit follows the days of its own within its clause's cycles.
@@ -326,8 +340,7 @@ impl Compiler<'_> {
         (effective, until): ClauseSpan,
         path: &DocumentPath,
     ) -> Prorating {
-        let begin = from.unwrap_or(effective.start());
-        let end = to.or(until.map(CycleId::start));
+        let begin = from.unwrap_or(Span::ALWAYS.from);
         if prorate == Prorate::None {
             if from.is_some() || to.is_some() {
                 let message = format!("clause {id} has days of its own and is not prorated");
@@ -340,14 +353,16 @@ impl Compiler<'_> {
             let message = format!("clause {id} is prorated and has neither from nor to: all its cycles are whole");
             self.problems.error(&path.key("prorate"), message, "say from when or to when it holds, or drop prorate");
         }
-        let last = until.map(CycleId::start).into_iter().chain(to).min();
+        let calendar = self.hierarchy.map(|own| own.calendar.clone()).unwrap_or_default();
+        let is_known = self.hierarchy.is_some() || !self.work.trusts();
+        let last = until.filter(|_| is_known).map(|until| calendar.start(until)).into_iter().chain(to).min();
         let first = begin.max(effective.start());
         if let Some(last) = last.filter(|last| *last <= first) {
             let message = format!("clause {id} would begin to hold at {first} and end before {last}");
             let help = "from is the first day that counts, to the first that no longer does, both within its cycles";
             self.problems.error(path, message, help);
         }
-        Prorating { prorate, span: Span { from: begin, to: end } }
+        Prorating { prorate, span: Span { from: begin, to } }
     }
 
     pub(super) fn tax(&mut self, id: &str, own: &TaxDocument, path: &DocumentPath) -> Mechanism {
@@ -367,7 +382,7 @@ impl Compiler<'_> {
             let share = self.share(&row.percent, &path.key("percent"));
             rates.push(TaxRate { text: text.into(), scope, share });
         }
-        Mechanism::Tax(Tax { rates })
+        Mechanism::Tax(Tax { rates, is_included: own.included })
     }
 
     /// The service that a clause's charge is shown under.

@@ -2,8 +2,8 @@
 
 use super::compile::Compiler;
 use super::currency::{DatedRate, Invoicing};
+use super::document::ANY_CUSTOMER;
 use super::document_clause::CurrencyDocument;
-use super::standard::ANY_CUSTOMER;
 use super::terms::{Clause, Mechanism};
 use crate::base::money::{RATE_SCALE, Rate};
 use crate::base::problem::DocumentPath;

@@ -88,7 +88,7 @@ impl Compiler<'_> {
 }
 
 pub(super) fn in_force_together(one: &Clause, other: &Clause) -> bool {
-    let ends_before = |one: &Clause, other: &Clause| one.until.is_some_and(|until| until <= other.effective);
+    let ends_before = |one: &Clause, other: &Clause| one.times().1 <= other.times().0;
     !ends_before(one, other) && !ends_before(other, one)
 }
 

@@ -3,7 +3,7 @@
 
 use crate::base::id::{AccountId, ClauseId, Currency};
 use crate::base::money::{Money, RATE_SCALE, Rate, SCALE};
-use crate::base::time::{CycleId, Timestamp};
+use crate::base::time::Timestamp;
 use crate::base::wide::{Rounding, multiply_divide, power_of_ten};
 
 /// The most that a converted bill can be, of any sign: 10^25 units, as much as its exact total can, so that two of them
@@ -51,13 +51,13 @@ pub struct Exchange {
 
 impl Invoicing {
     /// The rate that is in force when a cycle ends; the first one before that.
-    fn rate_of(&self, cycle: CycleId) -> DatedRate {
-        let in_force = self.rates.iter().rev().find(|rate| rate.since < cycle.end());
+    fn rate_of(&self, end: Timestamp) -> DatedRate {
+        let in_force = self.rates.iter().rev().find(|rate| rate.since < end);
         *in_force.unwrap_or(&self.rates[0])
     }
 
-    pub(super) fn exchange(&self, clause: &ClauseId, cycle: CycleId) -> Exchange {
-        let DatedRate { since, rate } = self.rate_of(cycle);
+    pub(super) fn exchange(&self, clause: &ClauseId, end: Timestamp) -> Exchange {
+        let DatedRate { since, rate } = self.rate_of(end);
         Exchange { clause: clause.clone(), from: self.from, to: self.to, rate, since, decimals: self.decimals }
     }
 }
@@ -139,7 +139,11 @@ mod tests {
         let Exchange { from, to, decimals, .. } = exchange("1", 2);
         let own = Invoicing { from, to, payer: None, rates: rates.to_vec(), decimals };
         let check = |cycle: &str, expected: &str| {
-            assert_eq!(own.rate_of(cycle.parse().unwrap()).rate.to_string(), expected, "{cycle}");
+            assert_eq!(
+                own.rate_of(cycle.parse::<crate::base::time::CycleId>().unwrap().end()).rate.to_string(),
+                expected,
+                "{cycle}"
+            );
         };
         check("2026-08", "0.9");
         check("2026-09", "0.91");

@@ -12,8 +12,12 @@ use super::document_clause::{
 use super::document_commitment::{CommitmentDocument, UsageCommitmentDocument};
 use super::document_scope::ScopeDocument;
 use crate::base::id::{AccountId, GroupName};
-use crate::base::time::{CycleId, Timestamp};
+use crate::base::time::{CycleId, CycleOrDay, Timestamp};
 use crate::pricing::order::Stage;
+
+/// Stands for the customer: as the contract's `customer`, as the `account` of each subscription, and as a clause's
+/// `payer`. The contract's `effective` is [`CycleId::FIRST`], and each subscription's `from` is [`Timestamp::FIRST`].
+pub const ANY_CUSTOMER: &str = "$customer";
 
 /// The word `Contract` in the field `kind`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,14 +113,15 @@ fn is_everything(scope: &ScopeDocument) -> bool {
     *scope == ScopeDocument::default()
 }
 
-/// Someone takes a fee of the catalogue, or one of its prices, for a time. A change is an end and another subscription.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Someone takes a plan, or a fee or a price of the catalogue, for a time. Only a plan has changes; of the others a
+/// change is an end and another subscription.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SubscriptionDocument {
     /// Each its own within the contract.
     pub id: String,
-    /// Who: an account of the hierarchy,
+    /// Who, by default the customer: an account of the hierarchy,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub account: Option<AccountId>,
     /// or a payer, whose own account it then is,
@@ -125,7 +130,10 @@ pub struct SubscriptionDocument {
     /// or a billing group of that payer; its charges are on the payer's own account.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupName>,
-    /// What: a fee,
+    /// What: a plan, which covers the usage of all accounts that the subscriber stands for,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<String>,
+    /// or a fee,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fee: Option<String>,
     /// or a SKU, whose price's minimum, and flat part where it says `flat_when_zero`, are then due without usage too.
@@ -134,14 +142,70 @@ pub struct SubscriptionDocument {
     /// How many of a fee, zero to 10^9; default 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quantity: Option<String>,
+    /// Of a plan, zero to 10^9; default 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seats: Option<String>,
     /// The first day, or the first instant where the fee is prorated by time: `2026-09-18`.
     pub from: Timestamp,
     /// The day or instant that no longer counts; default: without end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Timestamp>,
-    /// Of a fee that is due once or in advance: a bill of its own on the day it is due, not a line of the cycle's.
+    /// What is due once or in advance is a bill of its own on its day, not a line of the cycle's.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub at_once: bool,
+    /// Of a plan: the first paid day, in place of the plan's own trial.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trial_until: Option<Timestamp>,
+    /// Of a plan, oldest first. Those of one day are one change, in which the later ones win.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<ChangeDocument>,
+}
+
+/// What is asked of a subscription to a plan on a day. What it leaves out stays as it is.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ChangeDocument {
+    /// The customer's day: `2026-09-11`.
+    pub from: Timestamp,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seats: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status: Option<SubscriptionStatus>,
+    /// Default: `time` on the way up, and `next` on the way down and for a cancellation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settle: Option<Settle>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum SubscriptionStatus {
+    /// A pause ends.
+    Active,
+    /// Nothing of the plan counts; what was paid for the rest of the period comes back.
+    Paused,
+    /// It ends once the plan's notice has run.
+    Cancelled,
+    /// A cancellation that has not taken effect is withdrawn.
+    Reinstated,
+}
+
+/// What a change in the middle of a period costs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Settle {
+    /// Each side is paid for its days.
+    Time,
+    /// The whole period counts as one of the new plan, so the difference of the two is due.
+    Difference,
+    /// Nothing comes back, and a whole new period begins; the plan needs `anchor: start`.
+    Full,
+    /// The change waits for the next period.
+    Next,
 }
 
 /// What credits are sorted by.
@@ -188,8 +252,8 @@ pub enum ClauseDocument {
 pub struct Heading<'a> {
     pub id: &'a str,
     pub text: Option<&'a str>,
-    pub effective: Option<CycleId>,
-    pub until: Option<CycleId>,
+    pub effective: Option<CycleOrDay>,
+    pub until: Option<CycleOrDay>,
 }
 
 impl ClauseDocument {
@@ -216,6 +280,25 @@ impl ClauseDocument {
 }
 
 impl ContractDocument {
+    /// One without terms, whose years go on from a customer's `first` cycle.
+    pub fn empty(root: &AccountId, effective: CycleId, first: CycleId) -> ContractDocument {
+        let (kind, name, until, stages, credit_order, clauses, subscriptions, pro_forma) = Default::default();
+        let (root, starts) = (root.clone(), Some(first).filter(|first| *first < effective));
+        ContractDocument {
+            kind,
+            root,
+            name,
+            effective,
+            until,
+            starts,
+            stages,
+            credit_order,
+            clauses,
+            subscriptions,
+            pro_forma,
+        }
+    }
+
     /// The bytes that are stored and hashed.
     pub fn canonical(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("a document of strings serializes")

@@ -8,8 +8,8 @@ use super::document_scope::{
 };
 use crate::base::id::{AccountId, Currency};
 use crate::base::time::{CycleId, Timestamp};
-use crate::pricing::document::TierBound;
 use crate::pricing::document_fee::{Prorate, is_whole, whole};
+use crate::pricing::document_price::TierBound;
 
 /// A clause's type: what all clauses have, then its own fields.
 macro_rules! clause {
@@ -23,12 +23,12 @@ macro_rules! clause {
             /// What the bill's reader sees; default: the id.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub text: Option<String>,
-            /// First cycle of the clause; default: the contract's.
+            /// First cycle of the clause, or its first day; default: the contract's.
             #[serde(default, skip_serializing_if = "Option::is_none")]
-            pub effective: Option<CycleId>,
-            /// First cycle without the clause; default: the contract's.
+            pub effective: Option<crate::base::time::CycleOrDay>,
+            /// First cycle or day without the clause; default: the contract's.
             #[serde(default, skip_serializing_if = "Option::is_none")]
-            pub until: Option<CycleId>,
+            pub until: Option<crate::base::time::CycleOrDay>,
             $($(#[$field_about])* pub $field: $type,)*
         }
     };
@@ -374,6 +374,10 @@ clause!(
         /// The service it is shown under; default: the clause's id.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         service: Option<String>,
+        /// What was filled up comes off later cycles, as far as they lie above the amount. With an amount of 0, what a
+        /// scope comes to below zero is carried over and not paid out.
+        #[serde(default, skip_serializing_if = "is_default")]
+        carry_over: bool,
     }
 );
 
@@ -410,6 +414,9 @@ clause!(
     TaxDocument {
         /// First match wins; at most 1,000.
         rates: Vec<TaxRateDocument>,
+        /// The prices have the tax in them: the bill shows it, and comes to no more by it.
+        #[serde(default, skip_serializing_if = "is_default")]
+        included: bool,
     }
 );
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::pricing::document::TierBound;
+use crate::pricing::document_price::TierBound;
 use crate::pricing::selector::PatternTexts;
 
 /// Which lines: every field that is given must match; a field with several patterns matches where one of them does;

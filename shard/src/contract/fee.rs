@@ -3,6 +3,7 @@
 use super::document_clause::{FeeBase, FeePer};
 use super::document_scope::Per;
 use super::steps::Steps;
+use crate::base::calendar::Calendar;
 use crate::base::id::AccountId;
 use crate::base::money::{Money, Quantity, Rate, checked_sum};
 use crate::base::time::CycleId;
@@ -35,14 +36,14 @@ pub struct FeePart {
 
 impl PercentFee {
     /// The parts of a fee of a cycle on a base; none is zero. `None` on overflow, which the limits at apply exclude.
-    pub fn parts(&self, base: Money, cycle: CycleId) -> Option<Vec<FeePart>> {
+    pub fn parts(&self, base: Money, cycle: CycleId, calendar: &Calendar) -> Option<Vec<FeePart>> {
         let mut parts = Vec::new();
         for (tier, part) in self.tiers.cut(base.0) {
             let amount = Money(part).share(self.tiers.steps[tier].rate)?;
             parts.push(FeePart { tier: Some(tier), base: Money(part), amount });
         }
         let sum = checked_sum(parts.iter().map(|part| part.amount))?;
-        let minimum = self.prorating.of(self.minimum, &cycle.period()).unwrap_or_default();
+        let minimum = self.prorating.of(self.minimum, cycle, calendar).unwrap_or_default();
         if sum < minimum {
             parts.push(FeePart { tier: None, base, amount: minimum.checked_sub(sum)? });
         }
@@ -90,6 +91,8 @@ pub struct Limit {
     /// Of a minimum: whose.
     pub payer: Option<AccountId>,
     pub service: Box<str>,
+    /// Of a minimum: what it filled up comes off later cycles.
+    pub carries_over: bool,
 }
 
 #[cfg(test)]
@@ -99,8 +102,8 @@ mod tests {
     use super::*;
     use crate::base::money::parse_scaled;
     use crate::pricing::active::Span;
-    use crate::pricing::document::TierBound;
     use crate::pricing::document_fee::Prorate;
+    use crate::pricing::document_price::TierBound;
 
     #[test]
     fn support_by_tier_with_a_minimum() {
@@ -130,7 +133,7 @@ mod tests {
                 account: None,
                 service: "support".into(),
             };
-            let parts = fee.parts(base.parse().unwrap(), "2026-09".parse().unwrap()).unwrap();
+            let parts = fee.parts(base.parse().unwrap(), "2026-09".parse().unwrap(), &Calendar::default()).unwrap();
             let found: Vec<String> = parts.iter().map(|part| part.amount.to_string()).collect();
             assert_eq!(found, expected, "{base}");
         }

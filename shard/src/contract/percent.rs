@@ -4,7 +4,7 @@ use super::document_clause::PercentKind;
 use super::document_scope::{Per, PercentBase};
 use super::scope::Scope;
 use crate::base::money::{Money, Quantity, Rate};
-use crate::pricing::document::TierBound;
+use crate::pricing::document_price::TierBound;
 use crate::pricing::order::Stage;
 
 /// A percentage over a scope's net amounts.

@@ -14,6 +14,7 @@ use super::terms::{Clause, Contract, Mechanism, ProForma};
 use crate::base::id::{ClauseId, GroupName};
 use crate::base::money::{RATE_SCALE, Rate, parse_scaled};
 use crate::base::problem::DocumentPath;
+use crate::base::time::CycleOrDay;
 use crate::pricing::limits::CLAUSES_MAX;
 use crate::pricing::order::Stage;
 
@@ -114,6 +115,8 @@ impl Compiler<'_> {
             effective: self.document.effective,
             until: self.document.until,
             scope,
+            days: Vec::new(),
+            plan_fees: None,
             exclude: Vec::new(),
             exclusive_group: Some(Arc::from("rules")),
             mechanism: Mechanism::Percent(Box::new(Percent {
@@ -140,13 +143,28 @@ impl Compiler<'_> {
 
     fn line(&mut self, own: &CustomLineDocument, path: &DocumentPath) -> Option<Clause> {
         let id = ClauseId::new(&own.id).map_err(|error| self.problems.refuse(&path.key("id"), error)).ok();
-        let (effective, until) = (own.effective.unwrap_or(self.document.effective), own.until.or(self.document.until));
+        let effective = own.effective.map_or(self.document.effective, CycleOrDay::first);
+        let until = own.until.map(CycleOrDay::after).or(self.document.until);
+        if own.effective.into_iter().chain(own.until).any(|own| own.day().is_some()) {
+            self.problems.error(path, format!("line {} names a day", own.id), "write cycles, like 2026-09");
+        }
         self.check_span(effective, until, &format!("line {}", own.id), &path.key("until"));
         let scope = self.scope(&own.id, &own.scope, &path.key("scope"));
         let exclude = self.exclude(&own.id, &own.exclude, path);
         let mechanism = self.custom_line(&own.id, own, path);
         let text = own.text.as_deref().unwrap_or(&own.id).into();
-        Some(Clause { text, id: id?, effective, until, scope, exclude, exclusive_group: None, mechanism })
+        Some(Clause {
+            text,
+            id: id?,
+            effective,
+            until,
+            days: Vec::new(),
+            plan_fees: None,
+            scope,
+            exclude,
+            exclusive_group: None,
+            mechanism,
+        })
     }
 
     /// The most granular rule wins, so that two that are equally granular must not meet.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::document_scope::ScopeDocument;
 use crate::base::id::check_name;
 use crate::base::problem::{DocumentPath, Problems};
+use crate::base::time::Timestamp;
 use crate::base::work::Work;
 use crate::pricing::catalogue::{Catalogue, Meter, Sku};
 use crate::pricing::limits::PATTERNS_MAX;
@@ -42,6 +43,8 @@ pub struct Subject<'a> {
     /// Empty for none.
     pub group: &'a str,
     pub payer: &'a str,
+    /// The local time that stands for the line.
+    pub at: Timestamp,
 }
 
 impl Scope {

@@ -1,17 +1,13 @@
 //! A standard contract: one text for any number of customers, with blanks for the customer and for the day on which it
 //! begins. Filled in, it is an ordinary contract to the byte, so bills, `verify` and `diff` know no second kind.
 
-use super::document::ContractDocument;
+use super::document::{ANY_CUSTOMER, ContractDocument};
 use super::subscription::Subscriber;
 use super::terms::Contract;
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
-
-/// Stands for the customer: as the contract's `customer`, as the `account` of each subscription, and as a clause's
-/// `payer`. The contract's `effective` is [`CycleId::FIRST`], and each subscription's `from` is [`Timestamp::FIRST`].
-pub const ANY_CUSTOMER: &str = "$customer";
 
 /// Bytes of its canonical form: it is hashed for each of its customers at every close.
 pub const STANDARD_BYTES_MAX: usize = 16 << 10;
@@ -78,8 +74,12 @@ impl StandardContract {
         let mut subscriptions = document.subscriptions.iter();
         let are_open = is_any(Some(&document.root))
             && document.effective == CycleId::FIRST
-            && subscriptions
-                .all(|own| is_any(own.account.as_ref()) && own.from == Timestamp::FIRST && own.to.is_none());
+            && subscriptions.all(|own| {
+                is_any(own.account.as_ref())
+                    && own.from == Timestamp::FIRST
+                    && own.to.or(own.trial_until).is_none()
+                    && own.changes.is_empty()
+            });
         let payers = text.matches(r#""payer":"$customer""#).count();
         if !are_open || blanks.len() != 2 + 2 * document.subscriptions.len() + payers {
             let fields = "customer and effective, and of subscriptions account, from and to";

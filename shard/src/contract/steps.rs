@@ -5,7 +5,7 @@ use super::document_scope::TierModel;
 use crate::base::ladder_span::LadderSpan;
 use crate::base::money::{Money, Quantity, Rate};
 use crate::base::wide::split;
-use crate::pricing::document::TierBound;
+use crate::pricing::document_price::TierBound;
 
 /// Steps from zero up without gaps; the last has no end. Bounds are amounts or quantities, in steps of 10^-12.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -45,6 +45,7 @@ impl Compiler<'_> {
         // The subscriber is one account, or one group of a payer.
         let who = match (&document.account, &document.payer, &document.group) {
             (Some(account), None, None) | (None, Some(account), None) => Some(Subscriber::Account(account.clone())),
+            (None, None, None) => Some(Subscriber::Account(self.document.root.clone())),
             (None, Some(payer), Some(group)) => Some(Subscriber::Group(payer.clone(), group.clone())),
             _ => {
                 self.problems.error(
@@ -61,13 +62,19 @@ impl Compiler<'_> {
             self.problems.error(&path.key("to"), message, "to is the first day that no longer counts");
         }
 
-        // The subscription takes either a quantity of a fee or one SKU.
+        // The subscription takes a plan, a quantity of a fee or one SKU.
         let quantity = document.quantity.as_ref().map_or(Quantity::ONE, |text| {
             number(text, "quantity", FEE_QUANTITY_MAX, &path.key("quantity"), &mut self.problems)
         });
-        let what = match (&document.fee, &document.sku) {
-            (Some(fee), None) => self.subscribed_fee(own, fee, quantity, path),
-            (None, Some(sku)) => {
+        if document.plan.is_none() {
+            self.check_no_plan(document, path);
+        }
+        let what = match (&document.plan, &document.fee, &document.sku) {
+            (Some(plan), None, None) => {
+                Some(SubscribedItem::Plan(Box::new(self.subscribed_plan(document, plan, path))))
+            }
+            (None, Some(fee), None) => self.subscribed_fee(own, fee, quantity, path),
+            (None, None, Some(sku)) => {
                 if document.quantity.is_some() {
                     let message = format!("subscription {own} takes a quantity of sku {sku}");
                     self.problems.error(&path.key("quantity"), message, "drop it; only fees are taken several times");
@@ -76,13 +83,13 @@ impl Compiler<'_> {
             }
             _ => {
                 let message = format!("subscription {own} does not say what is taken");
-                self.problems.error(path, message, "state fee or sku");
+                self.problems.error(path, message, "state one of plan, fee and sku");
                 None
             }
         };
 
         let at_once = document.at_once;
-        if at_once {
+        if at_once && document.plan.is_none() {
             self.check_at_once(document, path);
         }
         let span = Span { from: document.from, to: document.to };

@@ -1,9 +1,15 @@
 //! Subscriptions: who takes which fee, or which SKU's minimum, from when to when (BILLING.md decision 2). How they are
 //! read lives in `subscribe.rs`, what a fee comes to in `pricing/fee.rs`; the lines are made in `billing/fees.rs`.
 
+use super::document::Settle;
+use crate::base::calendar::Calendar;
 use crate::base::id::{AccountId, ClauseId, GroupName, SkuId};
 use crate::base::money::Quantity;
+use crate::base::time::Timestamp;
 use crate::pricing::active::Span;
+use crate::pricing::catalogue::{Catalogue, Fee, SkuIndex};
+use crate::pricing::document_fee::Prorate;
+use crate::pricing::fee::Schedule;
 
 /// Someone takes something for a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +31,10 @@ pub enum Subscriber {
 }
 
 impl Subscriber {
+    pub fn group(&self) -> Option<&GroupName> {
+        if let Subscriber::Group(_, group) = self { Some(group) } else { None }
+    }
+
     /// The account that the charges are on.
     pub fn account(&self) -> &AccountId {
         match self {
@@ -38,4 +48,84 @@ impl Subscriber {
 pub enum SubscribedItem {
     Fee(SkuId, Quantity),
     Sku(SkuId),
+    Plan(Box<PlanSubscription>),
+    /// A fee, or a price that charges without usage, as a fold finds it in a plan. These are of that fold's catalogue.
+    PlanFee(Box<ScheduledFee>),
+    PlanPrice(SkuIndex),
+}
+
+/// So many of a fee, and when they are taken.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScheduledFee {
+    pub id: SkuId,
+    pub fee: Fee,
+    pub quantity: Quantity,
+    pub schedule: Schedule,
+}
+
+/// How a subscription to a plan begins, and what is asked of it later. What comes of that is in `timeline.rs`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlanSubscription {
+    pub plan: Box<str>,
+    pub seats: Quantity,
+    pub trial_until: Option<Timestamp>,
+    /// One a day at most, oldest first.
+    pub changes: Vec<Change>,
+}
+
+/// All that is asked of a subscription on one day.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Change {
+    pub from: Timestamp,
+    pub plan: Option<Box<str>>,
+    pub seats: Option<Quantity>,
+    /// False: a pause ends.
+    pub pauses: Option<bool>,
+    /// False: a cancellation is withdrawn.
+    pub cancels: Option<bool>,
+    pub settle: Option<Settle>,
+}
+
+impl Change {
+    /// Adds a later change of the same day. A way of settling stays with what it was chosen for.
+    pub(super) fn add(&mut self, later: Change) {
+        let replaces = later.plan.is_some() || self.plan.is_none() && later.seats.is_some();
+        let is_withdrawn = self.plan.is_none() && self.seats.is_none() && (later.cancels.is_some() || replaces);
+        self.settle = later.settle.or(self.settle.filter(|_| !replaces && !is_withdrawn));
+        self.plan = later.plan.or(self.plan.take());
+        self.seats = later.seats.or(self.seats);
+        (self.pauses, self.cancels) = (later.pauses.or(self.pauses), later.cancels.or(self.cancels));
+    }
+}
+
+impl Subscription {
+    /// The fee that it takes. A later catalogue may have dropped what an earlier one had; then there is none.
+    pub fn fee(&self, catalogue: &Catalogue, calendar: &Calendar) -> Option<ScheduledFee> {
+        match &self.what {
+            SubscribedItem::Fee(id, quantity) => {
+                let (fee, schedule) = (catalogue.fee_by_id(id.as_str())?.clone(), Schedule::of(self.span, calendar));
+                Some(ScheduledFee { id: id.clone(), fee, quantity: *quantity, schedule })
+            }
+            SubscribedItem::PlanFee(own) => Some(ScheduledFee::clone(own)),
+            SubscribedItem::Sku(_) | SubscribedItem::Plan(_) | SubscribedItem::PlanPrice(_) => None,
+        }
+    }
+
+    /// The SKU whose price it takes.
+    pub fn sku(&self, catalogue: &Catalogue) -> Option<SkuIndex> {
+        match &self.what {
+            SubscribedItem::Sku(id) => catalogue.sku_by_id(id.as_str()),
+            SubscribedItem::PlanPrice(sku) => Some(*sku),
+            SubscribedItem::Fee(..) | SubscribedItem::Plan(_) | SubscribedItem::PlanFee(_) => None,
+        }
+    }
+
+    /// The schedule of its fee for a part of its time. Of a plan's fee that is not prorated nothing comes back, unless
+    /// another takes its place.
+    pub fn schedule(&self, own: &ScheduledFee, part: Span) -> Schedule {
+        let mut schedule = own.schedule.within(part);
+        let is_kept = matches!(self.what, SubscribedItem::PlanFee(_)) && own.fee.prorate == Prorate::None;
+        schedule.paid.to.take_if(|to| is_kept && Some(*to) == part.to);
+        schedule
+    }
 }

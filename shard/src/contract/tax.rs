@@ -9,6 +9,8 @@ use crate::base::money::Rate;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tax {
     pub rates: Vec<TaxRate>,
+    /// The prices have it in them.
+    pub is_included: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! A contract ready for use: its clauses with their spans and scopes. It holds no index of a catalogue, since it
 //! outlives versions of it. How a document becomes one lives in `compile.rs`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::balance::{BalanceKey, BalanceKind};
@@ -15,16 +15,19 @@ use super::percent::Percent;
 use super::prepayment::Prepayment;
 use super::private_rate::PrivateRate;
 use super::scope::{Granularity, Scope, Subject};
-use super::subscription::Subscription;
+use super::subscription::{PlanSubscription, SubscribedItem, Subscription};
 use super::tax::Tax;
 use super::tiered_rate::TieredRate;
 use super::usage_commitment::UsageCommitment;
 use super::volume::Volume;
 use super::waiver::Waiver;
 use super::year::Yearly;
+use crate::account::tree::Account;
+use crate::base::calendar::Calendar;
 use crate::base::id::{AccountId, ClauseId, GroupName};
 use crate::base::money::Money;
-use crate::base::time::CycleId;
+use crate::base::time::{CycleId, Period, Timestamp};
+use crate::pricing::active::Span;
 use crate::pricing::order::{Stage, bits_of};
 
 /// One version of a hierarchy's terms.
@@ -70,11 +73,15 @@ pub struct Clause {
     pub text: Arc<str>,
     pub effective: CycleId,
     pub until: Option<CycleId>,
+    /// Within those cycles it holds only at these times; none: always.
+    pub days: Vec<Span>,
     pub scope: Scope,
     /// What is left out of the scope.
     pub exclude: Vec<Scope>,
     /// Of the clauses of one group the most granular that matches a line applies to it.
     pub exclusive_group: Option<Arc<str>>,
+    /// Only a plan's discount has this. A percentage is taken off these fees, by their subscriptions, for these times.
+    pub plan_fees: Option<BTreeMap<ClauseId, Vec<Span>>>,
     pub mechanism: Mechanism,
 }
 
@@ -157,19 +164,53 @@ impl Clause {
         self.effective <= cycle && self.until.is_none_or(|until| cycle < until)
     }
 
-    /// In its scope and not excluded.
+    /// Whether it holds at any time of a customer's cycle.
+    pub fn is_active(&self, cycle: CycleId, calendar: &Calendar) -> bool {
+        let period = calendar.period(cycle);
+        self.is_in_force(cycle) && (self.days.is_empty() || self.days.iter().any(|span| span.is_active(&period)))
+    }
+
+    /// When it begins and ends, for putting clauses in order.
+    pub(super) fn times(&self) -> (Timestamp, Timestamp) {
+        let days = self.days.first().unwrap_or(&Span::ALWAYS);
+        let until = self.until.map_or(Timestamp(i64::MAX), CycleId::start);
+        (days.from.max(self.effective.start()), days.end().min(until))
+    }
+
+    /// In its scope, not excluded, and on one of its days.
     pub fn holds(&self, subject: &Subject<'_>) -> bool {
+        (self.days.is_empty() || self.days.iter().any(|span| span.contains(subject.at))) && self.is_about(subject)
+    }
+
+    /// In its scope and not excluded.
+    pub fn is_about(&self, subject: &Subject<'_>) -> bool {
         self.scope.matches(subject) && !self.exclude.iter().any(|scope| scope.matches(subject))
     }
 
-    /// Percentages come before fixed amounts, those before lines by agreement.
-    fn rank(&self) -> u8 {
-        match &self.mechanism {
+    /// How much of a part of a fee a plan's percentage is taken off, and of how much.
+    pub fn covers(&self, subscription: &ClauseId, part: &Period) -> (i64, i64) {
+        // What is due once has a part of no length.
+        let part = Period { until: part.until.max(Timestamp(part.from.0 + 1)), ..*part };
+        let spans = self.plan_fees.iter().filter_map(|fees| fees.get(subscription)).flatten();
+        let length = |own: Period| own.until.0 - own.from.0;
+        (spans.filter_map(|span| span.part_of(&part)).map(length).sum(), length(part))
+    }
+
+    /// Whether it is the customer's own or an amount, and so meets a fee on one day.
+    pub fn meets_fees_on_a_day(&self) -> bool {
+        !self.days.is_empty()
+            && self.plan_fees.as_ref().is_none_or(|_| !matches!(self.mechanism, Mechanism::Percent(_)))
+    }
+
+    /// A plan's discounts come first. Percentages come before fixed amounts, those before lines by agreement.
+    fn rank(&self) -> (bool, u8) {
+        let rank = match &self.mechanism {
             Mechanism::CustomLine(_) => 2,
             // A minimum is one of what the maxima left.
             Mechanism::FixedDiscount(_) | Mechanism::Fee(_) | Mechanism::Minimum(_) => 1,
             _ => 0,
-        }
+        };
+        (self.plan_fees.is_none(), rank)
     }
 }
 
@@ -190,9 +231,9 @@ impl Contract {
                 let Mechanism::Credit(credit) = &clause.mechanism else { return 0 };
                 match key {
                     CreditKey::Priority => u64::from(credit.priority),
-                    CreditKey::Expiry => clause.until.map_or(u64::MAX, |until| u64::from(until.ordinal())),
+                    CreditKey::Expiry => clause.times().1.0 as u64,
                     CreditKey::Services => clause.scope.services().map_or(u64::MAX, |count| count as u64),
-                    CreditKey::Age => u64::from(clause.effective.ordinal()),
+                    CreditKey::Age => clause.times().0.0 as u64,
                 }
             });
         }
@@ -200,7 +241,7 @@ impl Contract {
     }
 
     /// How a payer's bill of a cycle is converted; `None` where it is in the catalogue's currency.
-    pub fn exchange(&self, payer: &AccountId, cycle: CycleId) -> Option<Exchange> {
+    pub fn exchange(&self, payer: &AccountId, cycle: CycleId, calendar: &Calendar) -> Option<Exchange> {
         let own = |clause: &&Clause, named: bool| match &clause.mechanism {
             Mechanism::Currency(own) => own.payer.as_ref() == Some(payer).filter(|_| named),
             _ => false,
@@ -209,9 +250,27 @@ impl Contract {
         let clause =
             in_force().find(|clause| own(clause, true)).or_else(|| in_force().find(|clause| own(clause, false)));
         clause.and_then(|clause| match &clause.mechanism {
-            Mechanism::Currency(own) => Some(own.exchange(&clause.id, cycle)),
+            Mechanism::Currency(own) => Some(own.exchange(&clause.id, calendar.period(cycle).until)),
             _ => None,
         })
+    }
+
+    /// Its subscriptions to plans.
+    pub fn plans(&self) -> impl Iterator<Item = (&Subscription, &PlanSubscription)> {
+        self.subscriptions.iter().filter_map(|own| match &own.what {
+            SubscribedItem::Plan(plan) => Some((own, &**plan)),
+            _ => None,
+        })
+    }
+
+    /// When a subscription counts, in local time: while the contract lasts, and its account belongs to the hierarchy
+    /// (BILLING.md decision 14).
+    pub fn spans_of(&self, subscription: &Subscription, account: &Account, calendar: &Calendar) -> Vec<Span> {
+        let lasts = Span { to: self.until.map(|until| calendar.start(until)), ..Span::ALWAYS };
+        let own = subscription.span.written(calendar).and(&lasts);
+        let Some(periods) = account.periods() else { return Vec::from_iter(own) };
+        let member = |own: &Period| Span { from: own.from, to: Some(own.until).filter(|until| until.0 < i64::MAX) };
+        periods.iter().filter_map(|period| own?.and(&member(period).written(calendar))).collect()
     }
 
     /// Whether something of it may be billed as soon as it is bought.
@@ -265,6 +324,9 @@ impl Contract {
                 Mechanism::Prepayment(prepayment) => {
                     names.insert(key(BalanceKind::Prepayment));
                     names.extend(prepayment.purchase.as_ref().map(|_| key(BalanceKind::Purchase)));
+                }
+                Mechanism::Minimum(Limit { carries_over: true, .. }) => {
+                    names.extend(payers.iter().map(|payer| key(BalanceKind::CarriedOver).of_payer(Some(payer))));
                 }
                 Mechanism::Fee(Fee { once: true, .. }) => {
                     names.insert(key(BalanceKind::OneTimeFee));

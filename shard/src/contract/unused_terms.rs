@@ -74,7 +74,7 @@ impl Compiler<'_> {
         let mut groups: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (index, clause) in document.clauses.iter().enumerate() {
             let path = top.key("clauses").index(index);
-            if let Some(from) = clause.heading().effective.filter(|from| ended(*from)) {
+            if let Some(from) = clause.heading().effective.filter(|from| ended(from.first())) {
                 let message = format!("clause {} begins with {from}, when the contract has ended", clause.id());
                 self.problems.warning(&path.key("effective"), message, "let it begin earlier, or drop it");
             }

@@ -7,7 +7,7 @@ use super::steps::{Step, Steps};
 use super::year::Yearly;
 use crate::base::id::AccountId;
 use crate::base::money::{Money, Quantity, Rate};
-use crate::pricing::document::TierBound;
+use crate::pricing::document_price::TierBound;
 
 /// An amount or a quantity that usage is expected to come to.
 #[derive(Clone, Debug, PartialEq, Eq)]

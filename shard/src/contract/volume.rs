@@ -62,7 +62,7 @@ mod tests {
     use super::super::steps::Step;
     use super::*;
     use crate::base::money::parse_scaled;
-    use crate::pricing::document::TierBound;
+    use crate::pricing::document_price::TierBound;
 
     fn volume(measure: Measure, model: TierModel) -> Volume {
         let units = |text: &str| text.parse::<Money>().unwrap().0;

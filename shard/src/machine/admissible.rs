@@ -82,6 +82,7 @@ fn check_one(command: &Command, supports: u32) -> Result<(), Refusal> {
         }
         Command::PutHierarchy { document, job } => check_document(document, job, DOCUMENT_BYTES_MAX),
         Command::PutContract { document, job } => check_document(document, job, CONTRACT_BYTES_MAX),
+        Command::AmendContract { document, .. } => check_document(document, "", CONTRACT_BYTES_MAX),
         Command::TransferAccount { transfer, .. } => check_document(&[], &transfer.job, 0),
         Command::OpenProducer { slot, .. }
         | Command::Billed { slot, .. }
@@ -123,7 +124,9 @@ impl View {
     /// Where they are applied only the beginning of it is repeated. What the machine refuses at once is left to it.
     pub fn check_contracts(&self, commands: &[Command], blobs: &dyn Blobs) -> Result<(), Refusal> {
         let documents = commands.iter().filter_map(|command| match command {
-            Command::PutContract { document, .. } => serde_json::from_slice::<ContractDocument>(document).ok(),
+            Command::PutContract { document, .. } | Command::AmendContract { document, .. } => {
+                serde_json::from_slice::<ContractDocument>(document).ok()
+            }
             _ => None,
         });
         for document in documents {
@@ -132,7 +135,7 @@ impl View {
                 self.catalogues.get(&hierarchy.catalogue).and_then(|versions| newest(versions, &document.root));
             let catalogue = version.and_then(|version| blobs.catalogue(&version.hash));
             if let Err(problems) = Contract::compile(&document, catalogue.as_deref()) {
-                return Err(super::hierarchies::refusal_of(&problems));
+                return Err(crate::base::refusal::refusal_of(&problems));
             }
         }
         Ok(())

@@ -104,7 +104,8 @@ impl State {
             // Documents say who is billed and at what prices.
             Command::PutHierarchy { document, job } => self.put_hierarchy(document, job, generation),
             Command::PutDirectory { account, root, periods } => self.put_directory(account, root, periods, generation),
-            Command::PutContract { document, job } => self.put_contract(document, job),
+            Command::PutContract { document, job } => self.put_contract(document, job, None),
+            Command::AmendContract { document, replaces } => self.put_contract(document, "", Some(replaces)),
             Command::Enrol(enrolment) => self.enrol(enrolment, generation),
             Command::ActivateCatalogue { name, version, hash, effective } => {
                 let compiled = self.compiled.get(hash).expect("an entry's blobs are handed in beside it");
@@ -201,7 +202,9 @@ struct DocumentOwner {
 /// The hierarchies that a command is of.
 fn roots_of_command(command: &Command) -> Vec<AccountId> {
     match command {
-        Command::PutHierarchy { document, .. } | Command::PutContract { document, .. } => {
+        Command::PutHierarchy { document, .. }
+        | Command::PutContract { document, .. }
+        | Command::AmendContract { document, .. } => {
             serde_json::from_slice::<DocumentOwner>(document).map(|named| named.customer).into_iter().collect()
         }
         Command::Cut { root, .. }

@@ -99,8 +99,10 @@ impl SlotData {
         if !meter.is_carried() {
             return joined(late.of(number, ordinal, ordinal), join);
         }
+        let root = self.series.members[self.series.rows[number as usize].member as usize].root;
+        let end = self.roots[root].calendar().period(cycle).until;
         let came_since = late.of(number, ordinal + 1, u32::MAX).into_iter();
-        joined(came_since.filter(|(key, _)| key.at < i128::from(cycle.end().0)), join)
+        joined(came_since.filter(|(key, _)| key.at < i128::from(end.0)), join)
     }
 
     fn pack<'a, C>(

@@ -264,6 +264,10 @@ fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
         ));
     }
 
+    if let Some(why) = before.plans_conflict(&next.plan_versions(), next.effective) {
+        return conflict(why);
+    }
+
     // All customers must have the same meters, whichever version prices them.
     let is_new = |meter: &&Meter| before.meter_by_id(meter.id.as_str()).is_none();
     if let Some(meter) = next.meters().iter().find(is_new).filter(|_| !next.not_for.is_empty()) {
@@ -287,7 +291,8 @@ fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
             && meter.attributes == same.attributes
             && (meter.aggregation, meter.scale, meter.bucket) == (same.aggregation, same.scale, same.bucket)
             && (meter.level, meter.of_amount, meter.keeps_records) == (same.level, same.of_amount, same.keeps_records)
-            && meter.spreads == same.spreads;
+            && (meter.spreads, meter.is_signed, &meter.each_record)
+                == (same.spreads, same.is_signed, &same.each_record);
         if !is_same {
             return conflict(format!(
                 "meter {} is not what it was; a meter never changes, declare a new one",

@@ -144,6 +144,9 @@ fn to_wire(command: &Command) -> wire::Command {
             periods: periods.iter().map(period_to_wire).collect(),
         }),
         Command::PutContract { document: bytes, job } => Kind::PutContract(document(bytes, job)),
+        Command::AmendContract { document, replaces } => {
+            Kind::AmendContract(wire::AmendContract { document: document.clone(), replaces: replaces.to_vec() })
+        }
         Command::ActivateCatalogue { name, version, hash, effective } => {
             let (version, not_for) = (*version, Arc::default());
             let version = CatalogueVersion { version, hash: *hash, effective: *effective, not_for };
@@ -256,6 +259,7 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             periods: put.periods.iter().map(period_from_wire).collect(),
         },
         Kind::PutContract(put) => Command::PutContract { document: put.document, job: put.job },
+        Kind::AmendContract(own) => Command::AmendContract { replaces: hash(&own.replaces)?, document: own.document },
         Kind::ActivateCatalogue(activate) => {
             let (name, CatalogueVersion { version, hash, effective, .. }) = version_from_wire(&activate)?;
             Command::ActivateCatalogue { name, version, hash, effective }

@@ -40,6 +40,8 @@ pub enum Command {
     PutDirectory { account: AccountId, root: AccountId, periods: Vec<Period> },
     /// A new version of the root's contract. `document`: canonical JSON of a `ContractDocument`.
     PutContract { document: Vec<u8>, job: String },
+    /// The same, only while the newest version has this hash: what a caller was told about the change then holds.
+    AmendContract { document: Vec<u8>, replaces: Hash },
     /// Creates plain customers, in any slots of the shard.
     Enrol(Enrolment),
     /// Asks whether a catalogue version could come into force; `stages`: those that it offers, as a set. Where it can,

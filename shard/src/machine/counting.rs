@@ -10,9 +10,10 @@ use super::record::{Record, check_kind, note};
 use super::roots::Root;
 use super::state::{LiveSlot, MeterRow, SlotData};
 use super::target::Target;
+use crate::base::calendar::Calendar;
 use crate::base::money::print_scaled;
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{CycleId, DAY, HOUR, Period, Timestamp};
+use crate::base::time::{CycleId, Period, Timestamp};
 use crate::base::wide::power_of_ten;
 use crate::billing::cycle::newest_counting;
 use crate::pricing::catalogue::counted_of;
@@ -29,7 +30,7 @@ pub(super) struct CountResult {
     pub late: bool,
     /// Number of the series that it was sent for.
     pub series: u32,
-    /// Ordinal of its cycle.
+    /// Ordinal of its cycle or of its month in UTC, whichever is later: so long its producer is remembered.
     pub cycle: u32,
 }
 
@@ -41,9 +42,11 @@ pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, running: u32) -> R
     if let Some(end) = record.end.filter(|end| own.spreads && *end > record.start) {
         return count_spread(live, record, end, running);
     }
-    let ordinal = record.cycle;
     let data = &live.data;
     let root = target.root(data);
+    let calendar = data.roots[root].calendar();
+    let local = record.local(calendar)?;
+    let ordinal = local.cycle;
     let meter = &data.meters[usize::from(target.meter)];
     let late = is_late(&data.roots[root], ordinal, record.start, running)?;
     check_since(meter, ordinal)?;
@@ -52,7 +55,7 @@ pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, running: u32) -> R
     let amount = record.amount.filter(|_| !meter.level.takes_shares());
     let counted = counted_of(meter.of_amount, meter.id.as_str(), record.quantity, amount)?;
     check_kind(meter, counted, record.corrects())?;
-    let noted = note(meter, record, counted)?;
+    let noted = note(meter, &local, counted)?;
     let quantity = match meter.aggregation {
         Aggregation::Sum | Aggregation::Percentile95 | Aggregation::Maximum => counted,
         Aggregation::Count if record.quantity < 0 => -power_of_ten(meter.scale),
@@ -60,7 +63,12 @@ pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, running: u32) -> R
         Aggregation::TimeWeighted if meter.level.records != LevelRecords::Level => record.quantity,
         Aggregation::Latest | Aggregation::Unique | Aggregation::TimeWeighted => 0,
     };
-    let address = CounterAddress { cycle: ordinal, bucket: bucket_of(meter.bucket, record.start), late };
+    let bucket = bucket_of(meter.bucket, local.start, calendar);
+    let (quantity, bucket) = match &meter.each_record {
+        Some(rules) => (rules.counted(quantity), rules.bucket(counted, bucket)),
+        None => (quantity, bucket),
+    };
+    let address = CounterAddress { cycle: ordinal, bucket, late };
     let old = address.read(data, target.number);
     let sum = match meter.aggregation {
         Aggregation::Maximum => raise(old.unwrap_or_default(), quantity, meter.ceiling)?,
@@ -116,10 +124,14 @@ pub(super) fn count(live: &mut LiveSlot, record: &Record<'_>, running: u32) -> R
     }
     if late {
         let cycles = Arc::make_mut(&mut live.row_mut(root).cycles);
-        if carried { cycles.note_late_from(record.start) } else { cycles.note_late(record.start.cycle()) }
+        if carried {
+            cycles.note_late_from(record.start)
+        } else {
+            cycles.note_late(cycles.calendar.cycle_of(local.start))
+        }
     }
     let series = if target.member == record.target.member { number } else { record.target.number.unwrap_or(u32::MAX) };
-    Ok(CountResult { late, series, cycle: ordinal })
+    Ok(CountResult { late, series, cycle: ordinal.max(record.cycle) })
 }
 
 /// Which counter of a series.
@@ -179,7 +191,7 @@ fn add_to_lane(data: &mut SlotData, series: u32, ordinal: u32, sum: i128) {
 
 /// A correction takes back at most what was counted. Of a closed cycle that is seen when the correction is billed.
 pub(super) fn check_taken(meter: &MeterRow, counted: i128, quantity: i128) -> Result<(), Refusal> {
-    if quantity >= 0 || counted.saturating_add(quantity) >= 0 {
+    if quantity >= 0 || meter.is_signed || counted.saturating_add(quantity) >= 0 {
         return Ok(());
     }
     let scale = if matches!(meter.aggregation, Aggregation::Unique) { 0 } else { meter.scale };
@@ -226,15 +238,10 @@ pub(super) fn is_late(row: &Root, ordinal: u32, start: Timestamp, running: u32) 
     Ok(ordinal < open)
 }
 
-/// Ordinal of the day or hour within the cycle.
-pub(super) fn bucket_of(bucket: Bucket, start: Timestamp) -> Option<u16> {
-    let length = match bucket {
-        Bucket::Month => return None,
-        Bucket::Day => DAY,
-        Bucket::Hour => HOUR,
-        Bucket::FiveMinutes => HOUR / 12,
-    };
-    Some(((start.0 - start.cycle().start().0) / length) as u16)
+/// Ordinal of the day or hour within the cycle, of a local time.
+fn bucket_of(bucket: Bucket, start: Timestamp, calendar: &Calendar) -> Option<u16> {
+    let length = bucket.length()?;
+    Some(((start.0 - calendar.start(calendar.cycle_of(start)).0) / length) as u16)
 }
 
 /// What is added to one counter.
@@ -258,7 +265,8 @@ fn count_spread(
     // Which counters, in whose hierarchy: a record may last while its account moves.
     let time = Period { from: record.start, until: end };
     let mut shares: BTreeMap<(u32, CounterAddress), Share> = BTreeMap::new();
-    for part in parts(counted, &time, meter.bucket, &moves(live, &record.target))? {
+    let calendar = live.data.roots[record.owner(live)?.root(&live.data)].calendar();
+    for part in parts(counted, &time, (meter.bucket, calendar), &moves(live, &record.target))? {
         let target = record.target.at(live, record.definition, part.at);
         let target = target.map_err(|refusal| match refusal.reason {
             Reason::UnknownAccount if part.at > record.start => {
@@ -271,10 +279,13 @@ fn count_spread(
             }
             _ => refusal,
         })?;
-        let cycle = part.at.cycle();
-        let late = is_late(&live.data.roots[target.root(&live.data)], cycle.ordinal(), part.at, running)?;
+        let root = &live.data.roots[target.root(&live.data)];
+        let local = root.calendar().local(part.at).min(Timestamp(Timestamp::END.0 - 1));
+        let cycle = root.calendar().cycle_of(local);
+        let late = is_late(root, cycle.ordinal(), part.at, running)?;
         check_since(&meter, cycle.ordinal())?;
-        let address = CounterAddress { cycle: cycle.ordinal(), bucket: bucket_of(meter.bucket, part.at), late };
+        let address =
+            CounterAddress { cycle: cycle.ordinal(), bucket: bucket_of(meter.bucket, local, root.calendar()), late };
         let share = shares.entry((target.member, address)).or_insert(Share { target, cycle, quantity: 0 });
         // Parts of one record, which fits.
         share.quantity += part.quantity;
@@ -308,7 +319,7 @@ fn count_spread(
             Arc::make_mut(&mut live.row_mut(root).cycles).note_late(share.cycle);
         }
     }
-    let cycle = shares.keys().map(|(_, address)| address.cycle).max().unwrap_or_default();
+    let cycle = shares.keys().map(|(_, address)| address.cycle).fold(record.cycle, u32::max);
     Ok(CountResult { late: shares.keys().any(|(_, address)| address.late), series, cycle })
 }
 

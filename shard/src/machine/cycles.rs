@@ -134,9 +134,11 @@ pub(super) fn forget_counters(live: &mut LiveSlot, root: u32, cycle: CycleId) {
             if meter.is_carried() {
                 let account = &series.members[member as usize].account;
                 let entry = roots[root].exception().and_then(|row| row.hierarchy.account(account));
-                let since = entry.map_or(Timestamp(i64::MIN), |entry| entry.latest_since(cycle));
+                let calendar = roots[root].calendar();
+                let since =
+                    entry.map_or(Timestamp(i64::MIN), |entry| entry.latest_since(calendar.instants(cycle).until));
                 let changes = meter.level.records == LevelRecords::Change;
-                counters.carry(number, cycle.ordinal(), (since, cycle.end()), changes);
+                counters.carry(number, cycle.ordinal(), (calendar.local(since), calendar.period(cycle).until), changes);
             }
             counters.forget(number, cycle.ordinal());
         }

@@ -83,7 +83,9 @@ impl RootRow {
         let cut = cut.unwrap_or(NEVER).min(self.cycles.next_retry(now).unwrap_or(NEVER));
         let goes_by_days =
             !self.hierarchy.interim.days.is_empty() || self.contracts.iter().any(|version| version.automatic.purchases);
-        let tomorrow = Timestamp(now.0.div_euclid(DAY).saturating_add(1).saturating_mul(DAY));
+        let calendar = &self.hierarchy.calendar;
+        let tomorrow =
+            calendar.instant(Timestamp(calendar.local(now).0.div_euclid(DAY).saturating_add(1).saturating_mul(DAY)));
         if goes_by_days { cut.min(tomorrow) } else { cut }
     }
 
@@ -93,7 +95,7 @@ impl RootRow {
         let is_free = !cycles.is_unbillable(cycles.open, now)
             && self.due(now).is_none()
             && self.halted.is_none()
-            && cycles.open.period().contains(now);
+            && cycles.calendar.instants(cycles.open).contains(now);
         is_free.then(|| Threshold { slot, root: self.hierarchy.root.clone(), cycle: cycles.open, spend })
     }
 }

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use super::amendment::check_offered;
 use super::command::{Done, Enrolment};
-use super::hierarchies::{add_member, catalogue_number, check_member_room, check_root_room, refusal_of};
+use super::hierarchies::{add_member, catalogue_number, check_member_room, check_root_room};
 use super::plain_root::{PlainRoot, Profile};
 use super::root_row::AutomaticBills;
 use super::roots::Root;
@@ -12,11 +13,11 @@ use super::versions::check_balances;
 use crate::account::directory::belongs_to;
 use crate::account::tree::Hierarchy;
 use crate::base::id::AccountId;
-use crate::base::refusal::{Reason, Refusal};
+use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::time::DAY;
 use crate::base::work::Work;
-use crate::contract::document::ContractDocument;
-use crate::contract::standard::{ANY_CUSTOMER, StandardContract};
+use crate::contract::document::{ANY_CUSTOMER, ContractDocument};
+use crate::contract::standard::StandardContract;
 use crate::contract::terms::Contract;
 use crate::placement::slot_of;
 use crate::usage::series::NONE;
@@ -70,6 +71,8 @@ impl State {
         let contract =
             Contract::compile_within(&document, compiled, Some(&hierarchy), &Work::trusting(CHECK_STEPS_MAX));
         let contract = contract.map_err(|problems| refusal_of(&problems))?;
+        let catalogue_of = |cycle| self.catalogue_of(catalogue, &anybody, cycle);
+        contract.plans().try_for_each(|(_, own)| check_offered(&own.plan, *first, &catalogue_of))?;
 
         let without = self.profiles.share(catalogue.clone(), (*close, *grace), None, 0);
         check_balances(&new_customer(&anybody, &without, enrolment, 1).row(), hierarchy.payers(), Some(&contract))?;

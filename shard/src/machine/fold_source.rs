@@ -16,6 +16,7 @@ use crate::billing::difference::{after, further};
 use crate::billing::fold::fold;
 use crate::billing::input::{Counter, FoldError, FoldInput};
 use crate::billing::kind::Kind;
+use crate::billing::plan_purchases::plan_purchases;
 use crate::billing::year_terms::YearTerms;
 use crate::contract::balance::BalanceKey;
 use crate::contract::terms::Contract;
@@ -121,10 +122,10 @@ impl FoldSource {
     /// the bodies of [`FoldSource::earlier`], in any order; a payer to whom nothing new is billed has no bill.
     pub fn bills(&self, earlier: &[BillBody]) -> Result<Vec<BillBody>, FoldError> {
         let input = after(self.input(), earlier);
-        let mut bodies = further(&input, fold(&input)?, earlier)?;
-        if self.kind == Kind::Purchase {
-            bodies = purchases(&input, bodies, self.until)?;
-        }
+        let all = || further(&input, fold(&input)?, earlier);
+        let bought = || purchases(&input, all()?, input.local_until());
+        let mut bodies =
+            if self.kind == Kind::Purchase { plan_purchases(&input, earlier).unwrap_or_else(bought)? } else { all()? };
         // What is noted for later bills is never lost, also where nothing is charged.
         let is_new = |body: &BillBody| !body.lines.is_empty() || !body.balances.is_empty();
         bodies.retain(|body| body.difference.is_none() || is_new(body));

@@ -17,6 +17,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::amendment::NO_CONTRACT;
 use super::billing_runs::UsageSelection;
 use super::codec::{Entry, decode_entry};
 use super::command::*;
@@ -31,6 +32,7 @@ use crate::billing::bill::BillBody;
 use crate::billing::codec::{body_hash, decode, encode};
 use crate::billing::cycle::Status;
 use crate::billing::kind::Cause;
+use crate::contract::document::ContractDocument;
 use crate::placement::{SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
 use crate::usage::segment_writer::HeadMode;
@@ -110,6 +112,9 @@ fn history() -> Vec<TestShard> {
     store.shard.ok(Command::ForgetLevelRecords { slot: slot_of("acme"), numbers: vec![1] });
     store.close("2024-10");
     store.run_for("2024-09", Cause::Late);
+
+    let document = ContractDocument::empty(&account("globex"), cycle("2024-11"), cycle("2024-11")).canonical();
+    store.shard.ok(Command::AmendContract { document, replaces: NO_CONTRACT });
 
     // A plain customer comes as a row, and its September is closed with its slot.
     store.shard.ok(Command::Enrol(enrolment(&[("initech", 18)], Some(&standard(CLAUSES, "")))));
@@ -264,6 +269,7 @@ fn kind(command: &Command) -> &'static str {
         Command::PutHierarchy { .. } => "put-hierarchy",
         Command::PutDirectory { .. } => "put-directory",
         Command::PutContract { .. } => "put-contract",
+        Command::AmendContract { .. } => "amend-contract",
         Command::ActivateCatalogue { .. } => "activate-catalogue",
         Command::HoldCatalogue { .. } => "hold-catalogue",
         Command::Cut { .. } => "cut",
@@ -288,7 +294,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// All of them.
-const KINDS: usize = 26;
+const KINDS: usize = 27;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use super::amendment::{NO_CONTRACT, check_plans};
 use super::catalogues::check_not_pending;
 use super::command::{DOCUMENT_BYTES_MAX, Done};
 use super::roots::Root;
@@ -16,15 +17,17 @@ use crate::account::directory::ALWAYS;
 use crate::account::document::HierarchyDocument;
 use crate::account::excerpt::nobody_to_change;
 use crate::account::tree::{Account, CountedUsage, Hierarchy};
+use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName};
 use crate::base::problem::Problem;
-use crate::base::refusal::{Reason, Refusal};
+use crate::base::refusal::{Reason, Refusal, refusal_of};
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::base::work::{APPLY_STEPS_MAX, Work};
 use crate::billing::cycle::Cycles;
 use crate::contract::document::ContractDocument;
 use crate::contract::terms::Contract;
 use crate::placement::slot_of;
+use crate::pricing::catalogue::Catalogue;
 use crate::usage::counter::{Meta, lane_of};
 use crate::usage::series::{MEMBERS_PER_SLOT_MAX, NONE};
 
@@ -63,7 +66,7 @@ impl State {
         // all that is asked of its own accounts alone.
         let before = if document.partial { Arc::new(row.hierarchy.excerpt(&document)?) } else { row.hierarchy.clone() };
         let open = row.cycles.open;
-        let running = open.max(stamp.cycle());
+        let running = open.max(before.calendar.cycle_at(stamp));
         let free_from = |account: &AccountId| free_from(live, number, account, stamp);
         let hierarchy = before.amend(&document, &CountedUsage { open, running, free_from: &free_from })?;
         live.data.transfers().check(&hierarchy)?;
@@ -78,10 +81,13 @@ impl State {
         let row = live.row_mut(number);
         row.document = digest;
         let cycles = Arc::make_mut(&mut row.cycles);
+        cycles.calendar = hierarchy.calendar.clone();
         cycles.retry_unbillable();
         remember(&mut row.jobs, job);
         // Closed cycles owe other fees now.
-        if let Some(changed) = before.first_difference(&hierarchy).filter(|changed| *changed < open.start()) {
+        if let Some(changed) =
+            before.first_difference(&hierarchy).filter(|changed| *changed < before.calendar.instants(open).from)
+        {
             cycles.note_late_from(changed);
         }
 
@@ -97,6 +103,16 @@ impl State {
             whole => *whole = Arc::new(hierarchy),
         }
         Ok(Done::Changed)
+    }
+
+    /// The version of a catalogue that prices a customer's cycle.
+    pub(super) fn catalogue_of(
+        &self,
+        name: &CatalogueName,
+        root: &AccountId,
+        cycle: CycleId,
+    ) -> Option<Arc<Catalogue>> {
+        self.compiled.get(&governing(self.catalogues.get(name)?, root, cycle)?.hash).cloned()
     }
 
     /// A first document names a catalogue that is in use by then, and its currency.
@@ -139,14 +155,14 @@ impl State {
             document: *blake3::hash(bytes).as_bytes(),
             catalogue,
             contracts: Arc::default(),
-            cycles: Arc::new(Cycles::new(document.cycles.first)),
+            cycles: Arc::new(Cycles { calendar: hierarchy.calendar.clone(), ..Cycles::new(document.cycles.first) }),
             jobs,
             series: 0,
             newest: NONE,
             halted: None,
             plain_until: document.cycles.first,
         })));
-        live.opens.push(document.cycles.first.ordinal());
+        live.opens.push(live.data.roots[number].open_ordinal());
         live.due.changed(number);
         add_members(live, number, &hierarchy);
         Ok(Done::Changed)
@@ -175,8 +191,8 @@ impl State {
         Ok(if changed { Done::Changed } else { Done::Unchanged })
     }
 
-    /// A new version of a root's contract.
-    pub(super) fn put_contract(&mut self, bytes: &[u8], job: &str) -> Result<Done, Refusal> {
+    /// A new version of a root's contract, which `replaces` a certain one where that is stated.
+    pub(super) fn put_contract(&mut self, bytes: &[u8], job: &str, replaces: Option<&Hash>) -> Result<Done, Refusal> {
         let document: ContractDocument = read_document(bytes, CONTRACT_BYTES_MAX)?;
         let (live, number) = self.root_mut(&document.root)?;
         let row = live.data.roots.row(number);
@@ -185,15 +201,19 @@ impl State {
             return Ok(Done::Unchanged);
         }
 
-        // A version cannot take effect before the open cycle or the latest version.
-        let open = row.cycles.open;
-        let latest = row.contracts.last().map_or(open, |latest| latest.effective);
-        if document.effective < open.max(latest) {
+        if replaces.is_some_and(|own| *own != row.contracts.last().map_or(NO_CONTRACT, |latest| latest.hash)) {
+            let detail = format!("the contract of '{}' has changed meanwhile; ask again", document.root);
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
+
+        // A version cannot take effect before the open cycle or the latest version. One that only goes on with its
+        // plans keeps its date, and governs from there.
+        let effective = document.effective.max(row.next_effective());
+        let is_amendment = document.effective < effective;
+        if is_amendment && !row.is_amendment(&document) {
             let detail = format!(
-                "a contract version of '{}' cannot take effect in {}; the earliest possible cycle is {}",
-                document.root,
-                document.effective,
-                open.max(latest)
+                "a contract version of '{}' cannot take effect in {}; the earliest possible cycle is {effective}",
+                document.root, document.effective
             );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         }
@@ -213,8 +233,14 @@ impl State {
         let work = Work::trusting(APPLY_STEPS_MAX);
         let contract = Contract::compile_within(&document, compiled.as_deref(), Some(&hierarchy), &work);
         let contract = contract.map_err(|problems| refusal_of(&problems))?;
-        let row = self.root_mut(&document.root)?.0.data.roots.row(number);
-        check_successor(row, &contract, compiled.as_deref())?;
+        let slot = self.slots[usize::from(slot_of(document.root.as_str()).0)].as_ref();
+        let row = slot.expect("the customer was found in it").data.roots.row(number);
+        if !is_amendment {
+            check_successor(row, &contract, compiled.as_deref())?;
+        }
+        check_plans(row, &contract, effective, &|cycle| {
+            self.catalogue_of(&hierarchy.catalogue, &document.root, cycle)
+        })?;
         check_balances(row, row.hierarchy.payers(), Some(&contract))?;
 
         // Store the version. It may repair a cycle that could not be billed.
@@ -225,7 +251,7 @@ impl State {
         contracts.push(ContractVersion {
             version: contracts.len() as u32 + 1,
             hash,
-            effective: document.effective,
+            effective,
             until: document.until,
             document: bytes.into(),
             stages: contract.needed_stages(),
@@ -249,17 +275,6 @@ fn read_document<D: serde::de::DeserializeOwned>(bytes: &[u8], max: usize) -> Re
 
 fn refuse_problems(problems: Vec<Problem>) -> Result<(), Refusal> {
     if problems.iter().any(Problem::is_error) { Err(refusal_of(&problems)) } else { Ok(()) }
-}
-
-/// The first few problems in one sentence: a person has seen all of them before, when the file was checked.
-pub(super) fn refusal_of(problems: &[Problem]) -> Refusal {
-    let errors: Vec<String> = problems.iter().filter(|problem| problem.is_error()).map(Problem::to_string).collect();
-    let shown = errors[..errors.len().min(3)].join("; ");
-    let detail = match errors.len() {
-        count @ 4.. => format!("{shown}; and {} more problems", count - 3),
-        _ => shown,
-    };
-    Refusal::new(Reason::InvalidDocument, detail)
 }
 
 pub(super) fn job_key(job: &str) -> [u8; 16] {
@@ -460,5 +475,5 @@ pub(super) fn free_from(live: &LiveSlot, root: u32, account: &AccountId, stamp: 
             latest = if is_counted { latest.max(Some(cycle)) } else { latest };
         }
     }
-    latest.map(CycleId::end)
+    latest.map(|cycle| cycles.end(cycle))
 }

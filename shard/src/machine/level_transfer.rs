@@ -56,6 +56,7 @@ impl SlotData {
             attributes: key.attributes.iter().cloned().collect(),
             amount: None,
             corrects: None,
+            excess: Default::default(),
         };
         Arc::make_mut(self.level_records.get_or_insert_default()).add(self.slot, record, since, &name);
     }
@@ -66,11 +67,12 @@ impl SlotData {
         let own = &self.series.members[member as usize];
         let entry = self.roots[own.root].exception().and_then(|row| row.hierarchy.account(&own.account));
         let ended = entry.and_then(|entry| entry.periods()?.iter().find(|period| period.until == at));
-        let since = ended.map_or(Timestamp(i64::MIN), |period| period.from);
+        let calendar = self.roots[own.root].calendar();
+        let (since, at) = (calendar.local(ended.map_or(Timestamp(i64::MIN), |period| period.from)), calendar.local(at));
         for number in self.series.series_of(member) {
             let meter = self.meter_of(number);
             let Some(join) = meter.join().filter(|_| meter.is_carried()) else { continue };
-            let mut entries = self.observations_of(number, at.cycle().ordinal(), join);
+            let mut entries = self.observations_of(number, calendar.cycle_of(at).ordinal(), join);
             entries.retain(|own, _| (i128::from(since.0)..i128::from(at.0)).contains(own));
             let Some((since, last)) = entries.last_key_value() else { continue };
             let name = last.id.clone();
@@ -82,7 +84,7 @@ impl SlotData {
                 continue;
             }
             // Records keep their times within the years that are kept.
-            levels.push(Level { number, since: Timestamp(*since as i64), name, value });
+            levels.push(Level { number, since: calendar.instant(Timestamp(*since as i64)), name, value });
         }
         levels
     }

@@ -2,6 +2,7 @@
 //! the state, its views and snapshots.
 
 pub mod admissible;
+pub mod amendment;
 pub mod apply;
 pub mod archive;
 pub mod billing_runs;
@@ -88,6 +89,8 @@ mod machine_test;
 mod measure_test;
 #[cfg(test)]
 mod observation_test;
+#[cfg(test)]
+mod own_rules_test;
 #[cfg(test)]
 mod plain_test;
 #[cfg(test)]

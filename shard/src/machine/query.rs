@@ -13,7 +13,7 @@ use super::state::{
     Blobs, CatalogueVersion, ContractVersion, Home, Identity, MeterRow, PendingCatalogue, RootRow, SlotData, State,
     check_owned, governing, unknown_root,
 };
-use crate::account::tree::Hierarchy;
+use crate::account::tree::{Account, Hierarchy};
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, MeterId, ProducerId, ShardId, Slot};
 use crate::base::money::Money;
@@ -176,7 +176,7 @@ impl View {
         self.slot(slot_of(root.as_str())).ok_or_else(|| unknown_root(root))
     }
 
-    fn root(&self, root: &AccountId) -> Result<&Root, Refusal> {
+    pub(super) fn root(&self, root: &AccountId) -> Result<&Root, Refusal> {
         if let Some(recalled) = self.recalled.as_ref().filter(|recalled| recalled.name() == root) {
             return Ok(recalled);
         }
@@ -323,7 +323,8 @@ impl View {
             let mut observations = if in_memory { slot.observations(series, ordinal) } else { Vec::new() };
             if meter.is_carried() {
                 let entry = row.hierarchy.account(&slot.series.key_of(series).account);
-                let since = entry.map_or(i64::MIN, |entry| entry.latest_since(cycle).0);
+                let since = |entry: &Account| row.hierarchy.calendar.local(entry.latest_since(row.cycles.end(cycle))).0;
+                let since = entry.map_or(i64::MIN, since);
                 observations.retain(|entry| entry.at >= i128::from(since));
             }
             if let Some(value) = shown(meter, &observations) {

@@ -4,13 +4,14 @@
 use super::state::{LiveSlot, MeterRow};
 use super::target::Target;
 use super::window::Window;
+use crate::base::calendar::Calendar;
 use crate::base::refusal::Refusal;
 use crate::base::time::Timestamp;
 use crate::pricing::catalogue::check_correction;
 use crate::pricing::document::{Aggregation, LevelRecords};
 use crate::usage::counter::add;
 use crate::usage::observation::{Join, Observation, addition_key};
-use crate::usage::record::check_sign;
+use crate::usage::record::{check_sign, check_times};
 use crate::usage::segment::{Definition, Reference, Segment, signed};
 
 /// What names a record for its producer.
@@ -31,6 +32,7 @@ impl RecordName<'_> {
 }
 
 /// One record, decoded.
+#[derive(Clone, Copy)]
 pub(super) struct Record<'a> {
     pub name: RecordName<'a>,
     pub target: Target,
@@ -89,6 +91,16 @@ impl<'a> Record<'a> {
         }
     }
 
+    /// The same in a customer's local time and cycle.
+    pub fn local(&self, calendar: &Calendar) -> Result<Record<'a>, Refusal> {
+        if calendar.is_default() {
+            return Ok(*self);
+        }
+        let (start, end) = (calendar.local(self.start), self.end.map(|end| calendar.local(end)));
+        check_times(start, None)?;
+        Ok(Record { start, end, cycle: calendar.cycle_of(start).ordinal(), ..*self })
+    }
+
     pub fn corrects(&self) -> bool {
         !self.corrected.is_empty()
     }
@@ -115,7 +127,7 @@ impl<'a> Record<'a> {
 pub(super) fn check_kind(meter: &MeterRow, quantity: i128, corrects: bool) -> Result<(), Refusal> {
     check_correction(meter.aggregation, meter.keeps_records, meter.id.as_str(), corrects)?;
     let changes = meter.aggregation == Aggregation::TimeWeighted && meter.level.records == LevelRecords::Change;
-    if changes { Ok(()) } else { check_sign(quantity, corrects) }
+    if changes || meter.is_signed { Ok(()) } else { check_sign(quantity, corrects) }
 }
 
 /// What a record leaves beside a sum: what it is of, the entry, and how it joins others.

@@ -17,7 +17,8 @@ use crate::contract::terms::Contract;
 /// In place of the hash of a hierarchy's document, where no document says what it is now.
 pub(super) const NO_DOCUMENT: Hash = [0; 32];
 
-/// In place of the ordinal of a halted hierarchy's open cycle: no record of it is counted without all checks.
+/// In place of the ordinal of the open cycle of a hierarchy that is halted or has a calendar of its own: no record of
+/// it is counted without all checks.
 const NO_CYCLE: u32 = u32::MAX / 4;
 
 /// One version of a hierarchy's contract.
@@ -110,7 +111,7 @@ impl RootRow {
     /// What may be due outside closes at a stamp.
     pub(super) fn plan(&self, stamp: Timestamp) -> Plan<'_> {
         let cycles = &self.cycles;
-        let running = if stamp < cycles.open.end() { cycles.open } else { cycles.open.next() };
+        let running = if stamp < cycles.end(cycles.open) { cycles.open } else { cycles.open.next() };
         let bought = self.contract_at(running).filter(|contract| contract.automatic.purchases);
         let settles =
             |version: u32| self.contracts.iter().any(|own| own.version == version && own.automatic.shortfalls);
@@ -152,7 +153,11 @@ impl RootRow {
 
     /// Of the oldest cycle that is not cut: what every record is compared with.
     pub(super) fn open_ordinal(&self) -> u32 {
-        if self.halted.is_some() { NO_CYCLE } else { self.cycles.open.ordinal() }
+        if self.halted.is_some() || !self.hierarchy.calendar.is_default() {
+            NO_CYCLE
+        } else {
+            self.cycles.open.ordinal()
+        }
     }
 }
 

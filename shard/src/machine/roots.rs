@@ -10,6 +10,7 @@ use super::plain_root::PlainRoot;
 use super::root_row::RootRow;
 use crate::account::document::{Close, Grace};
 use crate::account::tree::Hierarchy;
+use crate::base::calendar::{Calendar, UTC};
 use crate::base::id::AccountId;
 use crate::base::refusal::Refusal;
 use crate::base::sorted_map::SortedMap;
@@ -53,6 +54,10 @@ impl Root {
     /// Number of its catalogue in the slot.
     pub fn catalogue(&self) -> u16 {
         self.either(|plain| plain.catalogue, |row| row.catalogue)
+    }
+
+    pub fn calendar(&self) -> &Calendar {
+        self.either(|_| &UTC, |row| &row.hierarchy.calendar)
     }
 
     pub fn first(&self) -> CycleId {

@@ -14,20 +14,24 @@ use super::fold_source::{FoldSource, NoSource};
 use super::state::{Blobs, State};
 use crate::account::document::HierarchyDocument;
 use crate::account::tree::Hierarchy;
+use crate::base::calendar::Calendar;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, ProducerId, ShardId, Slot};
-use crate::base::money::SCALE;
+use crate::base::money::{Money, SCALE};
 use crate::base::problem::Problem;
 use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Timestamp};
+use crate::base::wide::Rounding;
 use crate::base::work::{CHECK_STEPS_MAX, Work};
-use crate::billing::bill::{BillBody, drawn};
+use crate::billing::bill::{BillBody, drawn, postings};
+use crate::billing::cycle::{Posting, post};
 use crate::billing::difference::{after, further};
 use crate::billing::fold::fold;
 use crate::billing::input::{FoldError, FoldInput};
 use crate::billing::pro_forma::pro_forma;
+use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::contract::document::ContractDocument;
-use crate::contract::terms::Contract;
+use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::placement::{SLOTS, SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::document::CatalogueDocument;
@@ -105,8 +109,9 @@ pub fn simulate(simulation: &Simulation<'_>) -> Result<SimulationResult, Simulat
     let compile = |document| Contract::compile_within(document, Some(&catalogue), Some(&hierarchy), &work);
     let contract = simulation.contract.map(compile).transpose().map_err(SimulateError::Contract)?;
 
-    let (source, rows) = count(&catalogue, simulation.hierarchy, cycle, simulation.records)?;
-    let input = FoldInput {
+    let (mut shard, rows) = count(&catalogue, simulation.hierarchy, cycle, simulation.records)?;
+    let source = shard.source(&hierarchy.root, cycle)?;
+    let mut input = FoldInput {
         hierarchy: &hierarchy,
         catalogue: &catalogue,
         contract: contract.as_ref(),
@@ -117,20 +122,54 @@ pub fn simulate(simulation: &Simulation<'_>) -> Result<SimulationResult, Simulat
         own_shortfalls: true,
         ..after(source.input(), billed)
     };
+    if input.without_history {
+        input.balances = carried_over(&input, &mut shard)?;
+    }
     let earlier: Vec<BillBody> = billed.iter().filter(|billed| billed.cycle == cycle).cloned().collect();
     let bodies = further(&input, fold(&input)?, &earlier)?;
     Ok(SimulationResult { bodies, pro_forma: pro_forma(&input)?, rows })
 }
 
-/// What a machine counts of rows, as a fold of the cycle takes it, without a contract.
+/// What the rows of earlier cycles leave of allowances and of what a minimum carries over, where no bills say that.
+fn carried_over(
+    input: &FoldInput<'_>,
+    shard: &mut SimulatedShard,
+) -> Result<BTreeMap<BalanceKey, Money>, SimulateError> {
+    let carries = |clause: &Clause| matches!(&clause.mechanism, Mechanism::Minimum(limit) if limit.carries_over);
+    let mut balances = BTreeMap::new();
+    if !input.contract.is_some_and(|own| own.plans().next().is_some() || own.clauses.iter().any(carries)) {
+        return Ok(balances);
+    }
+    let first = input.hierarchy.first.max(oldest(input.cycle));
+    for cycle in (first.ordinal()..input.cycle.ordinal()).filter_map(CycleId::from_ordinal) {
+        let source = shard.source(&input.hierarchy.root, cycle)?;
+        let FoldInput { hierarchy, catalogue, contract, .. } = *input;
+        let own = FoldInput {
+            hierarchy,
+            catalogue,
+            contract,
+            balances: balances.clone(),
+            without_history: true,
+            ..source.input()
+        };
+        let is_carried = |own: &Posting| matches!(own.balance.kind, BalanceKind::Allowance | BalanceKind::CarriedOver);
+        postings(&fold(&own)?)
+            .into_iter()
+            .filter(is_carried)
+            .for_each(|own| post(&mut balances, &own.balance, own.amount));
+    }
+    Ok(balances)
+}
+
+/// A machine that has counted the rows, without a contract.
 fn count(
     catalogue: &Catalogue,
     hierarchy: &HierarchyDocument,
     cycle: CycleId,
     records: &[UsageRecord],
-) -> Result<(FoldSource, RowCounts), Refusal> {
+) -> Result<(SimulatedShard, RowCounts), Refusal> {
     let mut shard = SimulatedShard::new(catalogue, hierarchy, cycle)?;
-    let mut sender = Sender::new(catalogue, cycle);
+    let mut sender = Sender::new(catalogue, cycle, hierarchy.cycles.calendar().unwrap_or_default());
     for (index, record) in records.iter().enumerate() {
         if let Err(refusal) = sender.push(index, record, shard.slot) {
             sender.counts.refused.push((index, refusal));
@@ -142,7 +181,7 @@ fn count(
     sender.send(&mut shard);
     let mut counts = sender.counts;
     counts.refused.sort_by_key(|(index, _)| *index);
-    Ok((shard.source(&hierarchy.root, cycle)?, counts))
+    Ok((shard, counts))
 }
 
 /// The one catalogue that there is.
@@ -234,6 +273,7 @@ type SeriesName<'a> = (&'a AccountId, [&'a str; 4], &'a BTreeMap<String, String>
 struct Series {
     key: SeriesKey,
     scale: u32,
+    round: Option<Rounding>,
     /// Whether its records are cut where cycles end.
     spreads: bool,
     /// The latest segment that defines it, counted over all batches.
@@ -251,6 +291,7 @@ struct SentRow {
 struct Sender<'a> {
     catalogue: &'a Catalogue,
     cycle: CycleId,
+    calendar: Calendar,
     counts: RowCounts,
     series: HashMap<SeriesName<'a>, Series, FixedState>,
     writer: Writer,
@@ -265,15 +306,26 @@ struct Sender<'a> {
 }
 
 impl<'a> Sender<'a> {
-    fn new(catalogue: &'a Catalogue, cycle: CycleId) -> Sender<'a> {
+    fn new(catalogue: &'a Catalogue, cycle: CycleId, calendar: Calendar) -> Sender<'a> {
         let (counts, series, writer) = (RowCounts::default(), HashMap::default(), Writer::new());
-        Sender { catalogue, cycle, counts, series, writer, segments: Vec::new(), begun: 0, by_id: false, number: 0 }
+        Sender {
+            catalogue,
+            cycle,
+            calendar,
+            counts,
+            series,
+            writer,
+            segments: Vec::new(),
+            begun: 0,
+            by_id: false,
+            number: 0,
+        }
     }
 
     /// Packs a row. What cannot be packed is refused here, as by any client.
     fn push(&mut self, index: usize, record: &'a UsageRecord, slot: Slot) -> Result<(), Refusal> {
         record.check()?;
-        let of = record.start.cycle();
+        let of = self.calendar.cycle_at(record.start);
         if of < oldest(self.cycle) || of > self.cycle.next() {
             self.counts.elsewhere += 1;
             return Ok(());
@@ -283,7 +335,9 @@ impl<'a> Sender<'a> {
         let names = [&*record.service, &*record.usage_type, &*record.operation, &*record.region];
         let name = (&record.account, names, &record.attributes);
         let series = self.series.entry(name).or_insert_with(|| series_of(record, self.catalogue));
-        let quantity = record.scaled(series.scale)?;
+        let rounded = series.round.map(|mode| record.rounded(series.scale, mode));
+        let (quantity, amount) =
+            (rounded.as_ref().unwrap_or(record).scaled(series.scale)?, rounded.map_or(record.amount, |own| own.amount));
 
         // A segment holds either ids or numbers, and defines each of its series once.
         let by_id = !record.id.is_empty();
@@ -309,12 +363,14 @@ impl<'a> Sender<'a> {
             quantity,
             start: record.start,
             end: record.end,
-            amount: record.amount.map(|amount| amount.0),
+            amount: amount.map(|amount| amount.0),
             corrects: record.corrects.as_deref().unwrap_or_default().as_bytes(),
         });
 
         // An earlier record belongs to the cycle too if it is spread into it.
-        let reaches = of < self.cycle && series.spreads && record.end.is_some_and(|end| end > self.cycle.start());
+        let reaches = of < self.cycle
+            && series.spreads
+            && record.end.is_some_and(|end| self.calendar.local(end) > self.calendar.start(self.cycle));
         let row = SentRow { index, is_of_cycle: of == self.cycle || reaches };
         self.segments.last_mut().expect("one was begun").push(row);
         Ok(())
@@ -359,7 +415,7 @@ fn series_of(record: &UsageRecord, catalogue: &Catalogue) -> Series {
     let meter = catalogue.meter_of(&key.service, &key.usage_type, &key.operation, &key.region, &key.attributes);
     let meter = meter.ok().map(|meter| catalogue.meter(meter));
     let (scale, spreads) = meter.map_or((SCALE, false), |meter| (meter.scale, meter.spreads));
-    Series { key, scale, spreads, defined: (0, Reference::Definition(0)) }
+    Series { key, scale, round: meter.and_then(|meter| meter.round), spreads, defined: (0, Reference::Definition(0)) }
 }
 
 /// The first cycle that can be open beside a running one and the one after it.

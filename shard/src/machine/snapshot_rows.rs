@@ -11,10 +11,14 @@ use super::wire_values::{
     account, cycle, hash, money_from_wire, money_to_wire, period_from_wire, period_to_wire, text,
 };
 use crate::account::document::{Close, Grace, Interim};
-use crate::account::tree::{AccountParts, Hierarchy, Parts, TermParts};
+use crate::account::parts::{AccountParts, Parts, TermParts};
+use crate::account::tree::Hierarchy;
+use crate::base::calendar::{Calendar, ZoneOffsetDocument};
 use crate::base::id::{CatalogueName, Currency, GroupName, MeterId};
+use crate::billing::cycle::Cycles;
 use crate::pricing::aggregation::AGGREGATIONS;
 use crate::pricing::document::{Bucket, LevelDocument, LevelRecords, LevelWeigh};
+use crate::pricing::document_record::EachRecord;
 use crate::usage::counter::SideCell;
 use crate::usage::deduplication::Producer;
 use crate::usage::numbers::{NumberRange, Numbers};
@@ -102,6 +106,8 @@ pub(super) fn observation_from_wire(observation: &wire_state::Observation) -> (O
 }
 
 pub(super) fn meter_to_wire(meter: &MeterRow) -> wire_state::Meter {
+    let rules = meter.each_record.iter();
+    let numbers = rules.flat_map(|own| [own.minimum, own.step].into_iter().chain(own.sizes.iter().map(|size| size.1)));
     wire_state::Meter {
         catalogue: meter.catalogue.into(),
         id: meter.id.to_string(),
@@ -119,7 +125,12 @@ pub(super) fn meter_to_wire(meter: &MeterRow) -> wire_state::Meter {
             | u32::from(meter.level.weigh == LevelWeigh::Day) << 1
             | u32::from(meter.level.carry) << 2
             | u32::from(meter.level.takes_shares()) << 3,
-        records: u32::from(meter.of_amount) | u32::from(meter.keeps_records) << 1 | u32::from(meter.spreads) << 2,
+        records: u32::from(meter.of_amount)
+            | u32::from(meter.keeps_records) << 1
+            | u32::from(meter.spreads) << 2
+            | u32::from(meter.is_signed) << 3,
+        each_record: numbers.map(|number| number.to_le_bytes().to_vec()).collect(),
+        sizes: meter.each_record.iter().flat_map(|own| &own.sizes).map(|(name, _)| name.to_string()).collect(),
     }
 }
 
@@ -152,9 +163,33 @@ pub(super) fn meter_from_wire(meter: &wire_state::Meter) -> Result<MeterRow, Str
         of_amount: meter.records & 1 != 0,
         keeps_records: meter.records & 2 != 0,
         spreads: meter.records & 4 != 0,
+        each_record: each_record_from_wire(meter)?.map(Arc::new),
+        is_signed: meter.records & 8 != 0,
         since: meter.since,
         ceiling: i128::from_le_bytes(ceiling),
     })
+}
+
+fn each_record_from_wire(meter: &wire_state::Meter) -> Result<Option<EachRecord>, String> {
+    let numbers = meter.each_record.iter().map(|bytes| bytes.as_slice().try_into().map(i128::from_le_bytes));
+    let numbers: Vec<i128> = numbers.collect::<Result<_, _>>().map_err(text)?;
+    let [minimum, step, ref bounds @ ..] = numbers[..] else { return Ok(None) };
+    let sizes = meter.sizes.iter().map(|name| name.as_str().into()).zip(bounds.iter().copied()).collect();
+    Ok(Some(EachRecord { minimum, step, sizes }))
+}
+
+fn calendar_to_wire(calendar: &Calendar) -> Vec<u8> {
+    let json = || serde_json::to_vec(&(calendar.day(), calendar.zone(), calendar.listed())).expect("these serialize");
+    if calendar.is_default() { Vec::new() } else { json() }
+}
+
+fn calendar_from_wire(json: &[u8]) -> Result<Calendar, String> {
+    if json.is_empty() {
+        return Ok(Calendar::default());
+    }
+    let (day, zone, listed): (u8, Option<String>, Vec<ZoneOffsetDocument>) =
+        serde_json::from_slice(json).map_err(text)?;
+    Calendar::new(Some(day), zone.as_deref(), &listed)
 }
 
 pub(super) fn producer_to_wire(producer: &Producer) -> wire_state::Producer {
@@ -232,13 +267,15 @@ pub(super) fn root_from_wire(root: &wire_state::Root) -> Result<RootRow, String>
         })
     };
     let jobs = root.jobs.iter().map(|job| job.as_slice().try_into().map_err(|_| "a job has not 16 bytes"));
+    let cycles = cycles_from_wire(root.cycles.as_ref().ok_or("a root has no cycles")?)?;
+    let cycles = Arc::new(Cycles { calendar: hierarchy.calendar.clone(), ..cycles });
     Ok(RootRow {
         plain_until: cycle(hierarchy.first.ordinal().saturating_add(root.plain_cycles))?,
         hierarchy: Arc::new(hierarchy),
         document: hash(&root.document)?,
         catalogue: root.catalogue as u16,
         contracts: Arc::new(root.contracts.iter().map(contract).collect::<Result<_, _>>()?),
-        cycles: Arc::new(cycles_from_wire(root.cycles.as_ref().ok_or("a root has no cycles")?)?),
+        cycles,
         jobs: Arc::new(jobs.collect::<Result<_, _>>()?),
         series: 0,
         newest: NONE,
@@ -260,6 +297,7 @@ pub(super) fn hierarchy_to_wire(parts: Parts) -> wire_state::Hierarchy {
         first: parts.first.ordinal(),
         manual: parts.close == Close::Manual,
         grace_hours: parts.grace.hours,
+        calendar: calendar_to_wire(&parts.calendar),
         payers: parts.payers.iter().map(ToString::to_string).collect(),
         groups: parts.groups.iter().map(ToString::to_string).collect(),
         interim_days: parts.interim.days.iter().map(|day| u32::from(*day)).collect(),
@@ -298,6 +336,7 @@ pub(super) fn hierarchy_from_wire(hierarchy: &wire_state::Hierarchy) -> Result<H
         first: cycle(hierarchy.first)?,
         close: if hierarchy.manual { Close::Manual } else { Close::Automatic },
         grace: Grace { hours: hierarchy.grace_hours },
+        calendar: calendar_from_wire(&hierarchy.calendar)?,
         interim: Interim {
             days: hierarchy
                 .interim_days

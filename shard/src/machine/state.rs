@@ -26,6 +26,7 @@ use crate::contract::terms::Contract;
 use crate::placement::{SLOTS, SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::document::{Aggregation, Bucket, LevelDocument, LevelRecords};
+use crate::pricing::document_record::EachRecord;
 use crate::usage::counter::Counters;
 use crate::usage::deduplication::{Deduplication, DeduplicationIndex};
 use crate::usage::id_shares::IdShares;
@@ -83,6 +84,8 @@ pub struct MeterRow {
     pub of_amount: bool,
     pub keeps_records: bool,
     pub spreads: bool,
+    pub each_record: Option<Arc<EachRecord>>,
+    pub is_signed: bool,
     /// Ordinal of the first cycle whose catalogue version has it.
     pub since: u32,
     /// The smallest of all versions.
@@ -94,13 +97,14 @@ impl MeterRow {
     #[inline]
     pub fn is_plain(&self) -> bool {
         let is_sum = self.bucket == Bucket::Month && self.aggregation == Aggregation::Sum;
-        is_sum && !(self.of_amount | self.keeps_records)
+        is_sum && !(self.of_amount | self.keeps_records | self.each_record.is_some())
     }
 
     /// Whether a cycle's counter is a sum and a number of records, and nothing else.
     pub fn is_month_sum(&self) -> bool {
         let is_sum = matches!(self.aggregation, Aggregation::Sum | Aggregation::Count);
-        is_sum && self.bucket == Bucket::Month && !self.keeps_records
+        let has_sizes = self.each_record.as_ref().is_some_and(|own| !own.sizes.is_empty());
+        is_sum && self.bucket == Bucket::Month && !self.keeps_records && !has_sizes
     }
 
     /// Whether it counts a level that a cycle goes on with where the one before ended.

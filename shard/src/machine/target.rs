@@ -250,6 +250,8 @@ fn meter_number(
         of_amount: meter.of_amount,
         keeps_records: meter.keeps_records,
         spreads: meter.spreads,
+        each_record: meter.each_record.clone(),
+        is_signed: meter.is_signed,
         since,
         ceiling: ceilings.min().unwrap_or(meter.ceiling),
     };

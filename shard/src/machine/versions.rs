@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::state::RootRow;
+use crate::base::calendar::Calendar;
 use crate::base::id::{AccountId, ClauseId, SkuId};
 use crate::base::money::{Money, checked_sum};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::cycle::BALANCES_MAX;
-use crate::billing::fees::spans_of;
 use crate::contract::balance::BalanceKey;
 use crate::contract::document::ContractDocument;
 use crate::contract::subscription::{SubscribedItem, Subscription};
@@ -19,6 +19,7 @@ use crate::pricing::active::Span;
 use crate::pricing::catalogue::{Catalogue, Price};
 use crate::pricing::document_fee::FeePeriod;
 use crate::pricing::document_pool::PoolPeriod;
+use crate::pricing::fee::Schedule;
 
 /// Bytes of the contract versions of one hierarchy that are read when another comes in: some 50 milliseconds.
 const GOVERNING_BYTES_MAX: usize = 4 << 20;
@@ -125,7 +126,9 @@ fn check_subscriptions(
     contract: &Contract,
     catalogue: &Catalogue,
 ) -> Result<(), Refusal> {
-    let (first, effective, start) = (row.cycles.first, contract.effective, contract.effective.start());
+    let (first, effective, start) =
+        (row.cycles.first, contract.effective, row.hierarchy.calendar.start(contract.effective));
+    let calendar = &row.hierarchy.calendar;
     let earlier = before.map_or(&[][..], |before| &before.subscriptions);
     let known: BTreeMap<&ClauseId, &Subscription> = earlier.iter().map(|own| (&own.id, own)).collect();
     let next: BTreeSet<&ClauseId> = contract.subscriptions.iter().map(|own| &own.id).collect();
@@ -134,7 +137,7 @@ fn check_subscriptions(
     let has_ended = before.is_some_and(|before| before.until == Some(effective));
     for own in contract.subscriptions.iter().filter(|_| !has_ended) {
         let known = known.get(&own.id);
-        if let Some(fee) = known.and_then(|known| changes_within_period(known, own, catalogue, start)) {
+        if let Some(fee) = known.and_then(|known| changes_within_period(known, own, catalogue, (start, calendar))) {
             return refuse(format!(
                 "subscription {} is in the middle of a period of fee {fee}, and this version changes its from, fee or \
                  quantity; end it with to: {}, and begin another then under an id of its own",
@@ -147,7 +150,7 @@ fn check_subscriptions(
         earlier.iter().filter(|own| !has_ended && own.span.to.is_none_or(|to| to > start) && !next.contains(&own.id))
     {
         let SubscribedItem::Fee(fee, _) = &lost.what else { continue };
-        if catalogue.fee_by_id(fee.as_str()).is_some_and(|fee| fee.goes_on_at(start)) {
+        if catalogue.fee_by_id(fee.as_str()).is_some_and(|fee| fee.goes_on_at(start, calendar)) {
             return refuse(format!(
                 "subscription {} is in the middle of a period of fee {fee}; keep it in the new version, with to: {} if it \
                  is to end then",
@@ -164,7 +167,8 @@ fn check_subscriptions(
             let is_once = matches!(&own.what, SubscribedItem::Fee(fee, _) if is_once(catalogue, fee));
             (known.span.from, end(known)) == (own.span.from, end(own)) && (known.what == own.what || !is_once)
         };
-        let is_running = |fee: &SkuId| catalogue.fee_by_id(fee.as_str()).is_some_and(|fee| fee.goes_on_at(start));
+        let is_running =
+            |fee: &SkuId| catalogue.fee_by_id(fee.as_str()).is_some_and(|fee| fee.goes_on_at(start, calendar));
         let is_settled =
             has_ended && end(own).is_none() && matches!(&own.what, SubscribedItem::Fee(fee, _) if is_running(fee));
         !is_settled && known.get(&own.id).is_some_and(is_same)
@@ -184,12 +188,14 @@ fn check_subscriptions(
         // An account costs nothing before it comes.
         let cost = |contract: &Contract, own: &Subscription| {
             let entry = row.hierarchy.account(own.who.account());
-            let mut spans = entry.map_or_else(|| vec![own.span], |entry| spans_of(contract, own, entry));
+            let mut spans = entry.map_or_else(|| vec![own.span], |entry| contract.spans_of(own, entry, calendar));
             if matches!(&own.what, SubscribedItem::Fee(fee, _) if is_once(catalogue, fee)) {
                 spans.truncate(1);
             }
-            checked_sum(spans.iter().map(|span| cost_between(contract, own, span, catalogue, (first, effective))))
-                .unwrap_or_default()
+            checked_sum(
+                spans.iter().map(|span| cost_between(contract, own, span, (catalogue, calendar), (first, effective))),
+            )
+            .unwrap_or_default()
         };
         let known = known.get(&own.id).zip(before);
         let change = cost(contract, own).checked_sub(known.map_or(Money::ZERO, |(known, before)| cost(before, known)));
@@ -216,15 +222,17 @@ fn cost_between(
     contract: &Contract,
     own: &Subscription,
     span: &Span,
-    catalogue: &Catalogue,
+    (catalogue, calendar): (&Catalogue, &Calendar),
     (first, until): (CycleId, CycleId),
 ) -> Money {
     let SubscribedItem::Fee(fee, quantity) = &own.what else { return Money::ZERO };
     let Some(fee) = catalogue.fee_by_id(fee.as_str()) else { return Money::ZERO };
-    let begin = span.from.cycle().max(first);
+    let begin = calendar.cycle_of(span.from).max(first);
     let cycles = std::iter::successors(Some(begin), |cycle| Some(cycle.next())).take_while(|cycle| *cycle < until);
-    let due = cycles
-        .filter_map(|cycle| fee.due_in(cycle, *quantity, span, cycle.end(), contract.until == Some(cycle.next())));
+    let due = cycles.filter_map(|cycle| {
+        let (period, is_last) = (calendar.period(cycle), contract.until == Some(cycle.next()));
+        fee.due_in(&period, *quantity, &Schedule::of(*span, calendar), period.until, is_last)
+    });
     checked_sum(due.flatten().map(|part| part.amount)).unwrap_or_default()
 }
 
@@ -233,7 +241,7 @@ fn changes_within_period<'a>(
     known: &'a Subscription,
     own: &'a Subscription,
     catalogue: &Catalogue,
-    at: Timestamp,
+    (at, calendar): (Timestamp, &Calendar),
 ) -> Option<&'a SkuId> {
     let is_on = |own: &Subscription| own.span.to.is_none_or(|to| to > at);
     let changes = known.what != own.what || known.span.from != own.span.from;
@@ -241,7 +249,7 @@ fn changes_within_period<'a>(
         SubscribedItem::Fee(fee, _) if is_on(own) => Some(fee),
         _ => None,
     };
-    let goes_on = |fee: &&SkuId| catalogue.fee_by_id(fee.as_str()).is_some_and(|fee| fee.goes_on_at(at));
+    let goes_on = |fee: &&SkuId| catalogue.fee_by_id(fee.as_str()).is_some_and(|fee| fee.goes_on_at(at, calendar));
     [fee(known), fee(own)].into_iter().flatten().find(goes_on).filter(|_| is_on(known) && changes)
 }
 

@@ -15,7 +15,7 @@ pub struct Commands {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31"
     )]
     pub kind: Option<command::Kind>,
 }
@@ -35,6 +35,8 @@ pub mod command {
         PutDirectory(super::PutDirectory),
         #[prost(message, tag = "5")]
         PutContract(super::PutDocument),
+        #[prost(message, tag = "31")]
+        AmendContract(super::AmendContract),
         #[prost(message, tag = "6")]
         ActivateCatalogue(super::ActivateCatalogue),
         #[prost(message, tag = "23")]
@@ -127,6 +129,14 @@ pub struct PutDocument {
     pub document: Vec<u8>,
     #[prost(string, tag = "2")]
     pub job: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct AmendContract {
+    #[prost(bytes = "vec", tag = "1")]
+    pub document: Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub replaces: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -213,9 +213,14 @@ pub struct Meter {
     /// share.
     #[prost(uint32, tag = "8")]
     pub level: u32,
-    /// 1 counts amounts, 2 keeps its records.
+    /// 1 counts amounts, 2 keeps its records, 4 spreads them, 8 is signed.
     #[prost(uint32, tag = "9")]
     pub records: u32,
+    /// None, or of each record the minimum, the step and the bound of each size: 16 bytes each, little endian.
+    #[prost(bytes = "vec", repeated, tag = "10")]
+    pub each_record: Vec<Vec<u8>>,
+    #[prost(string, repeated, tag = "11")]
+    pub sizes: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -265,6 +270,9 @@ pub struct Hierarchy {
     /// 16 bytes, little endian, at 12 decimals; empty for none.
     #[prost(bytes = "vec", tag = "11")]
     pub interim_spend: Vec<u8>,
+    /// The day, the zone and its offsets as JSON; empty for the months of UTC.
+    #[prost(bytes = "vec", tag = "12")]
+    pub calendar: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -4,8 +4,9 @@
 use ethnum::I256;
 
 use super::document_fee::Prorate;
+use crate::base::calendar::Calendar;
 use crate::base::money::Money;
-use crate::base::time::{DAY, Period, Timestamp};
+use crate::base::time::{CycleId, DAY, Period, Timestamp};
 use crate::base::wide::{Rounding, divide};
 
 /// From when to when something is taken.
@@ -19,6 +20,32 @@ pub struct Span {
 impl Span {
     /// Without beginning and end.
     pub const ALWAYS: Span = Span { from: Timestamp(i64::MIN), to: None };
+
+    pub fn contains(&self, at: Timestamp) -> bool {
+        self.from <= at && self.to.is_none_or(|to| at < to)
+    }
+
+    /// The first instant that no longer counts; without end the greatest there is.
+    pub fn end(&self) -> Timestamp {
+        self.to.unwrap_or(Timestamp(i64::MAX))
+    }
+
+    /// What it has in common with another.
+    pub fn and(&self, other: &Span) -> Option<Span> {
+        let span = Span { from: self.from.max(other.from), to: self.to.into_iter().chain(other.to).min() };
+        (span.from < span.end()).then_some(span)
+    }
+
+    /// What it has of a period.
+    pub fn part_of(&self, period: &Period) -> Option<Period> {
+        let part = Period { from: self.from.max(period.from), until: self.end().min(period.until) };
+        (part.from < part.until).then_some(part)
+    }
+
+    /// A span of a document, in a customer's local time.
+    pub fn written(&self, calendar: &Calendar) -> Span {
+        Span { from: calendar.written(self.from), to: self.to.map(|to| calendar.written(to)) }
+    }
 
     /// Whether any instant of the period counts.
     pub fn is_active(&self, period: &Period) -> bool {
@@ -43,9 +70,9 @@ pub struct Prorating {
 }
 
 impl Prorating {
-    /// What of an amount holds in a period; `None` where nothing of the period counts.
-    pub fn of(&self, amount: Money, period: &Period) -> Option<Money> {
-        prorated(amount, self.prorate, &[self.span], period)
+    /// What of an amount holds in a cycle; `None` where nothing of the cycle counts.
+    pub fn of(&self, amount: Money, cycle: CycleId, calendar: &Calendar) -> Option<Money> {
+        prorated(amount, self.prorate, &[self.span.written(calendar)], &calendar.period(cycle))
     }
 }
 

@@ -19,7 +19,8 @@ pub struct AggregationRules {
     pub irreversible: Option<&'static str>,
 }
 
-const CALENDAR: (&[Bucket], &str) = (&[Bucket::Month, Bucket::Day, Bucket::Hour], "month, day or hour");
+const CALENDAR: (&[Bucket], &str) =
+    (&[Bucket::Month, Bucket::Day, Bucket::Hour, Bucket::FiveMinutes], "month, day, five_minutes or hour");
 const WHOLE: (&[Bucket], &str) = (&[Bucket::Month], "month");
 const SAMPLES: (&[Bucket], &str) = (&[Bucket::Hour, Bucket::FiveMinutes], "hour or five_minutes");
 

@@ -1,31 +1,30 @@
 //! A catalogue compiled for use: which meter a record belongs to, which SKU a series, what a SKU costs. Immutable; one
 //! value is shared by all shards of a node. How a document becomes one lives in `compile.rs`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ethnum::I256;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
 use super::compile_ladder;
-use super::document::{
-    Aggregation, Bucket, CatalogueDocument, CountedOf, LevelDocument, MeterDocument, RoundingAt, Spread,
-};
+use super::document::{Aggregation, Bucket, LevelDocument, MeterDocument};
 use super::document_fee::{FeeDue, FeePeriod, Prorate};
+use super::document_plan::{Audience, DiscountBase, PlanAnchor};
 use super::document_pool::{Attribution, PoolPeriod};
+use super::document_record::{EachRecord, SIZE};
 use super::hours::WeekHours;
 use super::limits::{COUNTER_MAX, CYCLE_HOURS_MIN, LOT_COST_MAX, LOT_UNITS_MAX};
 use super::order::Stage;
 use super::pool::{FreePool, SplitBy};
 use super::rate::Ladder;
+use super::rounding::RoundingRule;
 use super::selector::Pattern;
-use crate::base::id::{AccountId, CatalogueName, Currency, MeterId, PriceId, SkuId};
+use crate::base::id::{AccountId, CatalogueName, ClauseId, Currency, MeterId, PriceId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, SCALE};
-use crate::base::problem::{DocumentPath, Problem, Problems};
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{CycleId, HOUR, Timestamp};
-use crate::base::wide::{Rounding, divide, power_of_ten};
+use crate::base::time::{CycleId, HOUR, Period, Timestamp};
+use crate::base::wide::Rounding;
 use crate::usage::series::SeriesKey;
 
 /// Index of a meter in one version of a catalogue. Another version may number its meters differently: what outlives a
@@ -65,7 +64,13 @@ pub struct Meter {
     pub keeps_records: bool,
     /// A record that lasts some time counts in parts.
     pub spreads: bool,
-    /// Names of the attributes that a series may have, sorted.
+    /// What a record counts by itself.
+    pub each_record: Option<Arc<EachRecord>>,
+    /// Records may be below zero.
+    pub is_signed: bool,
+    /// How digits beyond its scale are rounded; `None`: they are refused.
+    pub round: Option<Rounding>,
+    /// Names of the attributes that a series may have, sorted; its size among them.
     pub attributes: Vec<Arc<str>>,
     /// Largest magnitude of a counter, as an integer at `scale`. Derived from the rates that can charge this meter so
     /// that no fold can overflow; usage that would pass it is refused.
@@ -83,6 +88,21 @@ pub struct Meter {
 }
 
 impl Meter {
+    /// The sizes that it sorts records by.
+    pub fn sizes(&self) -> &[(Arc<str>, i128)] {
+        self.each_record.as_ref().map_or(&[], |own| &own.sizes)
+    }
+
+    /// Whether a record may bring an attribute.
+    pub fn takes(&self, attribute: &str) -> bool {
+        self.attributes.iter().any(|own| **own == *attribute) && (attribute != SIZE || self.sizes().is_empty())
+    }
+
+    /// Whether its usage can be divided at the beginning of a day.
+    pub fn tells_days(&self) -> bool {
+        self.bucket != Bucket::Month && self.aggregation.rules().is_additive
+    }
+
     /// The largest counter that neither costs nor measures more than a lot may, at `rate` a unit after `convert`.
     pub fn ceiling_at(&self, convert: &Convert, rate: Rate) -> i128 {
         let hours = if convert.by_hours_of_cycle { CYCLE_HOURS_MIN } else { 1 };
@@ -145,6 +165,82 @@ pub struct Fee {
     pub prorate: Prorate,
     /// What a broken period's days are divided by, where that is stated.
     pub days: Option<u32>,
+}
+
+/// One version of a plan.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Plan {
+    pub name: PriceId,
+    pub effective: Timestamp,
+    pub audience: Audience,
+    pub anchor: PlanAnchor,
+    /// The longest period of its fees; a month where none recurs.
+    pub period: FeePeriod,
+    pub trial_days: u32,
+    pub notice_days: u32,
+    /// After so many it ends.
+    pub months: Option<u32>,
+    pub fees: Vec<PlanFee>,
+    pub allowances: Vec<Allowance>,
+    /// From a SKU that the catalogue declares to its form with the plan's price.
+    pub skus: BTreeMap<SkuIndex, SkuIndex>,
+    pub discounts: Vec<Discount>,
+    /// Of its document.
+    pub hash: [u8; 32],
+}
+
+/// A fee of a plan.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlanFee {
+    /// Within the plan, and on bills.
+    pub id: Arc<str>,
+    pub sku: SkuId,
+    pub fee: Fee,
+    /// Where it is due for each seat: the seats that owe nothing.
+    pub free_seats: Option<Quantity>,
+}
+
+impl PlanFee {
+    /// How many of it a subscription takes.
+    pub fn quantity(&self, seats: Quantity) -> Quantity {
+        self.free_seats.map_or(Quantity::ONE, |free| Quantity((seats.0 - free.0).max(0)))
+    }
+}
+
+/// Free units that come with a plan.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Allowance {
+    /// Within the plan, and on bills.
+    pub id: Arc<str>,
+    pub name: PriceId,
+    /// For a whole period, and for each seat where it says so.
+    pub units: Quantity,
+    /// As the catalogue declares them; at least one.
+    pub skus: BTreeSet<SkuIndex>,
+    pub period: FeePeriod,
+    pub per_seat: bool,
+    pub is_prorated: bool,
+    /// Further periods in which the units can be used.
+    pub carry_over: u32,
+    pub shared: bool,
+}
+
+/// What a plan takes off.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Discount {
+    /// On bills.
+    pub id: ClauseId,
+    pub size: DiscountSize,
+    pub of: DiscountBase,
+    pub months: Option<u32>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiscountSize {
+    /// 0 to 1.
+    Share(Rate),
+    /// In each cycle.
+    Amount(Money),
 }
 
 /// What is priced.
@@ -224,6 +320,10 @@ pub struct Price {
     pub reached_by: Vec<ReachedBy>,
     /// Where each record is charged by itself.
     pub records: Option<RecordRule>,
+    /// The customer is paid what it comes to.
+    pub pays_out: bool,
+    /// It prices a meter whose sums may be below zero.
+    pub is_signed: bool,
 }
 
 /// What holds for each record of a percentage.
@@ -258,13 +358,15 @@ impl Price {
             changes: Vec::new(),
             reached_by: Vec::new(),
             records: None,
+            pays_out: false,
+            is_signed: false,
         }
     }
 
     /// The ladders that hold in a cycle, with the hour of the cycle from which on each does; the first from its
     /// beginning.
-    pub fn ladders(&self, cycle: CycleId) -> Vec<(u32, &Ladder)> {
-        let (start, end) = (cycle.start(), cycle.end());
+    pub fn ladders(&self, cycle: &Period) -> Vec<(u32, &Ladder)> {
+        let (start, end) = (cycle.from, cycle.until);
         let mut ladders = vec![(0, &self.ladder)];
         for (from, ladder) in self.changes.iter().take_while(|(from, _)| *from < end) {
             // At most 744 hours.
@@ -291,39 +393,6 @@ pub struct ReachedBy {
     pub bounds: Vec<Quantity>,
 }
 
-/// When and to what amounts are rounded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RoundingRule {
-    pub at: RoundingAt,
-    pub mode: Rounding,
-    /// Decimals of the payable.
-    pub decimals: i32,
-}
-
-impl RoundingRule {
-    /// `amount` at the rule's decimals; `None` on overflow.
-    pub fn round(&self, amount: Money) -> Option<Money> {
-        amount.round(self.decimals, self.mode)
-    }
-
-    /// An amount as a line of a bill has it: rounded where every line is. `None` on overflow.
-    pub fn of_line(&self, amount: Money) -> Option<Money> {
-        if self.at == RoundingAt::Line { self.round(amount) } else { Some(amount) }
-    }
-
-    /// A share of an amount at the rule's decimals: the exact product, rounded once; `None` on overflow.
-    pub fn share(&self, amount: Money, share: Rate) -> Option<Money> {
-        let product = I256::from(amount.0) * I256::from(share.0);
-        let steps = divide(product, I256::from(Rate::ONE.0) * I256::from(self.step()), self.mode);
-        i128::try_from(steps).ok()?.checked_mul(self.step()).map(Money)
-    }
-
-    /// The smallest payable difference, as an integer at the scale of money.
-    pub fn step(&self) -> i128 {
-        power_of_ten(SCALE.saturating_add_signed(-self.decimals))
-    }
-}
-
 /// Names to indexes: looked up, never iterated, so its order cannot reach a result.
 pub(super) type Lookup<V> = HashMap<Arc<str>, V, FixedState>;
 
@@ -348,6 +417,10 @@ pub struct Catalogue {
     pub(super) pools: Vec<FreePool>,
     pub(super) fees: Vec<Fee>,
     pub(super) fee_ids: BTreeMap<Arc<str>, u32>,
+    /// By name, each with its versions in order of time.
+    pub(super) plans: BTreeMap<Box<str>, Vec<Plan>>,
+    /// How many meters and SKUs the document declares. Those of fees and plans follow them.
+    pub(super) declared: (usize, usize),
     /// Service, then usage type, to the meters of both.
     pub(super) meter_lookup: Lookup<Lookup<Vec<MeterIndex>>>,
     pub(super) meter_ids: Lookup<MeterIndex>,
@@ -376,8 +449,7 @@ impl Catalogue {
                 meter.operation.matches(operation) && meter.region.matches(region)
             })
             .ok_or(MeterError::UnknownMeter)?;
-        let kept = &self.meter(index).attributes;
-        let unknown = attributes.iter().find(|(name, _)| !kept.iter().any(|own| **own == *name.as_ref()));
+        let unknown = attributes.iter().find(|(name, _)| !self.meter(index).takes(name.as_ref()));
         match unknown {
             Some((name, _)) => Err(MeterError::UnknownAttribute(name.as_ref().to_owned())),
             None => Ok(index),
@@ -394,7 +466,7 @@ impl Catalogue {
 
     /// Those that are declared.
     pub fn meters(&self) -> &[Meter] {
-        &self.meters[..self.meters.len() - self.fees.len()]
+        &self.meters[..self.declared.0]
     }
 
     /// Those that are declared, then one for each fee.
@@ -439,13 +511,18 @@ impl Catalogue {
         &self.skus[index.0 as usize]
     }
 
+    /// The SKU as the catalogue declares it, of which a plan has this form; any other is itself.
+    pub fn listed(&self, index: SkuIndex) -> SkuIndex {
+        self.sku_by_id(self.sku(index).id.as_str()).unwrap_or(index)
+    }
+
     pub fn sku_by_id(&self, id: &str) -> Option<SkuIndex> {
         self.sku_ids.get(id).copied()
     }
 
     /// Those that are declared.
     pub fn skus(&self) -> &[Sku] {
-        &self.skus[..self.skus.len() - self.fees.len()]
+        &self.skus[..self.declared.1]
     }
 
     pub fn fee_ids(&self) -> impl Iterator<Item = &str> {
@@ -464,7 +541,8 @@ impl Catalogue {
 
     /// A series that a SKU would price, for what is due without one; empty where the SKU does not say.
     pub fn series_of(&self, index: SkuIndex, account: &AccountId) -> Option<(MeterIndex, SeriesKey)> {
-        let number = self.meters.iter().position(|meter| meter.skus.contains(&index))?;
+        let listed = self.listed(index);
+        let number = self.meters.iter().position(|meter| meter.skus.contains(&listed))?;
         let (meter, matches) = (&self.meters[number], &self.sku(index).matches);
         let exact = |pattern: &Pattern| pattern.exact().map_or(String::new(), |text| text.to_string());
         let attributes = matches.attributes.iter().map(|(name, pattern)| (name.to_string(), exact(pattern)));
@@ -486,94 +564,15 @@ impl Catalogue {
         &self.pools[index.0 as usize]
     }
 
-    /// What of a later version contradicts this one: a declared meter stays as it is, and so does the currency.
-    pub fn check_successor(&self, next: &CatalogueDocument) -> Vec<Problem> {
-        let mut problems = Problems::default();
-        let top = DocumentPath::top();
-        if next.currency != self.currency {
-            problems.error(
-                &top.key("currency"),
-                format!("the catalogue is in {}, this version says {}", self.currency, next.currency),
-                "a catalogue keeps its currency; give the other currency a catalogue of its own",
-            );
-        }
-
-        // All customers must have the same meters, whichever version prices them.
-        let is_new = |meter: &&MeterDocument| self.meter_by_id(&meter.id).is_none();
-        if let Some(meter) = next.meters.iter().find(is_new).filter(|_| !next.not_for.is_empty()) {
-            problems.error(
-                &top.key("not_for"),
-                format!("meter {} is new, and customers that stay on the version before would not have it", meter.id),
-                "declare it first, in a version for all, without a sku",
-            );
-        }
-
-        // Counters outlive versions, so every meter must stay unchanged.
-        let mut left: BTreeMap<&str, &Meter> = self.meters().iter().map(|meter| (meter.id.as_str(), meter)).collect();
-        for (index, after) in next.meters.iter().enumerate() {
-            let Some(before) = left.remove(after.id.as_str()) else { continue };
-            let path = top.key("meters").index(index);
-            let mut attributes = after.attributes.clone();
-            attributes.sort();
-            let scale = meter_scale(after);
-            let fields = [
-                ("service", before.service.to_string(), after.service.clone()),
-                ("usage_type", before.usage_type.to_string(), after.usage_type.clone()),
-                ("operation", before.operation.to_string(), after.operation.clone()),
-                ("region", before.region.to_string(), after.region.clone()),
-                ("aggregation", word(&before.aggregation), word(&after.aggregation)),
-                ("scale", before.scale.to_string(), scale.to_string()),
-                ("bucket", word(&before.bucket), word(&after.bucket)),
-                ("level", words(&before.level), words(&after.level)),
-                ("of", before.of_amount.to_string(), (after.of == Some(CountedOf::Amount)).to_string()),
-                ("keep_records", before.keeps_records.to_string(), after.keep_records.to_string()),
-                ("spread", before.spreads.to_string(), (after.spread == Spread::Time).to_string()),
-                ("attributes", before.attributes.join(", "), attributes.join(", ")),
-            ];
-            for (field, was, is) in fields {
-                if was != is {
-                    problems.error(
-                        &path.key(field),
-                        format!("meter {} has {field} '{was}', this version says '{is}'", before.id),
-                        "a meter never changes; declare a new meter under another id",
-                    );
-                }
-            }
-        }
-        for id in left.keys() {
-            problems.error(
-                &top.key("meters"),
-                format!("meter {id} is missing from this version"),
-                "keep it: its counters may still be billed; without a sku it is unpriced",
-            );
-        }
-
-        // Contracts may subscribe to any fee, so each must keep its schedule.
-        for id in self.fee_ids() {
-            let same = |fee: &super::document_fee::FeeDocument| {
-                self.fee_by_id(id).is_some_and(|own| (own.period, own.due) == (fee.period, fee.due))
-            };
-            if !next.fees.iter().filter(|fee| fee.id == id).any(same) {
-                problems.error(
-                    &top.key("fees"),
-                    format!("fee {id} is missing from this version, or has another period"),
-                    "keep it as it was, with an amount of 0 if it is to end: contracts may subscribe to it",
-                );
-            }
-        }
-        problems.into_vec()
+    /// The versions of a plan, oldest first; none where there is no such plan.
+    pub fn plan(&self, name: &str) -> &[Plan] {
+        self.plans.get(name).map_or(&[], Vec::as_slice)
     }
-}
 
-/// A field of fields as documents spell it, on one line.
-fn words(value: &impl serde::Serialize) -> String {
-    serde_json::to_string(value).expect("words serialize").replace('"', "")
-}
-
-/// A field's value as documents spell it.
-fn word(value: &impl serde::Serialize) -> String {
-    let text = serde_json::to_string(value).expect("a word serializes");
-    text.trim_matches('"').to_owned()
+    /// All versions of all plans, by name and time.
+    pub fn plans(&self) -> impl Iterator<Item = &Plan> {
+        self.plans.values().flatten()
+    }
 }
 
 /// The scale that a meter's document means: a number of things has no decimals.

@@ -5,29 +5,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::aggregation::AggregationRules;
 use super::catalogue::{
-    Catalogue, Convert, Lookup, Meter, MeterIndex, PoolIndex, Price, PriceIndex, RoundingRule, SeriesPattern, Sku,
-    SkuIndex, meter_scale,
+    Catalogue, Convert, Lookup, Meter, MeterIndex, PoolIndex, Price, PriceIndex, SeriesPattern, Sku, SkuIndex,
 };
 use super::compile_ladder::{self, units};
-use super::document::{
-    Aggregation, Bucket, CatalogueDocument, ConvertDocument, CountedOf, LevelDocument, MatchDocument, MeterDocument,
-    PriceDocument, Spread,
-};
+use super::document::{CatalogueDocument, ConvertDocument, MatchDocument};
 use super::document_hours::HoursDocument;
 use super::document_pool::PoolPeriod;
+use super::document_price::PriceDocument;
 use super::hours::WeekHours;
-use super::limits::{
-    ATTRIBUTES_MAX, COUNTER_MAX, DIVISOR_MAX, DIVISOR_MIN, ITEMS_MAX, LEVEL_MAX, NOT_FOR_MAX, SOURCES_MAX,
-    YEARLY_PRICES_MAX,
-};
+use super::limits::{DIVISOR_MAX, DIVISOR_MIN, ITEMS_MAX, NOT_FOR_MAX, SOURCES_MAX, YEARLY_PRICES_MAX};
 use super::order::{DEFAULT_ORDER, check_order};
 use super::pool::{FreePool, SplitBy};
+use super::rounding::RoundingRule;
 use super::selector::Pattern;
 use super::zones::{self, Zones};
-use crate::base::id::{BadId, MeterId, PriceId, SkuId, check_name};
-use crate::base::money::{Quantity, SCALE};
+use crate::base::id::{BadId, PriceId, SkuId, check_name};
+use crate::base::money::Quantity;
 use crate::base::problem::{DocumentPath, Problem, Problems};
 use crate::base::spelling::SpellChecker;
 use crate::base::work::{CHECK_STEPS_MAX, Work};
@@ -41,6 +35,15 @@ const STEPS_PER_SKU: u64 = 1_000;
 
 /// What it costs to make the hours of one week, in steps.
 const WEEK_STEPS: usize = 200;
+
+/// The lists of a catalogue in the making, to which plans add.
+pub(super) struct Lists<'l> {
+    pub meters: &'l mut Vec<Meter>,
+    pub skus: &'l mut Vec<Sku>,
+    pub prices: &'l mut Vec<Price>,
+    /// The SKUs that the catalogue declares.
+    pub ids: &'l Lookup<SkuIndex>,
+}
 
 impl Catalogue {
     /// Checks a document and makes it ready for use; all problems are told, warnings included if there is an error.
@@ -66,7 +69,7 @@ pub fn compile(document: &CatalogueDocument, work: &Work) -> (Option<Catalogue>,
     let (top, mut problems) = (DocumentPath::top(), Problems::default());
     let zones = zones::compile(&document.zones, document.effective, &top.key("zones"), &mut problems);
     let spelling = if work.trusts() { SpellChecker::silent() } else { SpellChecker::default() };
-    let mut compiler = Compiler { document, top, zones, work, spelling, problems };
+    let mut compiler = Compiler { document, top, zones, work, spelling, problems, plan_paths: Vec::new() };
     let catalogue = compiler.run();
     let what = format!("this catalogue of {} meters and {} skus", document.meters.len(), document.skus.len());
     let help = "write names in place of patterns with * in match, or split the catalogue by service";
@@ -106,6 +109,8 @@ pub(super) struct Compiler<'a> {
     pub(super) work: &'a Work,
     pub(super) spelling: SpellChecker,
     pub(super) problems: Problems,
+    /// Of each price of a plan: its place, that of its SKU, and where it is written.
+    pub(super) plan_paths: Vec<(usize, usize, DocumentPath)>,
 }
 
 impl Compiler<'_> {
@@ -136,6 +141,8 @@ impl Compiler<'_> {
             pools: Vec::new(),
             fees: Vec::new(),
             fee_ids: BTreeMap::new(),
+            plans: BTreeMap::new(),
+            declared: (meters.len(), skus.len()),
             meter_lookup: Lookup::default(),
             meter_ids: Lookup::default(),
             sku_ids: Lookup::default(),
@@ -158,7 +165,11 @@ impl Compiler<'_> {
         }
         catalogue.pools = self.pools(&mut skus, &catalogue.sku_ids);
 
+        let (prices, ids) = (&mut catalogue.prices, &catalogue.sku_ids);
+        let plan_skus = self.plan_prices(&mut Lists { meters: &mut meters, skus: &mut skus, prices, ids });
+
         // These passes need meters, SKUs and prices together.
+        self.sizes_and_signs(&meters, &skus, &mut catalogue.prices);
         self.shared_ladders(&meters, &skus, &catalogue.prices);
         self.named_hours(&mut meters, &skus);
         self.sequences(&meters, &skus, &catalogue);
@@ -169,10 +180,13 @@ impl Compiler<'_> {
         self.prorated(&meters, &skus, &catalogue.prices);
         self.reached_by(&mut catalogue.prices, &mut meters, &catalogue.meter_ids);
         self.ceilings(&mut meters, &skus, &catalogue.prices);
+        meters.iter_mut().for_each(|meter| meter.skus.retain(|sku| (sku.0 as usize) < catalogue.declared.1));
 
         // Fees come last, so that their own meters and SKUs stay out of the passes above.
         (catalogue.fees, catalogue.fee_ids) =
             self.fees(&mut meters, &mut skus, &mut catalogue.prices, &catalogue.sku_ids);
+        let (prices, ids) = (&mut catalogue.prices, &catalogue.sku_ids);
+        catalogue.plans = self.plans(plan_skus, &mut Lists { meters: &mut meters, skus: &mut skus, prices, ids });
         catalogue.meters = meters;
         catalogue.skus = skus;
         Some(catalogue)
@@ -239,153 +253,21 @@ impl Compiler<'_> {
         }
     }
 
+    /// Where a price is written, be it in a plan.
+    pub(super) fn price_path(&self, price: usize) -> DocumentPath {
+        let of_plan = self.plan_paths.binary_search_by_key(&price, |(own, ..)| *own);
+        of_plan.map_or_else(|_| self.top.key("prices").index(price), |at| self.plan_paths[at].2.clone())
+    }
+
+    /// Where a SKU is written; of its form in a plan, where the price is.
+    pub(super) fn sku_path(&self, sku: usize) -> DocumentPath {
+        let of_plan = self.plan_paths.binary_search_by_key(&sku, |(_, own, _)| *own);
+        of_plan.map_or_else(|_| self.top.key("skus").index(sku), |at| self.plan_paths[at].2.clone())
+    }
+
     /// A value, or a problem at `path`.
     pub(super) fn read<T>(&mut self, value: Result<T, BadId>, path: &DocumentPath) -> Option<T> {
         value.map_err(|error| self.problems.refuse(path, error)).ok()
-    }
-
-    fn meters(&mut self) -> Option<Vec<Meter>> {
-        let mut meters = Vec::with_capacity(self.document.meters.len());
-        let mut seen = BTreeMap::new();
-        for (index, meter) in self.document.meters.iter().enumerate() {
-            let path = self.top.key("meters").index(index);
-            self.unique("meter", "meters", &meter.id, index, &mut seen);
-            let id = self.read(MeterId::new(&meter.id), &path.key("id"));
-            let service = self.exact("service", &meter.service, &path);
-            let usage_type = self.exact("usage_type", &meter.usage_type, &path);
-            let operation = self.read(Pattern::new("operation", &meter.operation), &path.key("operation"));
-            let region = self.read(Pattern::new("region", &meter.region), &path.key("region"));
-
-            // The scale and the other options must fit the aggregation.
-            let scale = meter_scale(meter);
-            if scale > SCALE {
-                self.problems.error(
-                    &path.key("scale"),
-                    format!("meter {} has scale {scale}, at most {SCALE} decimals are kept", meter.id),
-                    "state 0 to 12",
-                );
-            }
-            let is_number = meter.aggregation.rules().is_count;
-            if is_number && scale != 0 {
-                self.problems.error(
-                    &path.key("scale"),
-                    format!("meter {} counts and has scale {scale}", meter.id),
-                    "drop scale: a count has no decimals",
-                );
-            }
-            self.aggregation(meter, &path);
-
-            // Attributes are sorted, so that their order in the document does not matter.
-            if meter.attributes.len() > ATTRIBUTES_MAX {
-                self.problems.error(
-                    &path.key("attributes"),
-                    format!("meter {} keeps {} attributes, at most {ATTRIBUTES_MAX}", meter.id, meter.attributes.len()),
-                    "keep those that a price or clause reads",
-                );
-            }
-            let mut attributes: Vec<Arc<str>> = Vec::with_capacity(meter.attributes.len());
-            for (number, name) in meter.attributes.iter().enumerate().take(ATTRIBUTES_MAX) {
-                let path = path.key("attributes").index(number);
-                self.read(check_name("attribute", name), &path);
-                if attributes.iter().any(|own| **own == **name) {
-                    self.problems.error(&path, format!("attribute {name} is listed twice"), "list it once");
-                }
-                attributes.push(name.as_str().into());
-            }
-            attributes.sort();
-
-            meters.push((|| {
-                Some(Meter {
-                    id: id?,
-                    service: service?,
-                    usage_type: usage_type?,
-                    operation: operation?,
-                    region: region?,
-                    aggregation: meter.aggregation,
-                    scale: scale.min(SCALE),
-                    bucket: meter.bucket,
-                    level: meter.level,
-                    of_amount: meter.of == Some(CountedOf::Amount),
-                    keeps_records: meter.keep_records,
-                    spreads: meter.spread == Spread::Time,
-                    attributes,
-                    ceiling: if meter.aggregation == Aggregation::TimeWeighted { LEVEL_MAX } else { COUNTER_MAX },
-                    chooses_tiers: false,
-                    names_hours: false,
-                    skus: Vec::new(),
-                    skus_by_region: Lookup::default(),
-                    skus_of_any_region: Vec::new(),
-                })
-            })());
-        }
-        if meters.is_empty() {
-            self.problems.error(&self.top.key("meters"), "the catalogue has no meters", "declare what is measured");
-        }
-        meters.into_iter().collect()
-    }
-
-    /// What an aggregation asks of its meter.
-    fn aggregation(&mut self, meter: &MeterDocument, path: &DocumentPath) {
-        let id = &meter.id;
-        let AggregationRules { name: word, buckets: (allowed, buckets), .. } = meter.aggregation.rules();
-
-        // Each aggregation supports only some buckets.
-        if !allowed.contains(&meter.bucket) {
-            self.problems.error(
-                &path.key("bucket"),
-                format!("meter {id} is of aggregation {word}, which keeps {buckets}"),
-                format!("use bucket: {}", buckets.rsplit(' ').next().unwrap_or("month")),
-            );
-        }
-
-        // The other options each need a certain aggregation.
-        let wrong = match (meter.aggregation, meter.of) {
-            (Aggregation::Unique, Some(CountedOf::Quantity)) | (Aggregation::Sum, _) => None,
-            (Aggregation::Unique, _) => Some(("does not say of what that can be counted", "state of: quantity")),
-            (_, Some(_)) => Some(("has of", "drop it, or use aggregation: sum or unique")),
-            (_, None) => None,
-        };
-        if let Some((message, help)) = wrong {
-            self.problems.error(&path.key("of"), format!("meter {id} is of aggregation {word} and {message}"), help);
-        }
-        if meter.of == Some(CountedOf::Amount) && meter_scale(meter) != SCALE {
-            let message = format!("meter {id} counts amounts, which have {SCALE} decimals");
-            self.problems.error(&path.key("scale"), message, "drop scale");
-        }
-        if meter.keep_records && (meter.aggregation != Aggregation::Sum || meter.bucket != Bucket::Month) {
-            let message = format!("meter {id} keeps records and is not a sum of months");
-            self.problems.error(
-                &path.key("keep_records"),
-                message,
-                "use aggregation: sum and bucket: month, or drop it",
-            );
-        }
-        if meter.spread == Spread::Time && (meter.aggregation != Aggregation::Sum || meter.keep_records) {
-            let message = format!("meter {id} spreads its records and is no sum, or keeps them whole");
-            let help = "use aggregation: sum without keep_records, or drop spread";
-            self.problems.error(&path.key("spread"), message, help);
-        }
-        if meter.aggregation != Aggregation::TimeWeighted && meter.level != LevelDocument::default() {
-            let message = format!("meter {id} is of aggregation {word} and says how a level is read");
-            self.problems.error(&path.key("level"), message, "drop it, or use aggregation: time_weighted");
-        }
-        if meter.level.takes_shares() && meter.level.carry {
-            let message = format!("meter {id} adds units for a share of the cycle and carries them into the next");
-            self.problems.error(&path.key("level").key("carry"), message, "drop carry, or use records: change");
-        }
-    }
-
-    fn exact(&mut self, kind: &'static str, text: &str, path: &DocumentPath) -> Option<Arc<str>> {
-        self.read(check_name(kind, text), &path.key(kind))?;
-        if text.contains('*') {
-            self.problems.error(
-                &path.key(kind),
-                format!("{kind} '{text}' of a meter holds *"),
-                "a meter has one service and one usage type; only operation and region may hold *",
-            );
-            return None;
-        }
-        Some(text.into())
     }
 
     pub(super) fn unique<'d>(

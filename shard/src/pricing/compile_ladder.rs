@@ -1,6 +1,6 @@
 //! From a price document to a checked ladder: tiers in order, no gap, bounds and rates within the limits.
 
-use super::document::{Model, PriceDocument, TierBound};
+use super::document_price::{Model, PriceDocument, TierBound};
 use super::limits::{BOUND_MAX, CAP_MAX, FLAT_MAX, MULTIPLIER_MAX, RATE_MAX, TIERS_MAX};
 use super::rate::{Ladder, Package, Tier};
 use crate::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE, parse_scaled};
@@ -39,7 +39,8 @@ where
     match text.parse::<N>() {
         Err(error) => problems.refuse(path, error),
         Ok(value) if value < N::default() => {
-            problems.error(path, format!("{field} {value} is below zero"), "write zero or more");
+            let payout = if field == "rate" { "; a price with payout: true pays the customer" } else { "" };
+            problems.error(path, format!("{field} {value} is below zero"), format!("write zero or more{payout}"));
         }
         Ok(value) if value > max => {
             let help = format!("write at most {max}; the limit keeps every bill exact");
@@ -98,7 +99,7 @@ pub fn compile(price: &PriceDocument, path: &DocumentPath, problems: &mut Proble
     let own = [
         ("percent", price.percent.is_some(), Model::Percentage),
         ("multiplier", price.multiplier.is_some(), Model::Dynamic),
-        ("records", price.records.is_some(), Model::Percentage),
+        ("records", price.records.is_some() && price.model != Model::PerUnit, Model::Percentage),
     ];
     for (field, _, of) in own.into_iter().filter(|(_, is_given, of)| *is_given && price.model != *of) {
         let word = if of == Model::Dynamic { "dynamic" } else { "percentage" };

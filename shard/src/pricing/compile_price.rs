@@ -6,9 +6,9 @@ use std::sync::Arc;
 use super::catalogue::{Price, RecordRule};
 use super::compile::{Compiler, unnamed};
 use super::compile_ladder::{self, units};
-use super::document::{Model, PriceDocument, PriceProrate, RecordsDocument, TierDocument};
 use super::document_fee::Prorate;
 use super::document_pool::PoolPeriod;
+use super::document_price::{Model, PriceDocument, PriceProrate, RecordsDocument, TierDocument};
 use super::limits::{CAP_MAX, CHANGES_MAX, MINIMUM_MAX, PER_RECORD_MAX};
 use super::pool::{SplitBy, SplitKey};
 use super::rate::Ladder;
@@ -88,6 +88,7 @@ impl Compiler<'_> {
             changes,
             prorates: price.prorate == PriceProrate::Ladder,
             records,
+            pays_out: price.payout,
             name: price.name.as_deref().map(Arc::from),
             ..Price::per_unit(id.unwrap_or_else(unnamed), Rate::ZERO)
         }
@@ -172,6 +173,7 @@ impl Compiler<'_> {
             ("flat_when_zero", price.flat_when_zero),
             ("round_units", price.round_units.is_some()),
             ("reached_by", !price.reached_by.is_empty()),
+            ("payout", price.payout),
         ];
         for (what, _) in has.iter().filter(|(_, has)| *has) {
             let message = format!("price {id} lasts a contract year and has {what}");

@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::catalogue::{Catalogue, Convert, Lookup, Meter, MeterIndex, Price, PriceIndex, ReachedBy, Sku};
 use super::compile::Compiler;
 use super::compile_ladder::{highest_rate, units};
-use super::document::{Aggregation, Bucket, Model};
+use super::document::{Aggregation, Bucket};
 use super::document_pool::{Attribution, PoolPeriod};
+use super::document_price::Model;
 use super::limits::{CEILING_UNITS_MIN, REACHED_BY_MAX};
 use super::pool::SplitKey;
 use crate::base::money::{Quantity, Rate, print_scaled};
@@ -42,7 +43,7 @@ impl Compiler<'_> {
         for (price, members) in &members {
             let index = price.0 as usize;
             let price = &prices[index];
-            let path = self.top.key("prices").index(index).key("pool").key("split_by");
+            let path = self.price_path(index).key("pool").key("split_by");
             if !price.split_by.by_sku() {
                 let whom = format!("the pool of price {}", price.id);
                 self.one_unit(&whom, members.iter().map(|member| &skus[*member]), &path);
@@ -73,7 +74,7 @@ impl Compiler<'_> {
                 let sku = &skus[index.0 as usize];
                 let price = &catalogue.prices[sku.price.0 as usize];
                 if price.attribution == Attribution::Sequence && told.insert((price.id.clone(), meter.id.clone())) {
-                    let path = self.top.key("prices").index(sku.price.0 as usize).key("attribution");
+                    let path = self.price_path(sku.price.0 as usize).key("attribution");
                     self.problems.error(
                         &path,
                         format!(
@@ -107,16 +108,19 @@ impl Compiler<'_> {
         for meter in meters {
             for index in &meter.skus {
                 let sku = &skus[index.0 as usize];
-                if sku.matches.hours.is_none() {
-                    continue;
-                }
+                let Some(hours) = &sku.matches.hours else { continue };
                 meter.names_hours = true;
                 let adds_up = matches!(meter.aggregation, Aggregation::Sum | Aggregation::Count | Aggregation::Maximum);
-                if (meter.bucket != Bucket::Hour || !adds_up) && told.insert(*index) {
+                let tells =
+                    meter.bucket == Bucket::FiveMinutes || meter.bucket == Bucket::Hour && hours.are_whole_hours();
+                let bucket = if hours.are_whole_hours() { "hour" } else { "five_minutes" };
+                if !(tells && adds_up) && told.insert(*index) {
                     self.problems.error(
-                        &self.top.key("skus").index(index.0 as usize).key("match").key("hours"),
+                        &self.sku_path(index.0 as usize).key("match").key("hours"),
                         format!("sku {} names hours, which meter {} does not tell apart", sku.id, meter.id),
-                        "drop hours, or use a meter of aggregation sum, count or maximum with bucket: hour",
+                        format!(
+                            "drop hours, or use a meter of aggregation sum, count or maximum with bucket: {bucket}"
+                        ),
                     );
                 }
             }
@@ -134,7 +138,7 @@ impl Compiler<'_> {
                 // The meter's buckets must fit into the period, and its aggregation must give a value for it.
                 let (fits, period) = match price.period {
                     PoolPeriod::Cycle => continue,
-                    PoolPeriod::Day => (matches!(meter.bucket, Bucket::Day | Bucket::Hour), "day"),
+                    PoolPeriod::Day => (meter.bucket != Bucket::Month, "day"),
                     PoolPeriod::Hour => (meter.bucket == Bucket::Hour, "hour"),
                     PoolPeriod::ContractYear => (true, "contract year"),
                 };
@@ -146,7 +150,7 @@ impl Compiler<'_> {
                 };
 
                 // Many SKUs may link one price to one meter; the pair is reported once.
-                let path = self.top.key("prices").index(number).key("pool").key("period");
+                let path = self.price_path(number).key("pool").key("period");
                 if !fits && told.insert((number, meter.id.clone())) {
                     self.problems.error(
                         &path,
@@ -187,7 +191,7 @@ impl Compiler<'_> {
                 }
                 if !meter.keeps_records && told.insert((number, meter.id.clone())) {
                     self.problems.error(
-                        &self.top.key("prices").index(number).key("records"),
+                        &self.price_path(number).key("records"),
                         format!("price {} looks at records, which meter {} does not keep", price.id, meter.id),
                         "use a meter with keep_records: true, or drop records",
                     );
@@ -196,7 +200,7 @@ impl Compiler<'_> {
                     sku.convert.divide == Quantity::ONE && !sku.convert.by_hours_of_cycle && sku.pools.is_empty();
                 if !is_plain && told.insert((usize::MAX, meter.id.clone())) {
                     self.problems.error(
-                        &self.top.key("skus").index(index.0 as usize),
+                        &self.sku_path(index.0 as usize),
                         format!("sku {} has convert or free pools, but price {} looks at records", sku.id, price.id),
                         "drop them; records are charged as they came",
                     );
@@ -213,7 +217,7 @@ impl Compiler<'_> {
                 let number = skus[index.0 as usize].price.0 as usize;
                 if !prices[number].per_record.is_zero() && told.insert((number, meter.id.clone())) {
                     self.problems.error(
-                        &self.top.key("prices").index(number).key("per_record"),
+                        &self.price_path(number).key("per_record"),
                         format!(
                             "price {} adds something for each record, and meter {} spreads a record over several counters",
                             prices[number].id, meter.id
@@ -229,12 +233,11 @@ impl Compiler<'_> {
     pub(super) fn changing(&mut self, meters: &[Meter], skus: &[Sku], prices: &[Price]) {
         let mut told = BTreeSet::new();
         for meter in meters {
-            let tells = matches!(meter.bucket, Bucket::Day | Bucket::Hour) && meter.aggregation.rules().is_additive;
-            for index in meter.skus.iter().filter(|_| !tells) {
+            for index in meter.skus.iter().filter(|_| !meter.tells_days()) {
                 let number = skus[index.0 as usize].price.0 as usize;
                 if !prices[number].changes.is_empty() && told.insert((number, meter.id.clone())) {
                     self.problems.error(
-                        &self.top.key("prices").index(number).key("changes"),
+                        &self.price_path(number).key("changes"),
                         format!(
                             "price {} changes on a day, which meter {} does not tell apart",
                             prices[number].id, meter.id
@@ -261,7 +264,7 @@ impl Compiler<'_> {
                 }
 
                 // Proration needs a level, and no free pool may take from it.
-                let path = self.top.key("prices").index(number).key("prorate");
+                let path = self.price_path(number).key("prorate");
                 if meter.aggregation != Aggregation::TimeWeighted && told.insert((number, meter.id.clone())) {
                     self.problems.error(
                         &path,
@@ -271,7 +274,7 @@ impl Compiler<'_> {
                 }
                 if !sku.pools.is_empty() && told.insert((usize::MAX, meter.id.clone())) {
                     self.problems.error(
-                        &self.top.key("skus").index(index),
+                        &self.sku_path(index),
                         format!("sku {} has free pools, but price {} prorates its ladder", sku.id, price.id),
                         "drop them; a tier of rate 0 is free",
                     );
@@ -383,7 +386,7 @@ impl Compiler<'_> {
                 let ceiling = meter.ceiling_at(&sku.convert, rate);
                 if ceiling < power_of_ten(CEILING_UNITS_MIN + meter.scale) && told.insert(*index) {
                     self.problems.error(
-                        &self.top.key("skus").index(index.0 as usize),
+                        &self.sku_path(index.0 as usize),
                         format!(
                             "sku {} charges up to {rate} a unit after dividing by {}: a counter of meter {} could then \
                              hold {}, at least 1000000 are needed",

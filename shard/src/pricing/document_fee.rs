@@ -28,15 +28,23 @@ pub struct FeeDocument {
     /// Of `prorate: days`: the days that a broken period is divided by, 1 to 366; default: as many as it has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub days: Option<u32>,
+    /// Of a plan's fee: it is due for each of the subscription's seats.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub per_seat: bool,
+    /// With `per_seat`: so many seats owe nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub free_seats: Option<String>,
 }
 
-/// What a fee's amount is for: a part of the UTC calendar.
+/// What a fee's amount is for: a part of the customer's calendar, unless a plan has an anchor of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FeePeriod {
     /// Due once, in the cycle that holds the subscription's first day; never prorated.
     Once,
+    /// The days of a cycle are one line, in arrears.
+    Day,
     /// From Monday to Sunday.
     Week,
     Month,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use ethnum::I256;
 
 use super::active::Span;
+use super::anchor::Anchor;
 use super::catalogue::{Convert, Fee, Lookup, Meter, MeterIndex, Price, PriceIndex, SeriesPattern, Sku, SkuIndex};
 use super::compile::Compiler;
 use super::compile_ladder::number;
@@ -14,9 +15,10 @@ use super::document::{Aggregation, Bucket, LevelDocument};
 use super::document_fee::{FeeDocument, FeeDue, FeePeriod, Prorate};
 use super::limits::FEE_MAX;
 use super::selector::Pattern;
+use crate::base::calendar::Calendar;
 use crate::base::id::{MeterId, PriceId, SkuId, check_name};
 use crate::base::money::{Money, Quantity, Rate, SCALE};
-use crate::base::time::{CycleId, DAY, Period, Timestamp};
+use crate::base::time::{DAY, Period, Timestamp};
 use crate::base::wide::{Rounding, divide, multiply_divide, power_of_ten};
 
 /// A part of a fee that is due in some cycle.
@@ -47,77 +49,94 @@ impl UnusedShare {
     }
 }
 
+/// When a fee is taken, in local time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Schedule {
+    /// The fee is charged and settled at these times.
+    pub span: Span,
+    /// It is charged for this time, which differs from the span only within the first period and the last.
+    pub paid: Span,
+    pub anchor: Anchor,
+}
+
+impl Schedule {
+    /// A fee that is paid for the time that it is taken, by a customer's calendar.
+    pub fn of(span: Span, calendar: &Calendar) -> Schedule {
+        Schedule { span, paid: span, anchor: Anchor::of_calendar(calendar) }
+    }
+
+    /// The same for a part of its span.
+    pub fn within(&self, part: Span) -> Schedule {
+        let from = if part.from == self.span.from { self.paid.from } else { part.from };
+        let to = if part.to == self.span.to { self.paid.to } else { part.to };
+        Schedule { span: part, paid: Span { from, to }, anchor: self.anchor }
+    }
+}
+
 impl Fee {
-    /// What of `quantity` of the fee, taken for a time, is due in a cycle as far as it is known `by` an instant; in
-    /// order of time. The cycle that `is_last` of a contract also settles what ends with it. `None` on overflow, which
-    /// the limits exclude.
+    /// What of `quantity` of the fee is due in a cycle, as far as it is known `by` a time; in order of time. The cycle
+    /// that `is_last` of a contract also settles what ends with it. `None` on overflow, which the limits exclude.
     pub fn due_in(
         &self,
-        cycle: CycleId,
+        cycle: &Period,
         quantity: Quantity,
-        span: &Span,
+        schedule: &Schedule,
         by: Timestamp,
         is_last: bool,
     ) -> Option<Vec<FeePart>> {
-        let (within, Span { from, to }) = (cycle.period(), *span);
+        let Schedule { span, paid, anchor } = schedule;
 
         // A one-time fee is due in full when the subscription begins.
         if self.period == FeePeriod::Once {
-            let whole = Period { from, until: from };
+            let whole = Period { from: span.from, until: span.from };
             let amount = self.share(quantity, &whole, &whole)?;
-            let is_due = within.contains(from) && from <= by && !amount.is_zero();
+            let is_due = cycle.contains(span.from) && span.from <= by && !amount.is_zero();
             let due = is_due.then_some(FeePart { of: whole, part: whole, amount, returned: None });
             return Some(due.into_iter().collect());
         }
 
         // Only proration by time counts parts of a day.
-        let (from, to, by) = match self.prorate {
-            Prorate::Time => (from, to, by),
-            Prorate::Days | Prorate::None => (day_of(from), to.map(day_of), day_of(by)),
-        };
-        let end = to.unwrap_or(Timestamp(i64::MAX));
-        let has_end = within.contains(end) || is_last && end == within.until;
+        let at = |time: Timestamp| if self.prorate == Prorate::Time { time } else { day_of(time) };
+        let (from, end, by) = (at(span.from), span.to.map_or(Timestamp(i64::MAX), at), at(by));
+        let has_end = cycle.contains(end) || is_last && end == cycle.until;
 
         // Every fee period that overlaps the cycle may have a part due.
         let mut parts = Vec::new();
-        let mut of = period_of(self.period, within.from);
-        while of.from < within.until {
-            let begin = from.max(of.from);
-            let used = Period { from: begin, until: end.min(of.until) };
-            let paid = Period { from: begin, until: of.until };
-            if used.from < used.until {
-                match self.due {
-                    FeeDue::Arrears => {
-                        // An end within the period makes it due at once.
-                        let is_due = match end < of.until {
-                            true => has_end,
-                            false => within.from < of.until && of.until <= within.until,
-                        };
-                        let part = Period { until: used.until.min(by), ..used };
-                        if is_due && part.from < part.until {
-                            let amount = self.share(quantity, &part, &of)?;
-                            parts.push(FeePart { of, part, amount, returned: None });
-                        }
-                    }
-                    FeeDue::Advance => {
-                        // The rest of the period is charged at once; an early end returns the unused part.
-                        let whole = self.share(quantity, &paid, &of)?;
-                        let is_new = within.contains(begin);
-                        if is_new && begin <= by {
-                            parts.push(FeePart { of, part: paid, amount: whole, returned: None });
-                        }
-                        if has_end && end < of.until && end <= by {
-                            let amount = self.share(quantity, &used, &of)?.checked_sub(whole)?;
-                            let part = Period { from: end, until: of.until };
-                            let returned = if is_new { None } else { Some(self.unused(&used, &paid, &of)) };
-                            parts.push(FeePart { of, part, amount, returned });
-                        }
-                    }
-                }
-            }
-            of = period_of(self.period, of.until);
-        }
+        let first = if self.period == FeePeriod::Day { *cycle } else { anchor.period(self.period, cycle.from) };
+        let periods = std::iter::successors(Some(first), |of| {
+            Some(anchor.period(self.period, of.until)).filter(|next| next.from < cycle.until)
+        });
+        for of in periods.filter(|of| from.max(of.from) < end.min(of.until)) {
+            let (begin, ends_early) = (from.max(of.from), end < of.until);
+            let first = if from > of.from { at(paid.from).max(of.from) } else { of.from };
+            let last = paid.to.filter(|_| ends_early).map_or(of.until, |to| at(to).clamp(first, of.until));
+            let (charged, used) = (Period { from: first, until: of.until }, Period { from: first, until: last });
+            let cost = |part: &Period| match part.from < part.until {
+                true => self.share(quantity, part, &of),
+                false => Some(Money::ZERO),
+            };
 
+            if self.due == FeeDue::Arrears {
+                // An end within the period makes it due at once.
+                let is_due = if ends_early { has_end } else { cycle.from < of.until && of.until <= cycle.until };
+                let part = if by < end { Period { until: last.min(by), ..used } } else { used };
+                if is_due && begin < by {
+                    parts.push(FeePart { of, part, amount: cost(&part)?, returned: None });
+                }
+                continue;
+            }
+
+            // The rest of the period is charged at once; an early end returns the unused part.
+            let (whole, is_new) = (cost(&charged)?, cycle.contains(begin));
+            if is_new && begin <= by {
+                parts.push(FeePart { of, part: charged, amount: whole, returned: None });
+            }
+            if has_end && ends_early && end <= by {
+                let (amount, part) = (cost(&used)?.checked_sub(whole)?, Period { from: last, until: of.until });
+                let returned = if is_new { None } else { Some(self.unused(&used, &charged, &of)) };
+                parts.push(FeePart { of, part, amount, returned });
+            }
+        }
         parts.retain(|part| !part.amount.is_zero() || part.returned.is_some_and(|own| own.unused != 0));
         Some(parts)
     }
@@ -136,13 +155,17 @@ impl Fee {
     }
 
     /// Whether an instant lies within one of its periods, and not where it begins.
-    pub fn goes_on_at(&self, at: Timestamp) -> bool {
-        self.period != FeePeriod::Once && period_of(self.period, at).from < at
+    pub fn goes_on_at(&self, at: Timestamp, calendar: &Calendar) -> bool {
+        Anchor::of_calendar(calendar).period(self.period, at).from < at
     }
 
     /// What `part` of the period `of` costs.
     fn share(&self, quantity: Quantity, part: &Period, of: &Period) -> Option<Money> {
-        let (active, whole) = if part == of || self.prorate == Prorate::None { (1, 1) } else { self.lengths(part, of) };
+        let (active, whole) = match self.period {
+            FeePeriod::Day => (part.until.0 - part.from.0, DAY),
+            _ if part == of || self.prorate == Prorate::None => (1, 1),
+            _ => self.lengths(part, of),
+        };
         // 10^21 * 10^21 * 3.2 * 10^16 stays far below 256 bits.
         let product = I256::from(self.amount.0) * I256::from(quantity.0) * I256::from(active);
         let amount = divide(product, I256::from(power_of_ten(SCALE)) * I256::from(whole), Rounding::HalfUp);
@@ -152,28 +175,6 @@ impl Fee {
 
 fn day_of(at: Timestamp) -> Timestamp {
     Timestamp(at.0.div_euclid(DAY) * DAY)
-}
-
-/// The part of the UTC calendar that holds an instant.
-fn period_of(kind: FeePeriod, at: Timestamp) -> Period {
-    let months = |length: u8| {
-        let of = at.cycle();
-        let first = (0..(of.month() - 1) % length).fold(of, |cycle, _| cycle.previous());
-        let last = (1..length).fold(first, |cycle, _| cycle.next());
-        Period { from: first.start(), until: last.end() }
-    };
-    match kind {
-        FeePeriod::Once => Period { from: at, until: at },
-        FeePeriod::Week => {
-            // The epoch was a Thursday, three days into its week.
-            let day = at.0.div_euclid(DAY);
-            let monday = day - (day + 3).rem_euclid(7);
-            Period { from: Timestamp(monday * DAY), until: Timestamp((monday + 7) * DAY) }
-        }
-        FeePeriod::Month => months(1),
-        FeePeriod::Quarter => months(3),
-        FeePeriod::Year => months(12),
-    }
 }
 
 impl Compiler<'_> {
@@ -194,17 +195,32 @@ impl Compiler<'_> {
                 let message = format!("fee {} has the id of a sku (skus[{sku}])", fee.id);
                 self.problems.error(&path.key("id"), message, "give it another; bills show both in one column");
             }
-            let compiled = self.fee(fee, &path, meters.len(), skus.len());
-            let Some((fee, meter, mut sku)) = compiled else { continue };
-            sku.price = PriceIndex(prices.len() as u32);
-            let id = PriceId::new(sku.id.as_str()).unwrap_or_else(|_| super::compile::unnamed());
-            prices.push(Price::per_unit(id, Rate::ZERO));
-            ids.entry(sku.id.as_str().into()).or_insert(fees.len() as u32);
-            fees.push(fee);
-            meters.push(meter);
-            skus.push(sku);
+            if fee.per_seat || fee.free_seats.is_some() {
+                let message = format!("fee {} counts seats, which only subscriptions to plans have", fee.id);
+                self.problems.error(&path, message, "put it in a plan, or subscribe to it with a quantity");
+            }
+            let Some(own) = self.add_fee(fee, &path, meters, skus, prices) else { continue };
+            ids.entry(fee.id.as_str().into()).or_insert(fees.len() as u32);
+            fees.push(own);
         }
         (fees, ids)
+    }
+
+    /// Reads a fee, and adds its meter, its SKU and a price of nothing.
+    pub(super) fn add_fee(
+        &mut self,
+        fee: &FeeDocument,
+        path: &crate::base::problem::DocumentPath,
+        meters: &mut Vec<Meter>,
+        skus: &mut Vec<Sku>,
+        prices: &mut Vec<Price>,
+    ) -> Option<Fee> {
+        let (fee, meter, sku) = self.fee(fee, path, meters.len(), skus.len())?;
+        let id = PriceId::new(sku.id.as_str()).unwrap_or_else(|_| super::compile::unnamed());
+        skus.push(Sku { price: PriceIndex(prices.len() as u32), ..sku });
+        prices.push(Price::per_unit(id, Rate::ZERO));
+        meters.push(meter);
+        Some(fee)
     }
 
     fn fee(
@@ -223,6 +239,12 @@ impl Compiler<'_> {
         if fee.period == FeePeriod::Once && (fee.due != FeeDue::Arrears || fee.prorate != Prorate::Days) {
             let message = format!("fee {} is due once, so it is neither in advance nor prorated", fee.id);
             self.problems.error(path, message, "drop in and prorate, or give it a period");
+        }
+        if fee.period == FeePeriod::Day
+            && (fee.due != FeeDue::Arrears || fee.prorate == Prorate::None || fee.days.is_some())
+        {
+            let message = format!("fee {} is due by the day, so it is in arrears and for the days that it has", fee.id);
+            self.problems.error(path, message, "drop in, prorate and days");
         }
         if let Some(days) = fee.days
             && (!(1..=366).contains(&days) || fee.prorate != Prorate::Days || fee.period == FeePeriod::Once)
@@ -255,6 +277,9 @@ impl Compiler<'_> {
             of_amount: false,
             keeps_records: false,
             spreads: false,
+            each_record: None,
+            is_signed: false,
+            round: None,
             attributes: Vec::new(),
             // Nothing is ever counted.
             ceiling: 0,
@@ -287,6 +312,7 @@ impl Compiler<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::time::CycleId;
 
     fn fee(period: FeePeriod, due: FeeDue, prorate: Prorate, days: Option<u32>) -> Fee {
         Fee { sku: SkuIndex(0), meter: MeterIndex(0), amount: "30".parse().unwrap(), period, due, prorate, days }
@@ -296,7 +322,9 @@ mod tests {
     fn check(fee: &Fee, cycle: &str, from: &str, to: &str, expected: &[&str]) {
         let to = (!to.is_empty()).then(|| to.parse().unwrap());
         let (cycle, span): (CycleId, _) = (cycle.parse().unwrap(), Span { from: from.parse().unwrap(), to });
-        let parts = fee.due_in(cycle, Quantity::ONE, &span, cycle.end(), false).unwrap();
+        let parts = fee
+            .due_in(&cycle.period(), Quantity::ONE, &Schedule::of(span, &Calendar::default()), cycle.end(), false)
+            .unwrap();
         let day = |at: Timestamp| at.date().strftime("%m-%d").to_string();
         let shown: Vec<String> = parts
             .iter()
@@ -374,7 +402,8 @@ mod tests {
         let check = |fee: &Fee, from: &str, by: &str, expected: &[&str]| {
             let (cycle, span): (CycleId, _) =
                 ("2026-09".parse().unwrap(), Span { from: from.parse().unwrap(), to: None });
-            let parts = fee.due_in(cycle, Quantity::ONE, &span, by.parse().unwrap(), false).unwrap();
+            let schedule = Schedule::of(span, &Calendar::default());
+            let parts = fee.due_in(&cycle.period(), Quantity::ONE, &schedule, by.parse().unwrap(), false).unwrap();
             assert_eq!(parts.iter().map(|part| part.amount.to_string()).collect::<Vec<_>>(), expected, "{by}");
         };
         let month = fee(FeePeriod::Month, FeeDue::Arrears, Prorate::Days, None);
@@ -392,7 +421,9 @@ mod tests {
         let quarter = fee(FeePeriod::Quarter, FeeDue::Advance, Prorate::Days, None);
         let span = Span { from: "2025-01-01".parse().unwrap(), to: Some("2025-02-01".parse().unwrap()) };
         let february: CycleId = "2025-02".parse().unwrap();
-        let parts = quarter.due_in(february, Quantity::ONE, &span, february.end(), false).unwrap();
+        let parts = quarter
+            .due_in(&february.period(), Quantity::ONE, &Schedule::of(span, &Calendar::default()), february.end(), false)
+            .unwrap();
         // 59 of 90 days of the 15 that half the price was.
         let back = parts[0].returned.unwrap().of("15".parse().unwrap()).unwrap();
         assert_eq!(back.to_string(), "9.833333333333");

@@ -2,16 +2,19 @@
 //! the catalogue lists with all its changes of the clock (`zones.rs`): no table of zones is asked here, so that two
 //! nodes can never tell a different time.
 
-use super::document_hours::{HoursDocument, WeekSpanDocument, Weekday};
-use super::zones::{Clock, Zones, offset};
+use super::document_hours::{HoursDocument, TimeOfDay, WeekSpanDocument, Weekday};
+use super::zones::{Clock, QUARTER, Zones, offset};
 use crate::base::problem::{DocumentPath, Problems};
-use crate::base::time::{DAY, HOUR, Timestamp};
+use crate::base::time::{DAY, Timestamp};
 
-/// Hours of a week.
-const WEEK: i32 = 7 * 24;
+/// Quarters of an hour in a day.
+const QUARTERS: i32 = 96;
 
-/// A set of the week's hours, UTC: a bit an hour, by weekday from Monday.
-type Week = [u32; 7];
+/// All of them, a bit each.
+const WHOLE_DAY: u128 = (1 << QUARTERS) - 1;
+
+/// A set of the week's quarters of an hour, UTC, by weekday from Monday.
+type Week = [u128; 7];
 
 /// When in the week, as the clocks of a place have it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,13 +36,13 @@ impl WeekHours {
         let clock = match &document.zone {
             None => Clock::steady(0),
             Some(text) => match (offset(text), zones.get(text)) {
-                (Some(hours), _) => Clock::steady(hours),
+                (Some(quarters), _) => Clock::steady(quarters),
                 (None, Some(clock)) => clock.clone(),
                 (None, None) => {
                     problems.error(
                         &path.key("zone"),
-                        format!("zone '{text}' of sku {sku} is no offset of whole hours and none of the catalogue's zones"),
-                        "write Z, +01:00 (to +14:00, from -12:00) or Europe/Berlin; of an IANA zone of whole hours files need \
+                        format!("zone '{text}' of sku {sku} is no offset and none of the catalogue's zones"),
+                        "write Z, +01:00 (to +14:00, from -12:00) or Europe/Berlin; of an IANA zone files need \
                          no more than the name, other senders list its offsets under zones",
                     );
                     Clock::steady(0)
@@ -54,7 +57,7 @@ impl WeekHours {
             (one, _) => {
                 let what = if one { "neither at nor except" } else { "both at and except" };
                 problems.error(path, format!("the hours of sku {sku} have {what}"), "state one of them");
-                return WeekHours { weeks: vec![(Timestamp(i64::MIN), [u32::MAX >> 8; 7])] };
+                return WeekHours { weeks: vec![(Timestamp(i64::MIN), [WHOLE_DAY; 7])] };
             }
         };
 
@@ -64,12 +67,12 @@ impl WeekHours {
             add(&mut local, span, sku, &path.key(field).index(index), problems);
         }
         if !is_inside {
-            local.iter_mut().for_each(|day| *day = !*day & (u32::MAX >> 8));
+            local.iter_mut().for_each(|day| *day = !*day & WHOLE_DAY);
         }
         if local == [0; 7] && !problems.has_errors() {
             problems.error(path, format!("the hours of sku {sku} are none of the week"), "leave some of them");
         }
-        WeekHours { weeks: clock.offsets.iter().map(|(from, hours)| (*from, moved(&local, *hours))).collect() }
+        WeekHours { weeks: clock.offsets.iter().map(|(from, ahead)| (*from, moved(&local, *ahead))).collect() }
     }
 
     /// How many weeks follow each other.
@@ -93,34 +96,37 @@ impl WeekHours {
         false
     }
 
-    /// Whether the hour that begins at an instant is among them.
+    /// Whether each hour of UTC is among them wholly or not at all.
+    pub fn are_whole_hours(&self) -> bool {
+        let is_whole = |day: &u128| (0..QUARTERS).step_by(4).all(|first| matches!(day >> first & 15, 0 | 15));
+        self.weeks.iter().all(|(_, week)| week.iter().all(is_whole))
+    }
+
+    /// Whether an instant is among them.
     pub fn contains(&self, at: Timestamp) -> bool {
         let path = self.weeks.partition_point(|(from, _)| *from <= at);
         // The first is from ever on.
         let week = &self.weeks[path.max(1) - 1].1;
         // The epoch was a Thursday, three days into its week.
         let day = (at.0.div_euclid(DAY) + 3).rem_euclid(7);
-        week[day as usize] >> (at.0.rem_euclid(DAY) / HOUR) & 1 != 0
+        week[day as usize] >> (at.0.rem_euclid(DAY) / QUARTER) & 1 != 0
     }
 }
 
-/// The week of a place whose clocks are so many hours ahead, in UTC.
-fn moved(local: &Week, hours: i32) -> Week {
-    let mut week = [0; 7];
-    for hour in (0..WEEK).filter(|hour| local[(hour / 24) as usize] >> (hour % 24) & 1 != 0) {
-        let hour = (hour - hours).rem_euclid(WEEK);
-        week[(hour / 24) as usize] |= 1 << (hour % 24);
-    }
-    week
+/// The week of a place whose clocks are so many quarters of an hour ahead, in UTC.
+fn moved(local: &Week, ahead: i32) -> Week {
+    let (days, rest) = (ahead.div_euclid(QUARTERS), ahead.rem_euclid(QUARTERS));
+    let day = |day: i32| local[(day + days).rem_euclid(7) as usize];
+    std::array::from_fn(|at| (day(at as i32) >> rest | day(at as i32 + 1) << (QUARTERS - rest)) & WHOLE_DAY)
 }
 
 fn add(local: &mut Week, span: &WeekSpanDocument, sku: &str, path: &DocumentPath, problems: &mut Problems) {
-    let (from, to) = (i32::from(span.from.unwrap_or(0)), i32::from(span.to.unwrap_or(24)));
-    if to > 24 || from >= to {
+    let (from, to) = (span.from.unwrap_or(TimeOfDay(0)), span.to.unwrap_or(TimeOfDay(24 * 60)));
+    if to.0 > 24 * 60 || from >= to || from.0 % 15 != 0 || to.0 % 15 != 0 {
         problems.error(
             path,
             format!("sku {sku} names the hours from {from} to {to} of a day"),
-            "write from 0 to 23 and a later to, at most 24; hours over midnight are two spans",
+            "write from 0 to 23:45 in quarters and a later to, at most 24; hours over midnight are two spans",
         );
         return;
     }
@@ -133,9 +139,7 @@ fn add(local: &mut Week, span: &WeekSpanDocument, sku: &str, path: &DocumentPath
             // There are only seven.
             break;
         }
-        for hour in from..to {
-            local[*day as usize] |= 1 << hour;
-        }
+        local[*day as usize] |= (1 << (to.0 / 15)) - (1 << (from.0 / 15));
     }
 }
 
@@ -144,6 +148,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::base::time::HOUR;
 
     fn compile(document: Value) -> (WeekHours, Vec<String>) {
         let zone = json!({"id": "Europe/Berlin", "offsets": [
@@ -252,8 +257,7 @@ mod tests {
         check(json!({"at": [{"from": 20, "to": 8}]}), "hours.at[0]: sku peak names the hours from 20 to 8 of a day");
         check(json!({"at": [{"to": 25}]}), "hours.at[0]: sku peak names the hours from 0 to 25 of a day");
         check(json!({"at": [{"days": ["mon", "mon"]}]}), "hours.at[0].days[1]: a weekday is listed twice");
-        check(json!({"zone": "CET", "at": [{"to": 1}]}), "hours.zone: zone 'CET' of sku peak is no offset of whole");
-        check(json!({"zone": "+05:30", "at": [{"to": 1}]}), "hours.zone: zone '+05:30' of sku peak is no offset of");
+        check(json!({"zone": "CET", "at": [{"to": 1}]}), "hours.zone: zone 'CET' of sku peak is no offset and none");
         check(json!({"except": [{}]}), "hours: the hours of sku peak are none of the week; leave some");
     }
 }

@@ -43,8 +43,21 @@ pub const NOT_FOR_MAX: usize = 10_000;
 pub const YEARLY_PRICES_MAX: usize = 100;
 /// Time zones of a catalogue: a provider's regions lie in a few dozen.
 pub const ZONES_MAX: usize = 100;
-/// Changes of a zone's clocks: two a year for centuries.
-pub const ZONE_OFFSETS_MAX: usize = 1_000;
+/// Versions of plans in one catalogue. A fold looks only at those that its customer has.
+pub const PLANS_MAX: usize = 2_000;
+
+/// Fees, allowances, prices or discounts of one plan, each.
+pub const PLAN_PARTS_MAX: usize = 200;
+
+/// Days of a trial or a notice: ten years.
+pub const PLAN_DAYS_MAX: u32 = 3_660;
+
+/// Months that a plan or a discount lasts, and periods that units are carried over: each is looked at in every fold.
+pub const PLAN_PERIODS_MAX: u32 = 120;
+
+/// Changes of one subscription: one a day for three years.
+pub const SUBSCRIPTION_CHANGES_MAX: usize = 1_100;
+
 /// Clauses of a contract: the largest known have hundreds; each costs a pass over a bill's lines.
 pub const CLAUSES_MAX: usize = 2_000;
 /// Patterns in one list of a selector.

@@ -1,7 +1,7 @@
 //! The charge models: a quantity in, slices with amounts out. Who used a slice is no matter here; see
 //! `billing/attribute.rs`.
 
-use super::document::{Model, PackageRounding, TierBound};
+use super::document_price::{Model, PackageRounding, TierBound};
 use crate::base::money::{Money, Quantity, Rate};
 use crate::base::wide::{Rounding, multiply_divide};
 

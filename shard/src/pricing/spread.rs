@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::document::Bucket;
+use crate::base::calendar::Calendar;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{DAY, HOUR, Period, Timestamp};
 use crate::base::wide::{Rounding, multiply_divide};
@@ -23,7 +24,12 @@ pub struct Part {
 
 /// Cuts a record at the ends of its meter's buckets, which end with cycles too, and at `moves`. Each part has its share
 /// by time, rounded towards zero; the last has the rest. Parts of nothing are left out, but for one where all are.
-pub fn parts(quantity: i128, time: &Period, bucket: Bucket, moves: &[Timestamp]) -> Result<Vec<Part>, Refusal> {
+pub fn parts(
+    quantity: i128,
+    time: &Period,
+    (bucket, calendar): (Bucket, &Calendar),
+    moves: &[Timestamp],
+) -> Result<Vec<Part>, Refusal> {
     let Period { from, until } = *time;
     let length = i128::from(until.0) - i128::from(from.0);
     if length > i128::from(SPREAD_TIME_MAX) {
@@ -37,12 +43,15 @@ pub fn parts(quantity: i128, time: &Period, bucket: Bucket, moves: &[Timestamp])
     let mut cuts: BTreeSet<Timestamp> = moves.iter().copied().filter(|at| from < *at && *at < until).collect();
     let mut at = from;
     loop {
-        at = match bucket {
-            Bucket::Month => at.cycle().end(),
-            Bucket::Day => end_of(at, DAY),
-            Bucket::Hour => end_of(at, HOUR),
-            Bucket::FiveMinutes => end_of(at, HOUR / 12),
+        let local = calendar.local(at);
+        let end = match bucket {
+            Bucket::Month => calendar.period(calendar.cycle_of(local)).until,
+            Bucket::Day => end_of(local, DAY),
+            Bucket::Hour => end_of(local, HOUR),
+            Bucket::FiveMinutes => end_of(local, HOUR / 12),
         };
+        // The last cycle may end before the record does.
+        at = Some(calendar.instant(end)).filter(|end| *end > at).unwrap_or(until);
         if at >= until {
             break;
         }
@@ -88,7 +97,7 @@ mod tests {
     fn a_record_is_cut_at_buckets_and_moves() {
         fn check(quantity: i128, bucket: Bucket, from: &str, until: &str, moves: &[&str], expected: &[(&str, i128)]) {
             let moves: Vec<Timestamp> = moves.iter().map(|at| at.parse().unwrap()).collect();
-            let found = parts(quantity, &time(from, until), bucket, &moves).unwrap();
+            let found = parts(quantity, &time(from, until), (bucket, &Calendar::default()), &moves).unwrap();
             let shown: Vec<(String, i128)> = found.iter().map(|part| (part.at.to_string(), part.quantity)).collect();
             let expected: Vec<(String, i128)> = expected.iter().map(|(at, own)| ((*at).to_owned(), *own)).collect();
             assert_eq!(shown, expected, "{quantity} from {from} to {until}");
@@ -114,8 +123,9 @@ mod tests {
             &["2026-09-01T05:20:00Z", "2026-09-01T06:00:00Z", "2026-08-01"],
             &[("2026-09-01T05:00:00Z", 3), ("2026-09-01T05:20:00Z", 6)],
         );
-        assert!(parts(1, &time("2026-09-01", "2026-10-02"), Bucket::Hour, &[]).is_ok());
-        let long = parts(1, &time("2026-09-01", "2026-10-02T00:00:01Z"), Bucket::Month, &[]).unwrap_err();
+        assert!(parts(1, &time("2026-09-01", "2026-10-02"), (Bucket::Hour, &Calendar::default()), &[]).is_ok());
+        let long = parts(1, &time("2026-09-01", "2026-10-02T00:00:01Z"), (Bucket::Month, &Calendar::default()), &[])
+            .unwrap_err();
         assert_eq!(long.reason, Reason::InvalidValue);
     }
 
@@ -131,13 +141,13 @@ mod tests {
             let second = |at: i64| Timestamp(at * 1_000_000_000);
             let time = Period { from: second(from), until: second(from + length) };
             let moves: Vec<Timestamp> = moves.into_iter().map(second).collect();
-            let own = parts(quantity, &time, bucket, &moves).unwrap();
+            let own = parts(quantity, &time, (bucket, &Calendar::default()), &moves).unwrap();
             prop_assert_eq!(own.iter().map(|part| part.quantity).sum::<i128>(), quantity);
             prop_assert!(own.iter().all(|part| part.quantity.signum() * quantity.signum() >= 0));
             prop_assert!(own.iter().all(|part| time.contains(part.at)));
             let back: Vec<Part> =
                 own.iter().map(|part| Part { quantity: -part.quantity, ..*part }).collect();
-            prop_assert_eq!(parts(-quantity, &time, bucket, &moves).unwrap(), back);
+            prop_assert_eq!(parts(-quantity, &time, (bucket, &Calendar::default()), &moves).unwrap(), back);
         }
     }
 }

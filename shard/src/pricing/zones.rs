@@ -4,25 +4,26 @@
 use std::collections::BTreeMap;
 
 use super::document_hours::ZoneDocument;
-use super::limits::{ZONE_OFFSETS_MAX, ZONES_MAX};
+use super::limits::ZONES_MAX;
+use crate::base::calendar::{ZONE_OFFSETS_MAX, read_offset};
 use crate::base::id::check_name;
 use crate::base::problem::{DocumentPath, Problems};
 use crate::base::time::{CycleId, HOUR, Timestamp};
 
-/// Offsets that are in use on earth, in hours.
-const OFFSETS: std::ops::RangeInclusive<i32> = -12..=14;
+/// Named hours are told apart by quarters of an hour, of which every zone in use has a whole number.
+pub const QUARTER: i64 = HOUR / 4;
 
 /// The clocks of a place.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Clock {
-    /// Hours to the east of UTC from an instant on, oldest first; the first from ever on.
+    /// Quarters of an hour to the east of UTC from an instant on, oldest first; the first from ever on.
     pub offsets: Vec<(Timestamp, i32)>,
 }
 
 impl Clock {
     /// The same all year.
-    pub fn steady(hours: i32) -> Clock {
-        Clock { offsets: vec![(Timestamp(i64::MIN), hours)] }
+    pub fn steady(quarters: i32) -> Clock {
+        Clock { offsets: vec![(Timestamp(i64::MIN), quarters)] }
     }
 }
 
@@ -65,9 +66,9 @@ fn clock(document: &ZoneDocument, effective: CycleId, path: &DocumentPath, probl
     for (index, own) in document.offsets.iter().enumerate() {
         let path = path.index(index);
         let from = own.from;
-        if from.0 % HOUR != 0 {
-            let message = format!("zone {id} changes its clocks at {from}, within an hour");
-            problems.error(&path.key("from"), message, "meters keep whole hours; name an hour");
+        if from.0 % QUARTER != 0 {
+            let message = format!("zone {id} changes its clocks at {from}, within a quarter of an hour");
+            problems.error(&path.key("from"), message, "name a quarter of an hour");
         }
         let starts = effective.start();
         if index == 0 && from > starts {
@@ -79,29 +80,20 @@ fn clock(document: &ZoneDocument, effective: CycleId, path: &DocumentPath, probl
             let message = format!("zone {id} changes its clocks at {from}, not after {before}");
             problems.error(&path.key("from"), message, "sort the offsets, oldest first");
         }
-        let hours = offset(&own.offset).unwrap_or_else(|| {
-            let message = format!("offset '{}' of zone {id} is none of whole hours from -12:00 to +14:00", own.offset);
-            problems.error(&path.key("offset"), message, "write Z or +01:00; meters keep whole hours");
+        let quarters = offset(&own.offset).unwrap_or_else(|| {
+            let message =
+                format!("offset '{}' of zone {id} is none of quarter hours from -12:00 to +14:00", own.offset);
+            problems.error(&path.key("offset"), message, "write Z, +01:00 or +05:30");
             0
         });
-        offsets.push((if index == 0 { Timestamp(i64::MIN) } else { from }, hours));
+        offsets.push((if index == 0 { Timestamp(i64::MIN) } else { from }, quarters));
     }
     Clock { offsets }
 }
 
-/// Reads `Z` or `+01:00`: hours to the east of UTC.
+/// Reads `Z` or `+05:30`: quarters of an hour to the east of UTC.
 pub fn offset(text: &str) -> Option<i32> {
-    if text == "Z" {
-        return Some(0);
-    }
-    let digits = text.strip_suffix(":00").filter(|digits| digits.len() == 3)?;
-    let sign = match digits.as_bytes()[0] {
-        b'+' => 1,
-        b'-' => -1,
-        _ => return None,
-    };
-    let hours = digits.get(1..).filter(|hours| hours.bytes().all(|byte| byte.is_ascii_digit()))?;
-    Some(sign * hours.parse::<i32>().ok()?).filter(|offset| OFFSETS.contains(offset))
+    read_offset(text).filter(|offset| offset % QUARTER == 0).map(|offset| (offset / QUARTER) as i32)
 }
 
 #[cfg(test)]
@@ -111,16 +103,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn offsets_are_whole_hours() {
+    fn offsets_are_quarters_of_an_hour() {
         fn check(text: &str, expected: Option<i32>) {
             assert_eq!(offset(text), expected, "{text}");
         }
         check("Z", Some(0));
-        check("+01:00", Some(1));
-        check("-12:00", Some(-12));
-        check("+14:00", Some(14));
+        check("+01:00", Some(4));
+        check("-12:00", Some(-48));
+        check("+14:00", Some(56));
         check("+15:00", None);
-        check("+05:30", None);
+        check("+05:30", Some(22));
+        check("+05:20", None);
         check("01:00", None);
         check("+1:00", None);
         check("+é:00", None);
@@ -147,15 +140,15 @@ mod tests {
             json!([{"id": "a", "offsets": steady}, {"id": "a", "offsets": steady}]),
             &["zones[1].id: zone a is listed twice"],
         );
-        let wrong = json!([{"from": "2026-01-02", "offset": "+05:30"}, {"from": "2026-01-02", "offset": "Z"},
-            {"from": "2026-03-02T01:30:00Z", "offset": "Z"}]);
+        let wrong = json!([{"from": "2026-01-02", "offset": "+05:20"}, {"from": "2026-01-02", "offset": "Z"},
+            {"from": "2026-03-02T01:20:00Z", "offset": "Z"}]);
         check(
             json!([{"id": "a", "offsets": wrong}]),
             &[
                 "zones[0].offsets[0].from: zone a is known from 2026-01-02T00:00:00Z on",
-                "zones[0].offsets[0].offset: offset '+05:30' of zone a is none of whole hours",
+                "zones[0].offsets[0].offset: offset '+05:20' of zone a is none of quarter hours",
                 "zones[0].offsets[1].from: zone a changes its clocks at 2026-01-02T00:00:00Z, not after",
-                "zones[0].offsets[2].from: zone a changes its clocks at 2026-03-02T01:30:00Z, within an hour",
+                "zones[0].offsets[2].from: zone a changes its clocks at 2026-03-02T01:20:00Z, within a quarter",
             ],
         );
     }

@@ -8,13 +8,15 @@ use serde::{Deserialize, Serialize};
 use super::segment::ATTRIBUTES_MAX;
 use super::series::SeriesKey;
 use crate::base::id::{AccountId, NAME_BYTES_MAX, check_name};
-use crate::base::money::{Money, Quantity, SCALE};
+use crate::base::money::{Excess, Money, Quantity, SCALE, print_scaled};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{DAY, Timestamp, YEARS};
-use crate::base::wide::power_of_ten;
+use crate::base::wide::{Rounding, power_of_ten};
 
 /// Longest time of one record, ten years: what is longer than any reservation has a wrong date.
 pub const RECORD_TIME_MAX: i64 = 3_653 * DAY;
+
+const ROUND_IT: &str = "round it, or give the meter round: half_even";
 
 /// What one account used of one thing, at one time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +48,9 @@ pub struct UsageRecord {
     /// The record that this one corrects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub corrects: Option<String>,
+    /// What the quantity and the amount were written with beyond 12 decimals. Only a meter that rounds takes that.
+    #[serde(skip)]
+    pub excess: [Excess; 2],
 }
 
 impl UsageRecord {
@@ -80,7 +85,20 @@ impl UsageRecord {
 
     /// The quantity as an integer at a meter's scale (0 to 12 decimals); QUANTITY_TOO_FINE where digits would be lost.
     pub fn scaled(&self, scale: u32) -> Result<i128, Refusal> {
+        if let Some(at) = self.excess.iter().position(|excess| !excess.is_none()) {
+            let (what, value) = [("quantity", self.quantity.0), ("amount", self.amount.unwrap_or_default().0)][at];
+            let value = print_scaled(value, SCALE);
+            let detail = format!("{what} {value}... has more than {SCALE} decimals; {ROUND_IT}");
+            return Err(Refusal::new(Reason::QuantityTooFine, detail));
+        }
         scaled(self.quantity, scale)
+    }
+
+    /// The record as a meter takes it that keeps `scale` decimals and rounds.
+    pub fn rounded(&self, scale: u32, mode: Rounding) -> UsageRecord {
+        let quantity = Quantity(self.excess[0].round(self.quantity.0, scale, mode));
+        let amount = self.amount.map(|amount| Money(self.excess[1].round(amount.0, SCALE, mode)));
+        UsageRecord { quantity, amount, excess: Default::default(), ..self.clone() }
     }
 }
 
@@ -88,7 +106,7 @@ impl UsageRecord {
 pub fn scaled(quantity: Quantity, scale: u32) -> Result<i128, Refusal> {
     let step = power_of_ten(SCALE.saturating_sub(scale));
     if quantity.0 % step != 0 {
-        let detail = format!("quantity {quantity} has more decimals than the {scale} that its meter keeps; round it");
+        let detail = format!("quantity {quantity} has more decimals than the {scale} that its meter keeps; {ROUND_IT}");
         return Err(Refusal::new(Reason::QuantityTooFine, detail));
     }
     Ok(quantity.0 / step)

@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use reckoner_shard::account::tree::Hierarchy;
+use reckoner_shard::base::calendar::UTC;
 use reckoner_shard::base::money::checked_sum;
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::bill::Source;
@@ -17,6 +18,7 @@ use reckoner_shard::contract::terms::Contract;
 use reckoner_shard::machine::billing_runs::UsageSelection;
 use reckoner_shard::machine::fold_source::FoldCounter;
 use reckoner_shard::machine::state::{Blobs, governing};
+use reckoner_shard::pricing::fee::Schedule;
 
 use super::life::live;
 use crate::billing_run::{BillingRun, InjectedBug};
@@ -200,7 +202,7 @@ pub const BUGS: &[InjectedBug] = &[
         change: |run, _| {
             let (cycle, contract) = (run.source.cycle, run.source.contract.as_ref().map(|own| own.contract.clone()));
             for body in &mut run.earlier {
-                body.exchange = contract.as_ref().and_then(|contract| contract.exchange(&body.payer, cycle));
+                body.exchange = contract.as_ref().and_then(|contract| contract.exchange(&body.payer, cycle, &UTC));
             }
         },
     },
@@ -274,7 +276,8 @@ fn price_returns(run: &mut BillingRun) {
         };
         let Some(fee) = run.source.catalogue.fee_by_id(fee.as_str()) else { continue };
         let span = own.expect("found just before").span;
-        let due = fee.due_in(period.from.cycle(), *quantity, &span, Timestamp(i64::MAX), false).unwrap_or_default();
+        let (cycle, schedule) = (period.from.cycle().period(), Schedule::of(span, &UTC));
+        let due = fee.due_in(&cycle, *quantity, &schedule, Timestamp::END, false).unwrap_or_default();
         if let Some(now) = due.iter().find(|due| due.part == period) {
             *paid = now.amount;
         }

@@ -39,11 +39,9 @@ use crate::model::calendar::{Cycle, cycle_name, hours_of, months, start_of};
 use crate::model::exact::{self, Exact};
 use crate::model::ledger::Root;
 use crate::model::measure::HOUR;
-use crate::model::pro_forma as beside;
-use crate::model::purchase;
 use crate::model::record::Record;
 use crate::model::series::{Counter, Member, Series, list, text};
-use crate::model::spread as cut;
+use crate::model::{pro_forma as beside, purchase, spread as cut};
 
 /// Months of 30, 31 and 28 days, the last of a quarter and the first: 2026-09, 2026-10, 2027-02, in months since year
 /// 0.
@@ -404,6 +402,7 @@ fn row_of(record: &Record) -> UsageRecord {
         attributes: attributes.into_iter().collect(),
         amount: record.amount.as_ref().map(|amount| exact::text(amount).parse().expect("an amount")),
         corrects: record.corrects.then(|| "another".to_owned()),
+        excess: Default::default(),
     }
 }
 

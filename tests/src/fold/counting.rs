@@ -50,7 +50,8 @@ impl Counters {
                     let account = hierarchy.account(&row.account).and_then(|account| account.periods()).unwrap_or(&[]);
                     let moves: Vec<Timestamp> = account.iter().flat_map(|own| [own.from, own.until]).collect();
                     let time = Period { from: row.start, until: end };
-                    let parts = parts(quantity, &time, meter.bucket, &moves).map_err(|refusal| refusal.to_string())?;
+                    let parts = parts(quantity, &time, (meter.bucket, &hierarchy.calendar), &moves)
+                        .map_err(|refusal| refusal.to_string())?;
                     let mut sums: BTreeMap<Option<u16>, i128> = BTreeMap::new();
                     for part in parts.iter().filter(|part| part.at.cycle() == cycle) {
                         *sums.entry(bucket_of(meter.bucket, cycle, part.at)).or_default() += part.quantity;

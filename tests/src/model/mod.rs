@@ -18,6 +18,7 @@ pub mod ledger;
 pub mod line;
 pub mod measure;
 pub mod paid_terms;
+pub mod plans;
 pub mod pool;
 pub mod pool_payments;
 pub mod pool_year;

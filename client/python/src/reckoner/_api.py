@@ -212,6 +212,42 @@ class CloseProgress:
 
 
 @dataclass(frozen=True, kw_only=True)
+class SubscriptionPhase:
+    """A time in which nothing of a subscription changes."""
+
+    id: str
+    account: str
+    plan: str
+    version: str
+    seats: Decimal
+    status: str
+    from_: str
+    to: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class SubscriptionReply:
+    """What comes of it."""
+
+    verdict: str
+    effective: str
+    due: Decimal
+    currency: str
+    cycle: str
+    estimate_before: Decimal
+    estimate_after: Decimal
+    phases: list[SubscriptionPhase]
+    warnings: list[str]
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListSubscriptionsReply:
+    """The course of all its subscriptions to plans, by its newest contract."""
+
+    phases: list[SubscriptionPhase]
+
+
+@dataclass(frozen=True, kw_only=True)
 class ListBillsReply:
     """Bills in short."""
 
@@ -316,6 +352,7 @@ class AllowanceRow:
     unit: str
     granted: Decimal
     left: Decimal | None = None
+    subscription: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -736,6 +773,15 @@ class Api:
         Without a bill in the answer nothing is left to be paid back. Roles: billing."""
         return decode(CloseReply, self._call("POST", "/v1/customers/{customer}/bills/{number}/refunds", {"customer": customer, "number": number}, {}, {"amount": amount, "reason": reason, "reference": reference}))
 
+    def bills_change_subscription(self, customer: str | int, id: str | int, *, action: str | None = None, from_: str | None = None, plan: str | None = None, seats: str | None = None, settle: str | None = None, account: str | None = None, trial_until: str | None = None, at_once: bool | None = None, expect: Decimal | None = None, dry_run: bool | None = None) -> SubscriptionReply:
+        """Starts, changes, pauses, resumes, cancels or ends a subscription to a plan, or tells what that would cost.
+        The same again changes nothing. Roles: billing."""
+        return decode(SubscriptionReply, self._call("POST", "/v1/customers/{customer}/subscriptions/{id}", {"customer": customer, "id": id}, {}, {"action": action, "from": from_, "plan": plan, "seats": seats, "settle": settle, "account": account, "trial_until": trial_until, "at_once": at_once, "expect": expect, "dry_run": dry_run}))
+
+    def bills_list_subscriptions(self, customer: str | int) -> ListSubscriptionsReply:
+        """Which plans a customer has when. Roles: reader, billing, auditor."""
+        return decode(ListSubscriptionsReply, self._call("GET", "/v1/customers/{customer}/subscriptions", {"customer": customer}, {}))
+
     def bills_show(self, customer: str | int, number: str | int, *, payer: str | None = None) -> BillsReply:
         """Issued bills. Roles: reader, billing, auditor."""
         return decode(BillsReply, self._call("GET", "/v1/customers/{customer}/bills/{number}", {"customer": customer, "number": number}, {"payer": payer}))
@@ -764,10 +810,10 @@ class Api:
         """What a meter counted, by windows of time and by groups. Roles: reader, billing, auditor."""
         return decode(QueryUsageReply, self._call("GET", "/v1/customers/{customer}/usage", {"customer": customer}, {"meter": meter, "from": from_, "to": to, "window": window, "zone": zone, "group_by": group_by, "account": account, "payer": payer, "group": group, "operation": operation, "region": region, "attribute": attribute}))
 
-    def bills_allowance(self, customer: str | int, *, sku: str | None = None, payer: str | None = None, cycle: str | None = None) -> AllowanceReply:
+    def bills_allowance(self, customer: str | int, *, sku: str | None = None, payer: str | None = None, cycle: str | None = None, account: str | None = None) -> AllowanceReply:
         """May this customer still? Tells what is left of free units, credits and prepayments, by the estimate of a
         cycle. Roles: reader, billing, auditor."""
-        return decode(AllowanceReply, self._call("GET", "/v1/customers/{customer}/allowance", {"customer": customer}, {"sku": sku, "payer": payer, "cycle": cycle}))
+        return decode(AllowanceReply, self._call("GET", "/v1/customers/{customer}/allowance", {"customer": customer}, {"sku": sku, "payer": payer, "cycle": cycle, "account": account}))
 
     def documents_apply_text(self, document: dict | list | str, *, job: str | None = None) -> JobReply:
         """Applies the documents of one text, JSON or YAML, and waits for the job. Roles: billing."""

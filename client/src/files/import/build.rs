@@ -8,11 +8,12 @@ use reckoner_shard::base::money::Quantity;
 use reckoner_shard::base::problem::Problem;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::pricing::document::{
-    Aggregation, Bucket, CatalogueDocument, CatalogueKind, LevelDocument, MatchDocument, MeterDocument, Model,
-    PriceDocument, PriceProrate, RoundingDocument, SkuDocument, Spread, TierBound, TierDocument,
+    Aggregation, Bucket, CatalogueDocument, CatalogueKind, LevelDocument, MatchDocument, MeterDocument,
+    RoundingDocument, SkuDocument, Spread,
 };
 use reckoner_shard::pricing::document_fee::Prorate;
 use reckoner_shard::pricing::document_pool::{Attribution, FreePoolDocument};
+use reckoner_shard::pricing::document_price::{Model, PriceDocument, PriceProrate, TierBound, TierDocument};
 use reckoner_shard::pricing::limits::BOUND_MAX;
 
 use super::apart::tell_apart;
@@ -72,6 +73,7 @@ pub fn build(list: List, wanted: &ImportOptions<'_>) -> Result<ImportedCatalogue
     // Only a SKU with several tiers needs a separate price.
     let prices = skus.values().filter(|entry| entry.item.tiers.len() > 1);
     let document = CatalogueDocument {
+        plans: Vec::new(),
         kind: CatalogueKind::Catalogue,
         name: wanted.name.clone(),
         currency,
@@ -185,6 +187,7 @@ fn price(item: &Item) -> PriceDocument {
         cap: None,
     });
     PriceDocument {
+        payout: false,
         id: item.sku.clone(),
         name: None,
         model: Model::Graduated,
@@ -264,6 +267,9 @@ impl Meters {
     fn keep(&mut self, id: &str, item: &Item, attributes: &[String]) -> Result<(), String> {
         if !self.fixed.contains(id) {
             let meter = MeterDocument {
+                each_record: None,
+                signed: false,
+                round: None,
                 id: id.to_owned(),
                 service: item.service.clone(),
                 usage_type: item.usage_type.clone(),

@@ -1,0 +1,91 @@
+//! Plans travel in their catalogue. So before documents are applied, a plan that comes alone gets the newest version of
+//! its catalogue from the cluster, and a catalogue gets the plans that the cluster has of it.
+
+use std::collections::BTreeSet;
+
+use reckoner_shard::base::id::CatalogueName;
+use reckoner_shard::base::refusal::Reason;
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::pricing::document::CatalogueDocument;
+
+use crate::client::Client;
+use crate::error::Error;
+use crate::files::documents::{Document, SourceDocument, join_plans};
+
+impl Client {
+    /// Completes the catalogues and plans among documents; `month` is the one that runs now. Answers whether any of
+    /// them is different by that, and should be checked again.
+    ///
+    /// # Errors
+    /// Invalid where a plan's catalogue is neither among the documents nor in the cluster.
+    pub async fn complete_plans(&self, documents: &mut Vec<SourceDocument>, month: CycleId) -> Result<bool, Error> {
+        let name = |placed: &SourceDocument| match &placed.document {
+            Document::Catalogue(own) => Some(own.name.clone()),
+            Document::Plan(own) => Some(own.catalogue.clone()),
+            Document::Hierarchy(_) | Document::Contract(_) => None,
+        };
+        let mut is_changed = false;
+        for name in documents.iter().filter_map(name).collect::<BTreeSet<_>>() {
+            let newest = self.newest_catalogue(&name).await?;
+            let is_its =
+                |placed: &&SourceDocument| matches!(&placed.document, Document::Plan(own) if own.catalogue == name);
+            if let Some(alone) = documents.iter().find(is_its) {
+                let missing = || {
+                    let plan = alone.document.name();
+                    Error::invalid(format!(
+                        "plan {plan} is of catalogue '{name}', which is not known; apply it with or before the plan"
+                    ))
+                };
+                let catalogue = CatalogueDocument { plans: Vec::new(), ..newest.clone().ok_or_else(missing)? };
+                documents.push(alone.in_place_of(Document::Catalogue(Box::new(catalogue))));
+                join_plans(documents);
+                is_changed = true;
+            }
+            for placed in documents.iter_mut() {
+                if let (Document::Catalogue(own), Some(newest)) = (&mut placed.document, &newest) {
+                    is_changed |= own.name == name && follow(own, newest, month);
+                }
+            }
+        }
+        Ok(is_changed)
+    }
+
+    /// The newest version of a catalogue as it was written; `None` where the cluster has none.
+    pub async fn newest_catalogue(&self, name: &CatalogueName) -> Result<Option<CatalogueDocument>, Error> {
+        match self.show_catalogue(name.as_str(), None).await {
+            Ok(reply) => CatalogueDocument::from_json(&reply.json)
+                .map(Some)
+                .map_err(|error| Error::invalid(format!("the cluster's catalogue cannot be read: {error}"))),
+            Err(error) if matches!(error.reason(), Some(Reason::UnknownCatalogue | Reason::NotFound)) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// Gives a version the plans of the newest that it does not state itself. Where only plans are new, it comes into force
+/// with the month of the first of them, or at once. Answers whether it is different now.
+fn follow(own: &mut CatalogueDocument, newest: &CatalogueDocument, month: CycleId) -> bool {
+    if own.plans.is_empty() && newest.plans.is_empty() {
+        return false;
+    }
+    let bare = |document: &CatalogueDocument| CatalogueDocument {
+        plans: Vec::new(),
+        effective: CycleId::FIRST,
+        ..document.clone()
+    };
+    let has_same_prices = own.effective <= newest.effective && bare(own) == bare(newest);
+    if own.effective < newest.effective && !has_same_prices {
+        return false;
+    }
+
+    let before = own.clone();
+    let first_new =
+        own.plans.iter().filter(|plan| !newest.plans.contains(plan)).map(|plan| plan.effective.cycle()).min();
+    let is_stated = |name: &str, from| before.plans.iter().any(|plan| (&*plan.name, plan.effective) == (name, from));
+    own.plans.extend(newest.plans.iter().filter(|plan| !is_stated(&plan.name, plan.effective)).cloned());
+    own.plans.sort_by(|one, other| (&one.name, one.effective).cmp(&(&other.name, other.effective)));
+    if has_same_prices {
+        own.effective = first_new.map_or(newest.effective, |first| first.min(month).max(newest.effective));
+    }
+    *own != before
+}

@@ -1,0 +1,244 @@
+//! A customer's calendar: its time zone, and the day of the month on which its cycles begin (BILLING.md decision 22).
+//!
+//! Everything that is billed lives in *local time*: what the customer's clock shows, kept in a [`Timestamp`] as if it
+//! were UTC. Records and stamps are translated where they come in, so a date in a document is the customer's day.
+
+use std::sync::Arc;
+
+use jiff::civil::Date;
+use serde::{Deserialize, Serialize};
+
+use super::time::{CycleId, DAY, HOUR, MINUTE, Period, SECOND, Timestamp};
+
+/// Changes of a zone's clocks: two a year for centuries.
+pub const ZONE_OFFSETS_MAX: usize = 1_000;
+
+/// The offsets that are in use on earth.
+const OFFSETS: std::ops::RangeInclusive<i64> = -12 * HOUR..=14 * HOUR;
+
+/// Two changes of a clock lie at least so far apart, so that the hours which they repeat cannot overlap.
+const CHANGES_APART_MIN: i64 = 3 * DAY;
+
+/// What clocks show from an instant on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ZoneOffsetDocument {
+    /// The instant of the change: `2026-03-29T01:00:00Z`.
+    pub from: Timestamp,
+    /// To the east of UTC: `+02:00`, `+05:30`.
+    pub offset: String,
+}
+
+/// Reads `Z` or `+05:30` as nanoseconds to the east of UTC.
+pub fn read_offset(text: &str) -> Option<i64> {
+    let (sign, hours, minutes) = match *text.as_bytes() {
+        [b'Z'] => return Some(0),
+        [sign @ (b'+' | b'-'), a, b, b':', c, d] => (if sign == b'+' { 1 } else { -1 }, [a, b], [c, d]),
+        _ => return None,
+    };
+    let number = |digits: [u8; 2]| {
+        digits.iter().try_fold(0, |sum, digit| digit.is_ascii_digit().then(|| sum * 10 + i64::from(digit - b'0')))
+    };
+    let (hours, minutes) = (number(hours)?, number(minutes).filter(|minutes| *minutes < 60)?);
+    Some(sign * (hours * HOUR + minutes * MINUTE)).filter(|offset| OFFSETS.contains(offset))
+}
+
+/// The default is UTC with calendar months, and takes no memory of its own.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Calendar(Option<Arc<Rules>>);
+
+/// The default, for those who lend one.
+pub static UTC: Calendar = Calendar(None);
+
+#[derive(Debug, PartialEq, Eq)]
+struct Rules {
+    day: u8,
+    zone: Option<String>,
+    listed: Vec<ZoneOffsetDocument>,
+    /// Never empty, oldest first. The first holds from ever on.
+    offsets: Vec<(Timestamp, i64)>,
+}
+
+impl Calendar {
+    /// `zone` is an offset, or a name whose offsets are `listed`.
+    ///
+    /// # Errors
+    /// What is wrong, in words.
+    pub fn new(day: Option<u8>, zone: Option<&str>, listed: &[ZoneOffsetDocument]) -> Result<Calendar, String> {
+        let day = day.unwrap_or(1);
+        if !(1..=31).contains(&day) {
+            return Err(format!("no month has a day {day}"));
+        }
+        let offsets = match (zone, zone.and_then(read_offset), listed.len()) {
+            (None, _, 0) if day == 1 => return Ok(Calendar::default()),
+            (None, _, 0) => vec![(Timestamp::FIRST, 0)],
+            (_, Some(offset), 0) => vec![(Timestamp::FIRST, offset)],
+            (Some(name), None, 0) => return Err(format!("time zone '{name:.64}' is not known")),
+            (Some(name), None, ..=ZONE_OFFSETS_MAX) if name.len() <= 64 => read_offsets(listed)?,
+            _ => return Err(format!("up to {ZONE_OFFSETS_MAX} offsets go with the name of a zone")),
+        };
+        Ok(Calendar(Some(Arc::new(Rules { day, zone: zone.map(str::to_owned), listed: listed.to_vec(), offsets }))))
+    }
+
+    /// Whether its cycles are the months of UTC.
+    pub fn is_default(&self) -> bool {
+        self.0.is_none()
+    }
+
+    /// The day on which cycles begin, 1 to 31. A shorter month takes its last day.
+    pub fn day(&self) -> u8 {
+        self.0.as_ref().map_or(1, |rules| rules.day)
+    }
+
+    /// The zone as its document names it.
+    pub fn zone(&self) -> Option<&str> {
+        self.0.as_ref()?.zone.as_deref()
+    }
+
+    /// The offsets as its document lists them.
+    pub fn listed(&self) -> &[ZoneOffsetDocument] {
+        self.0.as_ref().map_or(&[], |rules| &rules.listed)
+    }
+
+    /// Whether both tell the same time before an instant.
+    pub fn agrees_until(&self, other: &Calendar, until: Timestamp) -> bool {
+        let before = |own: &Calendar| own.listed().partition_point(|change| change.from < until);
+        (self.day(), self.zone()) == (other.day(), other.zone())
+            && self.listed()[..before(self)] == other.listed()[..before(other)]
+    }
+
+    /// The local time of an instant. It never runs backwards: an hour that comes twice passes once, at half speed.
+    pub fn local(&self, at: Timestamp) -> Timestamp {
+        let Some(rules) = self.0.as_ref().filter(|_| is_bounded(at)) else { return at };
+        let next = rules.offsets.partition_point(|(from, _)| *from <= at).max(1);
+        for pair in rules.offsets[next.saturating_sub(2)..].windows(2).take(2) {
+            let ((_, before), (change, after)) = (pair[0], pair[1]);
+            let begin = change.0 - (before - after);
+            if (begin..change.0 + (before - after)).contains(&at.0) {
+                return Timestamp(begin + before + (at.0 - begin) / 2);
+            }
+        }
+        Timestamp(at.0 + rules.offsets[next - 1].1)
+    }
+
+    /// The first instant at which the clock shows a local time, or has passed it.
+    pub fn instant(&self, local: Timestamp) -> Timestamp {
+        if self.is_default() || !is_bounded(local) {
+            return local;
+        }
+        let (mut low, mut high) = (local.0 - DAY, local.0 + DAY);
+        while low < high {
+            let middle = low + (high - low) / 2;
+            if self.local(Timestamp(middle)) < local { low = middle + 1 } else { high = middle }
+        }
+        Timestamp(low)
+    }
+
+    /// A time in a document as local time: a date is the customer's day, and anything else is an instant.
+    pub fn written(&self, at: Timestamp) -> Timestamp {
+        if at.0 % DAY == 0 { at } else { self.local(at) }
+    }
+
+    /// The local time at which a cycle begins. It bears the name of the month in which it does.
+    pub fn start(&self, cycle: CycleId) -> Timestamp {
+        day_of_month(cycle.ordinal() as i32, self.day())
+    }
+
+    /// A cycle in local time.
+    pub fn period(&self, cycle: CycleId) -> Period {
+        let until = if cycle == CycleId::LAST { Timestamp::END } else { self.start(cycle.next()) };
+        Period { from: self.start(cycle), until }
+    }
+
+    /// A cycle between its instants.
+    pub fn instants(&self, cycle: CycleId) -> Period {
+        let Period { from, until } = self.period(cycle);
+        Period { from: self.instant(from), until: self.instant(until) }
+    }
+
+    /// The cycle that holds a local time.
+    pub fn cycle_of(&self, local: Timestamp) -> CycleId {
+        let month = local.cycle();
+        if self.day() > 1 && local < self.start(month) { month.previous() } else { month }
+    }
+
+    /// The cycle that holds an instant.
+    pub fn cycle_at(&self, at: Timestamp) -> CycleId {
+        self.cycle_of(self.local(at))
+    }
+}
+
+/// A day of a month that is counted from year 0, or that month's last. Years far beyond those that are kept are cut.
+pub fn day_of_month(month: i32, day: u8) -> Timestamp {
+    let month = month.clamp(1_800 * 12, 2_250 * 12);
+    let first = Date::new((month / 12) as i16, (month % 12 + 1) as i8, 1).expect("it is a month of the calendar");
+    let seconds = first.duration_since(Date::constant(1970, 1, 1)).as_secs();
+    Timestamp(seconds * SECOND + i64::from(day.min(first.days_in_month() as u8) - 1) * DAY)
+}
+
+/// False of the ends of periods that have none, which stay as they are.
+fn is_bounded(at: Timestamp) -> bool {
+    (Timestamp::FIRST.0 - 2 * DAY..=Timestamp::END.0 + 2 * DAY).contains(&at.0)
+}
+
+fn read_offsets(listed: &[ZoneOffsetDocument]) -> Result<Vec<(Timestamp, i64)>, String> {
+    if let Some(pair) = listed[1..].windows(2).find(|pair| pair[1].from.0 - pair[0].from.0 < CHANGES_APART_MIN) {
+        return Err(format!("the clocks change at {}, less than three days after {}", pair[1].from, pair[0].from));
+    }
+    if !listed.is_sorted_by_key(|own| own.from) {
+        return Err("the offsets are not in order of time".to_owned());
+    }
+    let read = |own: &ZoneOffsetDocument| {
+        let offset = read_offset(&own.offset).ok_or_else(|| format!("'{:.20}' is no offset", own.offset))?;
+        Ok((own.from, offset))
+    };
+    listed.iter().map(read).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(text: &str) -> Timestamp {
+        text.parse().unwrap()
+    }
+
+    fn berlin(day: u8) -> Calendar {
+        let changes =
+            [("2026-01-01", "+01:00"), ("2026-03-29T01:00:00Z", "+02:00"), ("2026-10-25T01:00:00Z", "+01:00")];
+        let listed = changes.map(|(from, offset)| ZoneOffsetDocument { from: at(from), offset: offset.to_owned() });
+        Calendar::new(Some(day), Some("Europe/Berlin"), &listed).unwrap()
+    }
+
+    #[test]
+    fn local_time_never_runs_backwards() {
+        let check = |instant: &str, local: &str| assert_eq!(berlin(1).local(at(instant)), at(local), "{instant}");
+        check("2026-03-29T00:59:00Z", "2026-03-29T01:59:00Z");
+        check("2026-03-29T01:00:00Z", "2026-03-29T03:00:00Z");
+        check("2026-10-25T00:00:00Z", "2026-10-25T02:00:00Z");
+        check("2026-10-25T00:50:00Z", "2026-10-25T02:25:00Z");
+        check("2026-10-25T01:10:00Z", "2026-10-25T02:35:00Z");
+        check("2026-10-25T02:00:00Z", "2026-10-25T03:00:00Z");
+    }
+
+    #[test]
+    fn cycles_begin_on_their_day_or_on_the_last_of_a_shorter_month() {
+        let check = |day: u8, cycle: &str, from: &str, until: &str| {
+            let (calendar, cycle) = (berlin(day), cycle.parse().unwrap());
+            assert_eq!(calendar.instants(cycle), Period { from: at(from), until: at(until) });
+            assert_eq!(calendar.cycle_at(at(from)), cycle);
+            assert_eq!(calendar.cycle_at(Timestamp(at(from).0 - 1)), cycle.previous());
+        };
+        check(1, "2026-03", "2026-02-28T23:00:00Z", "2026-03-31T22:00:00Z");
+        check(31, "2026-01", "2026-01-30T23:00:00Z", "2026-02-27T23:00:00Z");
+        check(31, "2026-02", "2026-02-27T23:00:00Z", "2026-03-30T22:00:00Z");
+    }
+
+    #[test]
+    fn offsets_are_read() {
+        assert_eq!(read_offset("+05:45"), Some(5 * HOUR + 45 * MINUTE));
+        assert_eq!(read_offset("-03:30"), Some(-3 * HOUR - 30 * MINUTE));
+        assert_eq!(["+5:30", "+15:00", "+01:60", "", "+0é:0"].map(read_offset), [None; 5]);
+    }
+}

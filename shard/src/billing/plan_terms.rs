@@ -1,0 +1,205 @@
+//! What subscriptions to plans come to in one cycle (BILLING.md decision 23). Their fees become subscriptions and their
+//! discounts clauses, which the fold takes like any other. Beside them stand whose usage a plan prices when, and the
+//! grants of its allowances.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use super::grants::{Grant, grants};
+use super::plan_discounts::Discounts;
+use super::plan_fees::fees;
+use crate::account::tree::Hierarchy;
+use crate::base::id::{AccountId, GroupName};
+use crate::base::time::{CycleId, Period, Timestamp};
+use crate::contract::document::Settle;
+use crate::contract::scope::Subject;
+use crate::contract::subscription::{SubscribedItem, Subscription};
+use crate::contract::terms::{Clause, Contract};
+use crate::contract::timeline::{Phase, PhaseStatus, timeline};
+use crate::pricing::active::Span;
+use crate::pricing::catalogue::{Catalogue, Plan, SkuIndex};
+use crate::pricing::document_fee::Prorate;
+use crate::pricing::document_pool::PoolPeriod;
+
+/// What the plans of a contract say about usage in one cycle.
+#[derive(Debug, Default)]
+pub struct PlanTerms {
+    /// By the account that subscribes, in the contract's order.
+    coverages: BTreeMap<AccountId, Vec<Coverage>>,
+    pub grants: Vec<Grant>,
+    /// The places of those that other accounts may use.
+    pub shared: Vec<usize>,
+}
+
+/// One subscription.
+#[derive(Debug)]
+struct Coverage {
+    /// It is for this group of its payer alone.
+    group: Option<GroupName>,
+    /// Each plan's part of the cycle, with its forms of SKUs.
+    plans: Vec<(Period, BTreeMap<SkuIndex, SkuIndex>)>,
+    grants: Range<usize>,
+}
+
+/// Whose usage something is.
+#[derive(Clone, Copy)]
+pub struct User<'u> {
+    pub account: &'u AccountId,
+    pub group: Option<&'u GroupName>,
+    pub payer: &'u AccountId,
+    pub root: &'u AccountId,
+}
+
+/// A contract with the fees and discounts of its plans in their place, and what else these say; `None` without plans.
+pub fn expand(
+    contract: &Contract,
+    catalogue: &Catalogue,
+    hierarchy: &Hierarchy,
+    cycle: CycleId,
+) -> Option<(Contract, PlanTerms)> {
+    contract.plans().next()?;
+    let (calendar, mut expanded, mut terms) = (&hierarchy.calendar, contract.clone(), PlanTerms::default());
+    let period = calendar.period(cycle);
+    expanded.subscriptions.retain(|own| !matches!(own.what, SubscribedItem::Plan(_)));
+    let mut discounts = Vec::new();
+
+    for (own, plan) in contract.plans() {
+        let Some(account) = hierarchy.account(own.who.account()) else { continue };
+        let phases = timeline(plan, &own.span, catalogue, calendar);
+        let (fees, mut own_discounts) = (fees(own, &phases), Discounts::new(&phases, calendar, cycle));
+        own_discounts.add_fees(&phases, &fees);
+        expanded.subscriptions.extend(fees);
+
+        // Prices, allowances and discounts hold while the subscriber belongs to the customer.
+        let phases = in_force(phases, &contract.spans_of(own, account, calendar), &period);
+        own_discounts.add_days(&phases);
+        let plans = plans_within(&phases, &period);
+        expanded.subscriptions.extend(plans.iter().flat_map(|(time, plan)| minima(own, plan, time, catalogue)));
+        discounts.extend((!own_discounts.is_empty()).then_some((own, own_discounts)));
+        let first = terms.grants.len();
+        terms.grants.extend(grants(&own.id, &phases, &period));
+        terms.coverages.entry(account.id.clone()).or_default().push(Coverage {
+            group: own.who.group().cloned(),
+            plans: plans.into_iter().map(|(time, plan)| (time, plan.skus.clone())).collect(),
+            grants: first..terms.grants.len(),
+        });
+    }
+
+    // A plan's discounts come before the customer's own.
+    let fees = expanded.subscriptions.iter().filter_map(|own| own.fee(catalogue, calendar));
+    let fees: BTreeSet<String> =
+        if discounts.is_empty() { BTreeSet::new() } else { fees.map(|own| own.id.to_string()).collect() };
+    let stages = contract.stages.as_ref().unwrap_or(&catalogue.stages);
+    let clauses = discounts.into_iter().flat_map(|(own, all)| all.clauses(&own.who, &fees, hierarchy, stages));
+    expanded.clauses.splice(0..0, clauses);
+    terms.shared = (0..terms.grants.len()).filter(|at| terms.grants[*at].is_shared).collect();
+    Some((expanded, terms))
+}
+
+impl PlanTerms {
+    /// The subscriptions that cover somebody: the narrowest first, and of equal ones the last of the contract.
+    fn coverages<'t>(&'t self, user: User<'t>) -> impl Iterator<Item = &'t Coverage> {
+        let User { account, group, payer, root } = user;
+        let own = (account != payer).then_some((account, None));
+        let wider = [
+            group.map(|_| (payer, group)),
+            Some((payer, None)),
+            (root != payer && root != account).then_some((root, None)),
+        ];
+        own.into_iter().chain(wider.into_iter().flatten()).flat_map(|(holder, group)| {
+            self.coverages.get(holder).into_iter().flatten().rev().filter(move |own| own.group.as_ref() == group)
+        })
+    }
+
+    /// The form of a SKU that prices somebody's usage at a time.
+    pub fn sku_at(&self, user: User<'_>, sku: SkuIndex, at: Timestamp) -> SkuIndex {
+        let mut plans = self.coverages(user).flat_map(|own| &own.plans).filter(|(time, _)| time.contains(at));
+        plans.find_map(|(_, skus)| skus.get(&sku).copied()).unwrap_or(sku)
+    }
+
+    /// The time that stands for usage which cannot be divided: somebody's last moment with a plan, or the cycle's.
+    pub fn last_moment(&self, user: User<'_>, cycle: &Period) -> Timestamp {
+        let ends = self.coverages(user).flat_map(|own| &own.plans).map(|(time, _)| time.until);
+        Timestamp(ends.max().unwrap_or(cycle.until).0 - 1)
+    }
+
+    /// The SKUs that any plan prices.
+    pub fn priced_skus(&self) -> impl Iterator<Item = SkuIndex> {
+        self.coverages.values().flatten().flat_map(|own| &own.plans).flat_map(|(_, skus)| skus.keys().copied())
+    }
+
+    /// The places of the grants of somebody's own subscriptions.
+    pub fn grants_of<'t>(&'t self, user: User<'t>) -> impl Iterator<Item = usize> {
+        self.coverages(user).flat_map(|own| own.grants.clone())
+    }
+
+    /// The times within a cycle at which the terms of a series change, in order.
+    pub fn cuts(
+        &self,
+        user: User<'_>,
+        (sku, subject): (SkuIndex, &Subject<'_>),
+        dated: &[&Clause],
+        cycle: &Period,
+    ) -> Vec<Timestamp> {
+        let plans = self.coverages(user).flat_map(|own| &own.plans).filter(|(_, skus)| skus.contains_key(&sku));
+        let grants =
+            self.grants_of(user).chain(self.shared.iter().copied()).flat_map(|at| self.grants[at].times_of(sku));
+        let days = dated.iter().filter(|clause| clause.is_about(subject)).flat_map(|clause| &clause.days);
+        let bounds = plans.map(|(time, _)| *time).chain(grants).flat_map(|time| [time.from, time.until]);
+        let bounds = bounds.chain(days.flat_map(|span| [span.from, span.end()]));
+        Vec::from_iter(bounds.filter(|at| cycle.from < *at && *at < cycle.until).collect::<BTreeSet<_>>())
+    }
+}
+
+/// The phases that count up to a cycle's end, within the times at which the subscription is `active`. Who has paid the
+/// difference has had the new phase since its period began.
+fn in_force<'c>(phases: Vec<Phase<'c>>, active: &[Span], cycle: &Period) -> Vec<Phase<'c>> {
+    let mut all: Vec<Phase<'c>> = Vec::with_capacity(phases.len());
+    for mut phase in phases {
+        if phase.settle == Settle::Difference && phase.span.from < cycle.until {
+            phase.span.from = phase.since.max(phase.anchor.period(phase.plan.period, phase.span.from).from);
+            let first = all.iter().find(|earlier| earlier.span.from == phase.span.from);
+            phase.settle = first.map_or(phase.settle, |first| first.settle);
+            all.retain(|earlier| earlier.span.from < phase.span.from);
+            all.last_mut().into_iter().for_each(|last| last.span.to = Some(phase.span.from));
+        }
+        all.push(phase);
+    }
+    let counting = all.into_iter().filter(|phase| phase.status != PhaseStatus::Paused);
+    counting
+        .flat_map(|phase| active.iter().filter_map(move |own| Some(Phase { span: phase.span.and(own)?, ..phase })))
+        .collect()
+}
+
+/// Each version's part of a cycle, whatever its seats.
+fn plans_within<'c>(phases: &[Phase<'c>], cycle: &Period) -> Vec<(Period, &'c Plan)> {
+    let mut plans: Vec<(Period, &'c Plan)> = Vec::new();
+    for (time, plan) in phases.iter().filter_map(|phase| Some((phase.span.part_of(cycle)?, phase.plan))) {
+        match plans.last_mut().filter(|(last, own)| last.until == time.from && own.hash == plan.hash) {
+            Some((last, _)) => last.until = time.until,
+            None => plans.push((time, plan)),
+        }
+    }
+    plans
+}
+
+/// A subscription to each of a plan's prices that charges without usage.
+fn minima<'m>(
+    own: &'m Subscription,
+    plan: &'m Plan,
+    time: &'m Period,
+    catalogue: &'m Catalogue,
+) -> impl Iterator<Item = Subscription> {
+    let charges_nothing_used = |sku: &&SkuIndex| {
+        let price = catalogue.price(catalogue.sku(**sku).price);
+        let has_limits = !price.minimum.is_zero() || price.flat_when_zero || price.prorate_limits != Prorate::None;
+        has_limits && price.period == PoolPeriod::Cycle
+    };
+    plan.skus.values().filter(charges_nothing_used).map(|sku| Subscription {
+        id: own.id.clone(),
+        who: own.who.clone(),
+        what: SubscribedItem::PlanPrice(*sku),
+        span: Span { from: time.from, to: Some(time.until) },
+        at_once: false,
+    })
+}

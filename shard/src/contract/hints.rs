@@ -1,0 +1,218 @@
+//! What is valid and may not be meant, told with what a bill would say. Only `validate` shows hints: whoever means it
+//! so is not told again by every other command.
+
+use super::document::ContractDocument;
+use super::document_scope::TierModel;
+use super::steps::Steps;
+use super::terms::{Clause, Contract, Mechanism};
+use crate::base::id::Currency;
+use crate::base::money::{Money, Quantity, Rate};
+use crate::base::problem::{DocumentPath, Problem, Problems};
+use crate::base::work::{CHECK_STEPS_MAX, Work};
+use crate::pricing::catalogue::{Catalogue, DiscountSize, Plan, Price, Sku};
+use crate::pricing::document::CatalogueDocument;
+use crate::pricing::document_fee::FeePeriod;
+use crate::pricing::document_price::{Model, TierBound};
+use crate::pricing::rate::Ladder;
+
+/// The amount that examples are told by.
+const EXAMPLE: Money = Money(1_000 * Money::ONE.0);
+
+/// The hints of a catalogue and its plans.
+pub fn of_catalogue(document: &CatalogueDocument, catalogue: &Catalogue) -> Vec<Problem> {
+    let (mut hints, top) = (Hints::new(catalogue), DocumentPath::top());
+    for (index, price) in catalogue.prices().iter().take(document.prices.len()).enumerate() {
+        hints.price(price, &top.key("prices").index(index));
+    }
+    for (index, own) in document.plans.iter().enumerate() {
+        let path = top.key("plans").index(index);
+        let Some(plan) = catalogue.plan(&own.name).iter().find(|plan| plan.effective == own.effective) else {
+            continue;
+        };
+        for (index, price) in own.prices.iter().enumerate() {
+            let form = catalogue.sku_by_id(&price.id).and_then(|sku| plan.skus.get(&sku));
+            form.into_iter().for_each(|form| {
+                hints.price(catalogue.price(catalogue.sku(*form).price), &path.key("prices").index(index))
+            });
+        }
+        hints.plan(plan, &path);
+    }
+    hints.problems.into_vec()
+}
+
+/// The hints of a contract that is valid.
+pub fn of_contract(document: &ContractDocument, catalogue: &Catalogue) -> Vec<Problem> {
+    let Ok(contract) = Contract::read(document) else { return Vec::new() };
+    let mut hints = Hints::new(catalogue);
+    for (index, clause) in contract.clauses.iter().enumerate() {
+        hints.clause(clause, contract.plans().next().is_some(), &DocumentPath::top().key("clauses").index(index));
+    }
+    hints.problems.into_vec()
+}
+
+struct Hints<'c> {
+    catalogue: &'c Catalogue,
+    currency: Currency,
+    work: Work,
+    problems: Problems,
+}
+
+impl<'c> Hints<'c> {
+    fn new(catalogue: &'c Catalogue) -> Hints<'c> {
+        Hints {
+            catalogue,
+            currency: catalogue.currency,
+            work: Work::checking(CHECK_STEPS_MAX),
+            problems: Problems::default(),
+        }
+    }
+
+    /// Under a volume price one unit more can lower the bill, or raise it at a stroke.
+    fn price(&mut self, price: &Price, path: &DocumentPath) {
+        let ladder = &price.ladder;
+        let graduated = Ladder { model: Model::Graduated, ..ladder.clone() };
+        let ends = ladder.tiers.iter().filter_map(|tier| tier.end).filter(|_| ladder.model == Model::Volume);
+        let mut jumps = ends.filter_map(|end| {
+            let below = if ladder.bound == TierBound::Upper { end.0 } else { (end.0 - Quantity::ONE.0).max(0) };
+            let above = below + Quantity::ONE.0;
+            let costs = [ladder.cost(below)?, ladder.cost(above)?, graduated.cost(above)?].map(Money);
+            (costs[1] != costs[2]).then_some((
+                Quantity(below + price.free_units.0),
+                Quantity(above + price.free_units.0),
+                costs,
+            ))
+        });
+        if let Some((below, above, costs)) = jumps.next() {
+            let [before, after, by_tiers] = costs.map(|cost| cost.in_currency(self.currency));
+            let message = format!("under price {} {below} units cost {before}, and {above} cost {after}", price.id);
+            let help = format!(
+                "volume puts all units at the rate that is reached; with model: graduated they cost {by_tiers}"
+            );
+            self.problems.hint(&path.key("model"), message, help);
+        }
+    }
+
+    fn plan(&mut self, plan: &Plan, path: &DocumentPath) {
+        for (index, discount) in plan.discounts.iter().enumerate() {
+            if let DiscountSize::Share(share) = discount.size {
+                self.share(&format!("discount {}", discount.id), share, &path.key("discounts").index(index));
+            }
+        }
+        let is_pack = !plan.fees.is_empty() && plan.fees.iter().all(|own| own.fee.period == FeePeriod::Once);
+        for (index, own) in plan.allowances.iter().enumerate() {
+            if is_pack && own.period != FeePeriod::Once && plan.months.is_none() {
+                let message =
+                    format!("plan {} is paid once, and grants {} units anew in every period", plan.name, own.units);
+                self.problems.hint(&path.key("allowances").index(index), message, "a pack says period: once");
+            }
+            let mut skus = own.skus.iter().map(|sku| self.catalogue.sku(*plan.skus.get(sku).unwrap_or(sku)));
+            if skus.all(|sku| self.is_free(sku)) {
+                let message = format!(
+                    "allowance {} saves nothing: {} units cost {} with and without it",
+                    own.name,
+                    own.units,
+                    self.nothing()
+                );
+                self.problems.hint(&path.key("allowances").index(index), message, "give its skus a price");
+            }
+        }
+    }
+
+    fn clause(&mut self, clause: &Clause, has_plans: bool, path: &DocumentPath) {
+        let (id, catalogue) = (&clause.id, self.catalogue);
+        let skus: Vec<&Sku> = clause.scope.reach(catalogue, &self.work).map(|(_, sku)| sku).collect();
+        let is_listed =
+            !has_plans && !skus.is_empty() && skus.iter().all(|sku| catalogue.sku_by_id(sku.id.as_str()).is_some());
+        if clause.exclude.iter().any(|scope| *scope == clause.scope || *scope == Default::default()) {
+            let message =
+                format!("clause {id} excludes all that it holds: a bill of {} stays as it is", self.example());
+            self.problems.hint(&path.key("exclude"), message, "narrow the exclusion, or drop the clause");
+        }
+        match &clause.mechanism {
+            Mechanism::Percent(_) if is_listed && skus.iter().all(|sku| self.is_free(sku)) => {
+                let message = format!("clause {id} has no effect: all that it holds costs {} anyway", self.nothing());
+                self.problems.hint(&path.key("scope"), message, "name what has a price");
+            }
+            Mechanism::Percent(own) => self.share(&format!("clause {id}"), own.share, &path.key("percent")),
+            Mechanism::PrivateRate(own) if is_listed && !own.may_raise => {
+                self.private_rate(clause, own.rate, &skus, path)
+            }
+            Mechanism::Volume(own) => self.bands(clause, &own.bands, path),
+            _ => (),
+        }
+    }
+
+    /// A percentage of nothing, or one that looks like a share of one.
+    fn share(&mut self, whose: &str, share: Rate, path: &DocumentPath) {
+        if share.0 < Rate::ONE.0 / 100 {
+            let off = EXAMPLE.share(share).unwrap_or_default().in_currency(self.currency);
+            let message = format!("{whose} takes {} percent: {off} off a bill of {}", share.percent(), self.example());
+            self.problems.hint(path, message, "write 10 for a tenth");
+        }
+    }
+
+    fn private_rate(&mut self, clause: &Clause, rate: Rate, skus: &[&Sku], path: &DocumentPath) {
+        let is_no_dearer = |sku: &&Sku| {
+            let price = self.catalogue.price(sku.price);
+            let is_simple = price.changes.is_empty() && price.ladder.package.is_none();
+            is_simple
+                && price
+                    .ladder
+                    .tiers
+                    .iter()
+                    .all(|tier| tier.rate <= rate && tier.flat.is_zero() && tier.block.is_none())
+        };
+        let (units, first) = (Quantity(EXAMPLE.0), skus[0]);
+        if let Some(cost) =
+            self.catalogue.price(first.price).ladder.cost(units.0).filter(|_| skus.iter().all(is_no_dearer))
+        {
+            let cost = Money(cost).in_currency(self.currency);
+            let message = format!(
+                "clause {} has no effect: {units} {} of {} cost {cost} with and without it",
+                clause.id, first.unit, first.id
+            );
+            self.problems.hint(
+                &path.key("rate"),
+                message,
+                "a private rate only lowers a price, unless it says may_raise: true",
+            );
+        }
+    }
+
+    /// The reached band holds for everything, so the discount jumps at a bound.
+    fn bands(&mut self, clause: &Clause, bands: &Steps, path: &DocumentPath) {
+        let Some([below, above]) = bands.steps.first_chunk().filter(|_| bands.model == TierModel::Volume) else {
+            return;
+        };
+        let (bound, [before, after]) = (Money(above.begin), [below.rate, above.rate].map(Rate::percent));
+        let [less, more] =
+            [below, above].map(|band| EXAMPLE.share(band.rate).unwrap_or_default().in_currency(self.currency));
+        let message = format!(
+            "clause {} jumps at {bound} from {before} to {after} percent of everything: from {less} to {more} off each {}",
+            clause.id,
+            self.example()
+        );
+        self.problems.hint(
+            &path.key("bands"),
+            message,
+            format!("with model: graduated only what lies beyond {bound} gets {after} percent"),
+        );
+    }
+
+    fn is_free(&self, sku: &Sku) -> bool {
+        let price = self.catalogue.price(sku.price);
+        let is_bare = price.per_record.is_zero()
+            && price.minimum.is_zero()
+            && price.changes.is_empty()
+            && price.records.is_none();
+        is_bare && price.ladder.tiers.iter().all(|tier| tier.rate.is_zero() && tier.flat.is_zero())
+    }
+
+    fn example(&self) -> String {
+        EXAMPLE.in_currency(self.currency)
+    }
+
+    fn nothing(&self) -> String {
+        Money::ZERO.in_currency(self.currency)
+    }
+}

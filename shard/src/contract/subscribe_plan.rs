@@ -1,0 +1,191 @@
+//! From a subscription to a plan as it is written to one that counts, checked against the plans of a catalogue.
+
+use super::compile::Compiler;
+use super::document::{ChangeDocument, Settle, SubscriptionDocument, SubscriptionStatus};
+use super::subscription::{Change, PlanSubscription};
+use super::timeline::{Phase, timeline};
+use crate::base::calendar::Calendar;
+use crate::base::money::Quantity;
+use crate::base::problem::DocumentPath;
+use crate::base::time::{DAY, Timestamp};
+use crate::pricing::active::Span;
+use crate::pricing::catalogue::Catalogue;
+use crate::pricing::compile_ladder::number;
+use crate::pricing::limits::{FEE_QUANTITY_MAX, SUBSCRIPTION_CHANGES_MAX};
+
+/// Bytes of the id of a subscription to a plan. Bills number its fees behind it, and a name has 128 at most.
+const ID_BYTES_MAX: usize = 100;
+
+/// What one day of a timeline costs for each version of a plan, in steps.
+const EVENT_STEPS: usize = 20;
+
+impl Compiler<'_> {
+    pub(super) fn subscribed_plan(
+        &mut self,
+        own: &SubscriptionDocument,
+        plan: &str,
+        path: &DocumentPath,
+    ) -> PlanSubscription {
+        let id = &own.id;
+        if id.len() > ID_BYTES_MAX || id.contains('/') {
+            let help = format!("use at most {ID_BYTES_MAX} bytes without /; bills number its fees as {id:.20}/1");
+            self.problems.error(&path.key("id"), "the id is too long for a plan, or holds /", help);
+        }
+        if own.quantity.is_some() {
+            let message = format!("subscription {id} takes a quantity of a plan");
+            self.problems.error(&path.key("quantity"), message, "write seats");
+        }
+        for (field, day) in [("from", Some(own.from)), ("to", own.to), ("trial_until", own.trial_until)] {
+            day.into_iter().for_each(|day| self.check_day(id, day, &path.key(field)));
+        }
+        self.check_plan(id, plan, own.from, path);
+        if own.changes.len() > SUBSCRIPTION_CHANGES_MAX {
+            let message = format!("subscription {id} has more than {SUBSCRIPTION_CHANGES_MAX} changes");
+            self.problems.error(&path.key("changes"), message, "end it with its period, and begin another");
+        }
+
+        // The changes of one day are one, in which the later ones win.
+        let mut changes: Vec<Change> = Vec::new();
+        for (index, written) in own.changes.iter().enumerate().take(SUBSCRIPTION_CHANGES_MAX) {
+            let earliest = changes.last().map_or(own.from, |last| last.from);
+            let next = self.change(id, written, earliest, &path.key("changes").index(index));
+            match changes.last_mut().filter(|last| last.from == next.from) {
+                Some(last) => last.add(next),
+                None => changes.push(next),
+            }
+        }
+
+        let seats = self.seats(own.seats.as_deref(), path).unwrap_or(Quantity::ONE);
+        let subscription = PlanSubscription { plan: plan.into(), seats, trial_until: own.trial_until, changes };
+        self.check_course(own, &subscription, &path.key("changes"));
+        subscription
+    }
+
+    /// Refuses on any other subscription what only one to a plan has.
+    pub(super) fn check_no_plan(&mut self, own: &SubscriptionDocument, path: &DocumentPath) {
+        if own.seats.is_some() || own.trial_until.is_some() || !own.changes.is_empty() {
+            let message = format!("subscription {} has seats, a trial or changes, and takes no plan", own.id);
+            self.problems.error(path, message, "subscribe to a plan, or end it with to and begin another");
+        }
+    }
+
+    fn change(&mut self, id: &str, own: &ChangeDocument, earliest: Timestamp, path: &DocumentPath) -> Change {
+        self.check_day(id, own.from, &path.key("from"));
+        if own.from < earliest {
+            let message = format!("subscription {id} changes on {}, before {}", own.from.date(), earliest.date());
+            self.problems.error(&path.key("from"), message, "list its changes in order, from its first day on");
+        }
+        own.plan.iter().for_each(|plan| self.check_plan(id, plan, own.from, path));
+
+        let (switches, cancels) =
+            (own.plan.is_some() || own.seats.is_some(), own.status == Some(SubscriptionStatus::Cancelled));
+        if !switches && own.status.is_none() {
+            let message = format!("the change of subscription {id} on {} changes nothing", own.from.date());
+            self.problems.error(path, message, "state plan, seats or status");
+        }
+        if own.settle.is_some_and(|own| !(switches || cancels && matches!(own, Settle::Time | Settle::Next))) {
+            let help = "a cancellation is settled by time or next, a pause always by time";
+            self.problems.error(&path.key("settle"), format!("subscription {id} cannot be settled so"), help);
+        }
+        let (plan, seats) = (own.plan.as_deref().map(Box::from), self.seats(own.seats.as_deref(), path));
+        let (pauses, cancels) = match own.status {
+            Some(SubscriptionStatus::Paused) => (Some(true), None),
+            Some(SubscriptionStatus::Active) => (Some(false), None),
+            Some(SubscriptionStatus::Cancelled) => (None, Some(true)),
+            Some(SubscriptionStatus::Reinstated) => (None, Some(false)),
+            None => (None, None),
+        };
+        Change { from: own.from, plan, seats, pauses, cancels, settle: own.settle }
+    }
+
+    fn seats(&mut self, text: Option<&str>, path: &DocumentPath) -> Option<Quantity> {
+        Some(number(text?, "seats", FEE_QUANTITY_MAX, &path.key("seats"), &mut self.problems))
+    }
+
+    fn check_day(&mut self, id: &str, day: Timestamp, path: &DocumentPath) {
+        if day.0 % DAY != 0 {
+            let message = format!("subscription {id} names {day}, which lies within a day");
+            self.problems.error(path, message, "plans go by the customer's days; write one like 2026-09-18");
+        }
+    }
+
+    /// The catalogue has the plan by a day. A standard contract does not know its day yet.
+    fn check_plan(&mut self, id: &str, plan: &str, day: Timestamp, path: &DocumentPath) {
+        let Some(catalogue) = self.catalogue else { return };
+        let Some(first) = catalogue.plan(plan).first() else {
+            let message =
+                format!("subscription {id} takes plan '{plan}', which catalogue {} does not have", catalogue.name);
+            let known = catalogue.plans().map(|own| own.name.as_str());
+            let help = self.spelling.help(plan, known, "give its document too, or correct the name");
+            return self.problems.error(&path.key("plan"), message, help);
+        };
+        if day < first.effective && self.document.root.as_str() != super::document::ANY_CUSTOMER {
+            let (day, first) = (day.date(), first.effective.date());
+            let message = format!("subscription {id} takes plan {plan} on {day}, and that begins on {first}");
+            self.problems.error(&path.key("from"), message, "let the plan begin earlier, or take it later");
+        }
+    }
+
+    /// Every change happens as it is written.
+    fn check_course(&mut self, document: &SubscriptionDocument, own: &PlanSubscription, path: &DocumentPath) {
+        let Some(catalogue) = self.catalogue.filter(|_| !self.problems.has_errors() && !own.changes.is_empty()) else {
+            return;
+        };
+        if !self.work.steps(EVENT_STEPS * own.changes.len() * catalogue.plan(&own.plan).len()) {
+            return;
+        }
+        let calendar = self.hierarchy.map(|own| own.calendar.clone()).unwrap_or_default();
+        let phases = timeline(own, &Span { from: document.from, to: None }, catalogue, &calendar);
+        let end = phases.last().map_or(document.from, |last| last.span.end());
+
+        for change in &own.changes {
+            let (id, day) = (&document.id, change.from.date());
+            let path = path.index(document.changes.partition_point(|own| own.from <= change.from) - 1);
+            // A change on the last day may be the one that ends it.
+            let is_late = end < change.from || end == change.from && change.cancels != Some(true);
+            if is_late && self.hierarchy.is_some() {
+                let message = format!("subscription {id} changes on {day}, and has ended on {}", end.date());
+                self.problems.error(&path.key("from"), message, "begin another under an id of its own");
+            }
+            let Ok(at @ 1..) = phases.binary_search_by_key(&change.from, |phase| phase.span.from) else { continue };
+            let (before, after) = (&phases[at - 1], &phases[at]);
+            let needs = match change.settle {
+                Some(Settle::Full) => "full needs a plan with anchor: start",
+                Some(Settle::Difference) => "difference needs plans of the same period and anchor",
+                _ => "",
+            };
+            if !needs.is_empty() && Some(after.settle) != change.settle {
+                let message = format!("subscription {id} cannot be settled so on {day}: {needs}, and a paid period");
+                self.problems.error(&path.key("settle"), message, "use settle: time or next");
+            }
+            self.warn_of_months(id, (before, after), (catalogue, &calendar), &path);
+        }
+    }
+
+    /// A switch within a cycle cannot divide what a meter counts by months.
+    fn warn_of_months(
+        &mut self,
+        id: &str,
+        (before, after): (&Phase<'_>, &Phase<'_>),
+        (catalogue, calendar): (&Catalogue, &Calendar),
+        path: &DocumentPath,
+    ) {
+        let day = after.span.from;
+        let is_whole = after.settle == Settle::Difference || calendar.start(calendar.cycle_of(day)) == day;
+        if is_whole || before.plan.name == after.plan.name || self.work.trusts() {
+            return;
+        }
+        let priced = before.plan.skus.keys().chain(after.plan.skus.keys());
+        let mut meters = priced.filter_map(|sku| catalogue.series_of(*sku, &self.document.root));
+        if let Some(meter) = meters.find_map(|(meter, _)| Some(catalogue.meter(meter)).filter(|own| !own.tells_days()))
+        {
+            let message = format!(
+                "subscription {id} switches on {}, and meter {} tells no days: the whole cycle's usage pays the prices of \
+                 the plan that it ends with",
+                day.date(),
+                meter.id
+            );
+            self.problems.warning(path, message, "a sum with bucket: day pays each plan for its days");
+        }
+    }
+}

@@ -1,0 +1,287 @@
+//! From the documents of a catalogue's plans to plans. A plan's price is a second form of its SKU, under the same id,
+//! so the checks of `cross.rs` hold for it and every clause that names the SKU finds it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::catalogue::{Allowance, Discount, DiscountSize, Plan, PlanFee, Price, PriceIndex, Sku, SkuIndex};
+use super::compile::{Compiler, Lists, PAIR_STEPS};
+use super::compile_ladder::{number, share, units};
+use super::document_fee::{FeeDocument, FeePeriod, Prorate};
+use super::document_plan::{AllowanceDocument, DiscountDocument, PlanDocument};
+use super::document_pool::PoolPeriod;
+use super::document_price::PriceDocument;
+use super::limits::{CAP_MAX, FEE_QUANTITY_MAX, PLAN_DAYS_MAX, PLAN_PARTS_MAX, PLAN_PERIODS_MAX, PLANS_MAX};
+use super::order::Stage;
+use super::selector::Pattern;
+use crate::base::id::{ClauseId, PriceId};
+use crate::base::money::{Quantity, Rate};
+use crate::base::problem::DocumentPath;
+use crate::base::time::DAY;
+
+/// The form that each of a plan's SKUs has under it.
+type PlanSkus = BTreeMap<SkuIndex, SkuIndex>;
+
+impl Compiler<'_> {
+    /// Adds the prices of all plans with their SKUs. These stand among their meters' SKUs until they are checked.
+    pub(super) fn plan_prices(&mut self, lists: &mut Lists<'_>) -> Vec<PlanSkus> {
+        // Versions that state a price alike share it, so that its ladder and its limits go on from one to the next.
+        let (mut all, mut known) = (Vec::new(), BTreeMap::new());
+        for (index, plan) in self.document.plans.iter().enumerate().take(PLANS_MAX) {
+            let mut own = PlanSkus::new();
+            for (number, price) in plan.prices.iter().enumerate().take(PLAN_PARTS_MAX) {
+                let path = self.top.key("plans").index(index).key("prices").index(number);
+                let key = (&plan.name, serde_json::to_vec(price).expect("a document of strings serializes"));
+                let compiled = known.entry(key).or_insert_with(|| self.plan_price(plan, price, &path, lists));
+                let Some((listed, form)) = *compiled else { continue };
+                if own.insert(listed, form).is_some() {
+                    let message = format!("plan {} prices sku {} twice", plan.name, price.id);
+                    self.problems.error(&path.key("id"), message, "keep one");
+                }
+            }
+            all.push(own);
+        }
+        all
+    }
+
+    fn plan_price(
+        &mut self,
+        plan: &PlanDocument,
+        price: &PriceDocument,
+        path: &DocumentPath,
+        lists: &mut Lists<'_>,
+    ) -> Option<(SkuIndex, SkuIndex)> {
+        let Some(listed) = lists.ids.get(price.id.as_str()).copied() else {
+            let message = format!("plan {} prices sku '{}', which its catalogue does not have", plan.name, price.id);
+            let known = self.document.skus.iter().map(|sku| sku.id.as_str());
+            let help = self.spelling.help(&price.id, known, "give the price the id of its sku");
+            self.problems.error(&path.key("id"), message, help);
+            return None;
+        };
+        let is_yearly = price.pool.as_ref().is_some_and(|pool| pool.period == PoolPeriod::ContractYear);
+        if is_yearly || !price.reached_by.is_empty() {
+            let message = format!("a price of plan {} lasts a contract year, or has reached_by", plan.name);
+            self.problems.error(path, message, "put it in the catalogue, or use an allowance with period: year");
+        }
+        self.work.steps(PAIR_STEPS + lists.meters.len()).then_some(())?;
+
+        let form = SkuIndex(lists.skus.len() as u32);
+        self.plan_paths.push((lists.prices.len(), lists.skus.len(), path.clone()));
+        let sku = Sku { price: PriceIndex(lists.prices.len() as u32), ..lists.skus[listed.0 as usize].clone() };
+        lists.skus.push(sku);
+        let named = PriceDocument { id: format!("{}/{}", plan.name, price.id), ..price.clone() };
+        lists.prices.push(self.price(&named, path));
+        lists.meters.iter_mut().filter(|meter| meter.skus.contains(&listed)).for_each(|meter| meter.skus.push(form));
+        Some((listed, form))
+    }
+
+    /// Reads the rest of all plans. The versions of each are in order of time.
+    pub(super) fn plans(&mut self, skus: Vec<PlanSkus>, lists: &mut Lists<'_>) -> BTreeMap<Box<str>, Vec<Plan>> {
+        let (document, top) = (self.document, self.top.key("plans"));
+        if document.plans.len() > PLANS_MAX {
+            let message = format!("{} versions of plans, at most {PLANS_MAX}", document.plans.len());
+            self.problems.error(&top, message, "give new customers a catalogue of their own");
+        }
+
+        let mut plans: BTreeMap<Box<str>, Vec<Plan>> = BTreeMap::new();
+        for (index, (own, skus)) in document.plans.iter().zip(skus).enumerate() {
+            let path = top.index(index);
+            self.check_plan(own, &path);
+            let Some(plan) = self.plan(own, skus, &path, lists) else { continue };
+            let versions = plans.entry(own.name.as_str().into()).or_default();
+            match versions.binary_search_by_key(&plan.effective, |version| version.effective) {
+                Err(at) => versions.insert(at, plan),
+                Ok(_) => {
+                    let message = format!("plan {} has two versions from {}", own.name, own.effective.date());
+                    self.problems.error(&path.key("effective"), message, "keep one, or give it a later day");
+                }
+            }
+        }
+        plans
+    }
+
+    /// What can be said of a plan's own fields.
+    fn check_plan(&mut self, plan: &PlanDocument, path: &DocumentPath) {
+        let name = &plan.name;
+        if plan.catalogue != self.document.name {
+            let message = format!("plan {name} is of catalogue {}, not of {}", plan.catalogue, self.document.name);
+            self.problems.error(&path.key("catalogue"), message, "correct the name");
+        }
+        if name.contains(['/', '*']) {
+            self.problems.error(&path.key("name"), format!("the name of plan {name} holds / or *"), "use another");
+        }
+        if plan.effective.0 % DAY != 0 {
+            let message = format!("plan {name} begins at {}, within a day", plan.effective);
+            self.problems.error(&path.key("effective"), message, "write a day, like 2026-09-01");
+        }
+        self.count(plan.trial_days, (0, PLAN_DAYS_MAX), "trial_days", path);
+        self.count(plan.notice_days, (0, PLAN_DAYS_MAX), "notice_days", path);
+        self.count(plan.months.unwrap_or(1), (1, PLAN_PERIODS_MAX), "months", path);
+
+        // Bills name each part by its id.
+        let lists: [(&str, Vec<&String>); 4] = [
+            ("fees", plan.fees.iter().map(|own| &own.id).collect()),
+            ("allowances", plan.allowances.iter().map(|own| &own.id).collect()),
+            ("discounts", plan.discounts.iter().map(|own| &own.id).collect()),
+            ("prices", Vec::new()),
+        ];
+        for (list, ids) in lists {
+            let count = if list == "prices" { plan.prices.len() } else { ids.len() };
+            if count > PLAN_PARTS_MAX {
+                let message = format!("plan {name} has {count} {list}, at most {PLAN_PARTS_MAX}");
+                self.problems.error(&path.key(list), message, "split it into plans that are taken together");
+            }
+            let mut seen = BTreeSet::new();
+            if let Some(index) = ids.iter().position(|id| !seen.insert(id)) {
+                let message = format!("plan {name} has two {list} of id {}", ids[index]);
+                self.problems.error(&path.key(list).index(index).key("id"), message, "give each its own id");
+            }
+        }
+        let is_off = self.document.stages.as_ref().is_some_and(|own| !own.contains(&Stage::CrossServicePercent));
+        if is_off && !plan.discounts.is_empty() {
+            let message = format!("plan {name} has discounts, and its catalogue leaves out their stage");
+            self.problems.error(&path.key("discounts"), message, "add cross_service_percent to stages");
+        }
+    }
+
+    fn count(&mut self, value: u32, (least, most): (u32, u32), field: &str, path: &DocumentPath) {
+        if !(least..=most).contains(&value) {
+            self.problems.error(&path.key(field), format!("{field} is {value}"), format!("write {least} to {most}"));
+        }
+    }
+
+    fn plan(
+        &mut self,
+        plan: &PlanDocument,
+        skus: PlanSkus,
+        path: &DocumentPath,
+        lists: &mut Lists<'_>,
+    ) -> Option<Plan> {
+        let name = self.read(PriceId::new(&plan.name), &path.key("name"))?;
+        let (mut fees, mut allowances, mut discounts) = (Vec::new(), Vec::new(), Vec::new());
+        for (index, own) in plan.fees.iter().enumerate().take(PLAN_PARTS_MAX) {
+            fees.extend(self.plan_fee(&name, own, &path.key("fees").index(index), lists));
+        }
+        for (index, own) in plan.allowances.iter().enumerate().take(PLAN_PARTS_MAX) {
+            allowances.extend(self.allowance(&name, own, &skus, &path.key("allowances").index(index), lists));
+        }
+        for (index, own) in plan.discounts.iter().enumerate().take(PLAN_PARTS_MAX) {
+            discounts.extend(self.discount(&name, own, &path.key("discounts").index(index)));
+        }
+        let recurring = fees.iter().map(|own: &PlanFee| own.fee.period).filter(|period| *period != FeePeriod::Once);
+        Some(Plan {
+            name,
+            effective: plan.effective,
+            audience: plan.audience,
+            anchor: plan.anchor,
+            period: recurring.max().unwrap_or(FeePeriod::Month),
+            trial_days: plan.trial_days.min(PLAN_DAYS_MAX),
+            notice_days: plan.notice_days.min(PLAN_DAYS_MAX),
+            months: plan.months,
+            fees,
+            allowances,
+            skus,
+            discounts,
+            hash: *blake3::hash(&plan.canonical()).as_bytes(),
+        })
+    }
+
+    fn plan_fee(
+        &mut self,
+        plan: &PriceId,
+        own: &FeeDocument,
+        path: &DocumentPath,
+        lists: &mut Lists<'_>,
+    ) -> Option<PlanFee> {
+        let free_seats = own.free_seats.as_ref().map_or(Quantity::ZERO, |text| {
+            number(text, "free_seats", FEE_QUANTITY_MAX, &path.key("free_seats"), &mut self.problems)
+        });
+        if own.free_seats.is_some() && !own.per_seat {
+            let message = format!("fee {} has free seats and is not charged for each seat", own.id);
+            self.problems.error(&path.key("free_seats"), message, "state per_seat: true, or drop free_seats");
+        }
+        let unit = if own.per_seat && own.unit == "fee" { "seat".to_owned() } else { own.unit.clone() };
+        let named = FeeDocument { id: format!("{plan}/{}", own.id), unit, ..own.clone() };
+        if lists.ids.contains_key(named.id.as_str()) {
+            let message = format!("fee {} has the id of a sku", named.id);
+            self.problems.error(&path.key("id"), message, "give it another; bills show both in one column");
+        }
+        let fee = self.add_fee(&named, path, lists.meters, lists.skus, lists.prices)?;
+        let sku = lists.skus[fee.sku.0 as usize].id.clone();
+        Some(PlanFee { id: own.id.as_str().into(), sku, fee, free_seats: own.per_seat.then_some(free_seats) })
+    }
+
+    fn allowance(
+        &mut self,
+        plan: &PriceId,
+        own: &AllowanceDocument,
+        forms: &PlanSkus,
+        path: &DocumentPath,
+        lists: &Lists<'_>,
+    ) -> Option<Allowance> {
+        let id = &own.id;
+        let units = units(&own.units, "units", &path.key("units"), &mut self.problems);
+        self.count(own.carry_over, (0, PLAN_PERIODS_MAX), "carry_over", path);
+        if own.period == FeePeriod::Once && (own.carry_over > 0 || own.prorate != Prorate::Days) {
+            let message = format!("allowance {id} is granted once, so it is neither prorated nor carried over");
+            self.problems.error(path, message, "drop prorate and carry_over; months of the plan lets it end");
+        }
+
+        // Every pattern must name a SKU whose price knows free units.
+        let mut skus = BTreeSet::new();
+        let declared = &lists.skus[..self.document.skus.len()];
+        let (texts, field) =
+            if own.skus.is_empty() { (std::slice::from_ref(id), "id") } else { (&own.skus[..], "skus") };
+        for text in texts {
+            let pattern = self.read(Pattern::new("sku", text), &path.key(field))?;
+            let all = (0..).zip(declared).take_while(|_| self.work.steps(pattern.steps()));
+            let found: Vec<u32> = all.filter(|(_, sku)| pattern.matches(sku.id.as_str())).map(|own| own.0).collect();
+            if found.is_empty() && !self.work.is_over() {
+                let known = declared.iter().map(|sku| sku.id.as_str());
+                let help = self.spelling.help(text, known, "list the skus that it is for under skus");
+                self.problems.error(&path.key(field), format!("'{text}' of allowance {id} names no sku"), help);
+            }
+            skus.extend(found.into_iter().map(SkuIndex));
+        }
+        let members = || skus.iter().map(|sku| &lists.skus[forms.get(sku).unwrap_or(sku).0 as usize]);
+        let is_unfit = |price: &Price| price.records.is_some() || price.prorates || price.is_signed;
+        if let Some(sku) = members().find(|sku| is_unfit(&lists.prices[sku.price.0 as usize])) {
+            let message = format!("the price of sku {} has records, prorate or a signed meter", sku.id);
+            self.problems.error(&path.key(field), message, "leave the sku out; no units of such a price are free");
+        }
+        self.one_unit(&format!("allowance {id}"), members(), &path.key(field));
+
+        Some(Allowance {
+            name: self.read(PriceId::new(&format!("{plan}/{id}")), &path.key("id"))?,
+            id: id.as_str().into(),
+            units,
+            skus,
+            period: own.period,
+            per_seat: own.per_seat,
+            is_prorated: own.prorate != Prorate::None && own.period != FeePeriod::Once,
+            carry_over: own.carry_over.min(PLAN_PERIODS_MAX),
+            shared: own.shared,
+        })
+    }
+
+    fn discount(&mut self, plan: &PriceId, own: &DiscountDocument, path: &DocumentPath) -> Option<Discount> {
+        let id = self.read(ClauseId::new(&format!("{plan}/{}", own.id)), &path.key("id"))?;
+        self.count(own.months.unwrap_or(1), (1, PLAN_PERIODS_MAX), "months", path);
+        let size = match (&own.percent, &own.amount) {
+            (Some(text), None) => {
+                let share = share(text, &path.key("percent"), &mut self.problems);
+                if share > Rate::ONE {
+                    self.problems.error(&path.key("percent"), format!("percent {text} is above 100"), "write 0 to 100");
+                }
+                DiscountSize::Share(share)
+            }
+            (None, Some(text)) => {
+                DiscountSize::Amount(number(text, "amount", CAP_MAX, &path.key("amount"), &mut self.problems))
+            }
+            _ => {
+                self.problems.error(path, format!("discount {id} needs percent or amount"), "state one of them");
+                return None;
+            }
+        };
+        Some(Discount { id, size, of: own.of, months: own.months })
+    }
+}

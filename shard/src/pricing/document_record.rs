@@ -1,0 +1,92 @@
+//! What a meter makes of each record by itself, before it is counted (BILLING.md decision 24).
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::usage::series::{Dimensions, SeriesKey};
+
+/// The attribute under which SKUs, scopes and bills see a record's size.
+pub const SIZE: &str = "size";
+
+/// Sizes of a meter. They share a counter's 16 bits with the 744 hours of a cycle.
+pub const SIZES_MAX: usize = 16;
+
+const TIME_BITS: u16 = 10;
+
+/// What holds for each record of a `sum` or `count`, in the meter's unit. A record of zero stays zero. One below zero
+/// takes back what the same record above zero had counted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct EachRecordDocument {
+    /// The least that a record counts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub minimum: Option<String>,
+    /// What lies beyond the minimum is rounded up to a multiple of this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<String>,
+    /// Smallest first; the last without `up_to`. SKUs match them as the attribute `size`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sizes: Vec<SizeDocument>,
+}
+
+/// The records whose quantity, as it was sent, lies above the size before and up to `up_to`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct SizeDocument {
+    pub id: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub up_to: Option<String>,
+}
+
+/// The same for use. All numbers are at the meter's scale, and none is below zero.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct EachRecord {
+    pub minimum: i128,
+    /// 0 for none.
+    pub step: i128,
+    /// Each with the largest quantity that it holds.
+    pub sizes: Vec<(Arc<str>, i128)>,
+}
+
+impl EachRecord {
+    /// What a record counts. One that is too large for that stays too large for any counter.
+    pub fn counted(&self, quantity: i128) -> i128 {
+        let beyond = quantity.saturating_abs().saturating_sub(self.minimum).max(0);
+        let missing = if self.step > 0 { (-beyond).rem_euclid(self.step) } else { 0 };
+        quantity.signum() * self.minimum.saturating_add(beyond).saturating_add(missing)
+    }
+
+    /// The bucket of a record: its size stands above its day or hour, so each size has counters of its own.
+    pub fn bucket(&self, quantity: i128, time: Option<u16>) -> Option<u16> {
+        let size = self.sizes.iter().position(|(_, up_to)| quantity.saturating_abs() <= *up_to);
+        size.map_or(time, |size| Some((size as u16) << TIME_BITS | time.unwrap_or(0)))
+    }
+
+    /// The size and the day or hour of a bucket; `None` where the meter has no sizes.
+    pub fn size_of(&self, bucket: Option<u16>) -> Option<(&Arc<str>, u16)> {
+        let (size, _) = self.sizes.get(usize::from(bucket? >> TIME_BITS))?;
+        Some((size, bucket? & ((1 << TIME_BITS) - 1)))
+    }
+}
+
+/// A series with a size among its attributes.
+pub fn with_size(series: &SeriesKey, size: &str) -> SeriesKey {
+    let attributes = series.attributes.iter().cloned().chain([(SIZE.to_owned(), size.to_owned())]).collect();
+    let Dimensions { service, usage_type, operation, region, .. } = &*series.dimensions;
+    SeriesKey::new(series.account.clone(), service, usage_type, operation, region, attributes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_has_its_minimum_and_then_steps() {
+        let rule = EachRecord { minimum: 30, step: 20, sizes: Vec::new() };
+        let counted = [0, 1, 30, 31, 50, 51, -31, i128::MIN].map(|quantity| rule.counted(quantity));
+        assert_eq!(counted, [0, 30, 30, 50, 50, 70, -50, -i128::MAX]);
+    }
+}

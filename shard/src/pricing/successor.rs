@@ -1,0 +1,158 @@
+//! What a later version of a catalogue must keep: counters and subscriptions outlive versions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::catalogue::{Catalogue, Meter, meter_scale};
+use super::compile_record::each_record_of;
+use super::document::{CatalogueDocument, CountedOf, MeterDocument, Spread};
+use super::document_record::SIZE;
+use crate::base::hash::Hash;
+use crate::base::problem::{DocumentPath, Problem, Problems};
+use crate::base::time::{CycleId, HOUR, Timestamp};
+
+/// A version of a plan: its name, its first day and its hash.
+pub type PlanVersion<'p> = (&'p str, Timestamp, Hash);
+
+impl Catalogue {
+    /// Why the plans of a version that is effective from a cycle on cannot follow these. Bills of earlier cycles have
+    /// built on what began before it, so that must stay as it is.
+    pub fn plans_conflict(&self, next: &BTreeSet<PlanVersion<'_>>, effective: CycleId) -> Option<String> {
+        let (own, start) = (self.plan_versions(), effective.start());
+        let names: BTreeSet<&str> = next.iter().map(|(name, ..)| *name).collect();
+        if let Some((name, ..)) = own.iter().find(|(name, ..)| !names.contains(name)) {
+            return Some(format!("plan {name} is missing from this version; keep it, for customers may have it"));
+        }
+        let is_past = |(name, from, _): &&PlanVersion<'_>| *from < start && !self.plan(name).is_empty();
+        let (name, from, _) = own.symmetric_difference(next).find(is_past)?;
+        Some(format!(
+            "plan {name} would change from {} on, which lies before {effective}; leave that as it is, and write a \
+             version with effective: {} or later",
+            from.date(),
+            start.date()
+        ))
+    }
+
+    /// The versions of plans that have begun by a time, and that a later catalogue changes or drops. They may have been
+    /// invoiced already, also in a cycle that is not closed.
+    pub fn check_begun_plans(&self, next: &Catalogue, now: Timestamp) -> Vec<Problem> {
+        let (mut problems, kept) = (Problems::default(), next.plan_versions());
+        // Days begin up to 14 hours earlier in the east.
+        let has_begun = |from: &Timestamp| from.0 - 14 * HOUR <= now.0;
+        for (name, from, _) in self.plan_versions().difference(&kept).filter(|(_, from, _)| has_begun(from)) {
+            let message =
+                format!("plan {name} has been in force since {}, and that version never changes", from.date());
+            let help = "write it once more with a later effective day, and say whom it is for: new, renewal or all";
+            problems.error(&DocumentPath::top().key("plans"), message, help);
+        }
+        problems.into_vec()
+    }
+
+    pub fn plan_versions(&self) -> BTreeSet<PlanVersion<'_>> {
+        self.plans().map(|plan| (plan.name.as_str(), plan.effective, plan.hash)).collect()
+    }
+
+    /// What of a later version contradicts this one: a declared meter stays as it is, and so does the currency.
+    pub fn check_successor(&self, next: &CatalogueDocument) -> Vec<Problem> {
+        let mut problems = Problems::default();
+        let top = DocumentPath::top();
+        if next.currency != self.currency {
+            problems.error(
+                &top.key("currency"),
+                format!("the catalogue is in {}, this version says {}", self.currency, next.currency),
+                "a catalogue keeps its currency; give the other currency a catalogue of its own",
+            );
+        }
+
+        // All customers must have the same meters, whichever version prices them.
+        let is_new = |meter: &&MeterDocument| self.meter_by_id(&meter.id).is_none();
+        if let Some(meter) = next.meters.iter().find(is_new).filter(|_| !next.not_for.is_empty()) {
+            problems.error(
+                &top.key("not_for"),
+                format!("meter {} is new, and customers that stay on the version before would not have it", meter.id),
+                "declare it first, in a version for all, without a sku",
+            );
+        }
+
+        // Counters outlive versions, so every meter must stay unchanged.
+        let mut left: BTreeMap<&str, &Meter> = self.meters().iter().map(|meter| (meter.id.as_str(), meter)).collect();
+        for (index, after) in next.meters.iter().enumerate() {
+            let Some(before) = left.remove(after.id.as_str()) else { continue };
+            let path = top.key("meters").index(index);
+            let mut attributes = after.attributes.clone();
+            let each_record = each_record_of(after, &DocumentPath::top(), &mut Problems::default());
+            attributes.extend(each_record.iter().filter(|own| !own.sizes.is_empty()).map(|_| SIZE.to_owned()));
+            attributes.sort();
+            if before.each_record != each_record {
+                let message = format!("meter {} treats each record otherwise in this version", before.id);
+                problems.error(
+                    &path.key("each_record"),
+                    message,
+                    "a meter never changes; declare a new meter under another id",
+                );
+            }
+            let scale = meter_scale(after);
+            let fields = [
+                ("service", before.service.to_string(), after.service.clone()),
+                ("usage_type", before.usage_type.to_string(), after.usage_type.clone()),
+                ("operation", before.operation.to_string(), after.operation.clone()),
+                ("region", before.region.to_string(), after.region.clone()),
+                ("aggregation", word(&before.aggregation), word(&after.aggregation)),
+                ("scale", before.scale.to_string(), scale.to_string()),
+                ("bucket", word(&before.bucket), word(&after.bucket)),
+                ("level", words(&before.level), words(&after.level)),
+                ("of", before.of_amount.to_string(), (after.of == Some(CountedOf::Amount)).to_string()),
+                ("keep_records", before.keeps_records.to_string(), after.keep_records.to_string()),
+                ("spread", before.spreads.to_string(), (after.spread == Spread::Time).to_string()),
+                ("signed", before.is_signed.to_string(), after.signed.to_string()),
+                ("attributes", before.attributes.join(", "), attributes.join(", ")),
+            ];
+            for (field, was, is) in fields {
+                if was != is {
+                    problems.error(
+                        &path.key(field),
+                        format!("meter {} has {field} '{was}', this version says '{is}'", before.id),
+                        "a meter never changes; declare a new meter under another id",
+                    );
+                }
+            }
+        }
+        for id in left.keys() {
+            problems.error(
+                &top.key("meters"),
+                format!("meter {id} is missing from this version"),
+                "keep it: its counters may still be billed; without a sku it is unpriced",
+            );
+        }
+
+        // Contracts may subscribe to any fee, so each must keep its schedule.
+        for id in self.fee_ids() {
+            let same = |fee: &super::document_fee::FeeDocument| {
+                self.fee_by_id(id).is_some_and(|own| (own.period, own.due) == (fee.period, fee.due))
+            };
+            if !next.fees.iter().filter(|fee| fee.id == id).any(same) {
+                problems.error(
+                    &top.key("fees"),
+                    format!("fee {id} is missing from this version, or has another period"),
+                    "keep it as it was, with an amount of 0 if it is to end: contracts may subscribe to it",
+                );
+            }
+        }
+        let plans =
+            next.plans.iter().map(|own| (&*own.name, own.effective, *blake3::hash(&own.canonical()).as_bytes()));
+        if let Some(why) = self.plans_conflict(&plans.collect(), next.effective) {
+            problems.refuse(&top.key("plans"), why);
+        }
+        problems.into_vec()
+    }
+}
+
+/// A field of fields as documents spell it, on one line.
+fn words(value: &impl serde::Serialize) -> String {
+    serde_json::to_string(value).expect("words serialize").replace('"', "")
+}
+
+/// A field's value as documents spell it.
+fn word(value: &impl serde::Serialize) -> String {
+    let text = serde_json::to_string(value).expect("a word serializes");
+    text.trim_matches('"').to_owned()
+}

@@ -12,7 +12,7 @@ use super::tallies::Tallies;
 use super::usage_stage::{ChargePart, ChargeReason, PricedSeries};
 use crate::account::tree::Account;
 use crate::base::id::{AccountId, GroupName, SkuId};
-use crate::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
+use crate::base::money::{Money, RATE_SCALE, Rate, SCALE};
 use crate::base::time::{Period, Timestamp};
 use crate::base::wide::power_of_ten;
 use crate::contract::balance::BalanceKey;
@@ -214,14 +214,15 @@ pub(super) fn fees<'a>(
         )
     };
     let series = used.iter().enumerate().filter(|(_, used)| stand(used)).map(|(index, used)| (key(used), index));
-    let mut stage = FeeStage { input, tallies, series: series.collect(), fees: Fees::default() };
+    let mut stage =
+        FeeStage { input, tallies, series: series.collect(), given_back: BTreeMap::new(), fees: Fees::default() };
     let days = ClauseDays::of(input, contract);
     for subscription in &contract.subscriptions {
         let fee = subscription.fee(input.catalogue, &input.hierarchy.calendar);
         let (Some(fee), Some(taker)) = (fee, taker(input, subscription)) else { continue };
         let overflow = || FoldError::Overflow { what: format!("the fee of subscription {}", subscription.id) };
         let parts = due(input, contract, subscription, &fee, taker.entry).ok_or_else(overflow)?;
-        let own = SubscribedFee { subscription, id: fee.id, fee: fee.fee, quantity: fee.quantity, taker };
+        let own = SubscribedFee { subscription, id: fee.id, fee: fee.fee, taker };
         for part in &parts {
             stage.add(&own, part, days.time_of(part, &parts)).ok_or_else(overflow)?;
         }
@@ -234,7 +235,6 @@ struct SubscribedFee<'a> {
     subscription: &'a Subscription,
     id: SkuId,
     fee: Fee,
-    quantity: Quantity,
     taker: Taker<'a>,
 }
 
@@ -251,6 +251,8 @@ struct FeeStage<'s, 'a> {
     input: &'s FoldInput<'a>,
     /// Places among those used.
     series: BTreeMap<FeeSeries, usize>,
+    /// What has come back of each payment in this cycle so far.
+    given_back: BTreeMap<BalanceKey, Money>,
     fees: Fees<'a>,
     tallies: &'s mut Tallies<'a>,
 }
@@ -268,7 +270,7 @@ impl<'a> FeeStage<'_, 'a> {
                 if let Some(item) = self.series_of(own, reason, own.taker.payer, at).filter(|_| !amount.is_zero()) {
                     // At most 10^21 in steps of 10^-12.
                     let rate = Some(Rate(own.fee.amount.0 * power_of_ten(RATE_SCALE - SCALE)));
-                    let quantity = Some(if part.amount < Money::ZERO { -own.quantity.0 } else { own.quantity.0 });
+                    let quantity = Some(if part.amount < Money::ZERO { -part.quantity.0 } else { part.quantity.0 });
                     self.fees.charges.push(ChargePart { item, source, quantity, rate, amount: amount.0, pool: None });
                 }
                 return Some(());
@@ -278,7 +280,9 @@ impl<'a> FeeStage<'_, 'a> {
         // A share of what was paid, at whatever rate that was.
         let mut charges = BTreeMap::new();
         for (payment, paid) in paid_for(self.input, own.subscription, part, &own.taker) {
-            let amount = -rounding.of_line(-unused.of(paid)?)?;
+            let given = self.given_back.entry(payment.balance.clone()).or_default();
+            let amount = -rounding.of_line(-unused.of(paid.checked_sub(*given)?.max(Money::ZERO))?)?;
+            *given = given.checked_add(amount)?;
             let item = self.series_of(own, ChargeReason::Returned, payment.payer, at);
             let (source, of) = (source.clone(), subscription.clone());
             if !amount.is_zero() {

@@ -27,6 +27,15 @@ enum PaidCharge<'a> {
     Pool(&'a PriceId),
 }
 
+/// What a cycle charges of one period of a subscription's fee, less what it gives back of it.
+#[derive(Default)]
+struct ChargedPeriod {
+    amount: i128,
+    /// The latest charge that goes on after the cycle, and how many of the fee are still paid for at its end.
+    part: Option<Period>,
+    quantity: i128,
+}
+
 /// Amounts by the credit or the prepayment that paid them; `None`: in money.
 type Payments = BTreeMap<Option<BalanceKey>, Money>;
 
@@ -124,21 +133,22 @@ impl<'a> PaymentNotes<'a> {
         let (catalogue, cycle) = (self.input.catalogue, self.input.period());
         // Any fee of a plan may come back, where another takes its place.
         let comes_back = |fee: &SkuId| catalogue.fee_by_id(fee.as_str()).is_none_or(|fee| fee.prorate != Prorate::None);
-        // By subscription and the period's end: what was charged, and for which part where that goes on.
-        let mut charged: BTreeMap<(&ClauseId, Timestamp), (i128, Option<Period>)> = BTreeMap::new();
+        let mut charged: BTreeMap<(&ClauseId, Timestamp), ChargedPeriod> = BTreeMap::new();
         for line in draft.charged(item) {
             if let Source::Fee { fee, subscription, of, part } = &line.source {
                 let own = charged.entry((subscription, of.until)).or_default();
-                own.0 += line.amount.0;
-                let goes_on = line.amount > Money::ZERO && part.until == of.until && of.until > cycle.until;
-                own.1 = Some(*part).filter(|_| goes_on && comes_back(fee));
+                own.amount += line.amount.0;
+                if part.until == of.until && of.until > cycle.until && comes_back(fee) {
+                    own.quantity += line.quantity.map_or(0, |quantity| quantity.0);
+                    own.part = Some(*part).filter(|_| line.amount > Money::ZERO).or(own.part);
+                }
             }
         }
-        let weights: Vec<i128> = charged.values().map(|(amount, _)| *amount).collect();
+        let weights: Vec<i128> = charged.values().map(|own| own.amount).collect();
         let parts = |amount: Money| {
             let parts = charged.iter().zip(prorata(amount.0, &weights));
-            parts.filter_map(|(((subscription, _), (_, period)), part)| {
-                Some((subscription.as_str(), (*period)?, Money(part)))
+            parts.filter_map(|(((subscription, _), own), part)| {
+                Some((subscription.as_str(), own.part.filter(|_| own.quantity > 0)?, Money(part)))
             })
         };
 

@@ -54,18 +54,21 @@ impl<'c> Discounts<'c> {
     }
 
     /// A percentage comes off a fee for the days that both have, in whichever cycle the fee is charged.
-    pub fn add_fees(&mut self, phases: &[Phase<'c>], fees: &[Subscription]) {
+    pub fn add_fees(&mut self, phases: &[Phase<'c>], fees: &mut [Subscription]) {
         let cycle = self.calendar.period(self.cycle);
-        for own in fees.iter().filter(|own| own.span.from < cycle.until && cycle.from <= own.span.end()) {
-            let SubscribedItem::PlanFee(fee) = &own.what else { continue };
-            for phase in phases.iter().filter(|phase| phase.span.and(&fee.schedule.span).is_some()) {
+        for own in fees.iter_mut().filter(|own| own.span.from < cycle.until && cycle.from <= own.span.end()) {
+            let SubscribedItem::PlanFee(fee) = &mut own.what else { continue };
+            for phase in phases.iter().filter(|phase| phase.span.and(&own.span).is_some()) {
                 // A fee may be charged for days before its first phase and after its last.
                 let from = if phase.span.from <= own.span.from { Span::ALWAYS.from } else { phase.span.from };
                 let time = Span { from, to: phase.span.to.filter(|to| *to < own.span.end()) };
                 for (place, discount) in phase.plan.discounts.iter().enumerate() {
-                    let is_of_fees = discount.of != DiscountBase::Usage && is_share(discount);
+                    let DiscountSize::Share(share) = discount.size else { continue };
+                    let is_of_fees = discount.of != DiscountBase::Usage;
+
                     if let Some(span) = time.and(&self.lasts(discount, phase)).filter(|_| is_of_fees) {
                         self.reach(place, phase).fees.entry(own.id.clone()).or_default().push(span);
+                        fee.schedule.discounts.push((span, share));
                     }
                 }
             }

@@ -66,8 +66,8 @@ pub fn expand(
     for (own, plan) in contract.plans() {
         let Some(account) = hierarchy.account(own.who.account()) else { continue };
         let phases = timeline(plan, &own.span, catalogue, calendar);
-        let (fees, mut own_discounts) = (fees(own, &phases), Discounts::new(&phases, calendar, cycle));
-        own_discounts.add_fees(&phases, &fees);
+        let (mut fees, mut own_discounts) = (fees(own, &phases), Discounts::new(&phases, calendar, cycle));
+        own_discounts.add_fees(&phases, &mut fees);
         expanded.subscriptions.extend(fees);
 
         // Prices, allowances and discounts hold while the subscriber belongs to the customer.

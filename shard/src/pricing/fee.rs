@@ -1,22 +1,15 @@
 //! Fees: amounts for a part of the calendar, and how much of one is due (BILLING.md decision 2). Who takes a fee, and
 //! from when to when, is a contract's business: `contract/subscription.rs`.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
 use ethnum::I256;
 
 use super::active::Span;
 use super::anchor::Anchor;
-use super::catalogue::{Convert, Fee, Lookup, Meter, MeterIndex, Price, PriceIndex, SeriesPattern, Sku, SkuIndex};
-use super::compile::Compiler;
-use super::compile_ladder::number;
-use super::document::{Aggregation, Bucket, LevelDocument};
-use super::document_fee::{FeeDocument, FeeDue, FeePeriod, Prorate};
-use super::limits::FEE_MAX;
-use super::selector::Pattern;
+use super::catalogue::Fee;
+use super::document_fee::{FeeDue, FeePeriod, Prorate};
 use crate::base::calendar::Calendar;
-use crate::base::id::{MeterId, PriceId, SkuId, check_name};
 use crate::base::money::{Money, Quantity, Rate, SCALE};
 use crate::base::time::{DAY, Period, Timestamp};
 use crate::base::wide::{Rounding, divide, multiply_divide, power_of_ten};
@@ -28,49 +21,80 @@ pub struct FeePart {
     pub of: Period,
     /// What of it is charged, or taken back.
     pub part: Period,
+    /// Of how many of the fee; above zero.
+    pub quantity: Quantity,
     /// Below zero where a fee paid in advance is taken back.
     pub amount: Money,
-    /// Where that was paid in an earlier cycle: what of it comes back is this share of what was paid.
+    /// Where that was paid in an earlier cycle: this share comes back of what the parts before it left of the payment.
     pub returned: Option<UnusedShare>,
 }
 
-/// A share of what a period cost that was paid in advance, by lengths of time.
+/// A share of what a period cost that was paid in advance, by quantities and lengths of time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnusedShare {
-    unused: i64,
-    whole: i64,
+    unused: i128,
+    whole: i128,
 }
 
 impl UnusedShare {
     /// What comes back of an amount that was paid, above zero. `None` on overflow, which an amount of that size
     /// excludes.
     pub fn of(&self, paid: Money) -> Option<Money> {
-        multiply_divide(paid.0, self.unused.into(), self.whole.into(), Rounding::HalfUp).map(Money)
+        multiply_divide(paid.0, self.unused, self.whole.max(1), Rounding::HalfUp).map(Money)
     }
 }
 
 /// When a fee is taken, in local time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule {
     /// The fee is charged and settled at these times.
     pub span: Span,
     /// It is charged for this time, which differs from the span only within the first period and the last.
     pub paid: Span,
     pub anchor: Anchor,
+    /// What is given up of a fee in advance before the span ends, oldest first.
+    pub reductions: Vec<Reduction>,
+    /// The shares that are taken off the fee on some days. Less was paid for those, so less comes back of them.
+    pub discounts: Vec<(Span, Rate)>,
+}
+
+/// A quantity of a fee that was paid in advance and is given up within its period.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Reduction {
+    /// The day on which it is settled.
+    pub day: Timestamp,
+    /// Without an end, the rest of the period comes back at once. With one, each cycle gives back its own days.
+    pub span: Span,
+    pub quantity: Quantity,
 }
 
 impl Schedule {
     /// A fee that is paid for the time that it is taken, by a customer's calendar.
     pub fn of(span: Span, calendar: &Calendar) -> Schedule {
-        Schedule { span, paid: span, anchor: Anchor::of_calendar(calendar) }
+        Schedule::anchored(span, span, Anchor::of_calendar(calendar))
+    }
+
+    /// A fee that is taken whole and without discounts.
+    pub fn anchored(span: Span, paid: Span, anchor: Anchor) -> Schedule {
+        Schedule { span, paid, anchor, reductions: Vec::new(), discounts: Vec::new() }
     }
 
     /// The same for a part of its span.
     pub fn within(&self, part: Span) -> Schedule {
         let from = if part.from == self.span.from { self.paid.from } else { part.from };
         let to = if part.to == self.span.to { self.paid.to } else { part.to };
-        Schedule { span: part, paid: Span { from, to }, anchor: self.anchor }
+        Schedule { span: part, paid: Span { from, to }, ..self.clone() }
     }
+}
+
+/// A period of a fee in advance, as one cycle sees it.
+struct PrepaidPeriod {
+    of: Period,
+    /// What of it was charged, and the day of that.
+    charged: Period,
+    begin: Timestamp,
+    /// The day on which the fee ends within the period, and from when it is not paid for then.
+    end: Option<(Timestamp, Timestamp)>,
 }
 
 impl Fee {
@@ -84,14 +108,14 @@ impl Fee {
         by: Timestamp,
         is_last: bool,
     ) -> Option<Vec<FeePart>> {
-        let Schedule { span, paid, anchor } = schedule;
+        let Schedule { span, paid, anchor, .. } = schedule;
 
         // A one-time fee is due in full when the subscription begins.
         if self.period == FeePeriod::Once {
             let whole = Period { from: span.from, until: span.from };
             let amount = self.share(quantity, &whole, &whole)?;
             let is_due = cycle.contains(span.from) && span.from <= by && !amount.is_zero();
-            let due = is_due.then_some(FeePart { of: whole, part: whole, amount, returned: None });
+            let due = is_due.then_some(FeePart { of: whole, part: whole, quantity, amount, returned: None });
             return Some(due.into_iter().collect());
         }
 
@@ -110,42 +134,87 @@ impl Fee {
             let (begin, ends_early) = (from.max(of.from), end < of.until);
             let first = if from > of.from { at(paid.from).max(of.from) } else { of.from };
             let last = paid.to.filter(|_| ends_early).map_or(of.until, |to| at(to).clamp(first, of.until));
-            let (charged, used) = (Period { from: first, until: of.until }, Period { from: first, until: last });
-            let cost = |part: &Period| match part.from < part.until {
-                true => self.share(quantity, part, &of),
-                false => Some(Money::ZERO),
-            };
 
             if self.due == FeeDue::Arrears {
                 // An end within the period makes it due at once.
                 let is_due = if ends_early { has_end } else { cycle.from < of.until && of.until <= cycle.until };
-                let part = if by < end { Period { until: last.min(by), ..used } } else { used };
+                let part = Period { from: first, until: if by < end { last.min(by) } else { last } };
                 if is_due && begin < by {
-                    parts.push(FeePart { of, part, amount: cost(&part)?, returned: None });
+                    parts.push(FeePart {
+                        of,
+                        part,
+                        quantity,
+                        amount: self.cost(quantity, &part, &of)?,
+                        returned: None,
+                    });
                 }
                 continue;
             }
 
-            // The rest of the period is charged at once; an early end returns the unused part.
-            let (whole, is_new) = (cost(&charged)?, cycle.contains(begin));
-            if is_new && begin <= by {
-                parts.push(FeePart { of, part: charged, amount: whole, returned: None });
+            // The rest of the period is charged at once, and what is given up of it comes back.
+            let charged = Period { from: first, until: of.until };
+            if cycle.contains(begin) && begin <= by {
+                let amount = self.cost(quantity, &charged, &of)?;
+                parts.push(FeePart { of, part: charged, quantity, amount, returned: None });
             }
-            if has_end && ends_early && end <= by {
-                let (amount, part) = (cost(&used)?.checked_sub(whole)?, Period { from: last, until: of.until });
-                let returned = if is_new { None } else { Some(self.unused(&used, &charged, &of)) };
-                parts.push(FeePart { of, part, amount, returned });
-            }
+            let period = PrepaidPeriod { of, charged, begin, end: ends_early.then_some((end, last)) };
+            let due_until = if has_end { Timestamp(cycle.until.0 + 1) } else { cycle.until };
+            self.add_returns(&mut parts, &period, (quantity, schedule), cycle, |day| day < due_until && day <= by)?;
         }
         parts.retain(|part| !part.amount.is_zero() || part.returned.is_some_and(|own| own.unused != 0));
         Some(parts)
     }
 
-    /// What of a paid part was not used, whatever the fee has come to cost since. Whether any of it comes back is known
-    /// since it was paid; a fee that is not prorated any more goes by days.
-    fn unused(&self, used: &Period, paid: &Period, of: &Period) -> UnusedShare {
-        let (used, paid) = (self.lengths(used, of).0, self.lengths(paid, of).0);
-        UnusedShare { unused: paid - used, whole: paid }
+    /// Adds what comes back of a period in a cycle, on the days that are due. `None` on overflow.
+    fn add_returns(
+        &self,
+        parts: &mut Vec<FeePart>,
+        period: &PrepaidPeriod,
+        (quantity, schedule): (Quantity, &Schedule),
+        cycle: &Period,
+        is_due: impl Fn(Timestamp) -> bool,
+    ) -> Option<()> {
+        let PrepaidPeriod { of, charged, begin, .. } = period;
+        let returns = period.returns(quantity, &schedule.reductions, cycle);
+        if returns.is_empty() {
+            return Some(());
+        }
+
+        // A day of a seat weighs what was paid for it. At most 3.2 * 10^16 nanoseconds of 10^21.
+        let weight =
+            |part: &Period, quantity: Quantity| self.paid_length(part, period, schedule)?.checked_mul(quantity.0);
+        let cost_until = |until: Timestamp, quantity| self.cost(quantity, &Period { until, ..*charged }, of);
+        let mut whole = weight(charged, quantity)?;
+        for (day, part, quantity) in returns.into_iter().filter(|(day, ..)| is_due(*day)) {
+            let unused = weight(&part, quantity)?.min(whole);
+            if day >= cycle.from {
+                let amount = cost_until(part.from, quantity)?.checked_sub(cost_until(part.until, quantity)?)?;
+                let returned = (!cycle.contains(*begin)).then_some(UnusedShare { unused, whole });
+                parts.push(FeePart { of: *of, part, quantity, amount, returned });
+            }
+            whole -= unused;
+        }
+        Some(())
+    }
+
+    /// How long a part of what was charged is, in nanoseconds, each counted by what discounts leave of it. Whether any
+    /// of it comes back is known since it was paid, so a fee that is not prorated any more goes by days.
+    fn paid_length(&self, part: &Period, period: &PrepaidPeriod, schedule: &Schedule) -> Option<i128> {
+        let length_until = |until: Timestamp| self.lengths(&Period { until, ..period.charged }, &period.of).0;
+        let bounds = schedule.discounts.iter().flat_map(|(span, _)| [span.from, span.end()]);
+        let bounds: BTreeSet<_> = bounds.filter(|at| part.contains(*at)).chain([part.from, part.until]).collect();
+        let mut sum = 0;
+        for (from, until) in bounds.iter().zip(bounds.iter().skip(1)) {
+            let mut shares = schedule.discounts.iter().filter(|(span, _)| span.contains(*from));
+            let length = Money((length_until(*until) - length_until(*from)).into());
+            sum += shares.try_fold(length, |left, (_, share)| left.checked_sub(left.share(*share)?))?.0;
+        }
+        Some(sum)
+    }
+
+    /// What `part` of the period `of` costs, and nothing where it is empty.
+    fn cost(&self, quantity: Quantity, part: &Period, of: &Period) -> Option<Money> {
+        if part.from < part.until { self.share(quantity, part, of) } else { Some(Money::ZERO) }
     }
 
     /// How long a part of a period is, and the period, in nanoseconds.
@@ -173,146 +242,38 @@ impl Fee {
     }
 }
 
-fn day_of(at: Timestamp) -> Timestamp {
-    Timestamp(at.0.div_euclid(DAY) * DAY)
+impl PrepaidPeriod {
+    /// The day, the part and the quantity of all that comes back of it, oldest first. A pause is cut where the cycle
+    /// begins and ends.
+    fn returns(&self, mut left: Quantity, all: &[Reduction], cycle: &Period) -> Vec<(Timestamp, Period, Quantity)> {
+        let (mut returns, end) = (Vec::new(), self.end.map_or(self.of.until, |(day, _)| day));
+        for own in all.iter().filter(|own| self.of.from <= own.day && own.day < end) {
+            if own.span.to.is_none() {
+                returns
+                    .extend(own.span.part_of(&self.charged).map(|part| (own.day.max(self.begin), part, own.quantity)));
+                left.0 -= own.quantity.0;
+                continue;
+            }
+            let (before, within) =
+                (Period { from: self.begin, until: cycle.from }, Period { from: self.begin.max(cycle.from), ..*cycle });
+            let parts = [before, within].map(|time| own.span.part_of(&Period { until: time.until.min(end), ..time }));
+            returns.extend(parts.into_iter().flatten().map(|part| (part.from, part, own.quantity)));
+        }
+        let rest = self.end.filter(|(_, from)| left.0 > 0 && *from < self.of.until);
+        returns.extend(rest.map(|(day, from)| (day, Period { from, ..self.of }, left)));
+        returns
+    }
 }
 
-impl Compiler<'_> {
-    /// Reads the fees. Each stands among the meters, SKUs and prices behind all that the document declares, so that
-    /// what is said of SKUs can be said of it; no record reaches it.
-    pub(super) fn fees(
-        &mut self,
-        meters: &mut Vec<Meter>,
-        skus: &mut Vec<Sku>,
-        prices: &mut Vec<Price>,
-        declared: &Lookup<SkuIndex>,
-    ) -> (Vec<Fee>, BTreeMap<Arc<str>, u32>) {
-        let (mut fees, mut ids, mut seen) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
-        for (index, fee) in self.document.fees.iter().enumerate() {
-            let path = self.top.key("fees").index(index);
-            self.unique("fee", "fees", &fee.id, index, &mut seen);
-            if let Some(SkuIndex(sku)) = declared.get(fee.id.as_str()) {
-                let message = format!("fee {} has the id of a sku (skus[{sku}])", fee.id);
-                self.problems.error(&path.key("id"), message, "give it another; bills show both in one column");
-            }
-            if fee.per_seat || fee.free_seats.is_some() {
-                let message = format!("fee {} counts seats, which only subscriptions to plans have", fee.id);
-                self.problems.error(&path, message, "put it in a plan, or subscribe to it with a quantity");
-            }
-            let Some(own) = self.add_fee(fee, &path, meters, skus, prices) else { continue };
-            ids.entry(fee.id.as_str().into()).or_insert(fees.len() as u32);
-            fees.push(own);
-        }
-        (fees, ids)
-    }
-
-    /// Reads a fee, and adds its meter, its SKU and a price of nothing.
-    pub(super) fn add_fee(
-        &mut self,
-        fee: &FeeDocument,
-        path: &crate::base::problem::DocumentPath,
-        meters: &mut Vec<Meter>,
-        skus: &mut Vec<Sku>,
-        prices: &mut Vec<Price>,
-    ) -> Option<Fee> {
-        let (fee, meter, sku) = self.fee(fee, path, meters.len(), skus.len())?;
-        let id = PriceId::new(sku.id.as_str()).unwrap_or_else(|_| super::compile::unnamed());
-        skus.push(Sku { price: PriceIndex(prices.len() as u32), ..sku });
-        prices.push(Price::per_unit(id, Rate::ZERO));
-        meters.push(meter);
-        Some(fee)
-    }
-
-    fn fee(
-        &mut self,
-        fee: &FeeDocument,
-        path: &crate::base::problem::DocumentPath,
-        meter: usize,
-        sku: usize,
-    ) -> Option<(Fee, Meter, Sku)> {
-        let id = self.read(SkuId::new(&fee.id), &path.key("id"))?;
-        self.read(check_name("service", &fee.service), &path.key("service"))?;
-        self.read(check_name("unit", &fee.unit), &path.key("unit"))?;
-        let amount = number(&fee.amount, "amount", FEE_MAX, &path.key("amount"), &mut self.problems);
-
-        // The options for proration must fit the period.
-        if fee.period == FeePeriod::Once && (fee.due != FeeDue::Arrears || fee.prorate != Prorate::Days) {
-            let message = format!("fee {} is due once, so it is neither in advance nor prorated", fee.id);
-            self.problems.error(path, message, "drop in and prorate, or give it a period");
-        }
-        if fee.period == FeePeriod::Day
-            && (fee.due != FeeDue::Arrears || fee.prorate == Prorate::None || fee.days.is_some())
-        {
-            let message = format!("fee {} is due by the day, so it is in arrears and for the days that it has", fee.id);
-            self.problems.error(path, message, "drop in, prorate and days");
-        }
-        if let Some(days) = fee.days
-            && (!(1..=366).contains(&days) || fee.prorate != Prorate::Days || fee.period == FeePeriod::Once)
-        {
-            let message = format!("fee {} divides by {days} days", fee.id);
-            self.problems.error(&path.key("days"), message, "state 1 to 366, with a period and prorate: days");
-        }
-
-        // The fee gets a meter and a SKU of its own, so that bills and scopes treat it like usage.
-        let (service, usage_type): (Arc<str>, Arc<str>) = (fee.service.as_str().into(), fee.id.as_str().into());
-        let own = Fee {
-            sku: SkuIndex(sku as u32),
-            meter: MeterIndex(meter as u32),
-            amount,
-            period: fee.period,
-            due: fee.due,
-            prorate: fee.prorate,
-            days: fee.days,
-        };
-        let meter = Meter {
-            id: self.read(MeterId::new(&fee.id), &path.key("id"))?,
-            service: service.clone(),
-            usage_type: usage_type.clone(),
-            operation: Pattern::Any,
-            region: Pattern::Any,
-            aggregation: Aggregation::Sum,
-            scale: 0,
-            bucket: Bucket::Month,
-            level: LevelDocument::default(),
-            of_amount: false,
-            keeps_records: false,
-            spreads: false,
-            each_record: None,
-            is_signed: false,
-            round: None,
-            attributes: Vec::new(),
-            // Nothing is ever counted.
-            ceiling: 0,
-            chooses_tiers: false,
-            names_hours: false,
-            skus: vec![own.sku],
-            skus_by_region: Lookup::default(),
-            skus_of_any_region: Vec::new(),
-        };
-        let sku = Sku {
-            id,
-            name: fee.name.as_deref().map(Arc::from),
-            matches: SeriesPattern {
-                hours: None,
-                service: Pattern::Exact(service),
-                usage_type: Pattern::Exact(usage_type),
-                operation: Pattern::Any,
-                region: Pattern::Any,
-                attributes: BTreeMap::new(),
-            },
-            unit: fee.unit.as_str().into(),
-            convert: Convert { divide: Quantity::ONE, by_hours_of_cycle: false },
-            price: PriceIndex(0),
-            pools: Vec::new(),
-        };
-        Some((own, meter, sku))
-    }
+fn day_of(at: Timestamp) -> Timestamp {
+    Timestamp(at.0.div_euclid(DAY) * DAY)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::base::time::CycleId;
+    use crate::pricing::catalogue::{MeterIndex, SkuIndex};
 
     fn fee(period: FeePeriod, due: FeeDue, prorate: Prorate, days: Option<u32>) -> Fee {
         Fee { sku: SkuIndex(0), meter: MeterIndex(0), amount: "30".parse().unwrap(), period, due, prorate, days }

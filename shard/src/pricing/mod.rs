@@ -6,6 +6,7 @@ pub mod aggregation;
 pub mod anchor;
 pub mod catalogue;
 pub mod compile;
+mod compile_fee;
 pub mod compile_ladder;
 mod compile_meter;
 mod compile_plan;

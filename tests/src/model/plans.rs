@@ -195,7 +195,7 @@ impl<'d> Subscriber<'d> {
 }
 
 /// All fees that are due before a day.
-pub fn fees(days: &[Day<'_>], until: Date) -> Exact {
+pub fn fees<'d>(days: &[Day<'d>], until: Date) -> Exact {
     // What each day costs of each fee, and whether that is due by now.
     let mut book: BTreeMap<(&str, Date), (Exact, bool)> = BTreeMap::new();
     let (mut beside, mut paid_once) = (Exact::ZERO, BTreeSet::new());
@@ -205,7 +205,17 @@ pub fn fees(days: &[Day<'_>], until: Date) -> Exact {
         let is_full = now.is_some_and(|day| day.settled == Some("full"));
         for id in ["base", "seat"] {
             let (old, new) = (before.and_then(|day| running(day, id)), now.and_then(|day| running(day, id)));
-            let is_other = old != new || is_full;
+            let is_other = old != new || is_full || before.is_some_and(|day| day.is_paused);
+
+            // A pause gives back what was paid in advance day by day.
+            let prepaid = |day: Option<&Day<'d>>| {
+                let fee = list(day?.plan, "fees").iter().find(|fee| fee["id"] == id && fee["in"] == "advance")?;
+                Some((&day?.plan["name"], fee, day?.anchor))
+            };
+            if now.is_some_and(|day| day.is_paused) && prepaid(now).is_some() && prepaid(now) == prepaid(before) {
+                book.remove(&(id, date));
+                continue;
+            }
             let reaches_back = now.filter(|day| is_other && day.settled == Some("difference"));
             let from = reaches_back.map_or(date, Day::counts_from);
             if is_other {

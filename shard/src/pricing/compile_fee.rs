@@ -1,0 +1,146 @@
+//! Reads the fees of a catalogue and of its plans. How much of one is due lives in `fee.rs`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::catalogue::{Convert, Fee, Lookup, Meter, MeterIndex, Price, PriceIndex, SeriesPattern, Sku, SkuIndex};
+use super::compile::Compiler;
+use super::compile_ladder::number;
+use super::document::{Aggregation, Bucket, LevelDocument};
+use super::document_fee::{FeeDocument, FeeDue, FeePeriod, Prorate};
+use super::limits::FEE_MAX;
+use super::selector::Pattern;
+use crate::base::id::{MeterId, PriceId, SkuId, check_name};
+use crate::base::money::{Quantity, Rate};
+
+impl Compiler<'_> {
+    /// Reads the fees. Each stands among the meters, SKUs and prices behind all that the document declares, so that
+    /// what is said of SKUs can be said of it; no record reaches it.
+    pub(super) fn fees(
+        &mut self,
+        meters: &mut Vec<Meter>,
+        skus: &mut Vec<Sku>,
+        prices: &mut Vec<Price>,
+        declared: &Lookup<SkuIndex>,
+    ) -> (Vec<Fee>, BTreeMap<Arc<str>, u32>) {
+        let (mut fees, mut ids, mut seen) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
+        for (index, fee) in self.document.fees.iter().enumerate() {
+            let path = self.top.key("fees").index(index);
+            self.unique("fee", "fees", &fee.id, index, &mut seen);
+            if let Some(SkuIndex(sku)) = declared.get(fee.id.as_str()) {
+                let message = format!("fee {} has the id of a sku (skus[{sku}])", fee.id);
+                self.problems.error(&path.key("id"), message, "give it another; bills show both in one column");
+            }
+            if fee.per_seat || fee.free_seats.is_some() {
+                let message = format!("fee {} counts seats, which only subscriptions to plans have", fee.id);
+                self.problems.error(&path, message, "put it in a plan, or subscribe to it with a quantity");
+            }
+            let Some(own) = self.add_fee(fee, &path, meters, skus, prices) else { continue };
+            ids.entry(fee.id.as_str().into()).or_insert(fees.len() as u32);
+            fees.push(own);
+        }
+        (fees, ids)
+    }
+
+    /// Reads a fee, and adds its meter, its SKU and a price of nothing.
+    pub(super) fn add_fee(
+        &mut self,
+        fee: &FeeDocument,
+        path: &crate::base::problem::DocumentPath,
+        meters: &mut Vec<Meter>,
+        skus: &mut Vec<Sku>,
+        prices: &mut Vec<Price>,
+    ) -> Option<Fee> {
+        let (fee, meter, sku) = self.fee(fee, path, meters.len(), skus.len())?;
+        let id = PriceId::new(sku.id.as_str()).unwrap_or_else(|_| super::compile::unnamed());
+        skus.push(Sku { price: PriceIndex(prices.len() as u32), ..sku });
+        prices.push(Price::per_unit(id, Rate::ZERO));
+        meters.push(meter);
+        Some(fee)
+    }
+
+    fn fee(
+        &mut self,
+        fee: &FeeDocument,
+        path: &crate::base::problem::DocumentPath,
+        meter: usize,
+        sku: usize,
+    ) -> Option<(Fee, Meter, Sku)> {
+        let id = self.read(SkuId::new(&fee.id), &path.key("id"))?;
+        self.read(check_name("service", &fee.service), &path.key("service"))?;
+        self.read(check_name("unit", &fee.unit), &path.key("unit"))?;
+        let amount = number(&fee.amount, "amount", FEE_MAX, &path.key("amount"), &mut self.problems);
+
+        // The options for proration must fit the period.
+        if fee.period == FeePeriod::Once && (fee.due != FeeDue::Arrears || fee.prorate != Prorate::Days) {
+            let message = format!("fee {} is due once, so it is neither in advance nor prorated", fee.id);
+            self.problems.error(path, message, "drop in and prorate, or give it a period");
+        }
+        if fee.period == FeePeriod::Day
+            && (fee.due != FeeDue::Arrears || fee.prorate == Prorate::None || fee.days.is_some())
+        {
+            let message = format!("fee {} is due by the day, so it is in arrears and for the days that it has", fee.id);
+            self.problems.error(path, message, "drop in, prorate and days");
+        }
+        if let Some(days) = fee.days
+            && (!(1..=366).contains(&days) || fee.prorate != Prorate::Days || fee.period == FeePeriod::Once)
+        {
+            let message = format!("fee {} divides by {days} days", fee.id);
+            self.problems.error(&path.key("days"), message, "state 1 to 366, with a period and prorate: days");
+        }
+
+        // The fee gets a meter and a SKU of its own, so that bills and scopes treat it like usage.
+        let (service, usage_type): (Arc<str>, Arc<str>) = (fee.service.as_str().into(), fee.id.as_str().into());
+        let own = Fee {
+            sku: SkuIndex(sku as u32),
+            meter: MeterIndex(meter as u32),
+            amount,
+            period: fee.period,
+            due: fee.due,
+            prorate: fee.prorate,
+            days: fee.days,
+        };
+        let meter = Meter {
+            id: self.read(MeterId::new(&fee.id), &path.key("id"))?,
+            service: service.clone(),
+            usage_type: usage_type.clone(),
+            operation: Pattern::Any,
+            region: Pattern::Any,
+            aggregation: Aggregation::Sum,
+            scale: 0,
+            bucket: Bucket::Month,
+            level: LevelDocument::default(),
+            of_amount: false,
+            keeps_records: false,
+            spreads: false,
+            each_record: None,
+            is_signed: false,
+            round: None,
+            attributes: Vec::new(),
+            // Nothing is ever counted.
+            ceiling: 0,
+            chooses_tiers: false,
+            names_hours: false,
+            skus: vec![own.sku],
+            skus_by_region: Lookup::default(),
+            skus_of_any_region: Vec::new(),
+        };
+        let sku = Sku {
+            id,
+            name: fee.name.as_deref().map(Arc::from),
+            matches: SeriesPattern {
+                hours: None,
+                service: Pattern::Exact(service),
+                usage_type: Pattern::Exact(usage_type),
+                operation: Pattern::Any,
+                region: Pattern::Any,
+                attributes: BTreeMap::new(),
+            },
+            unit: fee.unit.as_str().into(),
+            convert: Convert { divide: Quantity::ONE, by_hours_of_cycle: false },
+            price: PriceIndex(0),
+            pools: Vec::new(),
+        };
+        Some((own, meter, sku))
+    }
+}

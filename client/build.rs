@@ -3,12 +3,13 @@
 
 use std::path::PathBuf;
 
-const FILES: [&str; 10] = [
+const FILES: [&str; 11] = [
     "options.proto",
     "common.proto",
     "usage.proto",
     "accounts.proto",
     "subscriptions.proto",
+    "reports.proto",
     "bills.proto",
     "catalogue.proto",
     "documents.proto",

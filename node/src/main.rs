@@ -47,7 +47,14 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Verb {
     /// See it work: three nodes in this process, real usage, a killed leader, an exact bill.
-    Demo,
+    Demo {
+        /// Open a town of customers with months of history and live usage in the console, and stay until Ctrl-C
+        #[arg(long)]
+        stay: bool,
+        /// Customers of the town
+        #[arg(long, requires = "stay", default_value_t = 300, value_parser = clap::value_parser!(u32).range(10..=1_000))]
+        customers: u32,
+    },
     /// Run a node.
     Serve(Serve),
     /// The settings of a node.
@@ -124,7 +131,7 @@ fn main() -> ExitCode {
         }
     };
     let code = match arguments.verb {
-        Verb::Demo => runtime.block_on(demo()),
+        Verb::Demo { stay, customers } => runtime.block_on(demo(stay.then_some(customers))),
         Verb::Serve(flags) => runtime.block_on(serve(flags, &arguments.globals)),
         Verb::Config(ConfigVerb::Show { serve, origin }) => show_config(serve, origin, &arguments.globals),
         Verb::Node(command) => command::run(command, &arguments.globals).into(),
@@ -155,10 +162,14 @@ fn show_version(globals: &Globals) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-async fn demo() -> ExitCode {
+async fn demo(town: Option<u32>) -> ExitCode {
     // The demo kills a node: what the others say about it is not for the screen, unless asked for.
     logging::start("off");
-    match reckoner_node::demo::run().await {
+    let outcome = match town {
+        Some(customers) => stay(customers).await.map(|()| true),
+        None => reckoner_node::demo::run().await,
+    };
+    match outcome {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(EXIT_FAILED),
         Err(error) => {
@@ -166,6 +177,11 @@ async fn demo() -> ExitCode {
             ExitCode::from(EXIT_FAILED)
         }
     }
+}
+
+async fn stay(customers: u32) -> anyhow::Result<()> {
+    let mut signals = Signals::new()?;
+    reckoner_node::demo::stay(customers, signals.next()).await
 }
 
 async fn serve(flags: Serve, globals: &Globals) -> ExitCode {
@@ -234,7 +250,9 @@ async fn run(file: Option<PathBuf>, flags: Flags) -> anyhow::Result<()> {
     task::spawn(memory::watch(context.admission.clone(), context.config.memory_max_bytes, end));
     say(&format!("listening on {}", node.address()));
     if context.config.secret_file.is_none() {
-        tracing::info!("commands of this user are its administrator; for curl: eval \"$(reckoner env)\"");
+        tracing::info!(
+            "commands of this user are its administrator; for curl: eval \"$(reckoner env)\"; for a browser: reckoner console"
+        );
     }
     tokio::select! {
         () = until_ready(&node) => say(&format!("ready on {}", node.address())),

@@ -441,6 +441,8 @@ fn share(
         damaged_shards: Default::default(),
         unreadable_bills: Mutex::default(),
         waits: Waits::default(),
+        refusals: Default::default(),
+        demo_node: Default::default(),
         turns: Turns::default(),
         disks: Disks::new(environment.room, stopping.clone()),
         stopping,

@@ -38,6 +38,16 @@ fn a_bill_is_corrected_and_refunded() {
 }
 
 #[test]
+fn a_bill_is_printed_and_exported() {
+    check_page("docs/bills/papers.md", Comparison::Lines);
+}
+
+#[test]
+fn files_of_other_programs_are_pushed() {
+    check_page("docs/usage/records.md", Comparison::Lines);
+}
+
+#[test]
 fn curl_alone_signs_a_customer_up_and_sees_its_amount() {
     check_page("docs/start/http.md", Comparison::Lines);
 }

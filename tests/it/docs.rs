@@ -14,7 +14,7 @@ fn root() -> PathBuf {
 fn pages(folder: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(folder).expect("a folder of the tree").flatten() {
         let (path, name) = (entry.path(), entry.file_name());
-        let is_ours = !name.to_string_lossy().starts_with('.') && name != "target";
+        let is_ours = !name.to_string_lossy().starts_with('.') && name != "target" && name != "node_modules";
         if path.is_dir() && is_ours {
             pages(&path, found);
         } else if path.extension().is_some_and(|extension| extension == "md") {

@@ -17,6 +17,7 @@ mod identity;
 mod kill9;
 mod majority;
 mod off_cycle;
+mod papers;
 mod plain_writer;
 mod plan_years;
 mod processes;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reckoner_client::client::Client;
-use reckoner_client::proto::{AllowanceRequest, BillForm, SubscriptionRequest};
+use reckoner_client::proto::{AllowanceRequest, BillForm, RefundRequest, SubscriptionRequest};
 use reckoner_node::base::clock::ManualClock;
 use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::id::AccountId;
@@ -61,6 +61,15 @@ async fn a_change_costs_what_its_preview_said() -> anyhow::Result<()> {
         assert_eq!(ask(expected).await?.verdict, "same", "{customer}: a request may be repeated");
         assert_eq!(estimate(&client, &root).await?, month.parse()?, "{customer}");
     }
+
+    // The 140.00 of the first customer are billed, and 130.00 refunded. An end on the 21st would give 53.33 back.
+    let (root, cycle) = (AccountId::new("time")?, "2026-09".parse()?);
+    let (customer, number) = (root.to_string(), client.issue(&root, cycle).await?.bills.remove(0).number);
+    let refund =
+        RefundRequest { customer, number, amount: "130".into(), reason: "outage".into(), ..Default::default() };
+    client.refund(&root, refund).await?;
+    assert_eq!(client.change_subscription(&root, request("time", "end 21")).await?.due, "-10.00");
+    assert_eq!(estimate(&client, &root).await?, "-10".parse()?);
 
     // 2 seats for 10 days and 5 for 20 are 4 for the month, and each brings 100 calls.
     let (root, customer) = (AccountId::new("seats")?, "seats".to_owned());

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::output::{Out, count};
 use super::{Exit, Globals};
+use crate::client::Client;
 use crate::error::Error;
 use crate::files::input::Input;
 use crate::proto::{self, CreateTokenRequest, Grant, NewToken, Token};
@@ -22,6 +23,15 @@ use crate::trust::secret::Secret;
 pub enum TokenCommand {
     /// Make a token; it is printed once
     Create(CreateArguments),
+    /// Make a link to a customer's own page, where it reads its bills and usage
+    Link {
+        /// The customer: the root account of its hierarchy
+        #[arg(long, value_name = "ACCOUNT")]
+        customer: String,
+        /// How long the link works, 90 at most
+        #[arg(long, default_value_t = 7, value_parser = clap::value_parser!(u32).range(1..=90))]
+        days: u32,
+    },
     /// All tokens, without their secret parts
     List,
     /// Make another token of the same name and rights; both work for a while
@@ -108,6 +118,15 @@ pub async fn token(command: TokenCommand, globals: &Globals, out: &Out) -> Resul
     match command {
         TokenCommand::Create(arguments) => show_new(client.create_token(request(arguments)).await?, out),
         TokenCommand::Rotate { name, overlap } => show_new(client.rotate_token(&name, &overlap).await?, out),
+        TokenCommand::Link { customer, days } => {
+            let link = client.create_link(customer, days).await?;
+            let (url, token) = (address_of(&client).await + &link.path, link.token.unwrap_or_default());
+            match out.is_json() {
+                true => out.json(&json!({ "url": url, "token": token_json(&token) })),
+                false => out.line(&url),
+            }
+            out.next(&format!("send it to the customer; 'reckoner token revoke {}' ends it early", token.name));
+        }
         TokenCommand::List => show(&client.list_tokens().await?, out),
         TokenCommand::Whoami => show(client.who_am_i().await?.token.as_slice(), out),
         TokenCommand::Revoke { name } => {
@@ -246,31 +265,46 @@ pub async fn authority(globals: &Globals, out: &Out) -> Result<Exit, Error> {
     Ok(Exit::Ok)
 }
 
-/// Runs `env`. The secret itself never leaves its file: its holder gets a token that can be revoked.
+/// Runs `console`.
+pub async fn console(globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let client = globals.connect().await?;
+    let url = format!("{}/#token={}", address_of(&client).await, own_token(&client, "console").await?);
+    match out.is_json() {
+        true => out.json(&json!({ "url": url })),
+        false => out.line(&url),
+    }
+    out.next("open it in a browser, and pass it on to nobody: it may do all that you may");
+    Ok(Exit::Ok)
+}
+
+/// The caller's token. The secret itself never leaves its file: its holder gets a token that can be revoked.
+async fn own_token(client: &Client, purpose: &str) -> Result<String, Error> {
+    if let Some(token) = client.config().credentials.token() {
+        return Ok(token.to_owned());
+    }
+    let grant = client.who_am_i().await?.token.and_then(|token| token.grant);
+    let name = format!("{purpose}-{:08x}", rand::random::<u32>());
+    Ok(client.create_token(CreateTokenRequest { name, grant, lifetime: "12h".into(), seed: String::new() }).await?.text)
+}
+
+/// Of a node that answers, without a path. Only loopback is plain.
+async fn address_of(client: &Client) -> String {
+    let address = super::connect::answering(client).await;
+    let is_here = address.parse::<std::net::SocketAddr>().is_ok_and(|address| address.ip().is_loopback());
+    format!("{}://{address}", if is_here { "http" } else { "https" })
+}
+
+/// Runs `env`.
 pub async fn env(globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let client = globals.connect().await?;
-    let token = match client.config().credentials.token() {
-        Some(token) => token.to_owned(),
-        None => {
-            let grant = client.who_am_i().await?.token.and_then(|token| token.grant);
-            let name = format!("env-{:08x}", rand::random::<u32>());
-            client
-                .create_token(CreateTokenRequest { name, grant, lifetime: "12h".into(), seed: String::new() })
-                .await?
-                .text
-        }
-    };
-
-    let address = super::connect::answering(&client).await;
-    let is_here = address.parse::<std::net::SocketAddr>().is_ok_and(|address| address.ip().is_loopback());
-    let url = format!("{}://{address}", if is_here { "http" } else { "https" });
+    let (token, url) = (own_token(&client, "env").await?, address_of(&client).await);
     let header = format!("authorization: Bearer {token}");
     if out.is_json() {
         out.json(&json!({ "url": url, "auth": header }));
     }
     let quoted = |value: &str| format!("'{}'", value.replace('\'', r"'\''"));
     out.line(&format!("export RECKONER_URL={}\nexport RECKONER_AUTH={}", quoted(&url), quoted(&header)));
-    if !is_here {
+    if url.starts_with("https") {
         out.next("reckoner authority > ca.pem; export CURL_CA_BUNDLE=$PWD/ca.pem");
     }
     Ok(Exit::Ok)

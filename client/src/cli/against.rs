@@ -8,14 +8,15 @@ use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::billing::bill::{BillBody, Line, Source};
+use reckoner_shard::billing::bill::BillBody;
 use reckoner_shard::billing::kind::Kind;
 use serde::Serialize;
 
 use super::bills::BillRow;
-use super::export::fetch;
 use super::output::Out;
+use super::verify::fetch;
 use super::{Exit, Globals};
+use crate::effect::{add, by_maker};
 use crate::error::Error;
 use crate::files::bundle::{BundledBill, Documents};
 use crate::files::documents::{Document, SourceDocument, expand, read_files};
@@ -192,31 +193,6 @@ fn by_account(bodies: &[BillBody]) -> BTreeMap<String, Money> {
         add(&mut sums, account.to_string(), own.net);
     }
     sums
-}
-
-fn by_maker(bodies: &[BillBody]) -> BTreeMap<String, Money> {
-    let mut sums = BTreeMap::new();
-    for line in bodies.iter().flat_map(|body| &body.lines) {
-        add(&mut sums, maker(line), line.amount);
-    }
-    sums
-}
-
-fn maker(line: &Line) -> String {
-    match &line.source {
-        Source::FreeUnits { price } | Source::Price { price, .. } => format!("price {price}"),
-        Source::FreePool { pool } => format!("pool {pool}"),
-        Source::PricePart { price, .. } => format!("price {price}"),
-        Source::Fee { subscription, .. } => format!("subscription {subscription}"),
-        Source::Clause { clause, .. } => format!("clause {clause}"),
-        Source::Rounding => "rounding".to_owned(),
-        Source::Refund { number } => format!("refund of {number}"),
-    }
-}
-
-fn add(sums: &mut BTreeMap<String, Money>, what: String, amount: Money) {
-    // Bills were summed without overflow when they were made, so parts of them can be.
-    sums.entry(what).or_default().0 += amount.0;
 }
 
 /// What was billed, by name, and what of that other documents change: the difference of what they make of the counters

@@ -14,7 +14,7 @@ use super::bill_table::{By, Envelope, headline, show_bill};
 use super::output::{Out, count};
 use super::payer::check_payer;
 use super::summary::{SummaryRow, show_summaries, summary};
-use super::{Exit, Globals, close, export};
+use super::{Exit, Globals, close, invoice, verify};
 use crate::client::Client;
 use crate::error::Error;
 use crate::proto;
@@ -35,10 +35,12 @@ pub enum BillsCommand {
     List(ListArguments),
     /// Explain a bill, or one line of it, down to prices, clauses and counters
     Explain(ExplainArguments),
+    /// Write a bill as its payer gets it: one HTML file, or a PDF
+    Print(invoice::PrintArguments),
     /// Write a cycle's bills and all that they are made of to one file
-    Export(export::ExportArguments),
+    Export(verify::ExportArguments),
     /// Compute the bills of an exported file again, without a server; exit 2 where they differ
-    Verify(export::VerifyArguments),
+    Verify(verify::VerifyArguments),
 }
 
 /// Whose bill of which cycle.
@@ -126,8 +128,9 @@ pub async fn run(command: BillsCommand, globals: &Globals, out: &Out) -> Result<
         BillsCommand::Show(arguments) => show(&arguments, &client().await?, out).await,
         BillsCommand::List(arguments) => list(&arguments, &client().await?, out).await,
         BillsCommand::Explain(arguments) => explain_bill(&arguments, &client().await?, out).await,
-        BillsCommand::Export(arguments) => export::export(&arguments, &client().await?, out).await,
-        BillsCommand::Verify(arguments) => export::verify(&arguments, out),
+        BillsCommand::Print(arguments) => invoice::run(&arguments, &client().await?, out).await,
+        BillsCommand::Export(arguments) => verify::export(&arguments, &client().await?, out).await,
+        BillsCommand::Verify(arguments) => verify::verify(&arguments, out),
     }
 }
 

@@ -1,255 +1,240 @@
-//! `bills export` and `bills verify`: a cycle's bills with all that they are made of in one file, and the proof that
-//! they follow from it. What the file holds lives in `files/bundle.rs`.
+//! `export`: the bills of a cycle as files in a folder, with a manifest of their hashes and sums. What the files hold
+//! lives in [`crate::export`].
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write as _};
+use std::path::{Path, PathBuf};
 
-use clap::Args;
-use reckoner_shard::account::document::HierarchyDocument;
+use clap::{Args, ValueEnum};
+use futures::TryStreamExt as _;
 use reckoner_shard::base::hash::hex;
-use reckoner_shard::base::id::{AccountId, BadId};
-use reckoner_shard::base::money::{BadNumber, Money};
+use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
-use reckoner_shard::contract::balance::BalanceKey;
-use reckoner_shard::contract::document::ContractDocument;
-use reckoner_shard::pricing::document::CatalogueDocument;
 use serde::Serialize;
 
-use super::Exit;
-use super::output::Out;
-use crate::client::Client;
+use super::output::{Out, count};
+use super::{Exit, Globals};
 use crate::error::Error;
-use crate::files::bundle::{Bundle, BundledBill, BundledTerms, FORMAT, Verdict};
-use crate::proto::{self, PostedBefore};
-use crate::wire::bills::body_of;
+use crate::export::dataset::Dataset;
+use crate::export::parquet::ParquetFile;
+use crate::export::run::{Piece, Selection, Totals, export};
+use crate::export::table::csv_header;
+use crate::invoice::fetch::InvoiceReader;
+use crate::task::Offload;
 
-/// How often an estimate is read until its counters and its bills are of one moment.
-const READS_MAX: u32 = 5;
-/// Fields of a bill that are shown to people where they differ; all of them are in the JSON.
-const CHANGES_SHOWN: usize = 20;
+const MANIFEST: &str = "manifest.json";
 
-/// Arguments of `bills export`.
+/// Arguments of `export`.
 #[derive(Args, Clone, Debug)]
 pub struct ExportArguments {
-    /// The customer: the root account of its hierarchy
-    #[arg(long, value_name = "ACCOUNT")]
-    pub customer: AccountId,
-    /// Only the bill of this payer; the counters are those of the whole hierarchy all the same
-    #[arg(long, value_name = "ACCOUNT")]
-    pub payer: Option<AccountId>,
-    /// Cycle, like 2024-09; its issued bills, or before that the estimate
+    /// What to write
+    #[arg(value_enum)]
+    pub contents: Contents,
+    /// Cycle, like 2026-09
     #[arg(long)]
     pub cycle: CycleId,
-    /// The file to write
-    #[arg(long, value_name = "FILE")]
+    /// Only this customer
+    #[arg(long, value_name = "ACCOUNT")]
+    pub customer: Option<AccountId>,
+    /// The folder to write; it must be new or empty
+    #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
+    /// Of tables
+    #[arg(long, value_enum, default_value_t = TableFormat::Csv)]
+    pub format: TableFormat,
 }
 
-/// Arguments of `bills verify`.
-#[derive(Args, Clone, Debug)]
-pub struct VerifyArguments {
-    /// A file of 'bills export'
-    pub file: PathBuf,
+/// What an export holds.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub enum Contents {
+    /// The four datasets of FOCUS 1.4
+    Focus,
+    /// A row for each counter
+    Usage,
+    /// A row for each bill
+    Bills,
+    /// A row for each line of a bill
+    Lines,
+    /// A journal for hledger
+    Hledger,
+    /// A journal for beancount
+    Beancount,
 }
 
-/// What `bills export -o json` prints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum TableFormat {
+    Csv,
+    Parquet,
+}
+
+/// `manifest.json`, and what `-o json` prints.
 #[derive(Serialize)]
-struct ExportReport {
-    customer: AccountId,
+struct Manifest {
     cycle: CycleId,
-    out: String,
-    bills: usize,
-    counters: usize,
+    customers: u64,
+    /// Of them, those whose cycle is not closed.
+    open_customers: u64,
+    bills: u64,
+    /// By currency.
+    payable: BTreeMap<String, String>,
+    files: Vec<ManifestFile>,
 }
 
-/// What `bills verify -o json` prints.
 #[derive(Serialize)]
-struct VerifyReport {
-    file: String,
-    customer: AccountId,
-    cycle: CycleId,
-    equal: bool,
-    counters: usize,
-    bills: Vec<Verdict>,
+struct ManifestFile {
+    name: String,
+    /// Absent of a journal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rows: Option<u64>,
+    sha256: String,
 }
 
-/// Runs `bills export`.
-pub async fn export(arguments: &ExportArguments, client: &Client, out: &Out) -> Result<Exit, Error> {
-    let bundle = fetch(client, &arguments.customer, arguments.payer.as_ref(), arguments.cycle, true).await?;
-    if bundle.bills.is_empty() {
-        let whose = arguments.payer.as_ref().unwrap_or(&arguments.customer);
-        return Err(Error::invalid(format!("{whose} has no bill of {}: no usage was counted", arguments.cycle)));
+/// A file that is being written.
+struct Output {
+    name: String,
+    rows: Option<u64>,
+    sink: Sink,
+}
+
+enum Sink {
+    Text(BufWriter<File>),
+    Parquet(Box<ParquetFile>),
+}
+
+/// Runs `export`. The folder appears once it is whole.
+pub async fn run(arguments: &ExportArguments, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let (target, cycle, datasets) = (&arguments.out, arguments.cycle, arguments.datasets()?);
+    let failed = |error: io::Error| Error::invalid(format!("{} cannot be written: {error}", target.display()));
+    if target.exists() && fs::read_dir(target).map_err(failed)?.next().is_some() {
+        return Err(Error::invalid(format!("{} is not empty; name a new folder", target.display())));
     }
-    let name = arguments.out.display().to_string();
-    let failed = |error| Error::invalid(format!("{name} cannot be written: {error}"));
-    std::fs::write(&arguments.out, bundle.text() + "\n").map_err(failed)?;
-    let (bills, counters) = (bundle.bills.len(), bundle.counters.len());
-    if out.is_json() {
-        out.json(&ExportReport { customer: bundle.customer, cycle: bundle.cycle, out: name, bills, counters });
-    } else {
-        out.line(&format!(
-            "{name}: {bills} bills, {counters} counters, catalogue, contract and hierarchy of {}",
-            bundle.cycle
-        ));
-        out.next(&format!("reckoner bills verify {name}"));
+    let reader = InvoiceReader::new(globals.connect().await?, Offload::in_place());
+    let parent = target.parent().filter(|own| !own.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let scratch = fs::create_dir_all(parent).and_then(|()| tempfile::tempdir_in(parent)).map_err(failed)?;
+    let folder = scratch.path().join("export");
+
+    // Each customer adds to all files.
+    let open = |dataset: &Dataset| Ok((*dataset, Output::create(&folder, *dataset, arguments.format, datasets[0])?));
+    let mut outputs = datasets.iter().map(open).collect::<io::Result<BTreeMap<_, _>>>().map_err(failed)?;
+    let selection = Selection { cycle, customer: arguments.customer.clone(), datasets };
+    let (mut chunks, mut totals) = (export(reader, selection, |_| true), Totals::default());
+    while let Some(chunk) = chunks.try_next().await? {
+        totals.add(&chunk.totals);
+        for (dataset, piece) in chunk.pieces {
+            outputs.get_mut(&dataset).map_or(Ok(()), |own| own.add(piece)).map_err(failed)?;
+        }
     }
+    if totals.customers == 0 {
+        return Err(Error::invalid(format!("no customer has a cycle {cycle}; see 'reckoner customers list'")));
+    }
+
+    let finish = |(dataset, own): (Dataset, Output)| own.finish(totals.last_piece(dataset), &folder);
+    let files = outputs.into_iter().map(finish).collect::<io::Result<Vec<_>>>().map_err(failed)?;
+    let payable = totals.payable.iter().map(|(currency, sum)| (currency.to_string(), sum.digits(*currency))).collect();
+    let (customers, open_customers, bills) = (totals.customers, totals.open, totals.bills);
+    let manifest =
+        Manifest { cycle, customers, open_customers, bills, payable, files: files.into_iter().flatten().collect() };
+    let text = serde_json::to_string_pretty(&manifest).expect("strings and numbers are always JSON") + "\n";
+    fs::write(folder.join(MANIFEST), text).and_then(|()| fs::rename(&folder, target)).map_err(failed)?;
+    report(&manifest, target, out);
     Ok(Exit::Ok)
 }
 
-/// Runs `bills verify`. Exit 2 where a bill does not follow from its inputs.
-pub fn verify(arguments: &VerifyArguments, out: &Out) -> Result<Exit, Error> {
-    let bundle = Bundle::read(&arguments.file)?;
-    let bills = bundle.verify()?;
-    let equal = bills.iter().all(|verdict| verdict.equal);
-    let exit = if equal { Exit::Ok } else { Exit::Differences };
-    let (file, counters) = (arguments.file.display().to_string(), bundle.counters.len());
+fn report(manifest: &Manifest, folder: &Path, out: &Out) {
     if out.is_json() {
-        out.json(&VerifyReport { file, customer: bundle.customer, cycle: bundle.cycle, equal, counters, bills });
-        return Ok(exit);
-    }
-    let rows = bills.iter().map(|verdict| {
-        let result =
-            if verdict.equal { "equal".to_owned() } else { format!("{} fields differ", verdict.changes.len()) };
-        vec![verdict.number.clone(), verdict.payer.to_string(), result]
-    });
-    out.table(&["number", "payer", "computed again"], &[], rows.collect());
-    for verdict in bills.iter().filter(|verdict| !verdict.equal) {
-        out.line(&format!("{}, from the file to what was computed:", verdict.payer));
-        for change in verdict.changes.iter().take(CHANGES_SHOWN) {
-            out.line(&format!("  {change}"));
-        }
-        if verdict.changes.len() > CHANGES_SHOWN {
-            out.line(&format!("  and {} more; -o json tells all", verdict.changes.len() - CHANGES_SHOWN));
-        }
-    }
-    out.say(&format!("{} bills of {} computed from {counters} counters", bills.len(), bundle.cycle));
-    Ok(exit)
-}
-
-/// A cycle's bills, issued or as they stand, with all that they are made of.
-pub(super) async fn fetch(
-    client: &Client,
-    customer: &AccountId,
-    payer: Option<&AccountId>,
-    cycle: CycleId,
-    as_billed: bool,
-) -> Result<Bundle, Error> {
-    for _ in 0..READS_MAX {
-        let bundle = fetch_once(client, customer, payer, cycle, as_billed).await?;
-        // An issued bill stands as it is. An estimate moves while usage comes in: bills and counters that are not of
-        // one moment are read again.
-        let moves = bundle.bills.iter().any(|bill| bill.status != "issued");
-        if !moves || bundle.verify()?.iter().all(|verdict| verdict.equal) {
-            return Ok(bundle);
-        }
-    }
-    Err(Error::unavailable(format!(
-        "usage of {cycle} comes in faster than it is read; try again, or once {cycle} is closed"
-    )))
-}
-
-async fn fetch_once(
-    client: &Client,
-    customer: &AccountId,
-    payer: Option<&AccountId>,
-    cycle: CycleId,
-    as_billed: bool,
-) -> Result<Bundle, Error> {
-    // The reply contains hierarchy and contract, but only names the catalogue.
-    let documents = match as_billed {
-        true => client.documents_as_billed(customer, cycle).await?,
-        false => client.documents(customer, Some(cycle)).await?,
-    };
-    let hierarchy = HierarchyDocument::from_json(&documents.hierarchy)
-        .map_err(|error| unreadable("hierarchy", error.to_string()))?;
-    let contract = documents.contracts.first().map(|contract| ContractDocument::from_json(&contract.json)).transpose();
-    let version = documents.catalogue.ok_or_else(|| unreadable("catalogue", "no version is named".to_owned()))?;
-    let catalogue = catalogue_of(client, &version).await?;
-
-    let balances = |all: Vec<proto::BalanceBefore>| {
-        let unreadable = |why: String| unreadable("balances", why);
-        let amount = |own: proto::BalanceBefore| {
-            let key: BalanceKey = own.name.parse().map_err(|error: BadId| unreadable(error.to_string()))?;
-            let used: Money = own.used.parse().map_err(|error: BadNumber| unreadable(error.to_string()))?;
-            Ok::<_, Error>((key, used))
-        };
-        all.into_iter().map(amount).collect::<Result<BTreeMap<_, _>, _>>()
-    };
-
-    // Each set of terms in the contract year has its own catalogue, contract and balances.
-    let mut year_terms = Vec::new();
-    for terms in documents.year_terms {
-        year_terms.push(BundledTerms {
-            catalogue: catalogue_of(client, &terms.catalogue.unwrap_or_default()).await?,
-            first: terms.first.parse().map_err(|error: BadId| unreadable("contract year", error.to_string()))?,
-            brought: balances(terms.brought)?,
-        });
-    }
-
-    let mut bundle = Bundle {
-        format: FORMAT,
-        customer: customer.clone(),
-        cycle,
-        payer: payer.cloned(),
-        bills: bills(client, customer, payer, cycle).await?,
-        hierarchy,
-        catalogue,
-        contract: contract.map_err(|error| unreadable("contract", error.to_string()))?,
-        balances: balances(documents.balances)?,
-        drawn_later: balances(documents.drawn_later)?,
-        year_terms,
-        counters: Vec::new(),
-        archive: hex(&documents.counters),
-    };
-
-    // A refund needs the earlier postings to be computed again.
-    for PostedBefore { body_hash, posted } in documents.refunds {
-        let hash = hex(&body_hash);
-        if let Some(refund) = bundle.bills.iter_mut().find(|bill| bill.body_hash == hash) {
-            refund.posted = balances(posted)?;
-        }
-    }
-
-    // The readable counters are derived from the archive, so the two agree.
-    bundle.counters = bundle.readable()?;
-    Ok(bundle)
-}
-
-fn unreadable(what: &str, why: String) -> Error {
-    Error::invalid(format!("the {what} cannot be read: {why}; use a newer client"))
-}
-
-/// The document of a catalogue version.
-async fn catalogue_of(client: &Client, version: &proto::Version) -> Result<CatalogueDocument, Error> {
-    let shown = client.show_catalogue(&version.name, Some(version.version)).await?;
-    if blake3::hash(&shown.json).as_bytes()[..] != version.hash[..] {
-        let why = format!("version {} has another hash than the cycle names", version.version);
-        return Err(unreadable("catalogue", why));
-    }
-    CatalogueDocument::from_json(&shown.json).map_err(|error| unreadable("catalogue", error.to_string()))
-}
-
-async fn bills(
-    client: &Client,
-    customer: &AccountId,
-    payer: Option<&AccountId>,
-    cycle: CycleId,
-) -> Result<Vec<BundledBill>, Error> {
-    let form = proto::BillForm::Canonical;
-    let issued = !client.list_bills(customer, payer, Some(cycle)).await?.is_empty();
-    let reply = if issued {
-        let request = proto::ShowBillsRequest {
-            customer: customer.to_string(),
-            payer: payer.map(ToString::to_string).unwrap_or_default(),
-            cycle: cycle.to_string(),
-            number: String::new(),
-            form: form.into(),
-            freshness: None,
-        };
-        client.bills(request).await?
+        out.json(manifest);
     } else {
-        client.estimate(customer, payer, Some(cycle), form).await?
-    };
-    let bundled = |bill: &proto::Bill| Ok(BundledBill::new(bill, &body_of(bill)?));
-    reply.bills.iter().map(bundled).collect()
+        let row = |own: &ManifestFile| {
+            vec![
+                folder.join(&own.name).display().to_string(),
+                own.rows.map(|rows| rows.to_string()).unwrap_or_default(),
+            ]
+        };
+        out.table(&["file", "rows"], &[1], manifest.files.iter().map(row).collect());
+        let sums: String = manifest.payable.iter().map(|(currency, sum)| format!(", {sum} {currency}")).collect();
+        out.line(&format!("{} of {}{sums}", count(manifest.bills as usize, "bill"), manifest.cycle));
+    }
+    if manifest.open_customers > 0 {
+        let open = count(manifest.open_customers as usize, "customer");
+        out.warn(&format!("{} is not closed for {open}; export it again once it is", manifest.cycle));
+    }
+}
+
+impl ExportArguments {
+    fn datasets(&self) -> Result<Vec<Dataset>, Error> {
+        let datasets = match self.contents {
+            Contents::Focus => Dataset::FOCUS.to_vec(),
+            Contents::Usage => vec![Dataset::Usage],
+            Contents::Bills => vec![Dataset::Bills],
+            Contents::Lines => vec![Dataset::Lines],
+            Contents::Hledger => vec![Dataset::Hledger],
+            Contents::Beancount => vec![Dataset::Beancount],
+        };
+        if self.format == TableFormat::Parquet && datasets[0].columns().is_none() {
+            return Err(Error::invalid("a journal is text; leave --format out"));
+        }
+        Ok(datasets)
+    }
+}
+
+impl Output {
+    /// Readers of Parquet take a folder for one table, so all datasets but the `main` one get folders of their own.
+    fn create(folder: &Path, dataset: Dataset, format: TableFormat, main: Dataset) -> io::Result<Output> {
+        let (stem, columns) = (dataset.name().replace('-', "_"), dataset.columns());
+        let name = match format {
+            TableFormat::Csv => dataset.file_name(),
+            TableFormat::Parquet if dataset == main => format!("{stem}.parquet"),
+            TableFormat::Parquet => format!("{stem}/{stem}.parquet"),
+        };
+        let path = folder.join(&name);
+        fs::create_dir_all(path.parent().unwrap_or(folder))?;
+        let mut file = File::create(path)?;
+        let sink = match columns {
+            Some(columns) if format == TableFormat::Parquet => {
+                Sink::Parquet(Box::new(ParquetFile::new(file, columns)?))
+            }
+            _ => {
+                file.write_all(&columns.map(csv_header).unwrap_or_default())?;
+                Sink::Text(BufWriter::new(file))
+            }
+        };
+        Ok(Output { name, rows: columns.map(|_| 0), sink })
+    }
+
+    fn add(&mut self, piece: Piece) -> io::Result<()> {
+        if let (Piece::Rows(rows), Some(count)) = (&piece, &mut self.rows) {
+            *count += rows.len() as u64;
+        }
+        match (&mut self.sink, piece) {
+            (Sink::Parquet(file), Piece::Rows(rows)) => Ok(file.add(rows)?),
+            (Sink::Parquet(_), Piece::Text(_)) => unreachable!("a journal is never Parquet"),
+            (Sink::Text(file), piece) => file.write_all(&piece.into_bytes()),
+        }
+    }
+
+    /// FOCUS takes a dataset without rows for a mistake, so a table that has none leaves no file.
+    fn finish(mut self, last: Option<Piece>, folder: &Path) -> io::Result<Option<ManifestFile>> {
+        last.map_or(Ok(()), |piece| self.add(piece))?;
+        match self.sink {
+            Sink::Text(mut file) => file.flush()?,
+            Sink::Parquet(file) => file.finish()?,
+        }
+        let path = folder.join(&self.name);
+        if self.rows == Some(0) {
+            return fs::remove_file(path).map(|()| None);
+        }
+        Ok(Some(ManifestFile { sha256: sha256(&path)?, name: self.name, rows: self.rows }))
+    }
+}
+
+fn sha256(path: &Path) -> io::Result<String> {
+    let (mut file, mut digest, mut buffer) =
+        (File::open(path)?, ring::digest::Context::new(&ring::digest::SHA256), vec![0; 1 << 16]);
+    loop {
+        match io::Read::read(&mut file, &mut buffer)? {
+            0 => return Ok(hex(digest.finish().as_ref())),
+            length => digest.update(&buffer[..length]),
+        }
+    }
 }

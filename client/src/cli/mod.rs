@@ -49,6 +49,7 @@ pub mod diff;
 pub mod documents;
 pub mod export;
 pub mod import;
+mod invoice;
 pub mod nodes;
 pub mod output;
 mod payer;
@@ -64,6 +65,7 @@ mod summary;
 mod survey;
 mod table;
 pub mod usage;
+pub mod verify;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -182,6 +184,8 @@ pub enum Command {
     /// Estimate, issue, show and explain bills
     #[command(subcommand, alias = "bill")]
     Bills(bills::BillsCommand),
+    /// Write the bills of a cycle for other programs: FOCUS, tables, a journal
+    Export(export::ExportArguments),
     /// Customers and their accounts
     #[command(subcommand, aliases = ["account", "customers", "customer"])]
     Accounts(accounts::AccountsCommand),
@@ -206,6 +210,8 @@ pub enum Command {
     Authority,
     /// Print an address and a token of 12 hours for curl and Python: eval "$(reckoner env)"
     Env,
+    /// Print an address that opens the console in a browser, signed in for 12 hours
+    Console,
     /// Compute bills from files, with the function that computes them in the cluster: of usage in a file, or of what a
     /// cycle really counted
     Simulate(simulate::Simulate),
@@ -241,6 +247,7 @@ pub async fn run(command: Command, globals: &Globals) -> Exit {
         Command::Usage(command) => usage::run(command, globals, &out).await,
         Command::Cycles(command) => close::run(command, globals, &out).await,
         Command::Bills(command) => bills::run(command, globals, &out).await,
+        Command::Export(arguments) => export::run(&arguments, globals, &out).await,
         Command::Accounts(command) => accounts::run(command, globals, &out).await,
         Command::Subscriptions(command) => subscriptions::run(command, globals, &out).await,
         Command::Catalogue(command) => catalogue::run(command, globals, &out).await,
@@ -250,6 +257,7 @@ pub async fn run(command: Command, globals: &Globals) -> Exit {
         Command::Secret => access::secret(&out),
         Command::Authority => access::authority(globals, &out).await,
         Command::Env => access::env(globals, &out).await,
+        Command::Console => access::console(globals, &out).await,
         Command::Simulate(arguments) => simulate::run(&arguments, globals, &out).await,
     };
     result.unwrap_or_else(|error| {

@@ -121,7 +121,7 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
     let opened = OpenInput::new(&arguments.file)?;
     let client = globals.connect().await?;
     let input = opened.read()?;
-    let reader = UsageReader::new(&input, arguments.format, &arguments.columns)?;
+    let reader = UsageReader::new(&input, arguments.format, arguments.mapping())?;
     if !reader.left_out().is_empty() {
         out.say(&format!("columns without a field are left out: {}", reader.left_out().join(", ")));
     }
@@ -161,7 +161,7 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
     if let (Some(epoch), Some(_)) = (sender.epoch, &arguments.producer) {
         record_progress(&client, &input, &sender.producer, epoch).await?;
     }
-    let reader = UsageReader::new(&input, arguments.format, &arguments.columns)?;
+    let reader = UsageReader::new(&input, arguments.format, arguments.mapping())?;
     let mut read = Feed::default();
     let fed = feed(&batcher, reader, sender.epoch.is_some(), &told, &mut read).await;
     // What came before a cut-off end, or before a failure, is answered before that is told.

@@ -6,6 +6,7 @@ use clap::Args;
 use reckoner_shard::base::id::ProducerId;
 
 use crate::files::columns::ColumnName;
+use crate::files::mapping::FieldMapping;
 use crate::files::usage::Format;
 
 /// Arguments of `usage push`.
@@ -17,10 +18,16 @@ pub struct PushArguments {
     /// How it is written; by default as its name or its first letter says
     #[arg(long, value_enum)]
     pub format: Option<Format>,
-    /// Of CSV with other names in its header: a field of the record and its column, like quantity=Menge; may be given
-    /// several times. Columns without a field are then left out
+    /// Of a file with other names: a field of the record and its column, like quantity=Menge, or its member in JSON,
+    /// like quantity=usage.tokens; may be given several times. What has no field is then left out
     #[arg(long = "column", value_name = "FIELD=NAME")]
     pub columns: Vec<ColumnName>,
+    /// A field that is the same for all records, like usage_type=tokens; may be given several times
+    #[arg(long = "set", value_name = "FIELD=VALUE")]
+    pub fixed: Vec<ColumnName>,
+    /// Numbers are written like 1234,5
+    #[arg(long)]
+    pub decimal_comma: bool,
     /// Who sends the records: an id names one record of a producer and a customer. Default: usage-push. By line: a name
     /// for a file that only grows
     #[arg(long, value_name = "NAME")]
@@ -28,4 +35,10 @@ pub struct PushArguments {
     /// Know records by their lines although they have ids: an edited file is a new one, and all of it counts again
     #[arg(long)]
     pub by_line: bool,
+}
+
+impl PushArguments {
+    pub fn mapping(&self) -> FieldMapping {
+        FieldMapping { columns: self.columns.clone(), fixed: self.fixed.clone(), decimal_comma: self.decimal_comma }
+    }
 }

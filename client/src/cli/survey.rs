@@ -59,7 +59,7 @@ struct Line {
 
 /// Looks through a file. An error where only some of its records have ids, or more than fit the cluster's memory.
 pub async fn survey(client: &Client, input: &Input, arguments: &PushArguments) -> Result<Survey, Error> {
-    let mut reader = UsageReader::new(input, arguments.format, &arguments.columns)?;
+    let mut reader = UsageReader::new(input, arguments.format, arguments.mapping())?;
     let mut ids = if arguments.by_line { Ids::default() } else { Ids::of(client, input).await? };
     let (mut with, mut without, mut named) = (0_u64, 0_u64, Vec::new());
     let (mut problems, mut stopped) = (Problems::new(PROBLEMS_LISTED), None);

@@ -22,6 +22,13 @@ impl Client {
             .await
     }
 
+    /// Makes a link to a customer's own page that works for so many days.
+    pub async fn create_link(&self, customer: String, days: u32) -> Result<proto::Link, Error> {
+        let request = proto::CreateLinkRequest { customer, days, seed: Secret::draw() };
+        self.ask(Target::Any, request, |channel, request| async move { access(channel).create_link(request).await })
+            .await
+    }
+
     /// Makes another token of that name; the old one goes on for `overlap`, such as `24h`.
     pub async fn rotate_token(&self, name: &str, overlap: &str) -> Result<proto::NewToken, Error> {
         let request = proto::RotateTokenRequest { name: name.into(), overlap: overlap.into(), seed: Secret::draw() };

@@ -5,18 +5,18 @@ use csv::StringRecord;
 use super::written::RecordTexts;
 
 /// The fields of a record that have a column of their own.
-const FIELDS: [&str; 11] =
+pub const FIELDS: [&str; 11] =
     ["id", "account", "service", "usage_type", "operation", "region", "quantity", "start", "end", "amount", "corrects"];
 /// Fields without which there is no record.
 const NEEDED: [&str; 5] = ["account", "service", "usage_type", "quantity", "start"];
 /// What the column of an attribute begins with.
-const ATTRIBUTE: &str = "attributes.";
+pub const ATTRIBUTE: &str = "attributes.";
 
-/// `FIELD=COLUMN`: a field is in a column with another name.
+/// `FIELD=COLUMN`: a field is in a column with another name, or has a value that all records get.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ColumnName {
-    field: String,
-    column: String,
+    pub field: String,
+    pub column: String,
 }
 
 impl std::str::FromStr for ColumnName {
@@ -49,21 +49,12 @@ const COLUMNS_MAX: usize = 1_000;
 
 impl Columns {
     /// Reads a header. Without `renamed` every column has to be known: one that is misspelt must not be passed over.
-    pub fn of(header: &StringRecord, renamed: &[ColumnName]) -> Result<Columns, String> {
+    pub fn of(header: &StringRecord, renamed: &[ColumnName], fixed: &[ColumnName]) -> Result<Columns, String> {
         if header.len() > COLUMNS_MAX {
             return Err(format!(
                 "the header has {} columns, at most {COLUMNS_MAX} are read; leave some out",
                 header.len()
             ));
-        }
-        if header.len() == 1 {
-            for (separator, name) in [(';', "semicolons"), ('\t', "tabs"), ('|', "bars")] {
-                if header[0].contains(separator) {
-                    return Err(format!(
-                        "columns are separated by {name}; save it with commas, and decimals with a point"
-                    ));
-                }
-            }
         }
         if let Some(absent) = renamed.iter().find(|own| !header.iter().any(|name| name == own.column)) {
             return Err(format!("there is no column '{}'; there are {}", absent.column, quoted(header.iter())));
@@ -78,11 +69,14 @@ impl Columns {
             };
             columns.add(at, name, &field, !renamed.is_empty())?;
         }
-        let missing = NEEDED.iter().find(|field| columns.position(field).is_none());
+        let missing = NEEDED
+            .iter()
+            .find(|field| columns.position(field).is_none() && fixed.iter().all(|own| own.field != **field));
         match missing {
             None => Ok(columns),
             Some(field) => Err(format!(
-                "column '{field}' is missing; the columns are {}; one with another name is given by --column {field}=NAME",
+                "column '{field}' is missing; the columns are {}; one with another name is given by --column {field}=NAME, \
+                 one value for all by --set {field}=VALUE",
                 words()
             )),
         }
@@ -192,7 +186,7 @@ mod tests {
     fn a_header_is_checked() {
         fn check(names: &str, renamed: &[&str], expected: Result<&[&str], &str>) {
             let renamed: Vec<ColumnName> = renamed.iter().map(|own| own.parse().unwrap()).collect();
-            match (Columns::of(&header(names), &renamed), expected) {
+            match (Columns::of(&header(names), &renamed, &[]), expected) {
                 (Ok(columns), Ok(left_out)) => assert_eq!(columns.left_out, left_out),
                 (Err(why), Err(part)) => assert!(why.contains(part), "{why}"),
                 (read, expected) => panic!("{names}: {read:?}, expected {expected:?}"),
@@ -205,7 +199,6 @@ mod tests {
         check(&format!("{good},"), &[], Ok(&[]));
         check(&format!("{good},colour"), &[], Err("'colour' is not known"));
         check(&format!("{good},quantity"), &[], Err("'quantity' is there twice"));
-        check("account;service;usage_type", &[], Err("semicolons"));
         check("customer,service,usage_type,quantity,start,colour", &["account=customer"], Ok(&["colour"]));
         check(&format!("{good},net"), &["quantity=net"], Ok(&["quantity"]));
         check(good, &["quantity=net"], Err("no column 'net'"));

@@ -9,6 +9,7 @@ pub mod documents;
 pub mod finding;
 pub mod import;
 pub mod input;
+pub mod mapping;
 pub mod schema;
 pub mod standard;
 pub mod tree;

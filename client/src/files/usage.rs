@@ -4,7 +4,6 @@
 //! JSON lines: one object a line, with the fields of [`UsageRecord`]. CSV: a header that names the same fields;
 //! attributes are columns `attributes.NAME`. An empty value is an absent field.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
@@ -13,12 +12,12 @@ use std::path::Path;
 use csv::{StringRecord, Terminator, Trim};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::usage::record::UsageRecord;
-use serde::{Deserialize, Deserializer};
-use serde_json::value::RawValue;
+use serde::Deserialize;
 
-use super::columns::{ColumnName, Columns};
+use super::columns::Columns;
 use super::input::Input;
-use super::written::RecordTexts;
+use super::mapping::FieldMapping;
+use super::written::{RecordTexts, Value};
 use crate::error::Error;
 
 /// A longer line is no usage record; it is refused without keeping it in memory.
@@ -61,6 +60,7 @@ pub struct Row<T = UsageRecord> {
 pub struct UsageReader {
     name: String,
     source: Source,
+    mapping: FieldMapping,
     over: bool,
 }
 
@@ -85,16 +85,16 @@ struct CsvSource {
 impl UsageReader {
     /// Opens a file; `-` is standard input.
     pub fn open(path: &Path) -> Result<UsageReader, Error> {
-        UsageReader::new(&Input::open(path)?, None, &[])
+        UsageReader::new(&Input::open(path)?, None, FieldMapping::default())
     }
 
     /// Reads an input from its beginning. A CSV header that lacks a needed column, or has an unknown one, is an error.
-    pub fn new(input: &Input, format: Option<Format>, renamed: &[ColumnName]) -> Result<UsageReader, Error> {
+    pub fn new(input: &Input, format: Option<Format>, mapping: FieldMapping) -> Result<UsageReader, Error> {
         let source = match format.unwrap_or_else(|| Format::of(input)) {
             Format::JsonLines => Source::json(input)?,
-            Format::Csv => Source::csv(input, renamed)?,
+            Format::Csv => Source::csv(input, &mapping)?,
         };
-        Ok(UsageReader { name: input.name.clone(), source, over: false })
+        Ok(UsageReader { name: input.name.clone(), source, mapping, over: false })
     }
 
     /// Columns that belong to no field of a record.
@@ -114,8 +114,8 @@ impl UsageReader {
             return None;
         }
         let next = match &mut self.source {
-            Source::JsonLines { input, buffer, line } => next_json(input, buffer, line, take),
-            Source::Csv(own) => own.next(take),
+            Source::JsonLines { input, buffer, line } => next_json(input, buffer, line, &self.mapping, take),
+            Source::Csv(own) => own.next(|written| self.mapping.apply(written, take)),
         };
         self.over = !matches!(next, Next::Row(_));
         match next {
@@ -175,28 +175,6 @@ struct JsonRecord<'a> {
     attributes: Option<BTreeMap<String, Value<'a>>>,
 }
 
-/// A text, or a number with the digits that were written: none of them passes through binary floating point. `null` is
-/// an absent field, as many programs write it.
-#[derive(Default)]
-pub struct Value<'a>(pub Cow<'a, str>);
-
-impl<'de: 'a, 'a> Deserialize<'de> for Value<'a> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Value<'a>, D::Error> {
-        let raw = <&'de RawValue>::deserialize(deserializer)?.get();
-        let text = match raw.as_bytes()[0] {
-            b'"' if !raw.contains('\\') => Cow::Borrowed(&raw[1..raw.len() - 1]),
-            b'"' => Cow::Owned(serde_json::from_str(raw).map_err(serde::de::Error::custom)?),
-            b'-' | b'0'..=b'9' => Cow::Borrowed(raw),
-            b'n' => Cow::Borrowed(""),
-            _ => {
-                let found: String = raw.chars().take(20).collect();
-                return Err(serde::de::Error::custom(format!("expected a text or a number, not {found}")));
-            }
-        };
-        Ok(Value(text))
-    }
-}
-
 impl JsonRecord<'_> {
     fn written(&self) -> RecordTexts<'_> {
         let attributes = self.attributes.iter().flatten().filter(|(_, value)| !value.0.is_empty());
@@ -231,9 +209,9 @@ pub fn json_record(text: &str) -> RecordOrRefusal {
 
 /// Reads up to `most` rows of a CSV text that is in memory; an error where its header or its quotes are wrong.
 pub fn csv_records(text: &str, most: usize) -> Result<Vec<RecordOrRefusal>, String> {
-    let mut reader = csv_form().from_reader(text.as_bytes());
+    let mut reader = csv_form(text.lines().next().unwrap_or_default().as_bytes()).from_reader(text.as_bytes());
     let header = reader.headers().map_err(|error| error.to_string())?.clone();
-    let columns = Columns::of(&header, &[])?;
+    let columns = Columns::of(&header, &[], &[])?;
     let rows = reader.into_records().filter(|row| !row.as_ref().is_ok_and(|row| row.iter().all(str::is_empty)));
     let read = |row: csv::Result<StringRecord>| {
         let row = row.map_err(|error| error.to_string())?;
@@ -257,9 +235,12 @@ fn unreadable(why: String) -> (String, Refusal) {
     (String::new(), Refusal::new(Reason::InvalidValue, why))
 }
 
-/// A carriage return before a line feed is white space, which is trimmed.
-fn csv_form() -> csv::ReaderBuilder {
+/// Columns are separated by what the header has most of. A carriage return before a line feed is white space, which is
+/// trimmed.
+fn csv_form(header: &[u8]) -> csv::ReaderBuilder {
+    let separator = b"|\t;,".iter().copied().max_by_key(|own| header.iter().filter(|byte| *byte == own).count());
     let mut form = csv::ReaderBuilder::new();
+    form.delimiter(separator.unwrap_or(b','));
     form.trim(Trim::All).flexible(true).terminator(Terminator::Any(b'\n'));
     form
 }
@@ -270,11 +251,16 @@ fn csv_record<T>(
     row: &StringRecord,
     take: impl FnOnce(RecordTexts<'_>) -> Result<T, String>,
 ) -> Result<T, String> {
-    let taken = match row.len() == cells {
-        true => columns.check(row).and_then(|()| take(columns.written(row))),
-        false => Err(format!("the row has {} cells, the header {cells}", row.len())),
-    };
-    taken.map_err(|why| open_quote(row).map_or(why.clone(), |quote| format!("{why}: {quote}")))
+    // Also in a column that is left out, an open quote takes the rows behind it away.
+    let quote = open_quote(row);
+    match (row.len() == cells, quote) {
+        (true, None) => columns.check(row).and_then(|()| take(columns.written(row))),
+        (true, Some(quote)) => Err(quote),
+        (false, quote) => {
+            let quote = quote.map(|own| format!(": {own}")).unwrap_or_default();
+            Err(format!("the row has {} cells, the header {cells}{quote}", row.len()))
+        }
+    }
 }
 
 impl Source {
@@ -288,12 +274,18 @@ impl Source {
         Ok(Source::JsonLines { input: input.text()?, buffer: Vec::new(), line: 0 })
     }
 
-    fn csv(input: &Input, renamed: &[ColumnName]) -> Result<Source, Error> {
+    fn csv(input: &Input, mapping: &FieldMapping) -> Result<Source, Error> {
         let failed = |why: String| Error::invalid(format!("{}: line 1: {why}", input.name));
         let (is_complete, length) = (input.ends_with_line_feed()?, input.length()?);
-        let mut reader = csv_form().from_reader(input.text()?);
+        let mut first = Vec::new();
+        input
+            .text()?
+            .take(LINE_BYTES_MAX as u64)
+            .read_until(b'\n', &mut first)
+            .map_err(|error| input.failed(&error))?;
+        let mut reader = csv_form(&first).from_reader(input.text()?);
         let header = reader.headers().map_err(|error| failed(error.to_string()))?.clone();
-        let columns = Columns::of(&header, renamed).map_err(failed)?;
+        let columns = Columns::of(&header, &mapping.columns, &mapping.fixed).map_err(failed)?;
         let (cells, row) = (header.len(), StringRecord::new());
         Ok(Source::Csv(Box::new(CsvSource { reader, columns, cells, row, is_complete, length })))
     }
@@ -303,6 +295,7 @@ fn next_json<T>(
     input: &mut BufReader<File>,
     buffer: &mut Vec<u8>,
     line: &mut u64,
+    mapping: &FieldMapping,
     take: impl FnOnce(RecordTexts<'_>) -> Result<T, String>,
 ) -> Next<T> {
     loop {
@@ -337,8 +330,12 @@ fn next_json<T>(
             let why = "column 1: expected an object, like {\"account\":\"acme\",...}".to_owned();
             return Next::Row(Row { line, record: Err(why) });
         }
-        return match serde_json::from_slice::<JsonRecord<'_>>(text) {
-            Ok(record) => Next::Row(Row { line, record: take(record.written()) }),
+        let read = match mapping.columns.is_empty() {
+            true => serde_json::from_slice::<JsonRecord<'_>>(text).map(|own| mapping.apply(own.written(), take)),
+            false => mapping.apply_to_json(text, take),
+        };
+        return match read {
+            Ok(record) => Next::Row(Row { line, record }),
             // A closed object is complete, with or without a line feed behind it.
             Err(error) if error.is_eof() && !is_complete => Next::CutOff(line, json_words(&error)),
             Err(error) => Next::Row(Row { line, record: Err(json_words(&error)) }),
@@ -417,6 +414,28 @@ mod tests {
 
     const GOOD: &str =
         r#"{"account":"a","service":"s","usage_type":"u","quantity":"1.50","start":"2024-09-18T22:00:00Z"}"#;
+
+    #[test]
+    fn an_open_quote_in_a_column_without_a_field_hides_no_row() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = "id;Kunde;start;quantity;Notiz\na;u;04.09.2026;1,5;x\nb;u;04.09.2026;1.000;x\nc;u;05.09.2026;2;\"5\nd;u;06.09.2026;3;y\n";
+        std::fs::write(&file, text).unwrap();
+        let [columns, fixed] = [&["account=Kunde"][..], &["service=s", "usage_type=u"]]
+            .map(|all| all.iter().map(|own| own.parse().unwrap()).collect());
+        let reader = UsageReader::new(
+            &Input::open(file.path()).unwrap(),
+            None,
+            FieldMapping { columns, fixed, decimal_comma: true },
+        );
+        let read: Vec<String> = reader
+            .unwrap()
+            .map(|row| row.unwrap().record.map_or_else(|why| why, |own| own.quantity.to_string()))
+            .collect();
+        assert!(
+            matches!(&read[..], [a, b, c] if a == "1.5" && b.contains("has a point") && c.contains("is not closed")),
+            "{read:?}"
+        );
+    }
 
     #[test]
     fn an_open_quote_is_named() {

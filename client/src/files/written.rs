@@ -1,10 +1,14 @@
 //! The fields of a usage record as a file has them, in JSON or CSV, and what they make.
 
+use std::borrow::Cow;
+
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::{BadNumber, Excess, Money, Quantity};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::usage::record::UsageRecord;
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
 
 /// The fields of a record as they were written; empty where they are absent.
 #[derive(Clone, Debug, Default)]
@@ -23,7 +27,52 @@ pub struct RecordTexts<'r> {
     pub attributes: Vec<(&'r str, &'r str)>,
 }
 
-impl RecordTexts<'_> {
+/// A text, or a number with the digits that were written: none of them passes through binary floating point. `null` is
+/// an absent field, as many programs write it.
+#[derive(Default)]
+pub struct Value<'a>(pub Cow<'a, str>);
+
+impl<'de: 'a, 'a> Deserialize<'de> for Value<'a> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Value<'a>, D::Error> {
+        let raw = <&'de RawValue>::deserialize(deserializer)?.get();
+        let text = match raw.as_bytes()[0] {
+            b'"' if !raw.contains('\\') => Cow::Borrowed(&raw[1..raw.len() - 1]),
+            b'"' => Cow::Owned(serde_json::from_str(raw).map_err(serde::de::Error::custom)?),
+            b'-' | b'0'..=b'9' => Cow::Borrowed(raw),
+            b'n' => Cow::Borrowed(""),
+            _ => {
+                let found: String = raw.chars().take(20).collect();
+                return Err(serde::de::Error::custom(format!("expected a text or a number, not {found}")));
+            }
+        };
+        Ok(Value(text))
+    }
+}
+
+impl<'r> RecordTexts<'r> {
+    /// Gives a field another text; `attributes.NAME` is an attribute.
+    pub fn set(&mut self, field: &'r str, text: &'r str) {
+        let own = match field {
+            "id" => &mut self.id,
+            "account" => &mut self.account,
+            "service" => &mut self.service,
+            "usage_type" => &mut self.usage_type,
+            "operation" => &mut self.operation,
+            "region" => &mut self.region,
+            "quantity" => &mut self.quantity,
+            "start" => &mut self.start,
+            "end" => &mut self.end,
+            "amount" => &mut self.amount,
+            "corrects" => &mut self.corrects,
+            attribute => {
+                let name = attribute.split_once('.').map_or(attribute, |(_, name)| name);
+                self.attributes.retain(|(own, _)| *own != name);
+                return self.attributes.extend((!text.is_empty()).then_some((name, text)));
+            }
+        };
+        *own = text;
+    }
+
     /// The record after all checks that need no catalogue, or its verdict.
     pub fn checked(self) -> Result<UsageRecord, Refusal> {
         let quantity = self.quantity;

@@ -3,10 +3,6 @@
 use std::sync::Arc;
 
 use reckoner_client::proto::access_server::Access;
-use reckoner_client::proto::{
-    AuditReply, CreateTokenRequest, Grant, ListTokensRequest, NewToken, ReadAuditRequest, RevokeTokenRequest, Role,
-    RotateTokenRequest, Token, TokensReply, WhoAmIReply, WhoAmIRequest,
-};
 use reckoner_client::trust::secret::Secret;
 use reckoner_client::trust::token::TokenText;
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -20,6 +16,11 @@ use crate::gate::{audit, grant};
 use crate::peers::calls;
 use crate::routing::context::Context;
 use crate::tables::access_rows::{AddToken, Change, TokenIds, TokenRow};
+use reckoner_client::proto::{
+    AuditReply, CreateLinkRequest, CreateTokenRequest, Grant, Link, ListAccountsRequest, ListTokensRequest, NewToken,
+    ReadAuditRequest, RevokeLinksRequest, RevokeTokenRequest, Role, RotateTokenRequest, Token, TokensReply,
+    WhoAmIReply, WhoAmIRequest,
+};
 
 /// How long a person's token lasts. A producer's has no end by default: one that stops is lost money.
 const LIFETIME_NS: i64 = 90 * DAY;
@@ -29,21 +30,45 @@ const SEED_BYTES_MIN: usize = 32;
 
 const NAME_BYTES_MAX: usize = 64;
 
+/// How long a customer's link works, by default and at most.
+const LINK_DAYS: (u32, u32) = (7, 90);
+
+/// Links at once: half of all tokens, and few of them for one customer, so that others still get theirs.
+const LINKS_MAX: usize = 5_000;
+const CUSTOMER_LINKS_MAX: usize = 20;
+
+/// A page makes a dozen calls when it opens, and a link may reach anybody.
+const LINK_CALLS_PER_SECOND: u32 = 30;
+
 /// The service of access.
 pub struct AccessService(pub Arc<Context>);
 
 impl AccessService {
-    /// The tokens within the caller's own grant that have not ended, by name.
-    async fn visible(&self, caller: &Caller) -> Result<Vec<Token>, ApiError> {
+    /// The tokens that have not ended and whose grants are wanted, by name.
+    async fn live(&self, is_wanted: impl Fn(&Grant) -> bool) -> Result<Vec<Token>, ApiError> {
         calls::latest_map(&self.0).await?;
         let (state, now) = (self.0.meta.state(), caller::now(&self.0).0);
-        let is_within =
-            |token: &&Token| token.grant.as_ref().is_some_and(|own| grant::excess(caller.grant(), own).is_none());
         let live =
             state.access().tokens().map(|row| &row.token).filter(|own| own.expires_at_ns.is_none_or(|end| now < end));
-        let mut tokens: Vec<Token> = live.filter(is_within).cloned().collect();
+        let mut tokens: Vec<Token> = live.filter(|own| own.grant.as_ref().is_some_and(&is_wanted)).cloned().collect();
         tokens.sort_by(|one, other| (&one.name, one.created_at_ns).cmp(&(&other.name, other.created_at_ns)));
         Ok(tokens)
+    }
+
+    /// Those within the caller's own grant.
+    async fn visible(&self, caller: &Caller) -> Result<Vec<Token>, ApiError> {
+        self.live(|own| grant::excess(caller.grant(), own).is_none()).await
+    }
+
+    /// All links, for a caller that may make and end them.
+    async fn links(&self, caller: &Caller) -> Result<Vec<Token>, ApiError> {
+        if !caller.grant().documents.is_empty() {
+            return Err(ApiError::forbidden(format!(
+                "{} is held to kinds of documents, and has no links",
+                caller.name()
+            )));
+        }
+        self.live(is_link).await
     }
 
     /// Makes a token of this name and grant that lasts so many nanoseconds. With an overlap it succeeds others.
@@ -76,7 +101,55 @@ impl AccessService {
 impl Access for AccessService {
     async fn who_am_i(&self, request: Request<WhoAmIRequest>) -> Result<Response<WhoAmIReply>, Status> {
         let (caller, _) = caller::split(request)?;
-        Ok(Response::new(WhoAmIReply { token: Some(caller.token().clone()), authority: self.0.secret.authority_pem() }))
+        Ok(Response::new(WhoAmIReply {
+            token: Some(caller.token().clone()),
+            authority: self.0.secret.authority_pem(),
+            console_name: self.0.config.console_name.clone(),
+            console_colour: self.0.config.console_colour.clone(),
+            demo_node: self.0.demo_node.get().map_or(0, |(node, _)| *node),
+        }))
+    }
+
+    async fn create_link(&self, request: Request<CreateLinkRequest>) -> Result<Response<Link>, Status> {
+        let (caller, CreateLinkRequest { customer, days, seed }) = caller::split(request)?;
+        if days > LINK_DAYS.1 {
+            return Err(ApiError::invalid(format!("a link works for {} days at most, not {days}", LINK_DAYS.1)).into());
+        }
+        if customer.contains('*') {
+            return Err(ApiError::invalid("a token reads * as any text, so this customer can have no link").into());
+        }
+        let known = ListAccountsRequest {
+            customer: wire::account_in(&customer)?.to_string(),
+            page_size: 1,
+            ..Default::default()
+        };
+        self.0.client.list_accounts(known).await.map_err(ApiError::of_client)?;
+        let links = self.links(&caller).await?;
+        let own = links.iter().filter(|link| is_for(link, &customer)).count();
+        if links.len() >= LINKS_MAX || own >= CUSTOMER_LINKS_MAX {
+            let most = format!("{LINKS_MAX} in all and {CUSTOMER_LINKS_MAX} of one customer");
+            let detail = format!("'{customer}' has {own} links, and at most {most} work at once; revoke some");
+            return Err(ApiError::from(Refusal::new(Reason::LimitReached, detail)).into());
+        }
+
+        // The same seed makes the same name, so a call that is repeated makes no second link.
+        let seed = if seed.len() < SEED_BYTES_MIN { Secret::draw() } else { seed };
+        let name = format!("link-{}", TokenText::of_seed(&seed, &self.0.secret.fingerprint()).id);
+        let (roles, customers) = (vec![Role::Customer.into()], vec![customer]);
+        let grant = Grant { roles, customers, calls_per_second: LINK_CALLS_PER_SECOND, ..Grant::default() };
+        let lifetime = i64::from(if days == 0 { LINK_DAYS.0 } else { days }) * DAY;
+        let NewToken { text, token } =
+            self.add(&caller, (name, grant), &seed, Some(lifetime), None).await?.into_inner();
+        Ok(Response::new(Link { path: format!("/c/#{text}"), token }))
+    }
+
+    async fn revoke_links(&self, request: Request<RevokeLinksRequest>) -> Result<Response<TokensReply>, Status> {
+        let (caller, RevokeLinksRequest { customer }) = caller::split(request)?;
+        let mut tokens = self.links(&caller).await?;
+        tokens.retain(|link| is_for(link, &customer));
+        audit::change(&self.0, Change::Revoke(TokenIds { ids: tokens.iter().map(|own| own.id.clone()).collect() }))
+            .await?;
+        Ok(Response::new(TokensReply { tokens }))
     }
 
     async fn create_token(&self, request: Request<CreateTokenRequest>) -> Result<Response<NewToken>, Status> {
@@ -107,6 +180,9 @@ impl Access for AccessService {
         let overlap = if overlap.is_empty() { DAY } else { duration_in(&overlap)? };
         let newest = self.visible(&caller).await?.into_iter().rfind(|token| token.name == name);
         let old = newest.ok_or_else(|| unknown_token(&name))?;
+        if old.grant.as_ref().is_some_and(is_link) {
+            return Err(ApiError::invalid("a link is not rotated; make another, and revoke this one").into());
+        }
         let lifetime = old.expires_at_ns.zip(old.created_at_ns).map(|(end, begin)| end - begin);
         self.add(&caller, (name, old.grant.unwrap_or_default()), &seed, lifetime, Some(overlap)).await
     }
@@ -135,6 +211,14 @@ impl Access for AccessService {
         let lines = lines.take(wire::page_rows(page_size)).map(str::to_owned).collect();
         Ok(Response::new(AuditReply { lines, first, newest: state.access().entries() }))
     }
+}
+
+fn is_for(link: &Token, customer: &String) -> bool {
+    link.grant.as_ref().is_some_and(|own| own.customers.contains(customer))
+}
+
+fn is_link(grant: &Grant) -> bool {
+    grant.roles().any(|role| role == Role::Customer)
 }
 
 fn unknown_token(name: &str) -> ApiError {

@@ -4,12 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reckoner_client::proto::bills_server::Bills;
-use reckoner_client::proto::{
-    AllowanceReply, AllowanceRequest, Bill, BillsReply, CloseAllRequest, CloseProgress, CloseReply, CloseRequest,
-    EstimateRequest, ExplainReply, ExplainRequest, GetUsageReply, GetUsageRequest, ListBillsReply, ListBillsRequest,
-    ListSubscriptionsReply, ListSubscriptionsRequest, QueryUsageReply, QueryUsageRequest, RefundRequest,
-    ShowBillsRequest, SubscriptionReply, SubscriptionRequest,
-};
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
@@ -26,11 +20,18 @@ use super::issued::{
     IssuedBillRow, body_of, by_number, cycles_of, estimate, estimate_out, issued_out, lost_cycle, number_of, of_cycle,
     page, pro_forma, summary,
 };
-use super::{allowance, bill_run, close, explain, subscriptions, usage_query, wire};
+use super::{allowance, bill_run, close, explain, overview, papers, subscriptions, usage_query, wire};
 use crate::base::error::ApiError;
 use crate::gate::caller;
 use crate::replica::actor::Read;
 use crate::routing::context::Context;
+use reckoner_client::proto::{
+    AllowanceReply, AllowanceRequest, Bill, BillsReply, CloseAllRequest, CloseProgress, CloseReply, CloseRequest,
+    EstimateRequest, ExplainReply, ExplainRequest, ExportRequest, FilePart, GetUsageReply, GetUsageRequest,
+    ListBillsReply, ListBillsRequest, ListSubscriptionsReply, ListSubscriptionsRequest, OverviewReply, OverviewRequest,
+    PartiesReply, PartiesRequest, PrintRequest, QueryUsageReply, QueryUsageRequest, RefundRequest, ShowBillsRequest,
+    SubscriptionReply, SubscriptionRequest,
+};
 
 /// The longest that a close waits for its bills in one call.
 const CLOSE_WAIT: Duration = Duration::from_secs(50);
@@ -215,6 +216,24 @@ impl Bills for BillsService {
         request: Request<ListSubscriptionsRequest>,
     ) -> Result<Response<ListSubscriptionsReply>, Status> {
         Ok(Response::new(subscriptions::list(&self.0, request.into_inner()).await?))
+    }
+
+    async fn print(&self, request: Request<PrintRequest>) -> Result<Response<BoxStream<FilePart>>, Status> {
+        Ok(Response::new(papers::print(&self.0, request.into_inner()).await?))
+    }
+
+    async fn parties(&self, request: Request<PartiesRequest>) -> Result<Response<PartiesReply>, Status> {
+        Ok(Response::new(papers::parties(&self.0, &request.into_inner().customer).await?))
+    }
+
+    async fn overview(&self, request: Request<OverviewRequest>) -> Result<Response<OverviewReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(overview::overview(&self.0, &caller, request).await?))
+    }
+
+    async fn export(&self, request: Request<ExportRequest>) -> Result<Response<BoxStream<FilePart>>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(papers::export(&self.0, caller, request).await?))
     }
 
     async fn allowance(&self, request: Request<AllowanceRequest>) -> Result<Response<AllowanceReply>, Status> {

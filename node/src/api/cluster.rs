@@ -8,12 +8,6 @@ use futures::future::join_all;
 use prost::Message as _;
 use reckoner_client::proto::cluster_server::Cluster;
 use reckoner_client::proto::founding_server::Founding;
-use reckoner_client::proto::{
-    BackupReply, BackupRequest, BalanceLeadersRequest, CheckShardsReply, CheckShardsRequest, ContentsPart,
-    ContentsRequest, ImagePart, ImageRequest, InitReply, InitRequest, LayoutReply, NodeRoute, NodeStatus, PlanReply,
-    ReplicaStatus, RoutesReply, RoutesRequest, SetLayoutRequest, SetNodeRequest, ShardRoute, ShardStatus, SlotRange,
-    StatusReply, StatusRequest,
-};
 use reckoner_shard::base::id::ShardId;
 use tokio::time::timeout;
 use tonic::codegen::BoxStream;
@@ -30,6 +24,13 @@ use crate::routing::context::Context;
 use crate::routing::shard_client;
 use crate::tables::command::{NodeRow, NodeState, RangeRow, ReplicasRow};
 use crate::tables::plan;
+use reckoner_client::proto::{
+    BackupReply, BackupRequest, BalanceLeadersRequest, CheckShardsReply, CheckShardsRequest, ContentsPart,
+    ContentsRequest, DemoNode, ImagePart, ImageRequest, InitReply, InitRequest, LayoutReply, NodeRoute, NodeStatus,
+    PlanReply, ReplicaStatus, RoutesReply, RoutesRequest, SetLayoutRequest, SetNodeRequest, ShardRoute, ShardStatus,
+    SlotRange, StatusReply, StatusRequest,
+};
+use reckoner_shard::base::refusal::{Reason, Refusal};
 
 /// How long another node may take to say how a shard is.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -148,6 +149,12 @@ impl Founding for ClusterService {
 
 #[async_trait]
 impl Cluster for ClusterService {
+    async fn switch_demo_node(&self, request: Request<DemoNode>) -> Result<Response<DemoNode>, Status> {
+        let no_demo = || ApiError::from(Refusal::new(Reason::NotFound, "only 'reckoner demo --stay' kills its nodes"));
+        self.0.demo_node.get().ok_or_else(no_demo)?.1.send_replace(request.get_ref().runs);
+        Ok(Response::new(request.into_inner()))
+    }
+
     async fn status(&self, _request: Request<StatusRequest>) -> Result<Response<StatusReply>, Status> {
         let context = &self.0;
         // Who watches a change must not be told of the time before it.

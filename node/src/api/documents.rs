@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use reckoner_client::proto::documents_server::Documents;
-use reckoner_client::proto::{
-    ApplyReply, ApplyRequest, ApplyTextRequest, BlobReply, BlobRequest, DocumentsReply, DocumentsRequest,
-    ImportRequest, JobReply, JobRequest, ListAccountsReply, ListAccountsRequest, ListCataloguesReply,
-    ListCataloguesRequest, MoveAccountRequest, PutCatalogueRequest, PutCustomerReply, PutDocumentRequest,
-    ShowAccountReply, ShowAccountRequest, ShowCatalogueReply, ShowCatalogueRequest, SignUpReply,
-};
 use tonic::{Request, Response, Status, async_trait};
 
 use super::accounts::AccountReader;
 use super::catalogue::CatalogueReader;
-use super::{import, jobs, sign_up, texts};
+use super::{import, jobs, overview, sign_up, texts};
 use crate::gate::caller;
 use crate::routing::context::Context;
+use reckoner_client::proto::{
+    ApplyReply, ApplyRequest, ApplyTextRequest, BlobReply, BlobRequest, DocumentsReply, DocumentsRequest, EffectReply,
+    EffectRequest, ImportRequest, JobReply, JobRequest, ListAccountsReply, ListAccountsRequest, ListCataloguesReply,
+    ListCataloguesRequest, ListJobsReply, ListJobsRequest, MoveAccountRequest, PutCatalogueRequest, PutCustomerReply,
+    PutDocumentRequest, ShowAccountReply, ShowAccountRequest, ShowCatalogueReply, ShowCatalogueRequest, SignUpReply,
+};
 
 /// The service of documents.
 pub struct DocumentsService(pub Arc<Context>);
@@ -32,6 +32,15 @@ impl Documents for DocumentsService {
         let _room = texts::room(&self.0, &text)?;
         let documents = texts::all(&self.0, text).await?;
         Ok(Response::new(jobs::run(&self.0, &caller, job, documents, wait_ms).await?))
+    }
+
+    async fn effect(&self, request: Request<EffectRequest>) -> Result<Response<EffectReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(overview::effect(&self.0, &caller, request).await?))
+    }
+
+    async fn list_jobs(&self, _request: Request<ListJobsRequest>) -> Result<Response<ListJobsReply>, Status> {
+        Ok(Response::new(jobs::list(&self.0).await?))
     }
 
     async fn put_catalogue(&self, request: Request<PutCatalogueRequest>) -> Result<Response<JobReply>, Status> {

@@ -29,7 +29,7 @@ pub async fn explain(context: &Arc<Context>, request: ExplainRequest) -> Result<
     let cycle = wire::cycle_in(&request.cycle)?;
     let (shard, read) = wire::read_of(context, &root, request.freshness).await?;
     let mut found = match (request.number.as_str(), cycle) {
-        ("", None) => Vec::new(),
+        ("", None) | ("estimate", _) => Vec::new(),
         ("", Some(cycle)) => issued::of_cycle(context, &read.view, &root, cycle).await?,
         (number, _) => vec![issued::by_number(context, &read.view, &root, number).await?],
     };

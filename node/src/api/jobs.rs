@@ -1,12 +1,12 @@
 //! Jobs that apply documents, as callers see them: whether the caller may, the start on the meta group's leader, and
 //! how far one is. What a job checks and does is in `apply`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use reckoner_client::error::{Error, reason_of};
 use reckoner_client::proto::documents_client::DocumentsClient;
-use reckoner_client::proto::{ApplyReply, ApplyRequest, Document, JobReply, JobRequest, JobStep};
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use tokio::time::{Instant, timeout};
@@ -21,6 +21,9 @@ use crate::peers::{blobs, calls};
 use crate::routing::context::Context;
 use crate::store::content::Hash;
 use crate::tables::command::{Command, JobRow, OpenJob, StepState};
+use reckoner_client::proto::{
+    ApplyReply, ApplyRequest, Document, JobReply, JobRequest, JobStep, JobSummary, ListJobsReply,
+};
 
 /// The longest that a job is waited for in one call.
 const JOB_WAIT_MAX: Duration = Duration::from_secs(50);
@@ -30,6 +33,9 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How long a job waits for slots on their way: as long as they may take.
 const MOVES_PATIENCE: Duration = Duration::from_secs(12);
+
+/// Jobs of a list.
+const JOBS_LISTED: usize = 200;
 
 /// Longest id of a job, in bytes.
 const JOB_ID_BYTES_MAX: usize = 128;
@@ -71,6 +77,25 @@ pub async fn wait(context: &Arc<Context>, caller: &Caller, request: JobRequest) 
         }
     }
     Ok(JobReply { job, ..reply })
+}
+
+/// The newest jobs, each in a row.
+pub async fn list(context: &Arc<Context>) -> Result<ListJobsReply, ApiError> {
+    calls::latest_map(context).await?;
+    let summary = |row: &Arc<JobRow>| {
+        let JobReply { state, steps, job } = job_out(context, row);
+        let telling = steps.iter().find(|step| step.state != "done").or(steps.last());
+        JobSummary {
+            job,
+            state,
+            kinds: row.documents.iter().map(|own| own.kind.clone()).collect::<BTreeSet<_>>().into_iter().collect(),
+            documents: row.documents.len() as u32,
+            steps: steps.len() as u32,
+            done: steps.iter().filter(|step| step.state == "done").count() as u32,
+            detail: telling.map(|step| format!("{}: {}", step.name, step.detail)).unwrap_or_default(),
+        }
+    };
+    Ok(ListJobsReply { jobs: context.meta.state().jobs().iter().rev().take(JOBS_LISTED).map(summary).collect() })
 }
 
 /// Starts a job and waits for it. One that is refused is an error, as if it had been refused before it began.

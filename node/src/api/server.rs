@@ -8,14 +8,13 @@ use axum::middleware::from_fn_with_state;
 use futures::StreamExt as _;
 use parking_lot::Mutex;
 use reckoner_client::client::MESSAGE_BYTES_MAX as REPLY_BYTES_MAX;
-use reckoner_client::proto;
 use reckoner_client::proto::access_server::AccessServer;
 use reckoner_client::proto::bills_server::BillsServer;
 use reckoner_client::proto::cluster_server::ClusterServer;
 use reckoner_client::proto::documents_server::DocumentsServer;
 use reckoner_client::proto::founding_server::FoundingServer;
 use reckoner_client::proto::usage_server::UsageServer;
-use reckoner_client::task;
+use reckoner_client::{proto, task};
 use reckoner_raft::service::PeerService;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -30,7 +29,7 @@ use crate::base::internal::internal_server::InternalServer;
 use crate::base::net::{CONNECTION_WINDOW_BYTES, KEEPALIVE, Listener, STREAM_WINDOW_BYTES};
 use crate::gate::check::Gate;
 use crate::gate::grpc;
-use crate::http::router;
+use crate::http::{console, router};
 use crate::peers::calls::MESSAGE_BYTES_MAX;
 use crate::routing::context::Context;
 
@@ -156,7 +155,11 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
     // A request meets the layer first that is added last.
     let services = routes.into_axum_router().route_layer(from_fn_with_state(context.clone(), guard::of_this_cluster));
     let services = guard::services(services.route_layer(from_fn_with_state(gate.clone(), grpc::layer)));
-    let all = services.merge(router::routes(gate.clone())).merge(pages::routes(gate)).fallback(guard::nothing_here);
+    let all = services
+        .merge(router::routes(gate.clone()))
+        .merge(pages::routes(gate))
+        .merge(console::routes())
+        .fallback(guard::nothing_here);
     let guard = Guard { hosts: Hosts::new(&context.config, &context.address), context: Some(context.clone()) };
     (Routes::from(guard::everything(all, guard)), reporter)
 }

@@ -12,6 +12,7 @@ use reckoner_shard::base::id::{AccountId, Currency};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
+use reckoner_shard::billing::difference::after_refunds;
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::input::{FoldError, FoldInput};
 use reckoner_shard::billing::plan_purchases::charged_ahead;
@@ -20,7 +21,6 @@ use reckoner_shard::contract::terms::Contract;
 use reckoner_shard::contract::timeline::timeline;
 use reckoner_shard::machine::amendment::{Amendment, SubscriptionRequest};
 use reckoner_shard::machine::command::{Command, CommandOutcome};
-use reckoner_shard::machine::fold_source::FoldSource;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::catalogue::Catalogue;
@@ -31,7 +31,7 @@ use crate::base::workers;
 use crate::gate::caller::{self, Caller};
 use crate::gate::grant::allows;
 use crate::peers::blobs;
-use crate::replica::billing::{self, FoldScope};
+use crate::replica::billing::{self, FoldScope, Source};
 use crate::routing::context::Context;
 use crate::routing::shard_client;
 
@@ -116,7 +116,7 @@ async fn prepare(
     // A day far ahead is priced from the newest cycle that counts.
     let catalogue = newest_catalogue(context, &view, &hierarchy).await?;
     let counting = cycles.counting(view.stamp).last().unwrap_or(cycles.open);
-    let source = billing::source(context, &view, root, cycle.clamp(cycles.open, counting), FoldScope::Now).await?.fold;
+    let source = billing::source(context, &view, root, cycle.clamp(cycles.open, counting), FoldScope::Now).await?;
     let is_over = cycle < hierarchy.calendar.cycle_of(today);
     let (blobs, root) = (context.catalogues.clone(), root.clone());
     let priced = workers::run(context.workers.as_ref(), move || {
@@ -147,13 +147,13 @@ async fn prepare(
 
 /// Folds a cycle under the contract before a request and under that after it.
 fn preview(
-    source: &FoldSource,
+    source: &Source,
     newest: &Catalogue,
     contracts: [Option<&Contract>; 2],
     (id, day, cycle): (&str, Timestamp, CycleId),
 ) -> Result<Preview, FoldError> {
-    let mut input = source.input();
-    if cycle != source.cycle {
+    let mut input = source.fold.input();
+    if cycle != source.fold.cycle {
         input = FoldInput { cycle, catalogue: newest, counters: Vec::new(), without_history: true, ..input };
     }
     let subscriber = contracts[1].and_then(|own| own.plans().find(|(own, _)| own.id.as_str() == id));
@@ -168,7 +168,14 @@ fn preview(
     });
     let (before, after): ((Money, Money), (Money, Money)) = (before?, after?);
     let currency = exchange.map_or(input.catalogue.currency, |own| own.to);
-    Ok(Preview { due: Money(after.0.0 - before.0.0), estimates: [before.1, after.1], currency })
+
+    // What refunds have paid back of this cycle's bills does not come back a second time.
+    let refunds =
+        source.earlier.iter().filter(|own| own.refund.is_some() && (own.cycle, Some(&own.payer)) == (cycle, payer));
+    let refunded = Money(refunds.map(|own| own.payable.0).sum());
+    let relief = |cost: Money| after_refunds(cost, refunded).map_or(0, |paid| paid.0 - cost.0);
+    let due = Money(after.0.0 - before.0.0 + relief(after.1) - relief(before.1));
+    Ok(Preview { due, estimates: [before.1, after.1], currency })
 }
 
 fn phases(contract: &Contract, catalogue: &Catalogue, hierarchy: &Hierarchy) -> Vec<SubscriptionPhase> {

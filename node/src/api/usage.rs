@@ -7,10 +7,6 @@ use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 use reckoner_client::proto::push_reply::Result as Pushed;
 use reckoner_client::proto::usage_server::Usage;
-use reckoner_client::proto::{
-    FileMark, OpenProducerReply, OpenProducerRequest, PushReply, PushRequest, PushRowsReply, PushRowsRequest,
-    ResolveReply, ResolveRequest, UsageRow,
-};
 use reckoner_client::wire::usage::{RowVerdicts, record};
 use reckoner_raft::error::Error;
 use reckoner_raft::machine::Position;
@@ -25,13 +21,19 @@ use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
 use super::accounts::AccountReader;
+use super::refusals;
 use super::wire;
 use crate::base::error::{ApiError, STOPPING, UNAVAILABLE_RETRY};
+use crate::base::refused_records::OF_BATCH_MAX;
 use crate::gate::caller::{self, Caller};
 use crate::gate::usage;
 use crate::routing::context::Context;
 use crate::routing::rows::Row;
 use crate::routing::{epochs, shard_client};
+use reckoner_client::proto::{
+    FileMark, ListRefusalsReply, ListRefusalsRequest, OpenProducerReply, OpenProducerRequest, PushReply, PushRequest,
+    PushRowsReply, PushRowsRequest, ResolveReply, ResolveRequest, UsageRow,
+};
 
 /// Batches of one stream that are under way at once: enough to keep the log busy over a round trip, little enough that
 /// one stream does not take all the room.
@@ -112,9 +114,10 @@ async fn push(
 /// An outcome lists only the segments of which not all was accepted on time.
 fn count_verdicts(context: &Context, batch: &Batch<'_>, outcome: &[u8]) {
     let Ok(Outcome::Usage(verdict)) = decode_outcome(outcome) else { return };
-    let mut rest = batch.records as u64;
+    let (mut rest, mut noted) = (batch.records as u64, 0);
     for segment in &verdict.segments {
-        let all = batch.segments.get(segment.at as usize).map_or(0, |own| own.records);
+        let sent = batch.segments.get(segment.at as usize);
+        let all = sent.map_or(0, |own| own.records);
         let whole = segment.whole.clone().map(|refusal| VerdictRange {
             first: 0,
             count: all,
@@ -125,6 +128,15 @@ fn count_verdicts(context: &Context, batch: &Batch<'_>, outcome: &[u8]) {
         {
             context.counts.add_verdicts(&range.verdict, range.count.into());
             rest = rest.saturating_sub(range.count.into());
+            if let (Verdict::Refused(refusal), Some(sent)) = (&range.verdict, sent)
+                && noted < OF_BATCH_MAX
+                && !refusal.reason.heals()
+            {
+                let id = sent.ids.as_ref().and_then(|ids| ids.iter().nth(range.first as usize)).unwrap_or_default();
+                let first = (&*String::from_utf8_lossy(id), range.count);
+                context.refusals.note(context.clock.now(), sent.producer, first, refusal);
+                noted += 1;
+            }
         }
     }
     context.counts.add_verdicts(&verdict.refused.map_or(Verdict::Accepted { late: false }, Verdict::Refused), rest);
@@ -226,6 +238,14 @@ impl Usage for UsageService {
             Some(CommandOutcome::Refused(refusal)) => Err(ApiError::Refused(refusal).into()),
             other => Err(ApiError::unavailable(format!("the shard answered {other:?} to an open producer")).into()),
         }
+    }
+
+    async fn list_refusals(
+        &self,
+        request: Request<ListRefusalsRequest>,
+    ) -> Result<Response<ListRefusalsReply>, Status> {
+        let (caller, request) = caller::split(request)?;
+        Ok(Response::new(refusals::list(&self.0, &caller, request).await))
     }
 
     async fn resolve(&self, request: Request<ResolveRequest>) -> Result<Response<ResolveReply>, Status> {

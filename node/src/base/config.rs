@@ -72,6 +72,10 @@ pub struct Config {
     /// `billing.example.com`, `*.example.com`, or `*` for any. Calls under other names are refused, since any page can
     /// let its name lead here.
     pub hosts: Vec<String>,
+    /// What the console calls this cluster, such as `production`.
+    pub console_name: String,
+    /// The colour of the console's bar, such as `#b3261e`, so that nobody takes one cluster for another.
+    pub console_colour: String,
     /// Records on their way at once; see [`admission::RECORDS_MAX`].
     pub records_in_flight_max: u32,
     /// Bytes on their way at once; see [`admission::BYTES_MAX`].
@@ -115,6 +119,8 @@ impl Default for Config {
             members: Vec::new(),
             join: Vec::new(),
             hosts: Vec::new(),
+            console_name: String::new(),
+            console_colour: "#2456d6".to_owned(),
             records_in_flight_max: admission::RECORDS_MAX,
             bytes_in_flight_max: admission::BYTES_MAX,
             memory_max_bytes: 0,
@@ -239,6 +245,10 @@ impl Config {
         }
         if self.data_dir.as_os_str().is_empty() {
             return Err(bad("--data-dir", "it is empty; name a directory"));
+        }
+        let is_colour = |digits: &str| digits.len() == 6 && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
+        if !self.console_colour.strip_prefix('#').is_some_and(is_colour) {
+            return Err(bad("console_colour", "write it as # and six hexadecimal digits, like #b3261e"));
         }
         let positive = [
             ("records_in_flight_max", u64::from(self.records_in_flight_max)),

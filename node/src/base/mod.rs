@@ -15,5 +15,6 @@ pub mod logging;
 pub mod memory;
 pub mod net;
 pub(crate) mod process;
+pub mod refused_records;
 pub mod tls;
 pub mod workers;

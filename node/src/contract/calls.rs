@@ -41,6 +41,11 @@ impl Call {
         CALLS.iter().find(|call| call.name == name).expect("the contract has this call")
     }
 
+    /// Whether its answers are the parts of a file.
+    pub fn answers_file(&self) -> bool {
+        self.method.output().name() == "FilePart"
+    }
+
     /// Whether some path of this call names the field: then it is no parameter of the others.
     pub fn has_in_path(&self, field: &FieldDescriptor) -> bool {
         self.routes.iter().any(|route| route.names().any(|name| name == field.name()))

@@ -1,6 +1,7 @@
 //! A message as JSON and as CSV. An absent field is left out; a zero, `false` and `[]` are printed.
 
 use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
+use reckoner_client::export::table::defused;
 use reckoner_client::proto::{self, Form};
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::time::Timestamp;
@@ -85,22 +86,4 @@ fn cells(row: &DynamicMessage) -> Vec<(String, String)> {
         value => vec![(name, text(&value))],
     });
     columns.collect()
-}
-
-/// A spreadsheet runs a cell that begins like a formula, and callers choose names.
-fn defused(cell: &str) -> String {
-    let is_number = cell.trim_start_matches('-').bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-    let is_formula = cell.starts_with(['=', '+', '-', '@']) && !is_number;
-    if is_formula { format!("'{cell}") } else { cell.to_owned() }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn formulas_are_defused_and_numbers_are_not() {
-        let cells = ["=1+1", "+x", "@a", "-1+cmd", "-3.5", "acme", ""].map(defused);
-        assert_eq!(cells, ["'=1+1", "'+x", "'@a", "'-1+cmd", "-3.5", "acme", ""]);
-    }
 }

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use prost_reflect::MessageDescriptor;
 use reckoner_client::cli::access::role_name;
-use reckoner_client::proto::Form;
+use reckoner_client::proto::{Form, Reach};
 use serde_json::{Map, Value, json};
 
 use super::calls::{CALLS, Call, Route, comment};
@@ -40,6 +40,9 @@ fn operation(call: &Call, route: &Route, index: usize, schemas: &mut Schemas) ->
         "operationId": if index == 0 { call.name.clone() } else { format!("{}.{}", call.name, index + 1) },
         "tags": [method.parent_service().name()],
         "description": format!("{} Roles: {}.", comment(&method.parent_file(), method.path()), roles.join(", ")),
+        "x-roles": roles,
+        "x-all-customers": call.rule.as_ref().is_some_and(|rule| rule.reach() == Reach::AllCustomers),
+        "x-issues-bills": call.rule.as_ref().is_some_and(|rule| rule.issues_bills),
         "parameters": parameters(call, route, schemas),
         "responses": responses(call, schemas),
     });
@@ -88,7 +91,10 @@ fn parameters(call: &Call, route: &Route, schemas: &mut Schemas) -> Vec<Value> {
 fn responses(call: &Call, schemas: &mut Schemas) -> Value {
     let output = call.method.output();
     let mut content = json!({ "application/json": { "schema": reference(&output, true, schemas) } });
-    if call.method.is_server_streaming() {
+    if call.answers_file() {
+        schemas.shift_remove(output.name());
+        content = json!({ "text/csv": {}, if call.name == "Bills.Print" { "text/html" } else { "text/plain" }: {} });
+    } else if call.method.is_server_streaming() {
         content = json!({ "text/event-stream": {} });
     }
     if fields::of(&output).iter().any(|field| field.has(Form::Table)) {

@@ -5,6 +5,9 @@
 mod check;
 mod example;
 mod screen;
+mod stay;
 mod story;
+mod town;
 
+pub use stay::stay;
 pub use story::run;

@@ -67,6 +67,7 @@ pub async fn run() -> Result<bool> {
 fn next() {
     anstream::println!(
         "\nTry next, with this binary as `reckoner` in a checkout:\n\
+         \x20 reckoner demo --stay                                   a town of customers in your browser\n\
          \x20 reckoner serve --data-dir ./data                       a node of your own; in a second terminal:\n\
          \x20 reckoner apply -f examples/quickstart                  prices, accounts, a contract\n\
          \x20 reckoner usage push -f examples/quickstart/usage.jsonl\n\

@@ -19,7 +19,7 @@ use tonic::metadata::MetadataMap;
 
 use super::audit::{self, NOBODY, RefusalLog};
 use super::caller::{self, Caller, CallerAccount, CallerKind, ON_BEHALF_KEY};
-use super::grant::allows_address;
+use super::grant::{ROLES, allows_address};
 use super::jwt::Provider;
 use super::rates::Rate;
 use crate::base::error::ApiError;
@@ -223,7 +223,7 @@ fn check_rule(caller: &Caller, call: &Call) -> Result<(), ApiError> {
         return Ok(());
     }
     if !rule.roles.iter().any(|role| caller.grant().roles.contains(role)) {
-        let roles: Vec<String> = rule.roles().map(role_name).collect();
+        let roles: Vec<String> = rule.roles().filter(|role| ROLES.contains(role)).map(role_name).collect();
         let needed =
             if roles.is_empty() { "the cluster's secret".into() } else { format!("the role {}", roles.join(" or ")) };
         return forbidden(format!("that needs {needed}"));

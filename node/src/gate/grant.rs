@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use reckoner_client::proto::{Grant, Role};
 
-/// Every role.
+/// Every role that a token can be given; that of a customer comes with a link alone.
 pub const ROLES: [Role; 6] = [Role::Producer, Role::Reader, Role::Billing, Role::Operator, Role::Auditor, Role::Grant];
 
 /// The kinds of documents that a grant may name.
@@ -32,8 +32,9 @@ pub fn excess(own: &Grant, other: &Grant) -> Option<&'static str> {
     };
     let rate = |own: u32, other: u32| own == 0 || (1..=own).contains(&other);
     let is_within = |network: IpNet| networks(own).any(|own| own.contains(&network));
+    let has = |role: Role| own.roles().any(|own| own == role || (own, role) == (Role::Billing, Role::Customer));
     let checks = [
-        ("roles", other.roles.iter().all(|role| own.roles.contains(role))),
+        ("roles", other.roles().all(has)),
         ("customers", list(&own.customers, &other.customers)),
         ("producers", list(&own.producers, &other.producers)),
         ("documents", list(&own.documents, &other.documents)),

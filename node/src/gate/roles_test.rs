@@ -1,10 +1,11 @@
 //! Each role tries each call of the contract over gRPC, for its own customer and for another. What must come is written
 //! here by hand, so a call that is added or opened wider fails until somebody has thought about it.
 
+use std::time::Duration;
+
 use prost_reflect::{DynamicMessage, Value};
 use reckoner_client::client::Client;
 use reckoner_client::error::Error;
-use reckoner_client::proto::{CreateTokenRequest, Grant, Role};
 use reckoner_client::trust::credentials::Credentials;
 use tonic::Request;
 use tonic_prost::ProstCodec;
@@ -12,6 +13,7 @@ use tonic_prost::ProstCodec;
 use super::grant::ROLES;
 use crate::contract::calls::{CALLS, Call};
 use crate::local::{LocalCluster, LocalConfig};
+use reckoner_client::proto::{CreateTokenRequest, Document, Grant, Link, Role};
 
 /// What a token gets that is held to some customers.
 #[derive(Clone, Copy, PartialEq)]
@@ -26,27 +28,32 @@ enum Confinement {
 use Confinement::{ByCustomer, Closed, Open};
 
 /// The first letters of the roles that may make the calls.
-const TABLE: [(&str, Confinement, &str); 18] = [
+const TABLE: [(&str, Confinement, &str); 23] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
     ("P", Open, "Usage.PushRows"),
     ("PRBOA", Open, "Usage.Resolve"),
-    ("PRBOAG", Open, "Cluster.Routes Access.WhoAmI"),
-    ("RBA", ByCustomer, "Bills.Estimate Bills.Show Bills.List Bills.Explain Bills.GetUsage Bills.QueryUsage"),
-    ("RBA", ByCustomer, "Bills.Allowance Bills.ListSubscriptions Documents.ListAccounts Documents.ShowDocuments"),
-    ("RBA", Open, "Documents.ShowAccount"),
+    ("PRBOA", Closed, "Usage.ListRefusals"),
+    ("PRBOAG", Open, "Cluster.Routes"),
+    ("PRBOAGC", Open, "Access.WhoAmI"),
+    ("RBAC", ByCustomer, "Bills.Estimate Bills.Show Bills.List Bills.Explain Bills.GetUsage Bills.QueryUsage"),
+    ("RBAC", ByCustomer, "Bills.Allowance Bills.ListSubscriptions Bills.Print Bills.Parties"),
+    ("RBA", ByCustomer, "Documents.ListAccounts Documents.ShowDocuments"),
+    ("RBA", Open, "Documents.ShowAccount Bills.Overview Bills.Export"),
     ("RBA", Closed, "Documents.ListCatalogues Documents.ShowCatalogue"),
     ("PRBA", Open, "Documents.Blob"),
-    ("B", ByCustomer, "Bills.ChangeSubscription"),
+    ("B", ByCustomer, "Bills.ChangeSubscription Access.CreateLink Access.RevokeLinks"),
     ("B", ByCustomer, "Bills.Close Bills.Issue Bills.Refund Documents.PutContract Documents.PutCustomer"),
     (
         "B",
         Open,
         "Documents.Apply Documents.ApplyText Documents.SignUp Documents.Import Documents.MoveAccount Documents.Job",
     ),
-    ("B", Closed, "Bills.CloseAll Documents.PutCatalogue"),
+    ("B", Closed, "Bills.CloseAll Documents.PutCatalogue Documents.Effect"),
+    ("BOA", Closed, "Documents.ListJobs"),
     ("OA", Closed, "Cluster.Status"),
     ("O", Closed, "Cluster.SetNode Cluster.BalanceLeaders Cluster.SetLayout Cluster.CheckShards"),
     ("O", Closed, "Cluster.Backup Cluster.Image Cluster.Contents"),
+    ("O", Closed, "Cluster.SwitchDemoNode"),
     ("G", Open, "Access.CreateToken Access.RotateToken Access.RevokeToken Access.ListTokens"),
     ("A", Closed, "Access.ReadAudit"),
 ];
@@ -74,6 +81,40 @@ async fn each_role_gets_its_calls_and_no_other() {
             let (any, own) = (gate_says(&free, call, "globex").await, gate_says(&confined, call, "acme").await);
             assert_eq!([any, own, gate_says(&confined, call, "globex").await], expected, "{role:?} {}", call.name);
         }
+    }
+
+    // A link is always held to its customer. Each call gets one of its own, since a link may make few a second.
+    let catalogue = r#"{"kind":"Catalogue","name":"c","currency":"USD","effective":"2026-01"}"#;
+    let hierarchy =
+        r#"{"kind":"Hierarchy","customer":"acme","catalogue":"c","cycles":{"first":"2026-01","close":"manual"}}"#;
+    let document =
+        |(kind, json): (&str, &'static str)| Document { kind: kind.into(), json: json.into(), source: kind.into() };
+    let documents = [("Catalogue", catalogue), ("Hierarchy", hierarchy)].map(document).into();
+    cluster.client().apply("acme", documents).await.unwrap();
+    assert_eq!(cluster.client().job("acme", Duration::from_secs(9)).await.unwrap().state, "done");
+    for call in CALLS.iter() {
+        let Link { path, token } = cluster.client().create_link("acme".into(), 1).await.unwrap();
+        let link = Client::lazy(&cluster.endpoints(), Credentials::Token(path.replace("/c/#", "")).into()).unwrap();
+        let expected = match TABLE
+            .iter()
+            .find(|(roles, _, names)| roles.contains('C') && names.split(' ').any(|own| own == call.name))
+        {
+            Some((_, Open, _)) => ["passes"; 2],
+            Some(_) => ["passes", "not its customer"],
+            None => ["FORBIDDEN"; 2],
+        };
+        assert_eq!(
+            [gate_says(&link, call, "acme").await, gate_says(&link, call, "globex").await],
+            expected,
+            "{}",
+            call.name
+        );
+        cluster.client().revoke_token(&token.unwrap().name).await.unwrap();
+    }
+
+    // One customer cannot use up the links of all.
+    for count in 1..=21 {
+        assert_eq!(cluster.client().create_link("acme".into(), 1).await.is_ok(), count <= 20);
     }
     cluster.stop().await;
 }

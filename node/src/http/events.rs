@@ -11,8 +11,7 @@ use axum::response::Response;
 use futures::future::try_join_all;
 use percent_encoding::percent_decode_str;
 use reckoner_client::directory::RESOLVE_ACCOUNTS_MAX;
-use reckoner_client::files::usage::Value;
-use reckoner_client::files::written::RecordTexts;
+use reckoner_client::files::written::{RecordTexts, Value};
 use reckoner_client::proto::Position;
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -29,6 +28,7 @@ use super::body::{self, JSON, header_of};
 use super::problem::Problem;
 use super::verdicts::{BYTES_MAX, Label, Options};
 use crate::base::error::ApiError;
+use crate::base::refused_records::OF_BATCH_MAX;
 use crate::gate::caller::Caller;
 use crate::gate::usage::{self, unknown_account};
 use crate::routing::context::Context;
@@ -126,6 +126,7 @@ pub async fn push(context: &Arc<Context>, caller: &Caller, parts: &Parts, body: 
     }
     by_source.keys().try_for_each(|source| caller.check_producer(source))?;
     verdicts.iter().flatten().for_each(|verdict| context.counts.add_verdicts(verdict, 1));
+    note_refusals(context, caller, &events, &verdicts);
 
     let bytes = text.len() / by_source.len().max(1);
     let pushes = by_source.into_iter().map(|(source, (indexes, rows))| async move {
@@ -142,6 +143,24 @@ pub async fn push(context: &Arc<Context>, caller: &Caller, parts: &Parts, body: 
     let verdicts: Vec<Verdict> =
         verdicts.into_iter().map(|own| own.expect("each event was refused or pushed")).collect();
     Ok(options.respond(parts, &labels, &verdicts, &positions.into_values().collect::<Vec<_>>()))
+}
+
+/// Keeps the first events that became no record for people to see. Nobody writes under a name that is not his.
+fn note_refusals(
+    context: &Context,
+    caller: &Caller,
+    events: &[Result<Event<'_>, String>],
+    verdicts: &[Option<Verdict>],
+) {
+    let refused = events.iter().zip(verdicts).filter_map(|pair| match pair {
+        (Ok(event), Some(Verdict::Refused(refusal))) if caller.check_producer(&event.source).is_ok() => {
+            Some((event, refusal))
+        }
+        _ => None,
+    });
+    for (event, refusal) in refused.take(OF_BATCH_MAX) {
+        context.refusals.note(context.clock.now(), &event.source, (&event.id, 1), refusal);
+    }
 }
 
 /// The events of a request in any of the three modes.

@@ -3,6 +3,7 @@
 
 mod body;
 mod changes;
+pub mod console;
 mod events;
 mod forward;
 pub mod problem;

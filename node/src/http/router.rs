@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
-use super::body::{self, JSON};
+use super::body::{self, CSV, JSON};
 use super::problem::Problem;
 use super::{changes, events, transcode, usage};
 use crate::base::error::ApiError;
@@ -72,7 +72,8 @@ pub async fn answer(State(door): State<Door>, request: Request) -> Response {
         return ([(header::ALLOW, verbs.join(", "))], problem).into_response();
     };
     let public = |kind, text: String| body::respond(&parts, StatusCode::OK, kind, text.into(), &[]);
-    let (name, call) = match *handler {
+    let handler = by_type(*handler, &parts);
+    let (name, call) = match handler {
         Handler::OpenApi => return public(JSON, openapi::TEXT.clone()),
         Handler::Authority => return public("application/x-pem-file", door.gate.context.secret.authority_pem()),
         Handler::Contract(call, _) => (call.name.as_str(), Some(call)),
@@ -89,7 +90,7 @@ pub async fn answer(State(door): State<Door>, request: Request) -> Response {
         (Some(peer), None) => gate.identify(peer, &parts.headers, name).await,
     };
     let answer = match &caller {
-        Ok(caller) => carry_out(&door, caller, *handler, &parts, body).instrument(span).await,
+        Ok(caller) => carry_out(&door, caller, handler, &parts, body).instrument(span).await,
         Err(error) => Err(error.clone().into()),
     };
     gate.count(name, caller.as_ref().ok(), answer.as_ref().map_or_else(|problem| &*problem.reason, |_| "ok"), begun);
@@ -110,6 +111,19 @@ async fn carry_out(
         Handler::Rows => usage::push(&gate.context, caller, parts, body).await,
         Handler::Changes => changes::open(gate, &door.watches, caller.clone(), parts).await,
         Handler::OpenApi | Handler::Authority => unreachable!("these need no caller"),
+    }
+}
+
+/// A bill is printed for whoever asks for it as a page or a table.
+fn by_type(handler: Handler, parts: &Parts) -> Handler {
+    let wants_file = ["text/html", CSV].iter().any(|kind| body::header_of(&parts.headers, "accept").starts_with(kind));
+    match handler {
+        Handler::Contract(call, route)
+            if wants_file && call.name == "Bills.Show" && route.names().any(|own| own == "number") =>
+        {
+            Handler::Contract(Call::named("Bills.Print"), route)
+        }
+        other => other,
     }
 }
 

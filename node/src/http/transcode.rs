@@ -10,10 +10,12 @@ use axum::response::{IntoResponse as _, Response};
 use futures::{Stream, StreamExt as _};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use prost_reflect::{DynamicMessage, Value};
-use reckoner_client::proto::{Form, Freshness};
+use reckoner_client::proto::{FilePart, Form, Freshness};
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::placement::slot_of;
 use serde_json::Value as Json;
+use tonic::Status;
+use tonic::codegen::BoxStream;
 
 use super::body::{self, CSV, JSON, JSON_LINES, header_of};
 use super::forward;
@@ -51,6 +53,9 @@ pub async fn answer(
     if call.method.is_server_streaming() {
         let answers = forward::streaming(context, caller, call, &request).await.map_err(Problem::from);
         gate.leave(entry, result_of(&answers)).await;
+        if call.answers_file() {
+            return file(answers?).await;
+        }
         let events = caller.clone().while_valid(context, answers?).map(|answer| match answer {
             Ok(answer) => event("progress", &json_out::object(&answer).into()),
             Err(status) => event("problem", &Problem::from(status).json()),
@@ -71,6 +76,26 @@ pub fn event(name: &str, data: &Json) -> String {
 pub fn event_stream(events: impl Stream<Item = String> + Send + 'static) -> Response {
     let headers = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store")];
     (headers, Body::from_stream(events.map(Ok::<_, Infallible>).boxed())).into_response()
+}
+
+/// The parts of a file as one body. A browser that shows it runs no script in it, and takes it for no page of the node.
+async fn file(parts: BoxStream<DynamicMessage>) -> Result<Response, Problem> {
+    let mut parts =
+        parts.map(|part| part?.transcode_to::<FilePart>().map_err(|error| Status::internal(error.to_string())));
+    let FilePart { content_type, name, .. } = parts.next().await.transpose()?.unwrap_or_default();
+    let way = if content_type.starts_with("text/html") { "inline" } else { "attachment" };
+    let name = utf8_percent_encode(&name, NON_ALPHANUMERIC)
+        .to_string()
+        .replace("%2D", "-")
+        .replace("%2E", ".")
+        .replace("%5F", "_");
+    let headers = [
+        (header::CONTENT_TYPE, content_type),
+        (header::CONTENT_DISPOSITION, format!("{way}; filename*=UTF-8''{name}")),
+        (header::CONTENT_SECURITY_POLICY, "sandbox".to_owned()),
+        (header::CACHE_CONTROL, "no-store".to_owned()),
+    ];
+    Ok((headers, Body::from_stream(parts.map(|part| part.map(|own| own.bytes)))).into_response())
 }
 
 fn result_of<T>(result: &Result<T, Problem>) -> &str {
@@ -122,6 +147,9 @@ async fn request_of(
         json_in::set_object(&mut request, &members, if text.is_empty() { "{}" } else { &text }, "", &mut faults);
     }
 
+    if call.name == "Bills.Print" && parameters.is_empty() && header_of(&parts.headers, "accept").starts_with(CSV) {
+        request.set_field_by_name("format", Value::String("csv".to_owned()));
+    }
     all.iter().for_each(|field| set_from_headers(context, &mut request, field, parts, &mut faults));
     if parts.headers.contains_key(header::IF_MATCH) {
         faults.add("if-match", "changes are not guarded by versions; leave it out");

@@ -1,7 +1,7 @@
 //! What the parts of one node share: its settings, its stores, its groups, and the way to other nodes.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use reckoner_client::client::Client;
@@ -22,6 +22,7 @@ use crate::base::counts::Counts;
 use crate::base::disk::Disks;
 use crate::base::draws::Draws;
 use crate::base::fatal_error::FatalError;
+use crate::base::refused_records::RefusalHistory;
 use crate::base::workers::FoldTurns;
 use crate::store::blobs::BlobStore;
 use crate::store::catalogues::Catalogues;
@@ -53,6 +54,7 @@ pub struct Resources {
     /// The same for calls with rows, whose records then need room as packed ones: they must not wait for themselves.
     pub admission_of_rows: Admission,
     pub counts: Counts,
+    pub refusals: RefusalHistory,
     /// Whether the stores answer.
     pub stores: Arc<Probes>,
     pub blobs: Arc<dyn BlobStore>,
@@ -90,6 +92,8 @@ pub struct Resources {
     pub waits: Waits,
     /// Jobs that wait for their turn between slot moves.
     pub turns: Turns,
+    /// Only in the demo: a node of the same process, and whether it should run.
+    pub demo_node: OnceLock<(u64, watch::Sender<bool>)>,
     /// Cancelled when the node begins to stop: no new usage is taken.
     pub stopping: CancellationToken,
 }

@@ -39,8 +39,8 @@ pub enum FoldScope {
 /// Everything that the bills of a cycle are computed from.
 pub struct Source {
     pub fold: FoldSource,
-    /// The bills that the cycle has so far.
-    earlier: Vec<BillBody>,
+    /// The bills that the cycle has so far, and their refunds.
+    pub earlier: Vec<BillBody>,
 }
 
 /// Why there is no source.

@@ -298,6 +298,7 @@ pub fn hierarchy(context: &Context, view: &View, root: &AccountId, shard: ShardI
             version: version.version,
             hash: version.hash.to_vec().into(),
         }),
+        first_cycle: cycles.first.to_string(),
         cycles: cycles_out(&tree, &cycles, now),
     })
 }

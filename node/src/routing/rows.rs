@@ -18,6 +18,7 @@ use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
 
 use super::context::Context;
 use crate::base::error::ApiError;
+use crate::base::refused_records::OF_BATCH_MAX;
 
 const ACCEPTED: Verdict = Verdict::Accepted { late: false };
 
@@ -57,6 +58,7 @@ pub async fn push(
     epoch: Option<u64>,
     rows: &[Row],
 ) -> Result<(Vec<Verdict>, Vec<Position>), ApiError> {
+    let (name, mut noted) = (producer, 0);
     let producer = ProducerId::new(producer).map_err(|error| ApiError::invalid(error.to_string()))?;
     let answers: Arc<Mutex<Answers>> = Arc::default();
     let told = answers.clone();
@@ -94,6 +96,11 @@ pub async fn push(
         let verdict = answers.verdict(row, epoch.is_some(), dispatch);
         if is_own || matches!(&verdict, Verdict::Refused(refusal) if refusal.reason == Reason::QuantityTooFine) {
             context.counts.add_verdicts(&verdict, 1);
+            if let (Verdict::Refused(refusal), true) = (&verdict, noted < OF_BATCH_MAX) {
+                let id = row.record.as_ref().map_or("", |record| &record.id);
+                context.refusals.note(context.clock.now(), name, (id, 1), refusal);
+                noted += 1;
+            }
         }
         verdict
     });

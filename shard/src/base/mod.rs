@@ -6,6 +6,7 @@ pub mod id;
 pub mod ladder_span;
 pub mod money;
 pub mod packed;
+pub mod party;
 pub mod problem;
 pub mod refusal;
 pub(crate) mod schema;

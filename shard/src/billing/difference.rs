@@ -78,7 +78,13 @@ fn beside_refunds(body: &BillBody, billed: &[&BillBody], refunds: &[&BillBody]) 
     let refunded = checked_sum(refunds.iter().map(|refund| refund.payable))?;
     let cost = checked_sum(billed.iter().map(|bill| bill.charged()))?.checked_add(body.payable)?;
     let paid = checked_sum(billed.iter().map(|bill| bill.payable))?.checked_add(refunded)?;
-    cost.checked_add(refunded)?.max(cost.min(Money::ZERO)).checked_sub(paid)
+    after_refunds(cost, refunded)?.checked_sub(paid)
+}
+
+/// What a payer pays in all for a cycle that costs so much, where its refunds come to `refunded`, zero or less.
+/// `None` on overflow.
+pub fn after_refunds(cost: Money, refunded: Money) -> Option<Money> {
+    Some(cost.checked_add(refunded)?.max(cost.min(Money::ZERO)))
 }
 
 /// The same input, with what earlier bills of its cycle settled and drew; `billed` may have those of other cycles too.

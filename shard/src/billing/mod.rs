@@ -40,7 +40,7 @@ pub mod pro_forma;
 mod rating_input;
 mod records;
 pub mod refund;
-mod return_stage;
+pub mod return_stage;
 pub mod returned;
 pub mod stage;
 pub mod stage_amount;

@@ -35,6 +35,12 @@ impl Compiler<'_> {
                 self.check_account(format_args!("{whom}"), ("account", account), hierarchy, &path);
             }
         }
+        for (index, payer) in
+            document.bill_to.iter().enumerate().filter_map(|(at, own)| Some((at, own.payer.as_ref()?)))
+        {
+            let path = DocumentPath::top().key("bill_to").index(index);
+            self.check_account(format_args!("bill_to"), ("payer", payer), hierarchy, &path);
+        }
         for (index, own) in document.subscriptions.iter().enumerate() {
             self.check_subscriber(own, hierarchy, &DocumentPath::top().key("subscriptions").index(index));
         }

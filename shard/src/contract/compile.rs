@@ -14,6 +14,7 @@ use super::year::{AnnualMeasure, YEARS_MAX, Yearly};
 use crate::account::tree::Hierarchy;
 use crate::base::id::ClauseId;
 use crate::base::money::{BadNumber, Money, RATE_SCALE, Rate, SCALE, parse_scaled};
+use crate::base::party::BillToDocument;
 use crate::base::problem::{DocumentPath, Problem, Problems};
 use crate::base::spelling::SpellChecker;
 use crate::base::time::{CycleId, CycleOrDay};
@@ -126,6 +127,7 @@ impl Compiler<'_> {
             seen.entry(clause.id()).or_insert(index);
             clauses.push(self.clause(clause, &path));
         }
+        BillToDocument::check_all(&document.bill_to, &top.key("bill_to"), &mut self.problems);
         self.check_accounts();
         self.warn_of_unused();
 

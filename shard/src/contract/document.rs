@@ -12,6 +12,7 @@ use super::document_clause::{
 use super::document_commitment::{CommitmentDocument, UsageCommitmentDocument};
 use super::document_scope::ScopeDocument;
 use crate::base::id::{AccountId, GroupName};
+use crate::base::party::BillToDocument;
 use crate::base::time::{CycleId, CycleOrDay, Timestamp};
 use crate::pricing::order::Stage;
 
@@ -63,6 +64,9 @@ pub struct ContractDocument {
     /// Billing groups that have pro forma bills beside the real ones, each priced by itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pro_forma: Vec<ProFormaDocument>,
+    /// To whom bills are addressed, and when they are due.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bill_to: Vec<BillToDocument>,
 }
 
 /// A billing group as if its accounts were a family of their own: ladders, free units and free pools count only what
@@ -282,7 +286,7 @@ impl ClauseDocument {
 impl ContractDocument {
     /// One without terms, whose years go on from a customer's `first` cycle.
     pub fn empty(root: &AccountId, effective: CycleId, first: CycleId) -> ContractDocument {
-        let (kind, name, until, stages, credit_order, clauses, subscriptions, pro_forma) = Default::default();
+        let (kind, name, until, stages, credit_order, clauses, subscriptions, pro_forma, bill_to) = Default::default();
         let (root, starts) = (root.clone(), Some(first).filter(|first| *first < effective));
         ContractDocument {
             kind,
@@ -296,6 +300,7 @@ impl ContractDocument {
             clauses,
             subscriptions,
             pro_forma,
+            bill_to,
         }
     }
 

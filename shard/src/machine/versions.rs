@@ -61,7 +61,7 @@ fn check_running_years(before: Option<&Contract>, contract: &Contract) -> Result
         if let Some(other) = goes_on.filter(|other| *other != begins) {
             return refuse(format!(
                 "clause {} counts in a year that began with {begins}, and would begin another with {other}; state starts: \
-                 {begins} to go on with it, or give the clause another id to begin anew",
+                 {begins} in the clause to go on with it, or give it another id to begin anew",
                 clause.id
             ));
         }

@@ -22,6 +22,7 @@ use super::selector::Pattern;
 use super::zones::{self, Zones};
 use crate::base::id::{BadId, PriceId, SkuId, check_name};
 use crate::base::money::Quantity;
+use crate::base::party::ServiceDocument;
 use crate::base::problem::{DocumentPath, Problem, Problems};
 use crate::base::spelling::SpellChecker;
 use crate::base::work::{CHECK_STEPS_MAX, Work};
@@ -121,6 +122,8 @@ impl Compiler<'_> {
         let stages = document.stages.clone().unwrap_or_else(|| DEFAULT_ORDER.to_vec());
         check_order(&stages, &self.top.key("stages"), &mut self.problems);
         self.sizes();
+        document.issuer.iter().for_each(|own| own.check(&self.top.key("issuer"), &mut self.problems));
+        ServiceDocument::check_all(&document.services, &self.top.key("services"), &mut self.problems);
         let (mut prices, price_ids) = self.prices();
         let mut meters = self.meters()?;
         let mut skus = self.skus(&mut prices, &price_ids)?;

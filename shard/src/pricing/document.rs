@@ -13,6 +13,7 @@ use super::document_price::PriceDocument;
 use super::document_record::EachRecordDocument;
 use super::order::Stage;
 use crate::base::id::{AccountId, CatalogueName, Currency};
+use crate::base::party::{IssuerDocument, ServiceDocument};
 use crate::base::time::{CycleId, DAY, HOUR, Period, Timestamp};
 use crate::base::wide::Rounding;
 
@@ -65,6 +66,12 @@ pub struct CatalogueDocument {
     /// All versions of all plans. Each is written as a document of its own, and whoever reads the files lists it here.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub plans: Vec<PlanDocument>,
+    /// Who stands on its bills as their issuer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issuer: Option<Box<IssuerDocument>>,
+    /// What bills and exports call its services.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub services: Vec<ServiceDocument>,
 }
 
 /// When and how amounts are rounded to what can be paid.

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use rand::{Rng, SeedableRng, rngs::SmallRng};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::billing::bill::BillBody;
 use reckoner_shard::billing::kind::Cause;
 use serde_json::{Value, json};
 
@@ -45,6 +46,16 @@ struct Customer {
 
 /// Lives through all months with a bug or without, and says what it came across. Panics at the first difference.
 pub fn live(seed: u64, bug: Option<&'static InjectedBug>) -> BTreeMap<String, u64> {
+    life_of(seed, bug).met
+}
+
+/// All bills and refunds of such a customer.
+pub fn bills_of(seed: u64) -> Vec<BillBody> {
+    let test = life_of(seed, None);
+    test.issued.into_values().flatten().chain(test.refunds.into_values()).collect()
+}
+
+fn life_of(seed: u64, bug: Option<&'static InjectedBug>) -> DifferentialTest {
     let mut customer = Customer::new(seed);
     customer.test.bug = bug;
     customer.agree(FIRST);
@@ -55,7 +66,7 @@ pub fn live(seed: u64, bug: Option<&'static InjectedBug>) -> BTreeMap<String, u6
     customer.test.check_again(ROOT);
     customer.test.machine.replay();
     customer.note_bills();
-    customer.test.met
+    customer.test
 }
 
 impl Customer {

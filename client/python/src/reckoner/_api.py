@@ -27,6 +27,26 @@ class OpenProducerReply:
 
 
 @dataclass(frozen=True, kw_only=True)
+class RefusedRecords:
+    """Neighbouring records that were refused for one reason."""
+
+    at: datetime
+    producer: str
+    id: str
+    records: int
+    reason: str
+    detail: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListRefusalsReply:
+    """Refusals."""
+
+    refusals: list[RefusedRecords]
+    silent: list[int]
+
+
+@dataclass(frozen=True, kw_only=True)
 class Version:
     """Names one version of a catalogue or contract by content."""
 
@@ -364,6 +384,38 @@ class AllowanceReply:
 
 
 @dataclass(frozen=True, kw_only=True)
+class PartiesReply:
+    """Who stands on a customer's next bill."""
+
+    issuer: str
+    name: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class OverviewRow:
+    """What one payer's cycle comes to."""
+
+    customer: str
+    payer: str
+    currency: str
+    state: str
+    billed: Decimal
+    unbilled: Decimal
+    previous: Decimal
+    bill: str
+    unpriced_records: int
+    problem: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class OverviewReply:
+    """A page of payers."""
+
+    rows: list[OverviewRow]
+    next_page_token: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class JobStep:
     """One step of a job."""
 
@@ -382,6 +434,36 @@ class JobReply:
     state: str
     steps: list[JobStep]
     job: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class EffectCause:
+    """A price or clause that comes to something else."""
+
+    what: str
+    difference: Decimal
+
+
+@dataclass(frozen=True, kw_only=True)
+class EffectRow:
+    """What documents change for one payer."""
+
+    customer: str
+    payer: str
+    currency: str
+    before: Decimal
+    after: Decimal
+    difference: Decimal
+    because: list[EffectCause]
+    problem: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class EffectReply:
+    """A page of payers that the documents concern."""
+
+    rows: list[EffectRow]
+    next_page_token: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -407,6 +489,7 @@ class Hierarchy:
     shard: int
     contract: Version | None = None
     cycles: list[Cycle]
+    first_cycle: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -434,6 +517,26 @@ class SignUpReply:
 
     customers: list[SignUpVerdict]
     refused: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class JobSummary:
+    """A job in one row."""
+
+    job: str
+    state: str
+    kinds: list[str]
+    documents: int
+    steps: int
+    done: int
+    detail: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListJobsReply:
+    """Jobs."""
+
+    jobs: list[JobSummary]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -689,6 +792,13 @@ class CheckShardsReply:
 
 
 @dataclass(frozen=True, kw_only=True)
+class DemoNode:
+    """What is desired of the demo's node."""
+
+    runs: bool
+
+
+@dataclass(frozen=True, kw_only=True)
 class Grant:
     """What a token may do. An empty list and a rate of 0 restrict nothing."""
 
@@ -719,6 +829,9 @@ class WhoAmIReply:
 
     token: Token | None = None
     authority: str
+    console_name: str
+    console_colour: str
+    demo_node: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -734,6 +847,14 @@ class TokensReply:
     """Tokens."""
 
     tokens: list[Token]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Link:
+    """A link that was made."""
+
+    path: str
+    token: Token | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -755,8 +876,13 @@ class Api:
         """Opens an epoch of a sequenced producer and so fences older writers of the same name. Roles: producer."""
         return decode(OpenProducerReply, self._call("POST", "/v1/producers/{producer}/epochs", {"producer": producer}, {}, {"epoch": epoch, "file": file}))
 
+    def usage_list_refusals(self, *, producer: str | None = None) -> ListRefusalsReply:
+        """The latest records that were refused, 1,024 a node. A node forgets its own when it stops. Roles: producer,
+        reader, billing, operator, auditor."""
+        return decode(ListRefusalsReply, self._call("GET", "/v1/refusals", {}, {"producer": producer}))
+
     def bills_estimate(self, customer: str | int, *, payer: str | None = None, cycle: str | None = None, pro_forma: str | None = None) -> BillsReply:
-        """The bills that will be issued if no more usage arrives. Roles: reader, billing, auditor."""
+        """The bills that will be issued if no more usage arrives. Roles: reader, billing, auditor, customer."""
         return decode(BillsReply, self._call("GET", "/v1/customers/{customer}/estimate", {"customer": customer}, {"payer": payer, "cycle": cycle, "pro_forma": pro_forma}))
 
     def bills_close(self, customer: str | int, cycle: str | int) -> CloseReply:
@@ -779,45 +905,59 @@ class Api:
         return decode(SubscriptionReply, self._call("POST", "/v1/customers/{customer}/subscriptions/{id}", {"customer": customer, "id": id}, {}, {"action": action, "from": from_, "plan": plan, "seats": seats, "settle": settle, "account": account, "trial_until": trial_until, "at_once": at_once, "expect": expect, "dry_run": dry_run}))
 
     def bills_list_subscriptions(self, customer: str | int) -> ListSubscriptionsReply:
-        """Which plans a customer has when. Roles: reader, billing, auditor."""
+        """Which plans a customer has when. Roles: reader, billing, auditor, customer."""
         return decode(ListSubscriptionsReply, self._call("GET", "/v1/customers/{customer}/subscriptions", {"customer": customer}, {}))
 
     def bills_show(self, customer: str | int, number: str | int, *, payer: str | None = None) -> BillsReply:
-        """Issued bills. Roles: reader, billing, auditor."""
+        """Issued bills. Roles: reader, billing, auditor, customer."""
         return decode(BillsReply, self._call("GET", "/v1/customers/{customer}/bills/{number}", {"customer": customer, "number": number}, {"payer": payer}))
 
     def bills_show_2(self, customer: str | int, cycle: str | int, *, payer: str | None = None) -> BillsReply:
-        """Issued bills. Roles: reader, billing, auditor."""
+        """Issued bills. Roles: reader, billing, auditor, customer."""
         return decode(BillsReply, self._call("GET", "/v1/customers/{customer}/cycles/{cycle}/bills", {"customer": customer, "cycle": cycle}, {"payer": payer}))
 
     def bills_list(self, customer: str | int, *, payer: str | None = None, cycle: str | None = None, page_size: int | None = None, page_token: str | None = None) -> ListBillsReply:
-        """Bills in short. Roles: reader, billing, auditor."""
+        """Bills in short. Roles: reader, billing, auditor, customer."""
         return decode(ListBillsReply, self._call("GET", "/v1/customers/{customer}/bills", {"customer": customer}, {"payer": payer, "cycle": cycle, "page_size": page_size, "page_token": page_token}))
 
     def bills_explain(self, customer: str | int, number: str | int, line: str | int, *, payer: str | None = None, cycle: str | None = None) -> ExplainReply:
-        """Why a bill or a line is what it is. Roles: reader, billing, auditor."""
+        """Why a bill or a line is what it is. Roles: reader, billing, auditor, customer."""
         return decode(ExplainReply, self._call("GET", "/v1/customers/{customer}/bills/{number}/lines/{line}", {"customer": customer, "number": number, "line": line}, {"payer": payer, "cycle": cycle}))
 
     def bills_explain_2(self, customer: str | int, line: str | int, *, payer: str | None = None, cycle: str | None = None) -> ExplainReply:
-        """Why a bill or a line is what it is. Roles: reader, billing, auditor."""
+        """Why a bill or a line is what it is. Roles: reader, billing, auditor, customer."""
         return decode(ExplainReply, self._call("GET", "/v1/customers/{customer}/estimate/lines/{line}", {"customer": customer, "line": line}, {"payer": payer, "cycle": cycle}))
 
     def bills_get_usage(self, customer: str | int, *, cycle: str | None = None, account: str | None = None, page_size: int | None = None, page_token: str | None = None) -> GetUsageReply:
-        """The counters of a hierarchy. Roles: reader, billing, auditor."""
+        """The counters of a hierarchy. Roles: reader, billing, auditor, customer."""
         return decode(GetUsageReply, self._call("GET", "/v1/customers/{customer}/counters", {"customer": customer}, {"cycle": cycle, "account": account, "page_size": page_size, "page_token": page_token}))
 
     def bills_query_usage(self, customer: str | int, *, meter: str | None = None, from_: str | None = None, to: str | None = None, window: str | None = None, zone: str | None = None, group_by: list[str] | None = None, account: list[str] | None = None, payer: list[str] | None = None, group: list[str] | None = None, operation: list[str] | None = None, region: list[str] | None = None, attribute: list[str] | None = None) -> QueryUsageReply:
-        """What a meter counted, by windows of time and by groups. Roles: reader, billing, auditor."""
+        """What a meter counted, by windows of time and by groups. Roles: reader, billing, auditor, customer."""
         return decode(QueryUsageReply, self._call("GET", "/v1/customers/{customer}/usage", {"customer": customer}, {"meter": meter, "from": from_, "to": to, "window": window, "zone": zone, "group_by": group_by, "account": account, "payer": payer, "group": group, "operation": operation, "region": region, "attribute": attribute}))
 
     def bills_allowance(self, customer: str | int, *, sku: str | None = None, payer: str | None = None, cycle: str | None = None, account: str | None = None) -> AllowanceReply:
         """May this customer still? Tells what is left of free units, credits and prepayments, by the estimate of a
-        cycle. Roles: reader, billing, auditor."""
+        cycle. Roles: reader, billing, auditor, customer."""
         return decode(AllowanceReply, self._call("GET", "/v1/customers/{customer}/allowance", {"customer": customer}, {"sku": sku, "payer": payer, "cycle": cycle, "account": account}))
+
+    def bills_parties(self, customer: str | int) -> PartiesReply:
+        """The names of a customer and of the issuer of its bills. Roles: reader, billing, auditor, customer."""
+        return decode(PartiesReply, self._call("GET", "/v1/customers/{customer}/parties", {"customer": customer}, {}))
+
+    def bills_overview(self, cycle: str | int, *, page_size: int | None = None, page_token: str | None = None) -> OverviewReply:
+        """What a cycle comes to for each payer, billed and estimated, beside the cycle before. Roles: reader, billing,
+        auditor."""
+        return decode(OverviewReply, self._call("GET", "/v1/cycles/{cycle}", {"cycle": cycle}, {"page_size": page_size, "page_token": page_token}))
 
     def documents_apply_text(self, document: dict | list | str, *, job: str | None = None) -> JobReply:
         """Applies the documents of one text, JSON or YAML, and waits for the job. Roles: billing."""
         return decode(JobReply, self._call("POST", "/v1/documents", {}, {"job": job}, document, "application/json"))
+
+    def documents_effect(self, document: dict | list | str, *, cycle: str | None = None, page_size: int | None = None, page_token: str | None = None) -> EffectReply:
+        """Tells what the documents of a text would make of the usage that customers really had in a cycle. Nothing is
+        applied. Roles: billing."""
+        return decode(EffectReply, self._call("POST", "/v1/documents/effect", {}, {"cycle": cycle, "page_size": page_size, "page_token": page_token}, document, "application/json"))
 
     def documents_put_catalogue(self, name: str | int, document: dict | list | str, *, job: str | None = None) -> JobReply:
         """Applies a version of a catalogue. `kind` and `name` may be left out. Roles: billing."""
@@ -861,6 +1001,10 @@ class Api:
         """How far a job is. Roles: billing."""
         return decode(JobReply, self._call("GET", "/v1/jobs/{job}", {"job": job}, {}))
 
+    def documents_list_jobs(self) -> ListJobsReply:
+        """The jobs that the cluster remembers. Roles: billing, operator, auditor."""
+        return decode(ListJobsReply, self._call("GET", "/v1/jobs", {}, {}))
+
     def documents_show_account(self, account: str | int) -> ShowAccountReply:
         """One account and its hierarchy. Roles: reader, billing, auditor."""
         return decode(ShowAccountReply, self._call("GET", "/v1/accounts/{account}", {"account": account}, {}))
@@ -898,8 +1042,14 @@ class Api:
         """Begins to compare the replicas of shards; what came of it is in their status. Roles: operator."""
         return decode(CheckShardsReply, self._call("POST", "/v1/cluster/checks", {}, {}, {"shards": shards}))
 
+    def cluster_switch_demo_node(self, *, runs: bool | None = None) -> DemoNode:
+        """In `reckoner demo --stay`, kills a node or starts it again. Any other cluster answers NOT_FOUND. Roles:
+        operator."""
+        return decode(DemoNode, self._call("POST", "/v1/demo/node", {}, {}, {"runs": runs}))
+
     def access_who_am_i(self) -> WhoAmIReply:
-        """Tells who the caller is and what it may do. Roles: producer, reader, billing, operator, auditor, grant."""
+        """Tells who the caller is and what it may do. Roles: producer, reader, billing, operator, auditor, grant,
+        customer."""
         return decode(WhoAmIReply, self._call("GET", "/v1/me", {}, {}))
 
     def access_create_token(self, *, name: str | None = None, grant: dict | None = None, lifetime: str | None = None) -> NewToken:
@@ -918,6 +1068,15 @@ class Api:
         """Ends all tokens of a name, also on their open streams. A name without a token is NOT_FOUND, also in a repeat.
         Roles: grant."""
         return decode(TokensReply, self._call("DELETE", "/v1/tokens/{name}", {"name": name}, {}))
+
+    def access_create_link(self, customer: str | int, *, days: int | None = None) -> Link:
+        """Makes a link to a customer's own page: a token that reads its bills and usage, of all its payers, and nothing
+        else. Roles: billing."""
+        return decode(Link, self._call("POST", "/v1/customers/{customer}/links", {"customer": customer}, {}, {"days": days}))
+
+    def access_revoke_links(self, customer: str | int) -> TokensReply:
+        """Ends all links of a customer. Roles: billing."""
+        return decode(TokensReply, self._call("DELETE", "/v1/customers/{customer}/links", {"customer": customer}, {}))
 
     def access_read_audit(self, *, after: int | None = None, page_size: int | None = None) -> AuditReply:
         """Reads the audit log, oldest first. Roles: auditor."""

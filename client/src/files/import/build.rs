@@ -88,6 +88,8 @@ pub fn build(list: List, wanted: &ImportOptions<'_>) -> Result<ImportedCatalogue
         skus: skus.values().map(Entry::document).collect(),
         pools,
         fees: Vec::new(),
+        issuer: None,
+        services: Vec::new(),
     };
 
     // A list of which nothing is left makes no catalogue; the notes say why.

@@ -1,0 +1,203 @@
+//! What a cycle's bills are made of, as a node tells it, and what other documents would make of the same counters.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use reckoner_shard::account::document::HierarchyDocument;
+use reckoner_shard::base::hash::{Hash, hex};
+use reckoner_shard::base::id::{AccountId, BadId};
+use reckoner_shard::base::money::{BadNumber, Money};
+use reckoner_shard::base::time::CycleId;
+use reckoner_shard::billing::bill::{BillBody, Line, Source};
+use reckoner_shard::contract::balance::BalanceKey;
+use reckoner_shard::contract::document::ContractDocument;
+use reckoner_shard::pricing::document::CatalogueDocument;
+
+use crate::client::Client;
+use crate::error::Error;
+use crate::files::bundle::{Bundle, BundledBill, BundledTerms, Documents, FORMAT};
+use crate::proto::{self, DocumentsReply, EffectCause, EffectRow, PostedBefore};
+
+/// The causes of a difference that are named, the largest first.
+const CAUSES_MAX: usize = 5;
+
+/// Catalogues as they are stored, by their hashes.
+pub type CatalogueTexts = BTreeMap<Bytes, Bytes>;
+
+/// Documents that are not applied yet.
+#[derive(Debug, Default)]
+pub struct Proposal {
+    pub catalogues: Vec<CatalogueDocument>,
+    pub hierarchies: Vec<HierarchyDocument>,
+    pub contracts: Vec<ContractDocument>,
+}
+
+impl Client {
+    /// The catalogues that a customer's documents name.
+    pub async fn catalogues_of(&self, documents: &DocumentsReply) -> Result<CatalogueTexts, Error> {
+        let mut texts = CatalogueTexts::new();
+        for version in documents.catalogue.iter().chain(documents.year_terms.iter().flat_map(|own| &own.catalogue)) {
+            let hash: Hash = version.hash[..].try_into().map_err(|_| unreadable("catalogue", "its hash is none"))?;
+            if !texts.contains_key(&version.hash) {
+                texts.insert(version.hash.clone(), self.blob(&hash).await?);
+            }
+        }
+        Ok(texts)
+    }
+}
+
+/// The bundle of some bills of a cycle, without its counters for people.
+pub fn bundle_of(
+    customer: &AccountId,
+    cycle: CycleId,
+    documents: DocumentsReply,
+    catalogues: &CatalogueTexts,
+    mut bills: Vec<BundledBill>,
+) -> Result<Bundle, Error> {
+    let catalogue = |version: Option<proto::Version>| {
+        let json = version.and_then(|own| catalogues.get(&own.hash));
+        let json = json.ok_or_else(|| unreadable("catalogue", "no version is named"))?;
+        CatalogueDocument::from_json(json).map_err(|error| unreadable("catalogue", error))
+    };
+
+    // Each set of terms in the contract year has its own catalogue and balances.
+    let mut year_terms = Vec::new();
+    for terms in documents.year_terms {
+        let first = terms.first.parse().map_err(|error: BadId| unreadable("contract year", error))?;
+        year_terms.push(BundledTerms {
+            catalogue: catalogue(terms.catalogue)?,
+            first,
+            brought: balances(terms.brought)?,
+        });
+    }
+
+    // A refund needs the earlier postings to be computed again.
+    for PostedBefore { body_hash, posted } in documents.refunds {
+        if let Some(refund) = bills.iter_mut().find(|bill| bill.body_hash == hex(&body_hash)) {
+            refund.posted = balances(posted)?;
+        }
+    }
+
+    let contract = documents.contracts.first().map(|contract| ContractDocument::from_json(&contract.json)).transpose();
+    Ok(Bundle {
+        format: FORMAT,
+        customer: customer.clone(),
+        cycle,
+        payer: None,
+        bills,
+        hierarchy: HierarchyDocument::from_json(&documents.hierarchy)
+            .map_err(|error| unreadable("hierarchy", error))?,
+        catalogue: catalogue(documents.catalogue)?,
+        contract: contract.map_err(|error| unreadable("contract", error))?,
+        balances: balances(documents.balances)?,
+        drawn_later: balances(documents.drawn_later)?,
+        year_terms,
+        counters: Vec::new(),
+        archive: hex(&documents.counters),
+    })
+}
+
+impl Proposal {
+    /// Whether any of its documents is of a customer, or of the catalogue that it has.
+    pub fn concerns(&self, customer: &str, catalogue: &str) -> bool {
+        self.catalogues.iter().any(|own| own.name.as_str() == catalogue)
+            || self.hierarchies.iter().any(|own| own.root.as_str() == customer)
+            || self.contracts.iter().any(|own| own.root.as_str() == customer)
+    }
+
+    /// For each payer and currency, what the counters of a bundle come to by its own documents and by these. A document
+    /// that begins later is taken as if it began with the cycle: that is the question.
+    pub fn effect(&self, bundle: &Bundle) -> Result<Vec<EffectRow>, Error> {
+        let (customer, cycle) = (&bundle.customer, bundle.cycle);
+        let is_its = |own: &&CatalogueDocument| own.name == bundle.catalogue.name && !own.not_for.contains(customer);
+        let catalogue = self.catalogues.iter().filter(is_its).max_by_key(|own| own.effective);
+        let catalogue = catalogue.map(|own| CatalogueDocument { effective: own.effective.min(cycle), ..own.clone() });
+        let contract = self.contracts.iter().filter(|own| own.root == *customer).max_by_key(|own| own.effective);
+        let contract = contract.map(|own| {
+            let (effective, starts) = (own.effective.min(cycle), own.starts.map(|starts| starts.min(cycle)));
+            ContractDocument { effective, starts, ..own.clone() }
+        });
+        let hierarchy = self.hierarchies.iter().rfind(|own| own.root == *customer && !own.partial);
+        let before = bundle.fold(bundle.documents())?;
+        let after = bundle.fold(Documents {
+            hierarchy: hierarchy.unwrap_or(&bundle.hierarchy),
+            catalogue: catalogue.as_ref().unwrap_or(&bundle.catalogue),
+            contract: contract.as_ref().or(bundle.contract.as_ref()),
+        })?;
+
+        let mut pairs: BTreeMap<_, [&[BillBody]; 2]> = BTreeMap::new();
+        for (side, bodies) in [&before, &after].into_iter().enumerate() {
+            for body in bodies {
+                pairs.entry((&body.payer, body.currency)).or_default()[side] = std::slice::from_ref(body);
+            }
+        }
+        let rows = pairs.into_iter().map(|((payer, currency), pair)| {
+            let [before, after] = pair.map(|own| own.first().map_or(Money::ZERO, BillBody::charged));
+            let [before, after, difference] =
+                [before, after, Money(after.0 - before.0)].map(|own| own.digits(currency));
+            let (customer, payer, currency) = (customer.to_string(), payer.to_string(), currency.to_string());
+            EffectRow {
+                customer,
+                payer,
+                currency,
+                before,
+                after,
+                difference,
+                because: causes(pair),
+                problem: String::new(),
+            }
+        });
+        Ok(rows.collect())
+    }
+}
+
+/// The prices and clauses that come to something else in the second bill than in the first.
+fn causes(pair: [&[BillBody]; 2]) -> Vec<EffectCause> {
+    let [before, after] = pair.map(by_maker);
+    let of = |sums: &BTreeMap<String, Money>, what: &String| sums.get(what).map_or(0, |own| own.0);
+    let names: BTreeSet<&String> = before.keys().chain(after.keys()).filter(|own| *own != "rounding").collect();
+    let mut all: Vec<_> = names.into_iter().map(|what| (what, of(&after, what) - of(&before, what))).collect();
+    all.sort_by_key(|(_, difference)| -difference.abs());
+    let named = all.into_iter().filter(|(_, difference)| *difference != 0).take(CAUSES_MAX);
+    named
+        .map(|(what, difference)| EffectCause { what: what.clone(), difference: Money(difference).to_string() })
+        .collect()
+}
+
+/// What bills come to by the price, pool, subscription or clause that made their lines.
+pub(crate) fn by_maker(bodies: &[BillBody]) -> BTreeMap<String, Money> {
+    let mut sums = BTreeMap::new();
+    for line in bodies.iter().flat_map(|body| &body.lines) {
+        add(&mut sums, maker(line), line.amount);
+    }
+    sums
+}
+
+fn maker(line: &Line) -> String {
+    match &line.source {
+        Source::FreeUnits { price } | Source::Price { price, .. } => format!("price {price}"),
+        Source::FreePool { pool } => format!("pool {pool}"),
+        Source::PricePart { price, .. } => format!("price {price}"),
+        Source::Fee { subscription, .. } => format!("subscription {subscription}"),
+        Source::Clause { clause, .. } => format!("clause {clause}"),
+        Source::Rounding => "rounding".to_owned(),
+        Source::Refund { number } => format!("refund of {number}"),
+    }
+}
+
+pub(crate) fn add(sums: &mut BTreeMap<String, Money>, what: String, amount: Money) {
+    // Bills were summed without overflow when they were made, so parts of them can be.
+    sums.entry(what).or_default().0 += amount.0;
+}
+
+fn balances(all: Vec<proto::BalanceBefore>) -> Result<BTreeMap<BalanceKey, Money>, Error> {
+    let read = |own: proto::BalanceBefore| {
+        let key = own.name.parse().map_err(|error: BadId| unreadable("balances", error))?;
+        Ok((key, own.used.parse().map_err(|error: BadNumber| unreadable("balances", error))?))
+    };
+    all.into_iter().map(read).collect()
+}
+
+fn unreadable(what: &str, why: impl std::fmt::Display) -> Error {
+    Error::invalid(format!("the {what} cannot be read: {why}; use a newer client"))
+}

@@ -1,0 +1,75 @@
+//! Bills as transactions of double entry, for hledger and beancount. A bill is booked on its date with the sums of its
+//! first page, so each transaction balances.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+
+use super::dataset::Dataset;
+use crate::error::Error;
+use crate::invoice::issued::Invoice;
+use crate::invoice::summary::{SumKind, summary};
+
+const RECEIVABLE: &str = "Assets:Receivable";
+
+/// The transaction of a bill in one of the two dialects. Its accounts are added to those that are `used`.
+pub fn transaction(invoice: &Invoice, dialect: Dataset, used: &mut BTreeSet<String>) -> Result<String, Error> {
+    let (body, day) = (&invoice.body, invoice.day().date());
+    let (payer, what) = (body.payer.as_str(), format!("{} {} {}", invoice.number, invoice.kind, body.cycle));
+    let mut text = match dialect {
+        Dataset::Beancount => format!("{day} * {} {}\n", quoted(payer), quoted(&what)),
+        // A semicolon would begin a comment, a bar ends the payee, and a bracket first begins a code.
+        _ => format!("{day} * () {} | {}\n", payer.replace([';', '|'], "_"), what.replace(';', "_")),
+    };
+
+    let sums = summary(invoice)?.into_iter().filter(|own| !own.amount.is_zero());
+    let postings = sums.map(|own| (account_of(&own.kind), -own.amount));
+    for (account, amount) in std::iter::once((RECEIVABLE.to_owned(), body.payable)).chain(postings) {
+        writeln!(text, "  {account:<44}  {:>18}", amount.in_currency(body.currency)).expect("a string takes text");
+        used.insert(account);
+    }
+    Ok(text + "\n")
+}
+
+/// The lines that declare accounts. Neither dialect cares where they stand. Beancount lets an account be opened only
+/// once, so its plugin does that, and the files of several months can be joined.
+pub fn declarations(dialect: Dataset, used: &BTreeSet<String>) -> String {
+    match dialect {
+        Dataset::Beancount => "plugin \"beancount.plugins.auto_accounts\"\n".to_owned(),
+        _ => used.iter().map(|account| format!("account {account}\n")).collect(),
+    }
+}
+
+fn account_of(kind: &SumKind) -> String {
+    match kind {
+        SumKind::Service(id) => format!("Income:Sales:{}", component(id)),
+        SumKind::Tax(name, share) => format!("Liabilities:Tax:{}", component(&format!("{name} {}", share.percent()))),
+        SumKind::Prepayment | SumKind::Prepaid => "Liabilities:Prepayments".to_owned(),
+        SumKind::Credits => "Income:Credits".to_owned(),
+        SumKind::Refund | SumKind::AlreadyRefunded => "Income:Refunds".to_owned(),
+        SumKind::Rounding => "Income:Rounding".to_owned(),
+    }
+}
+
+/// A name as beancount takes it in an account: letters, digits and dashes, a capital or a digit first.
+fn component(name: &str) -> String {
+    let words: Vec<&str> = name.split(|own: char| !own.is_ascii_alphanumeric()).filter(|own| !own.is_empty()).collect();
+    let text = if words.is_empty() { "Other".to_owned() } else { words.join("-") };
+    text[..1].to_ascii_uppercase() + &text[1..]
+}
+
+fn quoted(text: &str) -> String {
+    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_name_makes_an_account() {
+        assert_eq!(
+            ["storage", "VAT (FR) 5.5", "日本", "a:b  c"].map(component),
+            ["Storage", "VAT-FR-5-5", "Other", "A-b-c"]
+        );
+    }
+}

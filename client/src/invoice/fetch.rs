@@ -1,0 +1,124 @@
+//! Reads issued bills from the cluster, with the versions of catalogue and contract that they name.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use reckoner_shard::account::document::HierarchyDocument;
+use reckoner_shard::base::hash::{Hash, hex};
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::contract::document::ContractDocument;
+use reckoner_shard::pricing::document::CatalogueDocument;
+
+use super::issued::{Invoice, Seller};
+use crate::client::Client;
+use crate::error::Error;
+use crate::proto::{BillForm, DocumentsReply, ShowBillsRequest};
+use crate::task::Offload;
+use crate::wire::bills::body_of;
+
+/// Reads invoices, and each catalogue once.
+pub struct InvoiceReader {
+    pub client: Client,
+    pub offload: Offload,
+    sellers: Mutex<BTreeMap<Hash, Arc<Seller>>>,
+}
+
+impl InvoiceReader {
+    pub fn new(client: Client, offload: Offload) -> InvoiceReader {
+        InvoiceReader { client, offload, sellers: Mutex::default() }
+    }
+
+    /// A customer's bill of that number.
+    pub async fn one(&self, customer: &AccountId, number: &str) -> Result<Invoice, Error> {
+        let request = ShowBillsRequest { number: number.to_owned(), ..ShowBillsRequest::default() };
+        let found = self.all(customer, request).await?.pop();
+        found.ok_or_else(|| Error::invalid(format!("'{customer}' has no bill {number}; list its bills")))
+    }
+
+    /// A customer's bills that a request finds, each with what it says of the bill that it changes.
+    pub async fn all(&self, customer: &AccountId, request: ShowBillsRequest) -> Result<Vec<Invoice>, Error> {
+        let mut invoices = self.alone(customer, request).await?;
+        for invoice in &mut invoices {
+            if let Some(number) = invoice.refunded() {
+                let request = ShowBillsRequest { number, cycle: invoice.body.cycle.to_string(), ..Default::default() };
+                invoice.refunds = self.alone(customer, request).await?.pop().map(Box::new);
+            } else if invoice.kind == "correction" {
+                let listed =
+                    self.client.list_bills(customer, Some(&invoice.body.payer), Some(invoice.body.cycle)).await?;
+                let regular = listed.into_iter().filter(|own| !matches!(&*own.kind, "correction" | "refund"));
+                invoice.follows =
+                    regular.max_by_key(|own| (own.kind == "anniversary", own.issued_at_ns)).map(|own| own.number);
+            }
+        }
+        Ok(invoices)
+    }
+
+    async fn alone(&self, customer: &AccountId, request: ShowBillsRequest) -> Result<Vec<Invoice>, Error> {
+        let request = ShowBillsRequest { customer: customer.to_string(), form: BillForm::Canonical.into(), ..request };
+        let bills = self.client.bills(request).await?.bills;
+        if bills.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let documents = self.client.documents(customer, None).await?;
+        let read = move || {
+            let hierarchy = HierarchyDocument::from_json(&documents.hierarchy).map_err(unreadable)?;
+            let (calendar, mut contracts) = (hierarchy.cycles.calendar().map_err(unreadable)?, BTreeMap::new());
+            let mut invoices = Vec::with_capacity(bills.len());
+            for bill in bills {
+                let body = body_of(&bill)?;
+                let contract = body.contract.as_ref().map(|own| contract(&documents, own.hash, &mut contracts));
+                invoices.push(Invoice {
+                    issued_at: Timestamp(bill.issued_at_ns.unwrap_or_default()),
+                    hash: hex(&bill.body_hash),
+                    number: bill.number,
+                    kind: bill.kind,
+                    contract: contract.transpose()?,
+                    body,
+                    calendar: calendar.clone(),
+                    seller: Arc::default(),
+                    follows: None,
+                    refunds: None,
+                });
+            }
+            Ok(invoices)
+        };
+        let mut invoices = self.offload.run(read).await?;
+        for invoice in &mut invoices {
+            invoice.seller = self.seller(invoice.body.catalogue.hash).await?;
+        }
+        Ok(invoices)
+    }
+
+    /// What the catalogue of that hash says for people.
+    pub async fn seller(&self, hash: Hash) -> Result<Arc<Seller>, Error> {
+        if let Some(known) = self.sellers.lock().get(&hash) {
+            return Ok(known.clone());
+        }
+        let json = self.client.blob(&hash).await?;
+        let seller = self.offload.run(move || CatalogueDocument::from_json(&json).map(Seller::of).map_err(unreadable));
+        let seller = Arc::new(seller.await?);
+        self.sellers.lock().insert(hash, seller.clone());
+        Ok(seller)
+    }
+}
+
+fn contract(
+    documents: &DocumentsReply,
+    hash: Hash,
+    known: &mut BTreeMap<Hash, Arc<ContractDocument>>,
+) -> Result<Arc<ContractDocument>, Error> {
+    if let Some(known) = known.get(&hash) {
+        return Ok(known.clone());
+    }
+    let text = documents.contracts.iter().find(|own| own.version.as_ref().is_some_and(|own| own.hash[..] == hash));
+    let text = text.ok_or_else(|| unreadable(format!("the cluster has no contract {}", hex(&hash))))?;
+    let document = Arc::new(ContractDocument::from_json(&text.json).map_err(unreadable)?);
+    Ok(known.entry(hash).or_insert(document).clone())
+}
+
+fn unreadable(why: impl std::fmt::Display) -> Error {
+    Error::invalid(format!("a document of the bill cannot be read: {why}; use a newer client"))
+}

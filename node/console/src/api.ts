@@ -1,0 +1,131 @@
+// Calls of /v1 by the names that the OpenAPI file gives them, and the token that they carry.
+import type { components, operations } from "./openapi";
+
+export type Schemas = components["schemas"];
+export type Operation = keyof operations;
+type Rule = { verb: string; path: string; roles?: string[]; allCustomers?: boolean; issuesBills?: boolean };
+type Answer<K extends Operation> = operations[K]["responses"] extends {
+  "2XX": { content: { "application/json": infer T } };
+}
+  ? T
+  : unknown;
+export type Fields = Record<string, unknown>;
+
+/** The build fills it in. */
+declare const OPERATIONS: Record<Operation, Rule>;
+
+/** What a node said no to, or that none answered. */
+export class Problem extends Error {
+  constructor(
+    detail: string,
+    readonly status = 0,
+    readonly reason = "",
+  ) {
+    super(detail);
+  }
+}
+
+/** The token lives as long as its tab. The console and a customer's page keep theirs apart. */
+const KEY = `reckoner${location.pathname}`;
+export const session = {
+  me: undefined as Schemas["WhoAmIReply"] | undefined,
+  /** Is told when the token has ended. */
+  onEnd: (_why: string) => {},
+  get token() {
+    return sessionStorage.getItem(KEY) ?? "";
+  },
+  set token(text: string) {
+    sessionStorage.setItem(KEY, text);
+  },
+};
+
+/** Whether the gate would let the token make a call. */
+export function may(operation: Operation): boolean {
+  const [rule, grant] = [OPERATIONS[operation], session.me?.token?.grant];
+  if (!rule.roles || !grant) return !rule.roles;
+  const isBarred = (rule.allCustomers && grant.customers.length) || (rule.issuesBills && grant.documents.length);
+  return !isBarred && grant.roles.some((role) => rule.roles!.includes(role));
+}
+
+/** Verb, address and body of a call. Fields go into the path where it names them; `text` is a body as it stands. */
+export function requestOf(operation: Operation, fields: Fields = {}, text?: string) {
+  const { verb, path } = OPERATIONS[operation];
+  const given = Object.entries(fields).filter(([, value]) => value !== undefined && value !== "");
+  const rest = given.filter(([name]) => !path.includes(`{${name}}`));
+  const filled = path.replace(/{(\w+)}/g, (_, name) => encodeURIComponent(String(fields[name] ?? "")));
+  if (text === undefined && (verb === "POST" || verb === "PUT")) {
+    return { verb, url: filled, body: JSON.stringify(Object.fromEntries(rest)) };
+  }
+  const query = new URLSearchParams(rest.map(([name, value]) => [name, String(value)]));
+  return { verb, url: query.size ? `${filled}?${query}` : filled, body: text };
+}
+
+/** Any answer of a node, whatever its status. */
+export async function send(request: ReturnType<typeof requestOf>, type: string, signal?: AbortSignal) {
+  const headers = { authorization: `Bearer ${session.token}`, ...(request.body && { "content-type": type }) };
+  return fetch(request.url, { method: request.verb, headers, body: request.body, signal }).catch(() => {
+    throw new Problem("the node does not answer; try again, or open another node");
+  });
+}
+
+async function respond(operation: Operation, fields?: Fields, text?: string, signal?: AbortSignal) {
+  const type = text === undefined ? "application/json" : "application/yaml";
+  const response = await send(requestOf(operation, fields, text), type, signal);
+  if (response.ok) return response;
+  const said = await response.json().catch(() => ({}));
+  const detail = said.detail ?? `the node answered ${response.status}`;
+  if (response.status === 401) session.onEnd(detail);
+  throw new Problem(detail, response.status, said.reason);
+}
+
+export async function call<K extends Operation>(operation: K, fields?: Fields, text?: string): Promise<Answer<K>> {
+  return (await respond(operation, fields, text)).json();
+}
+
+/** The server-sent events of a call, each as its name and its data. */
+export async function* events(operation: Operation, fields: Fields, signal?: AbortSignal) {
+  const response = await respond(operation, fields, undefined, signal);
+  const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
+  for (let rest = "", read; !(read = await reader.read()).done;) {
+    const blocks = (rest + read.value).split("\n\n");
+    rest = blocks.pop()!;
+    for (const [, name, data] of blocks.map((block) => /^event: (.*)\ndata: ([^]*)$/.exec(block) ?? [])) {
+      if (name) yield [name, JSON.parse(data)] as const;
+    }
+  }
+}
+
+/** Saves the file that a call answers. */
+export async function download(operation: Operation, fields: Fields) {
+  const response = await respond(operation, fields);
+  const name = decodeURIComponent(response.headers.get("content-disposition")?.split("''")[1] ?? "export");
+  const file = await response.blob().catch(() => {
+    throw new Problem("the file broke off and was not saved; try again");
+  });
+  Object.assign(document.createElement("a"), { href: briefUrl(file), download: name }).click();
+}
+
+/** Opens a printed bill in a tab of its own. The tab is made first, while the click still counts. */
+export async function print(customer: string, number: string) {
+  const tab = window.open();
+  try {
+    const url = briefUrl(await (await respond("Bills.Print", { customer, number })).blob());
+    (tab ?? window).location.href = url;
+  } catch (problem) {
+    tab?.close();
+    throw problem;
+  }
+}
+
+function briefUrl(file: Blob) {
+  const url = URL.createObjectURL(file);
+  setTimeout(() => URL.revokeObjectURL(url), 600_000);
+  return url;
+}
+
+/** A call as a line for a shell in which `eval "$(reckoner env)"` has run. */
+export function asCurl({ verb, url, body }: ReturnType<typeof requestOf>, type = "application/json") {
+  const quoted = (text: string) => `'${text.replaceAll("'", `'\\''`)}'`;
+  const data = body ? ` -H 'content-type: ${type}' --data-binary ${quoted(body)}` : "";
+  return `curl ${verb === "GET" ? "" : `-X ${verb} `}-H "$RECKONER_AUTH" "$RECKONER_URL"${quoted(url)}${data}`;
+}

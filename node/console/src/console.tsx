@@ -1,0 +1,275 @@
+// The console: signing in, the bar, the keys, and which page an address means.
+import { render } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import { call, may, type Operation, session } from "./api";
+import { Frame, Nowhere } from "./frame";
+import { link, type Query, useLoad, useRoute } from "./hooks";
+import { Access } from "./pages/access";
+import { Estimate, IssuedBill } from "./pages/bill";
+import { Bills } from "./pages/bills";
+import { Cluster } from "./pages/cluster";
+import { Customer, Customers, customersFrom } from "./pages/customers";
+import { Events } from "./pages/events";
+import { Jobs } from "./pages/jobs";
+import { PriceChange, Prices } from "./pages/prices";
+import { Reference } from "./pages/reference";
+import { Usage } from "./pages/usage";
+import { Card, Dialog, Field, Form, Notice, Opener, Page, sentence, Table, Time } from "./ui";
+
+/** Address, name, the key after `g`, and the calls of which a token needs one. */
+const SECTIONS: [string, string, string, Operation[]][] = [
+  ["bills", "Bills", "b", ["Bills.Overview"]],
+  ["prices", "Prices", "p", ["Documents.ListCatalogues"]],
+  ["customers", "Customers", "c", ["Documents.ListAccounts"]],
+  ["usage", "Usage", "u", ["Documents.ListAccounts"]],
+  ["events", "Events", "e", ["Usage.ListRefusals"]],
+  ["api", "API", "i", ["Access.WhoAmI"]],
+  ["cluster", "Cluster", "l", ["Cluster.Status"]],
+  ["jobs", "Jobs", "j", ["Documents.ListJobs"]],
+  ["access", "Access", "a", ["Access.ListTokens", "Access.ReadAudit"]],
+];
+const sections = () => SECTIONS.filter(([, , , calls]) => calls.some(may));
+
+function pageOf([section, first, second]: string[], query: Query) {
+  switch (section) {
+    case "bills":
+      return second ? <IssuedBill customer={first} number={second} query={query} /> : <Bills query={query} />;
+    case "estimates":
+      return <Estimate customer={first} cycle={second} query={query} />;
+    case "prices":
+      return first !== "change" ? (
+        <Prices query={query} />
+      ) : may("Documents.Effect") ? (
+        <PriceChange query={query} />
+      ) : (
+        <Nowhere />
+      );
+    case "customers":
+      return first ? <Customer customer={first} query={query} /> : <Customers query={query} />;
+    case "usage":
+      return <Usage query={query} />;
+    case "events":
+      return <Events query={query} />;
+    case "api":
+      return <Reference query={query} />;
+    case "cluster":
+      return <Cluster />;
+    case "jobs":
+      return <Jobs query={query} />;
+    case "access":
+      return <Access query={query} />;
+  }
+}
+
+/** Tabs of one node share their token: a new one asks, and signing out ends it in all. */
+const tabs = new BroadcastChannel("reckoner");
+
+/** Takes a token out of the address, where `reckoner console` puts it. */
+function takeToken() {
+  const [, given] = /^#token=(.+)$/.exec(location.hash) ?? [];
+  if (given) ((session.token = given), history.replaceState(null, "", "#/"));
+  return !!given;
+}
+
+function Console() {
+  const [[why, setWhy], [round, setRound]] = [useState(""), useState(0)];
+  const refresh = () => setRound((own) => own + 1);
+  const end = (text: string) => ((session.token = ""), setWhy(text), refresh());
+  const { value: me, problem } = useLoad(
+    async () => (session.me = session.token ? await call("Access.WhoAmI") : undefined) ?? null,
+    [round],
+  );
+  useEffect(() => {
+    session.onEnd = (text) => session.me && end(text);
+    tabs.onmessage = ({ data }) => {
+      if (data === "ask" && session.me) tabs.postMessage({ token: session.token });
+      if (data === "out") end("");
+      if (data.token && !session.token) ((session.token = data.token), refresh());
+    };
+    if (!session.token) tabs.postMessage("ask");
+    addEventListener("hashchange", () => takeToken() && refresh());
+  }, []);
+  if (me) return <Workplace onSignOut={() => (tabs.postMessage("out"), end(""))} />;
+  const signIn = async ({ token }: Record<string, string>) => (
+    (session.token = token.replace(/^.*(Bearer |#token=)/, "")),
+    await call("Access.WhoAmI"),
+    refresh(),
+    null
+  );
+  return me === undefined && !problem ? null : (
+    <main class="alone">
+      <Page title="Reckoner">
+        {(problem?.message ?? why) && <Notice tone="warn">{sentence(problem?.message ?? why)}</Notice>}
+        <Card>
+          <Form submit="Sign in" action={signIn}>
+            <Field label="Token">
+              <input name="token" type="password" autocomplete="current-password" pattern="[ -~]+" required />
+            </Field>
+            <p class="quiet">
+              <code>reckoner console</code> prints an address that signs you in. An administrator makes tokens for
+              others with <code>reckoner token create</code>.
+            </p>
+          </Form>
+        </Card>
+      </Page>
+    </main>
+  );
+}
+
+function Workplace({ onSignOut }: { onSignOut(): void }) {
+  const [{ path: written, query }, { token, console_name, console_colour }] = [useRoute(), session.me!];
+  const path = written.length
+    ? written
+    : [may("Cluster.Status") && !may("Bills.Overview") ? "cluster" : sections()[0][0]];
+  const [section, [dialog, setDialog]] = [path[0] === "estimates" ? "bills" : path[0], useState("")];
+  const [hasKeys, setKeys] = useState(localStorage.getItem("keys") !== "off");
+  useEffect(() => document.documentElement.style.setProperty("--cluster", console_colour), []);
+  useEffect(() => {
+    let last = "";
+    const press = (event: KeyboardEvent) => {
+      if (
+        (event.target as Element).closest("input, textarea, select, dialog") ||
+        event.ctrlKey ||
+        event.metaKey ||
+        event.altKey
+      )
+        return;
+      const target = last === "g" && sections().find(([, , key]) => key === event.key);
+      if (target) location.hash = link([target[0]]);
+      if (event.key === "?" || (event.key === "/" && may("Documents.ListAccounts")))
+        (event.preventDefault(), setDialog(event.key));
+      last = event.key;
+    };
+    if (hasKeys) addEventListener("keydown", press);
+    return () => removeEventListener("keydown", press);
+  }, [hasKeys]);
+
+  const bar = (
+    <>
+      <a class="brand" href="#/">
+        Reckoner
+      </a>
+      {console_name && <span class="badge quiet">{console_name}</span>}
+      <nav aria-label="Sections">
+        {sections().map(([name, text]) => (
+          <a href={link([name])} aria-current={name === section ? "page" : undefined}>
+            {text}
+          </a>
+        ))}
+      </nav>
+      <div class="actions">
+        {may("Documents.ListAccounts") && (
+          <button onClick={() => setDialog("/")}>
+            Find <kbd aria-hidden="true">/</kbd>
+          </button>
+        )}
+        <Opener label={token!.name}>
+          <div class="stack">
+            <p>
+              Roles: {token!.grant!.roles.join(", ")}.{" "}
+              {token!.expires_at && (
+                <>
+                  The token ends on <Time at={token!.expires_at} />.
+                </>
+              )}
+            </p>
+            <label>
+              <input
+                type="checkbox"
+                checked={hasKeys}
+                onChange={() => (localStorage.setItem("keys", hasKeys ? "off" : "on"), setKeys(!hasKeys))}
+              />{" "}
+              Keys lead to pages; <kbd>?</kbd> lists them
+            </label>
+            <p>
+              <button onClick={onSignOut}>Sign out</button>
+            </p>
+          </div>
+        </Opener>
+      </div>
+      {dialog === "/" && (
+        <Dialog title="Find" onClose={() => setDialog("")}>
+          <Find onGo={() => setDialog("")} />
+        </Dialog>
+      )}
+      {dialog === "?" && (
+        <Dialog title="Keys" onClose={() => setDialog("")}>
+          <Table
+            label="Keys"
+            rows={[
+              ["/", "Find a customer, an account or a bill"],
+              ...sections().map(([, text, key]) => [`g ${key}`, text]),
+              ["Esc", "Close a dialog"],
+            ]}
+            columns={[
+              { name: "Keys", cell: ([keys]) => <kbd>{keys}</kbd> },
+              { name: "What", as: "prose", cell: ([, text]) => text },
+            ]}
+          />
+        </Dialog>
+      )}
+    </>
+  );
+  return (
+    <Frame path={path} bar={bar}>
+      {sections().some(([name]) => name === section) ? pageOf(path, query) : <Nowhere />}
+    </Frame>
+  );
+}
+
+/** Customers by the beginning of their names, an account by its whole name, and a bill by its number. */
+async function find(text: string): Promise<[name: string, kind: string, target: string][]> {
+  if (!text) return [];
+  const ownerOf = (account?: string) =>
+    account
+      ? call("Documents.ShowAccount", { account }).then(
+          (own) => own.memberships.at(-1)?.hierarchy?.customer,
+          () => undefined,
+        )
+      : undefined;
+  const [{ customers }, owner, biller] = await Promise.all([
+    customersFrom(text, undefined, 8),
+    ownerOf(text),
+    ownerOf(/^(.+)-\d{4,}$/.exec(text)?.[1]),
+  ]);
+  const found = customers.map(({ customer }): [string, string, string] => [
+    customer,
+    "customer",
+    link(["customers", customer]),
+  ]);
+  if (owner && owner !== text)
+    found.unshift([text, `account of ${owner}`, link(["usage"], { customer: owner, account: text })]);
+  if (biller) found.unshift([text, `bill of ${biller}`, link(["bills", biller, text])]);
+  return found;
+}
+
+function Find({ onGo }: { onGo(): void }) {
+  const [text, setText] = useState("");
+  const found = useLoad(() => find(text), [text]).value;
+  const go = async (event: Event) => {
+    event.preventDefault();
+    const [first] = found ?? (await find(text).catch(() => []));
+    if (first) ((location.hash = first[2]), onGo());
+  };
+  return (
+    <form class="stack" onSubmit={go}>
+      <Field label="A customer, an account or the number of a bill">
+        <input type="search" onInput={(event) => setText(event.currentTarget.value.trim())} />
+      </Field>
+      <ul class="found" aria-live="polite">
+        {found?.map(([name, kind, target]) => (
+          <li>
+            <a href={target} onClick={onGo}>
+              {name}
+            </a>{" "}
+            <span class="quiet">{kind}</span>
+          </li>
+        ))}
+        {text && found?.length === 0 && <li class="quiet">Nothing is called so.</li>}
+      </ul>
+    </form>
+  );
+}
+
+takeToken();
+render(<Console />, document.body);

@@ -1,0 +1,78 @@
+// A customer's own page, opened by a link whose secret stands behind `#`.
+import { render } from "preact";
+import { useState } from "preact/hooks";
+import { call, session } from "./api";
+import { Frame } from "./frame";
+import { useLoad, useRoute } from "./hooks";
+import { monthAfter, thisMonth } from "./numbers";
+import { BillList, SoFar, Terms } from "./pages/account";
+import { Estimate, IssuedBill } from "./pages/bill";
+import { Usage } from "./pages/usage";
+import { Loaded, Notice, Page } from "./ui";
+
+function takeToken() {
+  const isGiven = location.hash.startsWith("#rk_");
+  if (isGiven) ((session.token = location.hash.slice(1)), history.replaceState(null, "", "#/"));
+  return isGiven;
+}
+
+async function read() {
+  session.me = await call("Access.WhoAmI");
+  const [customer] = session.me.token!.grant!.customers;
+  return { customer, ...(await call("Bills.Parties", { customer })) };
+}
+
+function OwnPage() {
+  const [{ path, query }, [hasEnded, setEnded]] = [useRoute(), useState(!session.token)];
+  session.onEnd = () => setEnded(true);
+  const state = useLoad(async () => (hasEnded ? undefined : read()), []);
+  if (hasEnded) {
+    return (
+      <main class="alone">
+        <Page title="This link does not work any more">
+          <Notice tone="quiet">Open the link again as you got it, or ask whoever sent it for a new one.</Notice>
+        </Page>
+      </main>
+    );
+  }
+  const { customer = "", issuer, name = "" } = state.value ?? {};
+  const [section, , second] = path;
+  const bar = (
+    <>
+      <span class="brand">{issuer}</span>
+      <nav aria-label="Sections">
+        <a href="#/" aria-current={section !== "usage" ? "page" : undefined}>
+          Bills
+        </a>
+        <a href="#/usage" aria-current={section === "usage" ? "page" : undefined}>
+          Usage
+        </a>
+      </nav>
+    </>
+  );
+  const page = () =>
+    section === "usage" ? (
+      <Usage customer={customer} query={query} />
+    ) : section === "bills" && second ? (
+      <IssuedBill customer={customer} number={second} query={query} />
+    ) : section === "estimates" ? (
+      <Estimate customer={customer} cycle={second} query={query} />
+    ) : (
+      <Page title={name}>
+        <SoFar customer={customer} cycles={[monthAfter(thisMonth(), -1), thisMonth()]} />
+        <div class="columns">
+          <BillList customer={customer} />
+          <Terms customer={customer} />
+        </div>
+      </Page>
+    );
+  return (
+    <Frame path={path} bar={bar}>
+      <Loaded state={state}>{page}</Loaded>
+    </Frame>
+  );
+}
+
+takeToken();
+addEventListener("hashchange", () => takeToken() && location.reload());
+render(<OwnPage />, document.body);

@@ -1,0 +1,50 @@
+// What surrounds every page: the way past the bar, the focus after a step, and a page that fails.
+import type { ComponentChildren as Children } from "preact";
+import { useEffect, useErrorBoundary, useRef } from "preact/hooks";
+import { Notice, Page } from "./ui";
+
+const focusTitle = () => document.querySelector<HTMLElement>("h1")?.focus({ preventScroll: true });
+
+export function Frame({ path, bar, children }: { path: string[]; bar: Children; children: Children }) {
+  const [key, isFirst] = [path.join("/"), useRef(true)];
+  useEffect(() => {
+    if (!isFirst.current) (scrollTo(0, 0), focusTitle());
+    isFirst.current = false;
+  }, [key]);
+  return (
+    <>
+      <header class="top">
+        <button class="skip" onClick={focusTitle}>
+          Skip to the page
+        </button>
+        {bar}
+      </header>
+      <main>
+        <Guard key={key}>{children}</Guard>
+      </main>
+    </>
+  );
+}
+
+function Guard({ children }: { children: Children }) {
+  const [error] = useErrorBoundary(console.error);
+  return (
+    <>
+      {error ? (
+        <Page title="This page cannot be shown">
+          <Notice tone="bad">{String(error)}</Notice>
+        </Page>
+      ) : (
+        children
+      )}
+    </>
+  );
+}
+
+export const Nowhere = () => (
+  <Page title="There is no such page">
+    <Notice tone="quiet">
+      The address is wrong, or your token may not see it. <a href="#/">Go to the first page.</a>
+    </Notice>
+  </Page>
+);

@@ -1,0 +1,184 @@
+// Who may come in, and who did what.
+import { call, may, type Schemas, session } from "../api";
+import { changed, type Query, useLoad } from "../hooks";
+import { Badge, Card, Copy, Field, Form, Loaded, Notice, Opener, Page, Table, Time } from "../ui";
+
+const AUDIT_PAGE = 100;
+
+const ROLES: Record<string, string> = {
+  producer: "sends usage",
+  reader: "reads usage, bills and documents",
+  billing: "also changes prices, closes and refunds",
+  operator: "runs the cluster",
+  auditor: "reads, and reads the audit log",
+  grant: "makes and revokes tokens",
+};
+
+export function Access({ query }: { query: Query }) {
+  return (
+    <Page title="Access">
+      {may("Access.ListTokens") && <Tokens />}
+      {may("Access.ReadAudit") && <Audit before={Number(query.before)} />}
+    </Page>
+  );
+}
+
+const secret = ({ text, token }: Schemas["NewToken"]) => (
+  <>
+    <Copy text={text} />
+    <p>Token {token!.name} is shown this once.</p>
+  </>
+);
+
+function Tokens() {
+  const state = useLoad(() => call("Access.ListTokens"), [], 15);
+  const list = (text: string) =>
+    text
+      .split(",")
+      .map((own) => own.trim())
+      .filter(Boolean);
+  const { roles, ...limits } = session.me!.token!.grant!;
+
+  // A new token inherits the limits of its maker, who cannot give more.
+  const create = async ({ name, lifetime, customers, ...ticked }: Record<string, string>) => {
+    const grant = { ...limits, roles: Object.keys(ticked), ...(customers && { customers: list(customers) }) };
+    return secret(await call("Access.CreateToken", { name, lifetime, grant }));
+  };
+  const actions = (
+    <Opener label="New token…" tone="primary" onClose={state.reload}>
+      <Form submit="Make the token" action={create}>
+        <Field label="Name, as the audit log will have it">
+          <input name="name" required />
+        </Field>
+        <fieldset>
+          <legend>Roles</legend>
+          {roles.map((role) => (
+            <label>
+              <input type="checkbox" name={role} /> {role} <span class="quiet">{ROLES[role]}</span>
+            </label>
+          ))}
+        </fieldset>
+        <Field label="Only these customers, with commas; acme-* is a pattern">
+          <input name="customers" />
+        </Field>
+        <Field label="Lifetime: 30d, 12h or never">
+          <input name="lifetime" placeholder="90d; never for a producer" />
+        </Field>
+      </Form>
+    </Opener>
+  );
+  const only = (grant: Schemas["Grant"]) =>
+    [grant.customers, grant.producers, grant.documents, grant.networks].flat().join(", ");
+  return (
+    <Card title="Tokens" actions={actions}>
+      <Loaded state={state}>
+        {({ tokens }) => (
+          <Table
+            label="Tokens"
+            rows={tokens}
+            columns={[
+              { name: "Name", as: "prose", cell: (own) => own.name },
+              { name: "Made", as: "wide", cell: (own) => <Time at={own.created_at} /> },
+              { name: "Roles", as: "prose", cell: (own) => own.grant!.roles.join(", ") },
+              { name: "Only", as: "prose wide", cell: (own) => only(own.grant!) },
+              { name: "Ends", as: "wide", cell: (own) => (own.expires_at ? <Time at={own.expires_at} /> : "never") },
+              {
+                name: "Change",
+                as: "number",
+                cell: (own) => <TokenChange key={own.id} token={own} onClose={state.reload} />,
+              },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function TokenChange({ token, onClose }: { token: Schemas["Token"]; onClose(): void }) {
+  const revoke = async () => (
+    await call("Access.RevokeToken", { name: token.id }),
+    (<Notice tone="good">The token has ended.</Notice>)
+  );
+  return (
+    <Opener label="Change…" title={`Token ${token.name}`} onClose={onClose}>
+      {!token.grant!.roles.includes("customer") && (
+        <>
+          <Form submit="Rotate" action={async () => secret(await call("Access.RotateToken", { name: token.name }))}>
+            <p>A rotation makes another token with the same rights. The old one goes on for 24 hours.</p>
+          </Form>
+          <hr />
+        </>
+      )}
+      <Form submit="Revoke" tone="danger" action={revoke}>
+        <p>
+          A revoked token ends at once, on all nodes.
+          {token.id === session.me!.token!.id && " You are signed in with this one."}
+        </p>
+      </Form>
+    </Opener>
+  );
+}
+
+/** An entry that tells a result stands in the row of its call. */
+async function readAudit(before: number) {
+  const last = before ? before - 1 : (await call("Access.ReadAudit", { page_size: 1 })).newest;
+  const after = Math.max(0, last - AUDIT_PAGE);
+  const page = await call("Access.ReadAudit", { after, page_size: 2 * AUDIT_PAGE });
+  const entries = page.lines.map((line) => JSON.parse(line));
+  const calls = entries.filter((own) => !own.of && own.n <= last).reverse();
+  return {
+    older: after > 0 && page.first === after + 1 ? after + 1 : 0,
+    calls: calls.map((own) => ({ result: entries.find((end) => end.of === own.n)?.result, ...own })),
+  };
+}
+
+function Audit({ before }: { before: number }) {
+  const state = useLoad(() => readAudit(before), [before], 5);
+  const about = (own: object = {}) =>
+    Object.entries(own)
+      .filter(([, value]) => value && typeof value !== "object")
+      .map((pair) => pair.join(" ").slice(0, 40))
+      .join(", ");
+  return (
+    <Card title="Audit log">
+      <Loaded state={state}>
+        {({ calls, older }) => (
+          <>
+            <Table
+              label="Audit log"
+              rows={calls}
+              least={AUDIT_PAGE}
+              columns={[
+                { name: "When", as: "wide", cell: (own) => <Time at={own.at} /> },
+                { name: "Who", as: "prose", cell: (own) => own.who },
+                { name: "Call", as: "prose", cell: (own) => own.call },
+                { name: "About", as: "prose wide", cell: (own) => about(own.about) },
+                {
+                  name: "Result",
+                  cell: (own) => (
+                    <Badge tone={own.result === "ok" ? "good" : own.result ? "bad" : "warn"}>
+                      {own.result ?? "unknown"}
+                    </Badge>
+                  ),
+                },
+              ]}
+            />
+            <p class="more">
+              {before > 0 && (
+                <a class="button" href={changed({ before: "" })}>
+                  Newest
+                </a>
+              )}
+              {older > 0 && (
+                <a class="button" href={changed({ before: String(older) })}>
+                  Older ›
+                </a>
+              )}
+            </p>
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}

@@ -1,0 +1,149 @@
+// What the console and a customer's own page both show of one customer: its open months, what is left, and its bills.
+import { useState } from "preact/hooks";
+import { call, print, type Schemas } from "../api";
+import { link, useLoad } from "../hooks";
+import { groups, money, monthName, number, rounded, sum } from "../numbers";
+import { Action, Bar, Card, Figures, Loaded, Status, Table, Time } from "../ui";
+
+/** The estimates of those of some cycles that have one. */
+export function SoFar({ customer, cycles }: { customer: string; cycles: string[] }) {
+  const read = () =>
+    Promise.all(
+      cycles.map((cycle) =>
+        call("Bills.Estimate", { customer, cycle }).then(
+          (own) => own.bills,
+          (problem) => (problem.reason === "CYCLE_NOT_OPEN" ? [] : Promise.reject(problem)),
+        ),
+      ),
+    );
+  const state = useLoad(read, [customer, cycles], 3);
+  return (
+    <Loaded state={state}>
+      {(bills) => (
+        <Figures
+          of={groups(
+            bills.flat().map((own) => own.detail!),
+            (own) => `${own.cycle} ${own.currency}`,
+          ).map(([, all]) => {
+            const [{ cycle, currency }, payable] = [all[0], sum(all.map((own) => own.payable))];
+            return [
+              `${monthName(cycle)}, not billed yet`,
+              `${currency}\u00a0${money(payable, currency)}`,
+              <a href={link(["estimates", customer, cycle])}>See its lines</a>,
+            ];
+          })}
+        />
+      )}
+    </Loaded>
+  );
+}
+
+const month = (bill: Schemas["BillSummary"]) =>
+  monthName(bill.cycle) + (bill.kind === "anniversary" ? "" : `, ${bill.kind}`);
+
+export function BillList({ customer }: { customer: string }) {
+  const [size, setSize] = useState(24);
+  const state = useLoad(() => call("Bills.List", { customer, page_size: size }), [customer, size], 15);
+  return (
+    <Card title="Bills">
+      <Loaded state={state}>
+        {({ bills, next_page_token }) => (
+          <>
+            <Table
+              label="Bills"
+              rows={bills}
+              least={size}
+              empty="No bill has been issued yet."
+              columns={[
+                {
+                  name: "Number",
+                  cell: (bill) =>
+                    bill.status === "lost" ? (
+                      <Status of="lost" />
+                    ) : (
+                      <>
+                        <a href={link(["bills", customer, bill.number])}>{bill.number}</a>
+                        <div class="narrow quiet">{month(bill)}</div>
+                      </>
+                    ),
+                },
+                {
+                  name: "Month",
+                  as: "wide",
+                  cell: month,
+                },
+                { name: "Issued", as: "wide", cell: (bill) => <Time at={bill.issued_at} dayOnly /> },
+                {
+                  name: "Payable",
+                  as: "number",
+                  cell: (bill) => `${bill.currency}\u00a0${money(bill.payable, bill.currency)}`,
+                },
+                {
+                  name: "Paper",
+                  as: "number",
+                  cell: (bill) => bill.number && <Action label="Print" action={() => print(customer, bill.number)} />,
+                },
+              ]}
+            />
+            {next_page_token && size < 10_000 && (
+              <p class="more">
+                <button onClick={() => setSize(Math.min(10 * size, 10_000))}>Show older bills</button>
+              </p>
+            )}
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+/** Plans, and what is left of allowances, credits and prepayments. */
+export function Terms({ customer }: { customer: string }) {
+  const plans = useLoad(() => call("Bills.ListSubscriptions", { customer }), [customer], 15);
+  const left = useLoad(() => call("Bills.Allowance", { customer }), [customer], 5);
+  const shown = (kind: string, decimal: string, unit: string) =>
+    kind === "credit" || kind === "prepayment" ? rounded(decimal, unit) : number(decimal);
+  return (
+    <div class="stack">
+      <Card title="Plans">
+        <Loaded state={plans}>
+          {({ phases }) => (
+            <Table
+              label="Subscriptions"
+              rows={phases}
+              empty="There is no subscription to a plan."
+              columns={[
+                { name: "Plan", cell: (own) => own.plan },
+                { name: "Seats", as: "number", cell: (own) => number(own.seats) },
+                { name: "State", cell: (own) => <Status of={own.status} /> },
+                { name: "When", as: "prose", cell: (own) => `from ${own.from}${own.to && `, ends ${own.to}`}` },
+              ]}
+            />
+          )}
+        </Loaded>
+      </Card>
+      {!!left.value?.allowances.length && (
+        <Card title={`Left in ${monthName(left.value.cycle, false)}`}>
+          <Table
+            label="Allowances"
+            rows={left.value.allowances}
+            columns={[
+              {
+                name: "What",
+                as: "prose",
+                cell: (own) => (
+                  <>
+                    {own.id} <span class="quiet">{own.kind.replace("_", " ")}</span>
+                    {own.left && <Bar share={Number(own.left) / Number(own.granted)} />}
+                  </>
+                ),
+              },
+              { name: "Left", as: "number", cell: (own) => own.left && shown(own.kind, own.left, own.unit) },
+              { name: "Of", as: "number", cell: (own) => `${shown(own.kind, own.granted, own.unit)} ${own.unit}` },
+            ]}
+          />
+        </Card>
+      )}
+    </div>
+  );
+}

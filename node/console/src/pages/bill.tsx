@@ -1,0 +1,467 @@
+// One bill or estimate. A line opens into why it is so; each step leads on to the price, the clause or the counter.
+import { call, download, may, print, Problem, type Schemas } from "../api";
+import { changed, filter, link, type Query, useLoad } from "../hooks";
+import {
+  count,
+  cycleOr,
+  descending,
+  exact,
+  groups,
+  money,
+  monthAfter,
+  monthName,
+  number,
+  round,
+  rounded,
+  sum,
+} from "../numbers";
+import {
+  Action,
+  Badge,
+  Bar,
+  Card,
+  Code,
+  Field,
+  Figures,
+  Form,
+  Input,
+  Loaded,
+  Notice,
+  Opener,
+  Page,
+  Select,
+  sentence,
+  Table,
+  Time,
+  yamlOf,
+} from "../ui";
+
+type Bill = Schemas["Bill"] & { detail: Schemas["BillDetail"] };
+type Line = Schemas["BillLine"];
+
+/** What lines are summed up by. Taxes, credits and rounding stand apart in each. */
+const VIEWS: Record<string, (line: Line) => string> = {
+  service: (line) => line.service,
+  account: (line) => line.account,
+  sku: (line) => line.sku,
+};
+const APART: Record<string, string> = {
+  tax: "Taxes",
+  credit: "Credits",
+  prepaid: "Prepaid",
+  rounding: "Rounding",
+};
+
+export function IssuedBill({ customer, number, query }: { customer: string; number: string; query: Query }) {
+  const read = async () => {
+    const bill = (await call("Bills.Show", { customer, number })).bills[0] as Bill;
+    const listed = await call("Bills.List", { customer, payer: bill.detail.payer, cycle: bill.detail.cycle });
+    const shown = listed.bills
+      .filter((own) => own.kind === "refund")
+      .map((own) => call("Bills.Show", { customer, number: own.number }));
+    const refunds = (await Promise.all(shown))
+      .map((own) => own.bills[0] as Bill)
+      .filter((own) => refunded(own) === number);
+    return { bill, refunds, left: sum([bill, ...refunds].map((own) => own.detail.payable)) };
+  };
+  const state = useLoad(read, [customer, number]);
+  const { bill, left = "0" } = state.value ?? {};
+  const actions = bill && (
+    <>
+      <Action label="Print" action={() => print(customer, number)} />
+      <Action label="CSV" action={() => download("Bills.Print", { customer, number, format: "csv" })} />
+      {may("Bills.Refund") && exact(left) > 0n && <Refund bill={bill} left={left} onClose={state.reload} />}
+    </>
+  );
+  return (
+    <Page title={number} above={<Above customer={customer} cycle={bill?.detail.cycle} />} actions={actions}>
+      <Loaded state={state}>
+        {({ bill, refunds }) => (
+          <>
+            {refunds.map(({ number, detail }) => (
+              <Notice tone="warn">
+                <a href={link(["bills", customer, number])}>{number}</a> has paid back {detail.currency}{" "}
+                {money(detail.payable.slice(1), detail.currency)}: {detail.refund!.reason}
+              </Notice>
+            ))}
+            <Body bill={bill} query={query} />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+/** The number of the bill that a refund pays back of. */
+const refunded = ({ detail }: Bill) =>
+  detail.refund && `${detail.payer}-${String(detail.refund.number).padStart(4, "0")}`;
+
+export function Estimate({ customer, cycle: written, query }: { customer: string; cycle: string; query: Query }) {
+  const cycle = cycleOr(written);
+  const read = async () => {
+    const [estimate, issued] = await Promise.all([
+      call("Bills.Estimate", { customer, cycle }),
+      call("Bills.List", { customer, cycle }),
+    ]);
+    return { bills: estimate.bills.filter((own) => own.kind !== "shortfall") as Bill[], issued: issued.bills };
+  };
+  const state = useLoad(read, [customer, cycle], 3);
+  const bills = state.value?.bills ?? [];
+  const bill =
+    bills.find((own) => own.detail.payer === (query.payer ?? customer)) ?? (query.payer ? undefined : bills[0]);
+  const issue = async () => {
+    const reply = await call("Bills.Issue", { customer, cycle });
+    return (
+      <p>
+        Issued:{" "}
+        {reply.bills.map((own) => (
+          <a href={link(["bills", customer, own.number])}>{own.number} </a>
+        ))}
+      </p>
+    );
+  };
+  const actions = (
+    <>
+      {bills.length > 1 && (
+        <Select
+          label="Payer"
+          name="payer"
+          resets="line"
+          value={bill?.detail.payer}
+          of={bills.map((own) => own.detail.payer)}
+        />
+      )}
+      {may("Bills.Issue") && (
+        <Opener label="Bill now…" onClose={state.reload}>
+          <Form submit="Issue" action={issue}>
+            <p>
+              This issues what has no bill yet: an interim bill while the month counts, a correction after its close.
+            </p>
+          </Form>
+        </Opener>
+      )}
+    </>
+  );
+  return (
+    <Page
+      title={`Estimate of ${monthName(cycle)}`}
+      above={<Above customer={customer} cycle={cycle} />}
+      lead="This is what will be billed if no more usage arrives."
+      actions={actions}
+    >
+      <Loaded state={state}>
+        {({ issued }) => (
+          <>
+            {issued.length > 0 && (
+              <Notice tone="quiet">
+                Billed already, and left out here:{" "}
+                {issued.map((own) => (
+                  <>
+                    <a href={link(["bills", customer, own.number])}>{own.number}</a>{" "}
+                  </>
+                ))}
+              </Notice>
+            )}
+            {bill ? (
+              <Body bill={bill} query={query} />
+            ) : (
+              <Card>
+                <p class="quiet empty">Nothing is left to bill.</p>
+              </Card>
+            )}
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function Above({ customer, cycle }: { customer: string; cycle?: string }) {
+  if (!may("Bills.Overview")) return <a href="#/">‹ All bills</a>;
+  return (
+    <>
+      <a href={link(["bills"], { cycle })}>Bills</a> / <a href={link(["customers", customer])}>{customer}</a>
+    </>
+  );
+}
+
+function Body({ bill, query }: { bill: Bill; query: Query }) {
+  const { detail } = bill;
+  const [currency, view] = [detail.exchange?.from ?? detail.currency, query.by! in VIEWS ? query.by! : "service"];
+  const sums = groups(detail.lines, (line) => APART[line.kind] ?? (VIEWS[view](line) || "Refund")).map(
+    ([name, lines]) => ({
+      name,
+      isApart: lines[0].kind in APART,
+      amount: sum(lines.map((line) => line.amount)),
+    }),
+  );
+  sums.sort((one, other) => +one.isApart - +other.isApart || descending(one.amount, other.amount));
+  const most = Math.max(...sums.map((own) => Number(own.amount)));
+  const lines = detail.lines.filter((line) =>
+    `${line.account} ${line.service} ${what(line)}`.toLowerCase().includes(query.q?.toLowerCase() ?? ""),
+  );
+  const isOpen = (line: Line) => String(line.id) === query.line;
+  const paidBack = refunded(bill);
+  return (
+    <>
+      <Figures
+        of={[
+          [
+            bill.number ? "Payable" : "So far",
+            `${detail.currency}\u00a0${money(detail.payable, detail.currency)}`,
+            detail.exchange && `1 ${currency} = ${detail.exchange.rate} ${detail.currency}`,
+          ],
+          ["Payer", detail.payer],
+          ["Month", monthName(detail.cycle), bill.kind !== "anniversary" && bill.kind],
+          !!bill.issued_at && [
+            "Issued",
+            <Time at={bill.issued_at} dayOnly />,
+            <span title={bill.body_hash}>hash {bill.body_hash.slice(0, 12)}</span>,
+          ],
+        ]}
+      />
+      {paidBack && (
+        <Notice tone="quiet">
+          It pays back of <a href={link(["bills", detail.customer, paidBack])}>{paidBack}</a>: {detail.refund!.reason}
+        </Notice>
+      )}
+      {detail.unpriced
+        .map((own) => (
+          <Notice tone="warn">
+            {own.account} used {number(own.quantity)} {own.usage_type} of {own.service}, which has no price here (
+            {own.reason.replaceAll("_", " ")}).
+          </Notice>
+        ))
+        .slice(0, 5)}
+      {detail.unpriced.length > 5 && (
+        <Notice tone="warn">So it is with {count(detail.unpriced.length - 5, "more counter")}.</Notice>
+      )}
+      <div class="columns narrow-first">
+        <Card
+          title="Summary"
+          actions={<Select label="By" name="by" value={view} of={["service", "account", ["sku", "SKU"]]} />}
+        >
+          <Table
+            label="Sums"
+            rows={sums.filter((own) => own.name !== APART.rounding)}
+            columns={[
+              {
+                name: "What",
+                as: "prose",
+                cell: (own) => (
+                  <>
+                    {own.name}
+                    {!own.isApart && <Bar share={Number(own.amount) / most} />}
+                  </>
+                ),
+              },
+              {
+                name: currency,
+                as: "number",
+                cell: (own) => <span title={own.amount}>{rounded(own.amount, currency)}</span>,
+              },
+            ]}
+          />
+        </Card>
+        <Card
+          title={count(detail.lines.length, "line")}
+          actions={
+            <>
+              <Select label="Digits" name="digits" value={query.digits} of={[["", "rounded"], "all"]} />
+              <Input label="Find" name="q" type="search" value={query.q} />
+            </>
+          }
+        >
+          <Table
+            label="Lines"
+            rows={lines}
+            least={lines.findIndex(isOpen) + 50}
+            empty="No line fits."
+            below={(line) => isOpen(line) && <Why bill={bill} line={line} />}
+            columns={[
+              { name: "Line", as: "quiet wide", cell: (line) => line.id },
+              { name: "Account", as: "wide", cell: (line) => line.account },
+              {
+                name: "What",
+                as: "prose",
+                cell: (line) => (
+                  <>
+                    <button
+                      class="disclose"
+                      aria-expanded={isOpen(line)}
+                      onClick={() => filter({ line: isOpen(line) ? "" : String(line.id) })}
+                    >
+                      {what(line)}
+                    </button>{" "}
+                    {line.kind !== "usage" && line.kind !== "rounding" && (
+                      <Badge tone="quiet">{line.kind.replace("_", " ")}</Badge>
+                    )}
+                  </>
+                ),
+              },
+              {
+                name: "Quantity",
+                as: "number wide",
+                cell: (line) =>
+                  line.quantity && (
+                    <>
+                      {number(query.digits ? line.quantity : round(line.quantity, 3))}{" "}
+                      <span class="quiet">{line.unit.replace(/^\d+/, (own) => `× ${number(own)}`)}</span>
+                    </>
+                  ),
+              },
+              {
+                name: "Rate",
+                as: "number wide",
+                cell: (line) =>
+                  line.percent
+                    ? `${line.percent}\u00a0%`
+                    : line.rate && (line.stage === "private_rates" ? "now " : "") + line.rate,
+              },
+              {
+                name: currency,
+                as: "number",
+                cell: (line) => (
+                  <span title={line.amount}>{(query.digits ? money : rounded)(line.amount, currency)}</span>
+                ),
+              },
+            ]}
+          />
+        </Card>
+      </div>
+    </>
+  );
+}
+
+function what(line: Line): string {
+  if (line.kind === "refund" && !line.account) return "paid back";
+  if (line.kind === "usage")
+    return (
+      line.sku +
+      (!line.tier
+        ? line.made_by.includes(" ")
+          ? `, ${line.made_by.split(" ").at(-1)}`
+          : ", free"
+        : line.tier.end || line.tier.index > 1
+          ? `, tier ${line.tier.index}`
+          : "")
+    );
+  if (line.kind === "fee" && line.stage === "usage") return line.sku;
+  return [line.meter ? line.sku : line.kind === "tax" && line.service, line.made_by].filter(Boolean).join(", ");
+}
+
+function Why({ bill, line }: { bill: Bill; line: Line }) {
+  const { customer, payer, cycle } = bill.detail;
+  const read = () =>
+    call("Bills.Explain", { customer, payer, cycle, number: bill.number || "estimate", line: line.id });
+  const state = useLoad(read, [bill.number, line.id], bill.number ? 0 : 3);
+  const document = ({ kind, id, version }: Schemas["ExplainEntry"]) => {
+    if (!version) return null;
+    const isOfContract = version.hash === bill.detail.contract?.hash;
+    const text = `${isOfContract ? "contract" : `price list ${version.name}`}, version ${version.version}`;
+    const target = isOfContract
+      ? link(["customers", customer], { tab: "contract", version: String(version.version) })
+      : link(["prices"], { catalogue: version.name, version: String(version.version), q: kind === "price" ? id : "" });
+    return may(isOfContract ? "Documents.ShowDocuments" : "Documents.ShowCatalogue") ? (
+      <a href={target}>{text}</a>
+    ) : (
+      text
+    );
+  };
+  const usage = (own: Schemas["UsageBehind"]) =>
+    link(["usage"], {
+      customer,
+      meter: own.meter,
+      account: own.account,
+      from: `${cycle}-01`,
+      to: `${monthAfter(cycle, 1)}-01`,
+    });
+  return (
+    <Loaded state={state}>
+      {({ why, entries, counters }) => (
+        <div class="why">
+          <ol>
+            {why.map((own) => (
+              <li>{sentence(own)}</li>
+            ))}
+          </ol>
+          <div class="sources">
+            {entries.map((own) => (
+              <div>
+                <p>
+                  <strong>
+                    {own.kind} {own.id}
+                  </strong>{" "}
+                  · {document(own)}
+                </p>
+                <Code text={yamlOf(own.entry)} />
+              </div>
+            ))}
+            {counters
+              .filter((own) => own.records > 0)
+              .slice(0, 1)
+              .map((own) => (
+                <div>
+                  <p>
+                    <strong>counter {own.meter}</strong> · <a href={usage(own)}>usage by day</a>
+                  </p>
+                  <Code text={`account: ${own.account}\nquantity: ${own.quantity}\nrecords: ${own.records}`} />
+                </div>
+              ))}
+          </div>
+          {line.slice && (
+            <p>
+              It changes <a href={changed({ line: String(line.slice), q: "" })}>line {line.slice}</a>.
+            </p>
+          )}
+        </div>
+      )}
+    </Loaded>
+  );
+}
+
+/** A node cuts a refund to what is left, and an issued one never changes: so the amount is checked and shown first. */
+function Refund({ bill, left, onClose }: { bill: Bill; left: string; onClose(): void }) {
+  const { customer, payer, currency } = bill.detail;
+  const review = async ({ amount, reason }: Record<string, string>) => {
+    if (!/^\d+(\.\d+)?$/.test(amount)) throw new Problem(`'${amount}' is no amount; write it like 12.50`);
+    if (exact(amount) > exact(left)) throw new Problem(`only ${money(left, currency)} are left of this bill`);
+
+    // A second try after a lost answer has the same reference, and so pays nothing back twice.
+    const reference = `console-${crypto.getRandomValues(new Uint32Array(2)).join("")}`;
+    const refund = async () => {
+      const [made] = (await call("Bills.Refund", { customer, number: bill.number, amount, reason, reference })).bills;
+      if (!made) throw new Problem("later bills have given back all that was left of this one");
+      const isCut = exact(made.payable) !== -exact(amount);
+      return (
+        <Notice tone={isCut ? "warn" : "good"}>
+          <a href={link(["bills", customer, made.number])}>{made.number}</a> pays back {currency}{" "}
+          {money(made.payable.slice(1), currency)}.{isCut && " Later bills have given back the rest."}
+        </Notice>
+      );
+    };
+    return (
+      <Form submit="Issue the refund" tone="danger" action={refund}>
+        <p>
+          {payer} gets{" "}
+          <strong>
+            {currency} {money(amount, currency)}
+          </strong>{" "}
+          back for “{reason}”. This cannot be undone.
+        </p>
+      </Form>
+    );
+  };
+  return (
+    <Opener label="Refund…" title={`Refund of ${bill.number}`} onClose={onClose}>
+      <Form submit="Review" action={review}>
+        <Field label={`Amount in ${currency}, with taxes; at most ${money(left, currency)}`}>
+          <input name="amount" inputMode="decimal" required />
+        </Field>
+        <Field label="Reason, as the payer will read it">
+          <input name="reason" required />
+        </Field>
+      </Form>
+    </Opener>
+  );
+}

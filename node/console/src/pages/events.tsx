@@ -1,0 +1,109 @@
+// Records that were refused lately, and a form that sends one.
+import { call, may, requestOf, send, session } from "../api";
+import { type Query, useLoad } from "../hooks";
+import { number } from "../numbers";
+import { Card, Code, Field, Form, Input, Loaded, Notice, Opener, Page, Select, sentence, Table, Time } from "../ui";
+
+const VERDICTS: Record<string, string> = {
+  accepted: "the event is counted",
+  duplicate: "this event was counted before, and counts once",
+  late: "the event is counted; its month is closed, so a correction will bill it",
+};
+
+export function Events({ query }: { query: Query }) {
+  const state = useLoad(() => call("Usage.ListRefusals", { producer: query.producer }), [query.producer], 3);
+  const reasons = [
+    ...new Set([...(state.value?.refusals.map((own) => own.reason) ?? []), ...(query.reason ? [query.reason] : [])]),
+  ];
+  return (
+    <Page
+      title="Events"
+      lead="The latest records that were refused. None of them is counted; mend the cause and send it again."
+      actions={
+        may("Usage.Events") && (
+          <Opener label="Send an event…" tone="primary">
+            <Send />
+          </Opener>
+        )
+      }
+    >
+      <Card>
+        <div class="filters">
+          <Input label="Producer" name="producer" value={query.producer} hint="any" />
+          <Select label="Reason" name="reason" value={query.reason} of={[["", "any"], ...reasons]} />
+        </div>
+        <Loaded state={state}>
+          {({ refusals, silent }) => (
+            <>
+              {silent.length > 0 && (
+                <Notice tone="warn">Node {silent.join(", ")} does not answer, so its refusals are missing.</Notice>
+              )}
+              <Table
+                label="Refusals"
+                rows={refusals.filter((own) => !query.reason || own.reason === query.reason)}
+                empty="No record was refused since the nodes started."
+                columns={[
+                  { name: "When", as: "wide", cell: (own) => <Time at={own.at} /> },
+                  { name: "Producer", as: "prose", cell: (own) => own.producer },
+                  { name: "First id", as: "prose wide", cell: (own) => own.id },
+                  { name: "Records", as: "number wide", cell: (own) => number(own.records) },
+                  {
+                    name: "Why",
+                    as: "prose",
+                    cell: (own) => (
+                      <>
+                        <code>{own.reason}</code>
+                        <div>{sentence(own.detail)}</div>
+                      </>
+                    ),
+                  },
+                ]}
+              />
+            </>
+          )}
+        </Loaded>
+      </Card>
+    </Page>
+  );
+}
+
+function Send() {
+  const push = async ({ quantity, ...fields }: Record<string, string>) => {
+    const event = { specversion: "1.0", ...fields, data: { quantity } };
+    const answer = await (
+      await send(requestOf("Usage.Events", {}, JSON.stringify(event)), "application/cloudevents+json")
+    ).json();
+    const [said] = answer.events ?? [answer];
+    return (
+      <>
+        <Notice tone={said.detail ? "bad" : "good"}>{sentence(said.detail ?? VERDICTS[said.verdict])}</Notice>
+        <Code text={JSON.stringify(event, null, 2)} />
+      </>
+    );
+  };
+  return (
+    <Form submit="Send" action={push} stays>
+      <p>The event is real usage, and is billed like any other.</p>
+      <div class="filters">
+        <Field label="Account">
+          <input name="subject" required />
+        </Field>
+        <Field label="Meter">
+          <input name="type" required />
+        </Field>
+        <Field label="Quantity">
+          <input name="quantity" inputMode="decimal" defaultValue="1" required />
+        </Field>
+        <Field label="Producer">
+          <input name="source" defaultValue={session.me!.token!.grant!.producers[0] ?? "console"} required />
+        </Field>
+        <Field label="Id">
+          <input name="id" defaultValue={`try-${Date.now()}`} required />
+        </Field>
+        <Field label="Time">
+          <input name="time" defaultValue={`${new Date().toISOString().slice(0, 19)}Z`} required />
+        </Field>
+      </div>
+    </Form>
+  );
+}

@@ -1,0 +1,343 @@
+// Every page at three widths in both colours, what each role sees, and some stories, against `reckoner demo --stay`.
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import { checkPictures, picture, writesPictures } from "./pictures.mjs";
+import { launch, monthsAgo, newPage, openTown, settled, skip, violations } from "./town.mjs";
+
+const CUSTOMERS = writesPictures ? 300 : 24;
+
+/** Each width and each colour is checked by axe-core; SCREENSHOTS=1 keeps a picture of all six pairs. */
+const LOOKS = [
+  [1440, "light"],
+  [360, "dark"],
+  [3840, "light"],
+  [1440, "dark"],
+  [360, "light"],
+  [3840, "dark"],
+];
+const PAGES = {
+  bills: ["bills", /So far/],
+  closed: [`bills?cycle=${monthsAgo(2)}&order=growth`, /Billed/],
+  bill: ["bills/acme/acme-0001?q=transfer&line=8", /price list cloud, version 1/],
+  estimate: [`estimates/acme/${monthsAgo(0)}`, /So far/],
+  prices: ["prices", /0\.09 up to 1\s024/],
+  change: ["prices/change?catalogue=cloud", /See the effect/],
+  customers: ["customers?q=a", /acme/],
+  customer: ["customers/acme", /acme-0003/],
+  contract: ["customers/acme?tab=contract", /partner programme/],
+  usage: [`usage?customer=acme&meter=requests&from=${monthsAgo(1)}-01`, /acme-web/],
+  events: ["events", /UNKNOWN_METER/],
+  api: ["api?call=Bills.Estimate", /Try it/],
+  cluster: ["cluster", /3 of 3/],
+  jobs: ["jobs?job=prices", /register catalogue cloud/],
+  access: ["access", /visitor/],
+};
+
+const button = (page, name) => page.getByRole("button", { name, exact: true });
+const digits = (text) => text.replace(/[^\d.]/g, "");
+
+test("the pictures show this console", checkPictures);
+
+describe("the console", { skip }, () => {
+  let town, browser;
+  before(async () => ([town, browser] = await Promise.all([openTown(CUSTOMERS), launch()])));
+  after(() => Promise.all([browser?.close(), town?.close()]));
+
+  /** A test on a page that is signed in. */
+  const visit = (name, story, token) =>
+    test(name, async () => {
+      const page = await newPage(browser, town);
+      await page.goto(`${town.url}/#token=${(await token?.()) ?? town.token}`);
+      await page.getByRole("navigation").waitFor();
+      const go = async (address) => (await page.goto(`${town.url}/#/${address}`), settled(page));
+      try {
+        await story(page, go);
+        assert.deepEqual(page.faults, []);
+      } finally {
+        await page.context().close();
+      }
+    });
+
+  async function look(page, name) {
+    const found = [];
+    for (const [at, [width, colorScheme]] of LOOKS.slice(0, process.env.SCREENSHOTS ? 6 : 3).entries()) {
+      await Promise.all([
+        page.setViewportSize({ width, height: width > 2000 ? 2160 : 900 }),
+        page.emulateMedia({ colorScheme }),
+      ]);
+      await settled(page);
+      if (at < 2) found.push(...(await violations(page)).map((own) => `${name}, ${width} px, ${colorScheme}: ${own}`));
+      else assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth));
+      if (process.env.SCREENSHOTS) await page.screenshot({ path: `screenshots/${name}-${width}-${colorScheme}.png` });
+    }
+    await Promise.all([
+      page.setViewportSize({ width: 1440, height: 900 }),
+      page.emulateMedia({ colorScheme: "light" }),
+    ]);
+    return found;
+  }
+
+  visit("every page loads, fits its window and is accessible", async (page, go) => {
+    const found = [];
+    for (const [name, [address, text]] of Object.entries(PAGES)) {
+      await go(address);
+      await page.locator("main", { hasText: text }).waitFor();
+      assert.deepEqual(await page.getByRole("alert").allTextContents(), [], name);
+      if (["bills", "bill", "usage"].includes(name)) await picture(page, name);
+      found.push(...(await look(page, name)));
+    }
+    assert.deepEqual(found, []);
+  });
+
+  visit("a line opens into why it is so, and leads to its price and its counter", async (page, go) => {
+    await page.keyboard.press("/");
+    await page.keyboard.type("acme-0002");
+    await page.getByRole("link", { name: "acme-0002" }).waitFor();
+    await page.keyboard.press("Enter");
+    await page.getByRole("button", { name: "transfer, tier 1" }).first().click();
+    await page.getByText(/GB of transfer at 0\.09 each/).waitFor();
+
+    // The address holds the open line, also for a new tab.
+    const other = await page.context().newPage();
+    await other.goto(page.url());
+    await other.getByRole("link", { name: "price list cloud, version 1" }).click();
+    await other.getByText("beyond (graduated)").waitFor();
+
+    const counted = /quantity: (\d+)/.exec(await page.locator(".sources").innerText())[1];
+    await page.getByRole("link", { name: "usage by day" }).click();
+    assert.equal(digits(await page.getByRole("group", { name: "Totals" }).locator("td.number").innerText()), counted);
+    await go("bills/acme/acme-9999");
+    assert.match(await page.getByRole("alert").innerText(), /has no bill acme-9999/);
+  });
+
+  visit("a price change shows its effect before it can be applied", async (page, go) => {
+    await go("prices/change?catalogue=cloud");
+    const [editor, cycle] = [page.getByLabel("Documents, as YAML or JSON"), monthsAgo(1)];
+    const text = await editor.inputValue();
+    await editor.fill(text.replace('rate: "0.042"', "rate: cheap"));
+    await button(page, "See the effect").click();
+    assert.match(await page.getByRole("alert").innerText(), /Line \d+.*cheap/);
+    assert.equal(await button(page, "Apply…").count(), 0);
+
+    // acme pays 90 percent of the list for compute, and 20 percent tax on that.
+    await editor.fill(text.replace('rate: "0.042"', 'rate: "0.052"'));
+    await button(page, "See the effect").click();
+    const { lines } = (await town.call(`/v1/customers/acme/estimate?cycle=${cycle}`)).bills[0].detail;
+    const hours = lines
+      .filter((own) => own.sku === "compute" && own.rate === "0.042")
+      .reduce((sum, own) => sum + Number(own.quantity), 0);
+    const shown = await page
+      .getByRole("row", { name: /^acme / })
+      .locator(".strong")
+      .innerText();
+    assert.ok(
+      hours > 0 && Math.abs(Number(digits(shown)) - hours * 0.01 * 0.9 * 1.2) <= 0.011,
+      `${shown} for ${hours} hours`,
+    );
+    assert.deepEqual(await look(page, "effect"), []);
+    await picture(page, "effect");
+
+    assert.equal((await town.call("/v1/catalogues")).versions.length, 1);
+    await button(page, "Apply…").click();
+    await button(page, "Apply").click();
+    await page.getByText(/The documents are/).waitFor();
+    await go("prices");
+    await page.getByRole("row", { name: "skus[compute].rate 0.042 0.052" }).waitFor();
+  });
+
+  visit("a contract's draft is applied as it stands, and outlives a look at another page", async (page, go) => {
+    await go("prices/change?customer=acme");
+    const editor = page.getByLabel("Documents, as YAML or JSON");
+    await editor.fill((await editor.inputValue()).replace('percent: "10"', 'percent: "15"'));
+    await go("customers");
+    await page.goBack();
+    await button(page, "See the effect").click();
+    await page.getByRole("row", { name: "clauses[programme].percent 10 15" }).waitFor();
+    await button(page, "Apply…").click();
+    await button(page, "Apply").click();
+    await page.getByText("The documents are applied").waitFor();
+  });
+
+  visit("a refund is checked, shown before it is issued, and then stands on its bill", async (page, go) => {
+    await go("bills/birch-foods/birch-foods-0003");
+    await button(page, "Refund…").click();
+    await page.getByLabel(/^Amount/).fill("1000000");
+    await page.getByLabel(/^Reason/).fill("outage");
+    await button(page, "Review").click();
+    assert.match(await page.getByRole("alert").innerText(), /are left of this bill/);
+    await page.getByLabel(/^Amount/).fill("11.90");
+    await button(page, "Review").click();
+    await button(page, "Issue the refund").click();
+    await page.getByText("pays back USD 11.90").waitFor();
+    await page.keyboard.press("Escape");
+    await page.getByText("has paid back USD 11.90: outage").waitFor();
+    const printed = await (await town.fetch("/v1/customers/birch-foods/bills/birch-foods-0004/print")).text();
+    assert.match(printed, /Credit note.*birch-foods-0003.*19 % of -10\.00<.*>-1\.90</s);
+  });
+
+  visit("what is refused is listed, by whichever way it came", async (page, go) => {
+    const row = {
+      id: "row",
+      account: "nobody",
+      service: "s",
+      usage_type: "u",
+      quantity: "1",
+      start: new Date().toISOString(),
+    };
+    await town.fetch("/v1/usage", { body: { producer: "by-hand", rows: [row] } });
+    await go("events");
+    await button(page, "Send an event…").click();
+    await page.getByRole("textbox", { name: "Account" }).fill("acme-web");
+    await page.getByRole("textbox", { name: "Meter" }).fill("computee");
+    await button(page, "Send").click();
+    await page.getByRole("alert").waitFor();
+    await page.keyboard.press("Escape");
+    await page.getByRole("row", { name: /console .*UNKNOWN_METER/ }).waitFor();
+    await page.getByRole("row", { name: /by-hand .*UNKNOWN_ACCOUNT/ }).waitFor();
+  });
+
+  visit("a month is closed, and comes to what it was estimated at", async (page, go) => {
+    await go(`bills?cycle=${monthsAgo(1)}`);
+    const estimated = digits(await page.locator(".value").first().innerText());
+    await page.getByRole("button", { name: /^Close / }).click();
+    assert.deepEqual(await violations(page), []);
+    await button(page, "Issue the bills").click();
+    await page.getByText(`${CUSTOMERS} of ${CUSTOMERS} customers are closed`).waitFor();
+    await page.keyboard.press("Escape");
+    await page.getByText("Billed", { exact: true }).waitFor();
+    assert.equal(digits(await page.locator(".value").first().innerText()), estimated);
+
+    await button(page, "Export…").click();
+    const [file] = await Promise.all([page.waitForEvent("download"), button(page, "Download").click()]);
+    assert.equal(file.suggestedFilename(), `${monthsAgo(1)}-bills.csv`);
+    const [header, ...rows] = (await (await file.createReadStream()).toArray())
+      .join("")
+      .trim()
+      .split("\n")
+      .map((own) => own.split(","));
+    const cents = rows.reduce((sum, row) => sum + Math.round(100 * row[header.indexOf("payable")]), 0);
+    assert.equal((cents / 100).toFixed(2), estimated);
+  });
+
+  visit("a customer's link opens its own page and no other, until it is revoked", async (page, go) => {
+    await go("customers/acme");
+    await button(page, "Customer's link…").click();
+    await button(page, "Make a link").click();
+    const link = await page.locator("dialog pre").innerText();
+    const [token, own] = [link.split("#")[1], await newPage(browser, town)];
+    await own.goto(link);
+    await own.getByRole("heading", { name: "Acme SARL" }).waitFor();
+    await own.getByRole("link", { name: "See its lines" }).first().waitFor();
+    assert.ok(!own.url().includes(token));
+    assert.deepEqual(await look(own, "own"), []);
+    await picture(own, "customer", { clip: { x: 0, y: 0, width: 1440, height: 560 } });
+
+    const [printed] = await Promise.all([own.waitForEvent("popup"), button(own, "Print").first().click()]);
+    await printed.getByText("Amount due").waitFor();
+    await own.getByRole("link", { name: "acme-0001" }).click();
+    await own.getByRole("button", { name: "transfer, tier 1" }).first().click();
+    await own.getByRole("link", { name: "usage by day" }).click();
+    await own.getByRole("group", { name: "Totals" }).waitFor();
+    assert.deepEqual([own.faults, await own.getByRole("alert").count()], [[], 0]);
+
+    // Every call that names a customer or reads several.
+    const { paths } = await town.call("/v1/openapi.json");
+    const values = {
+      customer: "birch-foods",
+      number: "birch-foods-0001",
+      cycle: monthsAgo(2),
+      line: 1,
+      dataset: "bills",
+      name: "cloud",
+      account: "birch-foods",
+      job: "prices",
+    };
+    for (const [path, { get }] of Object.entries(paths).filter(
+      ([path, own]) => own.get && !/me$|authority|changes/.test(path),
+    )) {
+      const filled =
+        path.replace(/{(\w+)}/g, (_, name) => values[name]) + (path.endsWith("/usage") ? "?meter=compute" : "");
+      assert.equal((await town.fetch(filled, { token })).status, get["x-roles"].includes("customer") ? 404 : 403, path);
+      await new Promise((wake) => setTimeout(wake, 40));
+    }
+
+    town.run("token", "revoke", (await town.call("/v1/me", { token })).token.name);
+    await new Promise((wake) => setTimeout(wake, 1000));
+    assert.equal((await town.fetch("/v1/customers/acme/bills", { token })).status, 401);
+    await own.getByText("This link does not work any more").waitFor();
+    const audit = JSON.stringify(await town.call("/v1/audit"));
+    assert.ok(
+      audit.includes("Access.CreateLink") &&
+        ![audit, town.log, town.output].some((own) => own.includes(token.slice(-30))),
+    );
+    await own.context().close();
+  });
+
+  const ROLES = {
+    reader: "Bills Prices Customers Usage Events API",
+    operator: "Events API Cluster Jobs",
+    producer: "Events API",
+  };
+  for (const [role, sections] of Object.entries(ROLES)) {
+    const token = async () => (await town.call("/v1/tokens", { body: { name: role, grant: { roles: [role] } } })).text;
+    visit(
+      `the role ${role} sees what it may do, and nothing else`,
+      async (page, go) => {
+        assert.deepEqual(await page.getByRole("navigation").getByRole("link").allTextContents(), sections.split(" "));
+        for (const address of [
+          ...sections.toLowerCase().split(" "),
+          "customers/acme",
+          "bills/acme/acme-0001",
+          "access",
+        ]) {
+          await go(address);
+          const offered = await page
+            .locator("main")
+            .getByRole("button", { name: /Refund|Close |link…|New / })
+            .count();
+          assert.deepEqual([await page.getByRole("alert").allTextContents(), offered], [[], 0], address);
+        }
+      },
+      token,
+    );
+  }
+
+  visit("slots move after their plan was seen, and a killed node is told", async (page, go) => {
+    await go("cluster");
+    await button(page, "Split or merge…").click();
+    await button(page, "See the plan").click();
+    await page.getByText("512 slots will move. New shards: 5.").waitFor();
+    assert.deepEqual(await violations(page), []);
+    assert.equal((await town.call("/v1/cluster")).shards.length, 4);
+    await button(page, "Do it").click();
+    await page.getByText("The change has begun").waitFor();
+    await page.keyboard.press("Escape");
+    await page
+      .getByRole("group", { name: "Shards" })
+      .getByRole("row", { name: /^5 .* 512 / })
+      .waitFor({ timeout: 90_000 });
+
+    await button(page, "Kill node 3").click();
+    await page.getByText("degraded").waitFor();
+    await page.waitForFunction(
+      () => [...document.querySelectorAll(".badge.good")].filter((own) => own.textContent === "leads").length === 5,
+    );
+    await picture(page, "cluster");
+    assert.deepEqual(await look(page, "degraded"), []);
+    await button(page, "Start node 3").click();
+    await page.getByText("healthy").waitFor({ timeout: 90_000 });
+  });
+
+  test("a wrong token is told, and a right one leads to the page that was asked for", async () => {
+    const page = await newPage(browser, town);
+    await page.goto(`${town.url}/#/customers/acme`);
+    await page.getByLabel("Token").fill("rk_wrong");
+    await button(page, "Sign in").click();
+    await page.getByRole("alert").waitFor();
+    assert.deepEqual(await look(page, "sign-in"), []);
+    await page.getByLabel("Token").fill(town.token);
+    await button(page, "Sign in").click();
+    await page.getByRole("heading", { name: "acme" }).waitFor();
+    assert.deepEqual(page.faults, []);
+  });
+});

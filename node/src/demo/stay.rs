@@ -1,0 +1,188 @@
+//! `reckoner demo --stay`: three nodes in one process live through some months of a town of customers. Then they go on
+//! in the present, for people to look at in the console. Nothing is kept afterwards.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use reckoner_client::client::Client;
+use reckoner_client::files::documents::{JOB_DOCUMENTS_MAX, join_plans, read_source};
+use reckoner_client::files::finding::Source;
+use reckoner_client::proto::{CreateTokenRequest, PushRowsRequest, UsageRow, VerdictKind};
+use reckoner_shard::base::time::{CycleId, DAY, HOUR, Timestamp};
+use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::screen::Screen;
+use super::town::{self, Customer};
+use crate::base::clock::{Clock, SystemClock};
+use crate::base::config::Config;
+use crate::local::{LocalCluster, LocalConfig};
+
+const NODES: u64 = 3;
+const SHARDS: u32 = 4;
+
+/// Months that are closed. The one after them is left for the visitor to close, and the next one runs.
+const CLOSED_MONTHS: usize = 3;
+
+const PRODUCER: &str = "town";
+const PATIENCE: Duration = Duration::from_secs(50);
+
+/// Every second a tenth of the customers use a part of what they use a day, and now and then a record has a mistake.
+const LIVE_INTERVAL: Duration = Duration::from_secs(1);
+const LIVE_PARTS: u64 = 2_000;
+const MISTAKE_ROUNDS: u64 = 30;
+
+/// The system's clock less so many nanoseconds, so that old bills have the dates of then.
+struct EarlierClock(AtomicI64);
+
+impl Clock for EarlierClock {
+    fn now(&self) -> Timestamp {
+        Timestamp(SystemClock.now().0 - self.0.load(Ordering::SeqCst))
+    }
+}
+
+impl EarlierClock {
+    fn set(&self, now: Timestamp) {
+        self.0.store((SystemClock.now().0 - now.0).max(0), Ordering::SeqCst);
+    }
+}
+
+/// Runs the town of so many customers until `end`.
+pub async fn stay(customers: u32, end: impl Future<Output = ()>) -> Result<()> {
+    let (screen, today) = (Screen::new(), SystemClock.now());
+    let first = (0..=CLOSED_MONTHS).fold(today.cycle(), |cycle, _| cycle.previous());
+    let clock = Arc::new(EarlierClock(AtomicI64::new(today.0 - first.start().0)));
+    let town: Vec<Customer> = (0..customers).map(|number| Customer::new(number, first)).collect();
+
+    screen.step(&format!("Start {NODES} nodes in this process"));
+    let settings = Config { console_name: "demo".to_owned(), ..Config::default() };
+    let config =
+        LocalConfig { nodes: NODES, shards: SHARDS, clock: Some(clock.clone()), settings, ..LocalConfig::default() };
+    let mut cluster = LocalCluster::start(config).await?;
+    let (client, (switch, runs)) = (cluster.client(), watch::channel(true));
+    for node in cluster.running() {
+        node.context().demo_node.get_or_init(|| (NODES, switch.clone()));
+    }
+
+    let address = cluster.endpoints().remove(0);
+    let life = async {
+        screen.step(&format!("Sign {customers} customers up"));
+        sign_up(&client, &town, first).await?;
+        history(&screen, &client, &clock, &town, (first, today)).await?;
+        let token = visitor(&client).await?;
+        anstream::println!("\nThe town is open until you press Ctrl-C:\n\n  http://{address}/#token={token}\n");
+        anstream::println!("For the command line:\n\n  export RECKONER_ENDPOINT={address} RECKONER_TOKEN={token}\n");
+        live(&client, &town).await
+    };
+    let outcome = tokio::select! {
+        outcome = life => outcome,
+        outcome = switch_node(&screen, &mut cluster, runs) => outcome,
+        () = end => Ok(()),
+    };
+    cluster.stop().await;
+    outcome
+}
+
+async fn sign_up(client: &Client, town: &[Customer], first: CycleId) -> Result<()> {
+    let text = |customers: &[Customer]| {
+        customers.iter().flat_map(Customer::documents).map(|own| format!("---\n{own}\n")).collect()
+    };
+    let texts = std::iter::once(town::prices(first)).chain(town.chunks(JOB_DOCUMENTS_MAX / 2).map(text));
+    for (index, text) in texts.enumerate() {
+        let job = if index == 0 { "prices".to_owned() } else { format!("customers-{index}") };
+        let (mut documents, findings) = read_source(&Arc::new(Source { name: job.clone(), text }));
+        ensure!(findings.is_empty(), "the {job} are wrong: {findings:?}");
+        join_plans(&mut documents);
+        client.apply(&job, documents.iter().map(|own| own.document.wire(&job)).collect()).await?;
+        let reply = client.job(&job, PATIENCE).await?;
+        ensure!(
+            reply.state == "done",
+            "job {job} did not end: {:?}",
+            reply.steps.iter().find(|own| own.state != "done")
+        );
+    }
+    Ok(())
+}
+
+/// Lives through the months up to today. Each is closed early on the sixth of the next, but the last two.
+async fn history(
+    screen: &Screen,
+    client: &Client,
+    clock: &EarlierClock,
+    town: &[Customer],
+    (first, today): (CycleId, Timestamp),
+) -> Result<()> {
+    let months =
+        std::iter::successors(Some(first), |cycle| Some(cycle.next())).take_while(|cycle| *cycle <= today.cycle());
+    for (index, cycle) in months.enumerate() {
+        clock.set(Timestamp(cycle.end().0 + 5 * DAY + 6 * HOUR));
+        let days = (cycle.start().0..cycle.end().0.min(today.0)).step_by(DAY as usize).map(Timestamp);
+        let rows: Vec<UsageRow> =
+            days.flat_map(|day| town.iter().flat_map(move |own| own.usage(day, 1, today))).collect();
+        screen.step(&format!(
+            "{cycle}: {} usage records{}",
+            rows.len(),
+            if index < CLOSED_MONTHS { ", and its bills" } else { "" }
+        ));
+        for rows in rows.chunks(BATCH_RECORDS_MAX) {
+            let refused = push(client, rows.to_vec()).await?;
+            ensure!(refused.is_none(), "a record of {cycle} was refused: {refused:?}");
+        }
+        if index < CLOSED_MONTHS {
+            let mut progress = client.close_all(cycle).await?;
+            while progress.message().await?.is_some() {}
+        }
+    }
+    clock.set(SystemClock.now());
+    Ok(())
+}
+
+/// A token that may do everything.
+async fn visitor(client: &Client) -> Result<String> {
+    let grant = client.who_am_i().await?.token.and_then(|token| token.grant);
+    Ok(client.create_token(CreateTokenRequest { name: "visitor".into(), grant, ..Default::default() }).await?.text)
+}
+
+/// Never ends. What a visitor does to the cluster may cost a round, and the next one goes on.
+async fn live(client: &Client, town: &[Customer]) -> Result<()> {
+    for round in 0_u64.. {
+        let now = SystemClock.now();
+        let awake = (0..).zip(town).filter(|(number, _)| *number == 0 || number % 10 == round % 10);
+        let mut rows: Vec<UsageRow> = awake.flat_map(|(_, own)| own.usage(now, LIVE_PARTS, now)).collect();
+        if let Some(row) = rows.last().filter(|_| round % MISTAKE_ROUNDS == 0) {
+            let wrong = match round / MISTAKE_ROUNDS % 2 {
+                0 => UsageRow { usage_type: "reqests".to_owned(), ..row.clone() },
+                _ => UsageRow { quantity: "0.5".to_owned(), ..row.clone() },
+            };
+            rows.push(UsageRow { id: format!("mistake-{round}"), ..wrong });
+        }
+        let _ = push(client, rows).await;
+        sleep(LIVE_INTERVAL).await;
+    }
+    Ok(())
+}
+
+/// Answers why the first record that was refused was.
+async fn push(client: &Client, rows: Vec<UsageRow>) -> Result<Option<String>> {
+    let reply = client.push_rows(PushRowsRequest { producer: PRODUCER.to_owned(), epoch: None, rows }).await?;
+    let refused =
+        reply.verdicts.into_iter().find(|own| matches!(own.kind(), VerdictKind::Refused | VerdictKind::Retry));
+    Ok(refused.map(|own| own.refusal.unwrap_or_default().detail))
+}
+
+/// Kills the last node and starts it again, as the console asks.
+async fn switch_node(screen: &Screen, cluster: &mut LocalCluster, mut runs: watch::Receiver<bool>) -> Result<()> {
+    loop {
+        runs.changed().await.context("the nodes have stopped")?;
+        if *runs.borrow_and_update() {
+            cluster.restart(NODES).await?;
+            screen.event(&format!("node {NODES} runs again"));
+        } else {
+            cluster.kill(NODES).await;
+            screen.event(&format!("node {NODES} is killed"));
+        }
+    }
+}

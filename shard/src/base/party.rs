@@ -1,0 +1,314 @@
+//! Who stands on a bill: its issuer in the catalogue, its payers in the contract. A bill names both documents by their
+//! hashes, so a later move of house changes no bill. No amount depends on anything here.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::id::AccountId;
+use super::problem::{DocumentPath, Problems};
+
+/// Days to pay where neither party states any.
+pub const PAYMENT_DAYS_DEFAULT: u32 = 30;
+const PAYMENT_DAYS_MAX: u32 = 366;
+
+/// Bytes of a name, a line or a word: each fits a line or two of a page.
+const TEXT_BYTES_MAX: usize = 300;
+const LINES_MAX: usize = 8;
+const LANGUAGES_MAX: usize = 64;
+
+/// 64 kB in base 64: the logo is in every printed bill.
+const LOGO_BYTES_MAX: usize = 88_000;
+const LOGO_TYPES: [&str; 3] = ["png", "jpeg", "svg+xml"];
+
+/// The words of a printed bill, which an issuer may translate.
+pub const WORDS: [&str; 41] = [
+    "Invoice",
+    "Credit note",
+    "Number",
+    "Date",
+    "Period",
+    "Due",
+    "Reference",
+    "Corrects",
+    "From",
+    "To",
+    "Tax id",
+    "Summary",
+    "Subtotal",
+    "Credits",
+    "Prepaid",
+    "Prepayment",
+    "Refund",
+    "Already refunded",
+    "Rounding",
+    "Amount due",
+    "Amount credited",
+    "Payment",
+    "Exchange rate",
+    "Taxes are rounded for each service.",
+    "Lines",
+    "Account",
+    "Description",
+    "Quantity",
+    "Rate",
+    "Amount",
+    "Total",
+    "of",
+    "tier",
+    "free",
+    "minimum",
+    "maximum",
+    "per record",
+    "year to date",
+    "in prices",
+    "unused",
+    "goes back to",
+];
+
+/// The categories of services that FOCUS 1.4 knows.
+const CATEGORIES: [&str; 19] = [
+    "AI and Machine Learning",
+    "Analytics",
+    "Business Applications",
+    "Compute",
+    "Databases",
+    "Developer Tools",
+    "Identity",
+    "Integration",
+    "Internet of Things",
+    "Management and Governance",
+    "Media",
+    "Migration",
+    "Mobile",
+    "Multicloud",
+    "Networking",
+    "Security",
+    "Storage",
+    "Web",
+    "Other",
+];
+
+/// Who issues the bills that a catalogue prices.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct IssuerDocument {
+    /// The legal name.
+    pub name: String,
+    /// Up to 8 lines.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub address: Vec<String>,
+    /// Two capital letters of ISO 3166: `DE`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub country: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tax_id: Option<String>,
+    /// The entry in a register of companies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub register: Option<String>,
+    /// How to pay, up to 8 lines: a bank account, an address.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub payment: Vec<String>,
+    /// A bill is due so many days after its date, 0 to 366; default 30.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub payment_days: Option<u32>,
+    /// A picture of up to 64 kB as `data:image/png;base64,...`; also `jpeg` and `svg+xml`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub logo: Option<String>,
+    /// By language, translations of the words of a printed bill: `de: { Invoice: Rechnung }`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub words: BTreeMap<String, BTreeMap<String, String>>,
+}
+
+/// To whom a payer's bills are addressed, and on what terms.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct BillToDocument {
+    /// Whose bills; default: those of every payer without an entry of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub payer: Option<AccountId>,
+    /// The legal name; default: the payer's id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// Up to 8 lines.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub address: Vec<String>,
+    /// Two capital letters of ISO 3166: `FR`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub country: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tax_id: Option<String>,
+    /// The payer's own reference, such as the number of a purchase order.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reference: Option<String>,
+    /// A bill is due so many days after its date, 0 to 366; default: as the issuer says.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub payment_days: Option<u32>,
+    /// One of the issuer's `words`; default: English.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub language: Option<String>,
+    /// Up to 8 lines under the sums, such as a note on reverse charge.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
+}
+
+/// What bills and exports call a service.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ServiceDocument {
+    /// As meters and fees name it.
+    pub id: String,
+    /// For people; default: the id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// A service category of FOCUS, such as `Storage` or `Networking`; default `Other`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub category: Option<String>,
+}
+
+impl IssuerDocument {
+    /// Tells what is wrong with it.
+    pub fn check(&self, path: &DocumentPath, problems: &mut Problems) {
+        let mut check = FieldCheck { path, problems };
+        check.texts([
+            ("name", Some(&self.name)),
+            ("tax_id", self.tax_id.as_ref()),
+            ("register", self.register.as_ref()),
+        ]);
+        check.lines([("address", &self.address), ("payment", &self.payment)]);
+        check.terms(self.country.as_deref(), self.payment_days);
+        if self.logo.as_deref().is_some_and(|logo| !is_logo(logo)) {
+            let help = "write a PNG, JPEG or SVG of 64 kB at most as data:image/png;base64,... on one line";
+            problems.error(&path.key("logo"), "the logo is no picture that a bill can hold", help);
+        }
+        if self.words.len() > LANGUAGES_MAX {
+            let message = format!("{} languages, at most {LANGUAGES_MAX}", self.words.len());
+            return problems.error(&path.key("words"), message, "keep those that payers have");
+        }
+        for (language, words) in &self.words {
+            let path = path.key("words").key(language);
+            if let Some(unknown) = words.keys().find(|word| !WORDS.contains(&word.as_str())) {
+                let message = format!("a printed bill has no word '{unknown:.40}'");
+                problems.error(&path, message, format!("it has {}", WORDS.join(", ")));
+                continue;
+            }
+            FieldCheck { path: &path, problems }.texts(words.iter().map(|(word, own)| (word.as_str(), Some(own))));
+        }
+    }
+}
+
+impl BillToDocument {
+    /// The entry that holds for a payer.
+    pub fn of<'a>(all: &'a [BillToDocument], payer: &AccountId) -> Option<&'a BillToDocument> {
+        all.iter().find(|own| own.payer.as_ref() == Some(payer)).or(all.iter().find(|own| own.payer.is_none()))
+    }
+
+    /// Tells what is wrong with the entries of a contract.
+    pub fn check_all(all: &[BillToDocument], path: &DocumentPath, problems: &mut Problems) {
+        let mut payers = BTreeSet::new();
+        for (index, own) in all.iter().enumerate() {
+            let path = path.index(index);
+            if !payers.insert(&own.payer) {
+                problems.error(&path, "an earlier entry is for the same payer", "name its payer, or merge the two");
+            }
+            let mut check = FieldCheck { path: &path, problems };
+            let texts = [
+                ("name", &own.name),
+                ("tax_id", &own.tax_id),
+                ("reference", &own.reference),
+                ("language", &own.language),
+            ];
+            check.texts(texts.map(|(field, text)| (field, text.as_ref())));
+            check.lines([("address", &own.address), ("notes", &own.notes)]);
+            check.terms(own.country.as_deref(), own.payment_days);
+        }
+    }
+}
+
+impl ServiceDocument {
+    /// Tells what is wrong with the services of a catalogue.
+    pub fn check_all(all: &[ServiceDocument], path: &DocumentPath, problems: &mut Problems) {
+        let mut ids = BTreeSet::new();
+        for (index, own) in all.iter().enumerate() {
+            let path = path.index(index);
+            FieldCheck { path: &path, problems }.texts([("id", Some(&own.id)), ("name", own.name.as_ref())]);
+            if !ids.insert(&own.id) {
+                problems.error(&path.key("id"), format!("service {:.40} is declared twice", own.id), "merge the two");
+            }
+            if let Some(unknown) = own.category.as_deref().filter(|own| !CATEGORIES.contains(own)) {
+                let message = format!("'{unknown:.40}' is no category of FOCUS");
+                problems.error(&path.key("category"), message, format!("there are {}", CATEGORIES.join(", ")));
+            }
+        }
+    }
+}
+
+struct FieldCheck<'c> {
+    path: &'c DocumentPath,
+    problems: &'c mut Problems,
+}
+
+impl FieldCheck<'_> {
+    fn texts<'t>(&mut self, fields: impl IntoIterator<Item = (&'t str, Option<&'t String>)>) {
+        let is_bad =
+            |own: &String| own.trim().is_empty() || own.len() > TEXT_BYTES_MAX || own.contains(char::is_control);
+        for (field, _) in fields.into_iter().filter(|(_, text)| text.is_some_and(is_bad)) {
+            let help = format!("write one line of 1 to {TEXT_BYTES_MAX} bytes");
+            self.problems.error(&self.path.key(field), format!("{field} does not fit a line of a bill"), help);
+        }
+    }
+
+    fn lines(&mut self, fields: [(&str, &Vec<String>); 2]) {
+        for (field, lines) in fields {
+            if lines.len() > LINES_MAX {
+                let message = format!("{field} has {} lines, at most {LINES_MAX}", lines.len());
+                self.problems.error(&self.path.key(field), message, "join some");
+            }
+            self.texts(lines.iter().take(LINES_MAX).map(|line| (field, Some(line))));
+        }
+    }
+
+    fn terms(&mut self, country: Option<&str>, payment_days: Option<u32>) {
+        if let Some(bad) = country.filter(|own| own.len() != 2 || !own.bytes().all(|own| own.is_ascii_uppercase())) {
+            let message = format!("'{bad:.40}' is no code of a country");
+            self.problems.error(&self.path.key("country"), message, "write two capital letters, like DE");
+        }
+        if let Some(days) = payment_days.filter(|days| *days > PAYMENT_DAYS_MAX) {
+            let help = format!("state 0 to {PAYMENT_DAYS_MAX}");
+            self.problems.error(&self.path.key("payment_days"), format!("{days} days to pay are too many"), help);
+        }
+    }
+}
+
+fn is_logo(text: &str) -> bool {
+    let parts = text.strip_prefix("data:image/").and_then(|rest| rest.split_once(";base64,"));
+    parts.is_some_and(|(kind, digits)| {
+        let is_digit = |byte: u8| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte);
+        LOGO_TYPES.contains(&kind) && (1..=LOGO_BYTES_MAX).contains(&digits.len()) && digits.bytes().all(is_digit)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_bill_cannot_show_is_refused() {
+        let check = |fields: &str, expected: Option<&str>| {
+            let issuer: IssuerDocument = serde_json::from_str(&format!(r#"{{"name":"A",{fields}}}"#)).unwrap();
+            let mut problems = Problems::default();
+            issuer.check(&DocumentPath::top(), &mut problems);
+            let told: Vec<String> = problems.into_vec().into_iter().map(|own| own.message).collect();
+            assert_eq!(told, Vec::from_iter(expected), "{fields}");
+        };
+        check(r#""logo":"data:image/png;base64,AA==","country":"DE","words":{"de":{"Invoice":"Rechnung"}}"#, None);
+        check(r#""logo":"https://example.com/logo.png""#, Some("the logo is no picture that a bill can hold"));
+        check(r#""country":"Germany""#, Some("'Germany' is no code of a country"));
+        check(r#""address":["a\nb"]"#, Some("address does not fit a line of a bill"));
+        check(r#""payment_days":367"#, Some("367 days to pay are too many"));
+        check(r#""words":{"de":{"Bill":"Rechnung"}}"#, Some("a printed bill has no word 'Bill'"));
+    }
+}

@@ -1,0 +1,135 @@
+//! Random bills of random customers as papers: whatever a bill holds, its charges in FOCUS, its first page and its
+//! transaction come to its payable, to the last digit. The console's tests let programs of others read the files.
+//!
+//! `RECKONER_BILLS=10000` runs more; `RECKONER_FOCUS=DIR` keeps their datasets for a validator.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use reckoner_client::export::dataset::Dataset;
+use reckoner_client::export::run::{Piece, Totals, render};
+use reckoner_client::export::table::{Cell, Row, csv_header};
+use reckoner_client::invoice::html;
+use reckoner_client::invoice::issued::{Invoice, Seller, kind_of};
+use reckoner_client::invoice::summary::{SumKind, summary};
+use reckoner_shard::base::money::Money;
+use reckoner_shard::billing::bill::{BillBody, LineKind};
+use reckoner_shard::billing::codec::{body_hash, encode};
+use reckoner_tests::customer::life::bills_of;
+
+/// How many in the quick suite.
+const BILLS: usize = 1_000;
+
+#[test]
+fn every_paper_comes_to_the_payable() {
+    let count = std::env::var("RECKONER_BILLS").map_or(BILLS, |count| count.parse().unwrap());
+    let (folder, datasets) =
+        (std::env::var("RECKONER_FOCUS").ok(), [Dataset::CostAndUsage, Dataset::InvoiceDetail, Dataset::Hledger]);
+    let mut seller = Seller::default();
+    seller.issuer.name = "Example".to_owned();
+    let (seller, mut files, mut totals, mut met) = (Arc::new(seller), BTreeMap::new(), Totals::default(), Vec::new());
+
+    for (number, (body, refunded)) in (0..).flat_map(with_refunded).take(count).enumerate() {
+        met.extend(body.lines.iter().map(|line| line.kind()).filter(|kind| !met.contains(kind)).collect::<Vec<_>>());
+        let refunds = refunded.map(|own| Box::new(invoice_of(number, own, &seller)));
+        let invoice = Invoice { refunds, ..invoice_of(number, body, &seller) };
+        check_first_page(&invoice);
+        let chunk = render(std::slice::from_ref(&invoice), &datasets).unwrap();
+        totals.add(&chunk.totals);
+        for (dataset, piece) in chunk.pieces {
+            check_piece(&invoice, dataset, &piece);
+            if folder.is_some() {
+                files.entry(dataset).or_insert_with(Vec::new).extend(piece.into_bytes());
+            }
+        }
+    }
+
+    use LineKind::{Credit, Discount, Fee, Prepaid, Refund, Shortfall, Tax, TrueUp};
+    assert!([Credit, Discount, Fee, Prepaid, Refund, Shortfall, Tax, TrueUp].iter().all(|kind| met.contains(kind)));
+    for dataset in datasets.into_iter().chain([Dataset::BillingPeriod]) {
+        let Some(folder) = &folder else { break };
+        let last = totals.last_piece(dataset).map(Piece::into_bytes);
+        let parts = [dataset.columns().map(csv_header), files.remove(&dataset), last];
+        std::fs::write(Path::new(folder).join(dataset.file_name()), parts.map(Option::unwrap_or_default).concat())
+            .unwrap();
+    }
+}
+
+/// The bills of a customer, a refund beside the bill that it pays back of.
+fn with_refunded(seed: u64) -> Vec<(BillBody, Option<BillBody>)> {
+    let all = bills_of(seed);
+    let refunded = |own: &BillBody| {
+        let hash = own.refund.as_ref()?.body;
+        all.iter().find(|bill| body_hash(&encode(bill)) == hash).cloned()
+    };
+    all.iter().map(|own| (own.clone(), refunded(own))).collect()
+}
+
+fn invoice_of(number: usize, body: BillBody, seller: &Arc<Seller>) -> Invoice {
+    let kind = if body.refund.is_some() { "refund" } else { "anniversary" }.to_owned();
+    let (number, issued_at, seller) = (format!("bill-{number}"), body.cycle.end(), seller.clone());
+    Invoice {
+        number,
+        kind,
+        issued_at,
+        hash: "0".repeat(64),
+        body,
+        calendar: Default::default(),
+        seller,
+        contract: None,
+        follows: None,
+        refunds: None,
+    }
+}
+
+fn check_first_page(invoice: &Invoice) {
+    let (sums, body) = (summary(invoice).unwrap(), &invoice.body);
+    assert_eq!(sums.iter().map(|own| own.amount.0).sum::<i128>(), body.payable.0, "{}", invoice.number);
+
+    // Rounding must not hide a mistake: a sum loses half a minor unit at most, and the payable what its own rule says.
+    let unit = 10_i128.pow(12 - body.currency.minor_unit());
+    let own_rounding = (body.charged().0 - invoice.converted(body.total).unwrap().0).abs();
+    let rounding = sums.iter().find(|own| own.kind == SumKind::Rounding).map_or(0, |own| own.amount.0.abs());
+    assert!(rounding <= own_rounding + sums.len() as i128 * unit / 2, "{}: {sums:?}", invoice.number);
+    assert_eq!(html::page(invoice).unwrap().matches("<td class=\"quiet\">").count(), body.lines.len());
+}
+
+fn check_piece(invoice: &Invoice, dataset: Dataset, piece: &Piece) {
+    let (body, number) = (&invoice.body, &invoice.number);
+    let rows = match piece {
+        Piece::Rows(rows) => rows,
+        Piece::Text(text) => {
+            let amount = |line: &str| line.split_whitespace().nth(1).unwrap().parse::<Money>().unwrap().0;
+            let postings: Vec<i128> = text.trim_end().lines().skip(1).map(amount).collect();
+            return assert_eq!((postings[0], postings.iter().sum()), (body.payable.0, 0), "{text}");
+        }
+    };
+    let sum = |column: &str, is_wanted: &dyn Fn(&Row) -> bool| {
+        let amount = |row: &Row| if let Some(Cell::Decimal(own)) = row.get(column) { own.0 } else { panic!("{row:?}") };
+        rows.iter().filter(|row| is_wanted(row)).map(amount).sum::<i128>()
+    };
+    assert_eq!(sum("BilledCost", &|_| true), body.payable.0, "{dataset:?} of {number}");
+
+    assert!(
+        rows.iter().flat_map(|row| &row.cells).all(|cell| !matches!(cell, Cell::Price(own) if own.0 < 0)),
+        "{number}"
+    );
+
+    // Discounts make no charge larger, also where a part of it comes back on the same bill.
+    let is_raised = body.difference.is_some() || body.lines.iter().any(|line| kind_of(line) == LineKind::Surcharge);
+    for row in rows.iter().filter(|_| dataset == Dataset::CostAndUsage && !is_raised) {
+        let size = |column| if let Some(Cell::Decimal(own)) = row.get(column) { own.0.abs() } else { 0 };
+        assert!(size("EffectiveCost") <= size("ListCost"), "{number}: {row:?}");
+    }
+
+    // The rows that lines have made come to the lines, without help from the row of rounding.
+    if dataset == Dataset::CostAndUsage && body.exchange.is_none() {
+        let of_kind =
+            |kind| body.lines.iter().filter(|line| line.kind() == kind).map(|line| line.amount.0).sum::<i128>();
+        let is = |category: &'static str| move |row: &Row| row.get("ChargeCategory") == Some(&category.into());
+        assert_eq!(sum("BilledCost", &|row| row.get("x_Line") != Some(&Cell::Null)), body.total.0, "{number}");
+        assert_eq!(sum("ListCost", &is("Usage")), of_kind(LineKind::Usage), "{number}");
+        assert_eq!(sum("BilledCost", &is("Tax")), of_kind(LineKind::Tax), "{number}");
+    }
+}

@@ -3,6 +3,11 @@
 use std::sync::Arc;
 
 use reckoner_client::proto::access_server::Access;
+use reckoner_client::proto::{
+    AuditReply, CreateLinkRequest, CreateTokenRequest, Grant, Link, ListAccountsRequest, ListTokensRequest, NewToken,
+    ReadAuditRequest, RevokeLinksRequest, RevokeTokenRequest, Role, RotateTokenRequest, Token, TokensReply,
+    WhoAmIReply, WhoAmIRequest,
+};
 use reckoner_client::trust::secret::Secret;
 use reckoner_client::trust::token::TokenText;
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -16,11 +21,6 @@ use crate::gate::{audit, grant};
 use crate::peers::calls;
 use crate::routing::context::Context;
 use crate::tables::access_rows::{AddToken, Change, TokenIds, TokenRow};
-use reckoner_client::proto::{
-    AuditReply, CreateLinkRequest, CreateTokenRequest, Grant, Link, ListAccountsRequest, ListTokensRequest, NewToken,
-    ReadAuditRequest, RevokeLinksRequest, RevokeTokenRequest, Role, RotateTokenRequest, Token, TokensReply,
-    WhoAmIReply, WhoAmIRequest,
-};
 
 /// How long a person's token lasts. A producer's has no end by default: one that stops is lost money.
 const LIFETIME_NS: i64 = 90 * DAY;

@@ -4,6 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reckoner_client::proto::bills_server::Bills;
+use reckoner_client::proto::{
+    AllowanceReply, AllowanceRequest, Bill, BillsReply, CloseAllRequest, CloseProgress, CloseReply, CloseRequest,
+    EstimateRequest, ExplainReply, ExplainRequest, ExportRequest, FilePart, GetUsageReply, GetUsageRequest,
+    ListBillsReply, ListBillsRequest, ListSubscriptionsReply, ListSubscriptionsRequest, OverviewReply, OverviewRequest,
+    PartiesReply, PartiesRequest, PrintRequest, QueryUsageReply, QueryUsageRequest, RefundRequest, ShowBillsRequest,
+    SubscriptionReply, SubscriptionRequest,
+};
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::CycleId;
@@ -25,13 +32,6 @@ use crate::base::error::ApiError;
 use crate::gate::caller;
 use crate::replica::actor::Read;
 use crate::routing::context::Context;
-use reckoner_client::proto::{
-    AllowanceReply, AllowanceRequest, Bill, BillsReply, CloseAllRequest, CloseProgress, CloseReply, CloseRequest,
-    EstimateRequest, ExplainReply, ExplainRequest, ExportRequest, FilePart, GetUsageReply, GetUsageRequest,
-    ListBillsReply, ListBillsRequest, ListSubscriptionsReply, ListSubscriptionsRequest, OverviewReply, OverviewRequest,
-    PartiesReply, PartiesRequest, PrintRequest, QueryUsageReply, QueryUsageRequest, RefundRequest, ShowBillsRequest,
-    SubscriptionReply, SubscriptionRequest,
-};
 
 /// The longest that a close waits for its bills in one call.
 const CLOSE_WAIT: Duration = Duration::from_secs(50);

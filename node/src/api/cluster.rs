@@ -8,7 +8,14 @@ use futures::future::join_all;
 use prost::Message as _;
 use reckoner_client::proto::cluster_server::Cluster;
 use reckoner_client::proto::founding_server::Founding;
+use reckoner_client::proto::{
+    BackupReply, BackupRequest, BalanceLeadersRequest, CheckShardsReply, CheckShardsRequest, ContentsPart,
+    ContentsRequest, DemoNode, ImagePart, ImageRequest, InitReply, InitRequest, LayoutReply, NodeRoute, NodeStatus,
+    PlanReply, ReplicaStatus, RoutesReply, RoutesRequest, SetLayoutRequest, SetNodeRequest, ShardRoute, ShardStatus,
+    SlotRange, StatusReply, StatusRequest,
+};
 use reckoner_shard::base::id::ShardId;
+use reckoner_shard::base::refusal::{Reason, Refusal};
 use tokio::time::timeout;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status, async_trait};
@@ -24,13 +31,6 @@ use crate::routing::context::Context;
 use crate::routing::shard_client;
 use crate::tables::command::{NodeRow, NodeState, RangeRow, ReplicasRow};
 use crate::tables::plan;
-use reckoner_client::proto::{
-    BackupReply, BackupRequest, BalanceLeadersRequest, CheckShardsReply, CheckShardsRequest, ContentsPart,
-    ContentsRequest, DemoNode, ImagePart, ImageRequest, InitReply, InitRequest, LayoutReply, NodeRoute, NodeStatus,
-    PlanReply, ReplicaStatus, RoutesReply, RoutesRequest, SetLayoutRequest, SetNodeRequest, ShardRoute, ShardStatus,
-    SlotRange, StatusReply, StatusRequest,
-};
-use reckoner_shard::base::refusal::{Reason, Refusal};
 
 /// How long another node may take to say how a shard is.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -3,6 +3,12 @@
 use std::sync::Arc;
 
 use reckoner_client::proto::documents_server::Documents;
+use reckoner_client::proto::{
+    ApplyReply, ApplyRequest, ApplyTextRequest, BlobReply, BlobRequest, DocumentsReply, DocumentsRequest, EffectReply,
+    EffectRequest, ImportRequest, JobReply, JobRequest, ListAccountsReply, ListAccountsRequest, ListCataloguesReply,
+    ListCataloguesRequest, ListJobsReply, ListJobsRequest, MoveAccountRequest, PutCatalogueRequest, PutCustomerReply,
+    PutDocumentRequest, ShowAccountReply, ShowAccountRequest, ShowCatalogueReply, ShowCatalogueRequest, SignUpReply,
+};
 use tonic::{Request, Response, Status, async_trait};
 
 use super::accounts::AccountReader;
@@ -10,12 +16,6 @@ use super::catalogue::CatalogueReader;
 use super::{import, jobs, overview, sign_up, texts};
 use crate::gate::caller;
 use crate::routing::context::Context;
-use reckoner_client::proto::{
-    ApplyReply, ApplyRequest, ApplyTextRequest, BlobReply, BlobRequest, DocumentsReply, DocumentsRequest, EffectReply,
-    EffectRequest, ImportRequest, JobReply, JobRequest, ListAccountsReply, ListAccountsRequest, ListCataloguesReply,
-    ListCataloguesRequest, ListJobsReply, ListJobsRequest, MoveAccountRequest, PutCatalogueRequest, PutCustomerReply,
-    PutDocumentRequest, ShowAccountReply, ShowAccountRequest, ShowCatalogueReply, ShowCatalogueRequest, SignUpReply,
-};
 
 /// The service of documents.
 pub struct DocumentsService(pub Arc<Context>);

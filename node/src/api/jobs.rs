@@ -7,6 +7,9 @@ use std::time::Duration;
 
 use reckoner_client::error::{Error, reason_of};
 use reckoner_client::proto::documents_client::DocumentsClient;
+use reckoner_client::proto::{
+    ApplyReply, ApplyRequest, Document, JobReply, JobRequest, JobStep, JobSummary, ListJobsReply,
+};
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use tokio::time::{Instant, timeout};
@@ -21,9 +24,6 @@ use crate::peers::{blobs, calls};
 use crate::routing::context::Context;
 use crate::store::content::Hash;
 use crate::tables::command::{Command, JobRow, OpenJob, StepState};
-use reckoner_client::proto::{
-    ApplyReply, ApplyRequest, Document, JobReply, JobRequest, JobStep, JobSummary, ListJobsReply,
-};
 
 /// The longest that a job is waited for in one call.
 const JOB_WAIT_MAX: Duration = Duration::from_secs(50);

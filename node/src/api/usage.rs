@@ -7,6 +7,10 @@ use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 use reckoner_client::proto::push_reply::Result as Pushed;
 use reckoner_client::proto::usage_server::Usage;
+use reckoner_client::proto::{
+    FileMark, ListRefusalsReply, ListRefusalsRequest, OpenProducerReply, OpenProducerRequest, PushReply, PushRequest,
+    PushRowsReply, PushRowsRequest, ResolveReply, ResolveRequest, UsageRow,
+};
 use reckoner_client::wire::usage::{RowVerdicts, record};
 use reckoner_raft::error::Error;
 use reckoner_raft::machine::Position;
@@ -30,10 +34,6 @@ use crate::gate::usage;
 use crate::routing::context::Context;
 use crate::routing::rows::Row;
 use crate::routing::{epochs, shard_client};
-use reckoner_client::proto::{
-    FileMark, ListRefusalsReply, ListRefusalsRequest, OpenProducerReply, OpenProducerRequest, PushReply, PushRequest,
-    PushRowsReply, PushRowsRequest, ResolveReply, ResolveRequest, UsageRow,
-};
 
 /// Batches of one stream that are under way at once: enough to keep the log busy over a round trip, little enough that
 /// one stream does not take all the room.

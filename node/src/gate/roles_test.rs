@@ -6,6 +6,7 @@ use std::time::Duration;
 use prost_reflect::{DynamicMessage, Value};
 use reckoner_client::client::Client;
 use reckoner_client::error::Error;
+use reckoner_client::proto::{CreateTokenRequest, Document, Grant, Link, Role};
 use reckoner_client::trust::credentials::Credentials;
 use tonic::Request;
 use tonic_prost::ProstCodec;
@@ -13,7 +14,6 @@ use tonic_prost::ProstCodec;
 use super::grant::ROLES;
 use crate::contract::calls::{CALLS, Call};
 use crate::local::{LocalCluster, LocalConfig};
-use reckoner_client::proto::{CreateTokenRequest, Document, Grant, Link, Role};
 
 /// What a token gets that is held to some customers.
 #[derive(Clone, Copy, PartialEq)]

@@ -12,6 +12,7 @@ use reckoner_shard::billing::bill::{BillBody, Line, Source};
 use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_shard::pricing::document_plan::{Audience, PlanDocument};
 
 use crate::client::Client;
 use crate::error::Error;
@@ -111,7 +112,11 @@ impl Proposal {
         let (customer, cycle) = (&bundle.customer, bundle.cycle);
         let is_its = |own: &&CatalogueDocument| own.name == bundle.catalogue.name && !own.not_for.contains(customer);
         let catalogue = self.catalogues.iter().filter(is_its).max_by_key(|own| own.effective);
-        let catalogue = catalogue.map(|own| CatalogueDocument { effective: own.effective.min(cycle), ..own.clone() });
+        let catalogue = catalogue.map(|own| CatalogueDocument {
+            effective: own.effective.min(cycle),
+            plans: with_new_terms(&own.plans, &bundle.catalogue.plans),
+            ..own.clone()
+        });
         let contract = self.contracts.iter().filter(|own| own.root == *customer).max_by_key(|own| own.effective);
         let contract = contract.map(|own| {
             let (effective, starts) = (own.effective.min(cycle), own.starts.map(|starts| starts.min(cycle)));
@@ -149,6 +154,19 @@ impl Proposal {
         });
         Ok(rows.collect())
     }
+}
+
+/// Versions of plans, with the terms of a new version in all earlier ones, unless it spares their subscribers. A cycle
+/// then shows what the new terms cost for good, without what the change itself settles once.
+fn with_new_terms(proposed: &[PlanDocument], known: &[PlanDocument]) -> Vec<PlanDocument> {
+    let new: Vec<_> = proposed.iter().filter(|own| own.audience != Audience::New && !known.contains(own)).collect();
+    let renewed = |plan: &PlanDocument| {
+        let later = new.iter().filter(|own| own.name == plan.name && own.effective > plan.effective);
+        let terms = later.max_by_key(|own| own.effective).map_or(plan, |own| own);
+        let PlanDocument { fees, allowances, prices, discounts, .. } = terms.clone();
+        PlanDocument { fees, allowances, prices, discounts, ..plan.clone() }
+    };
+    proposed.iter().map(renewed).collect()
 }
 
 /// The prices and clauses that come to something else in the second bill than in the first.

@@ -145,6 +145,28 @@ describe("the console", { skip }, () => {
     await page.getByRole("row", { name: "skus[compute].rate 0.042 0.052" }).waitFor();
   });
 
+  test("a later version of a plan shows what it costs the subscribers whom it is for", async () => {
+    const fee = {
+      id: "base",
+      name: "Business plan",
+      service: "platform",
+      amount: "500",
+      period: "month",
+      in: "advance",
+    };
+    const plan = { kind: "Plan", name: "business", catalogue: "cloud", effective: `${monthsAgo(-2)}-01`, fees: [fee] };
+    const effect = async (audience) => {
+      const body = { ...plan, for: audience, allowances: [{ id: "compute", units: "10000" }] };
+      const { rows } = await town.call(`/v1/documents/effect?cycle=${monthsAgo(1)}`, { body });
+      assert.ok(rows.length > 0 && rows.every((own) => !own.problem), JSON.stringify(rows));
+      const causes = rows.flatMap((own) => own.because).filter((own) => own.what === "subscription main/1");
+      return [...new Set(causes.map((own) => Number(own.difference)))];
+    };
+
+    // The fee was 490.
+    assert.deepEqual([await effect("all"), await effect("renewal"), await effect("new")], [[10], [10], []]);
+  });
+
   visit("a contract's draft is applied as it stands, and outlives a look at another page", async (page, go) => {
     await go("prices/change?customer=acme");
     const editor = page.getByLabel("Documents, as YAML or JSON");

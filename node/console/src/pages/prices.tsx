@@ -452,9 +452,10 @@ function EffectOf({
           {count(failed.length, "customer")} could not be priced. {failed[0].customer}: {sentence(failed[0].problem)}
         </Notice>
       )}
-      {documents.some((own) => own?.kind === "Plan") && (
+      {documents.some((own) => own?.kind === "Plan" && (own.for ?? "new") === "new") && (
         <Notice tone="warn">
-          A version of a plan has an effect only from its own day on, and only for those whom it is for.
+          A version of a plan reaches its present subscribers only if it says <code>for: all</code> or{" "}
+          <code>for: renewal</code>.
         </Notice>
       )}
       {after && (

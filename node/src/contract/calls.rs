@@ -126,7 +126,9 @@ mod tests {
             for route in &call.routes {
                 assert!(route.names().all(|field| input.get_field_by_name(field).is_some()), "{route:?}");
                 let is_usage = call.method.parent_service().name() == "Usage";
-                assert!(route.verb == "GET" || rule.audited || is_usage, "{name} changes something unaudited");
+                // The question for an effect has documents as its body, and only reads.
+                let reads = route.verb == "GET" || name == "Documents.Effect";
+                assert!(reads || rule.audited || is_usage, "{name} changes something unaudited");
             }
         }
     }

@@ -54,6 +54,13 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
         entries.map(|(key, value)| (key, value))
     }
 
+    /// The entries from the first on of whose key `is_before` is false. It must be true of all keys before that one.
+    pub fn from(&self, is_before: impl Fn(&K) -> bool) -> impl Iterator<Item = (&K, &V)> {
+        let at = self.chunks.partition_point(|chunk| chunk.last().is_some_and(|(key, _)| is_before(key)));
+        let first = self.chunks.get(at).map_or(0, |chunk| chunk.partition_point(|(key, _)| is_before(key)));
+        self.chunks[at..].iter().flat_map(|chunk| chunk.iter()).skip(first).map(|(key, value)| (key, value))
+    }
+
     /// Puts a value under a key, in place of the one that was there.
     pub fn insert(&mut self, key: K, value: V) {
         let (at, index) = self.find(&key);

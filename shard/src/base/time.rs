@@ -220,16 +220,25 @@ impl Period {
     }
 }
 
+/// Text in documents, and what the two functions make of it in binary forms.
 macro_rules! as_text {
-    ($name:ident, $kind:literal, $schema:tt) => {
+    ($name:ident, $kind:literal, $schema:tt, $to_binary:expr, $of_binary:expr) => {
         crate::base::schema::written_as!($name, $kind, $schema);
         impl Serialize for $name {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                serializer.collect_str(self)
+                if serializer.is_human_readable() {
+                    serializer.collect_str(self)
+                } else {
+                    $to_binary(self).serialize(serializer)
+                }
             }
         }
         impl<'de> Deserialize<'de> for $name {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                if !deserializer.is_human_readable() {
+                    let value: Option<Self> = $of_binary(Deserialize::deserialize(deserializer)?);
+                    return value.ok_or_else(|| serde::de::Error::custom(concat!("there is no such ", $kind)));
+                }
                 let value = String::deserialize(deserializer)?;
                 value.parse().map_err(serde::de::Error::custom)
             }
@@ -237,8 +246,10 @@ macro_rules! as_text {
     };
 }
 // A date alone is its first instant.
-as_text!(Timestamp, "time", {"type": "string", "pattern": "^[0-9]{4}-[0-9]{2}-[0-9]{2}"});
-as_text!(CycleId, "cycle", {"type": "string", "pattern": "^[0-9]{4}-[0-9]{2}$"});
+as_text!(Timestamp, "time", {"type": "string", "pattern": "^[0-9]{4}-[0-9]{2}-[0-9]{2}"}, |own: &Timestamp| own.0, |at| Some(Timestamp(at)));
+as_text!(CycleId, "cycle", {"type": "string", "pattern": "^[0-9]{4}-[0-9]{2}$"}, |own: &CycleId| own.0, |ordinal: u16| {
+    CycleId::from_ordinal(ordinal.into())
+});
 
 /// Where something begins or ends: with a cycle, `2026-09`, or with a day of the customer, `2026-09-16`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -289,7 +300,7 @@ impl FromStr for CycleOrDay {
     }
 }
 
-as_text!(CycleOrDay, "cycle or day", {"type": "string", "pattern": "^[0-9]{4}-[0-9]{2}(-[0-9]{2})?$"});
+as_text!(CycleOrDay, "cycle or day", {"type": "string", "pattern": "^[0-9]{4}-[0-9]{2}(-[0-9]{2})?$"}, ToString::to_string, |text: String| text.parse().ok());
 
 #[cfg(test)]
 mod tests {

@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-const FILES: [&str; 11] = [
+const FILES: [&str; 13] = [
     "options.proto",
     "common.proto",
     "usage.proto",
@@ -15,6 +15,8 @@ const FILES: [&str; 11] = [
     "documents.proto",
     "cluster.proto",
     "access.proto",
+    "payments.proto",
+    "events.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

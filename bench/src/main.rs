@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::{Parser, Subcommand, ValueEnum};
-use reckoner_bench::nodes;
 use reckoner_bench::scenario::{
-    bill_run, closes, failover, family, folds, ingest, overload, read, rejoin, reshard, roofline, rows,
+    bill_run, closes, collect, failover, family, folds, ingest, overload, read, rejoin, reshard, roofline, rows,
 };
 use reckoner_bench::workload::Shape;
-use reckoner_bench::{report, server};
+use reckoner_bench::{nodes, report, server};
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
@@ -151,6 +150,11 @@ enum Scenario {
         #[arg(short = 'o', long, value_enum, default_value = "table")]
         output: Form,
     },
+    /// Very many payers with cards are due on one day, and their node is killed half way
+    Collect {
+        #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(2..))]
+        payers: u32,
+    },
     /// One customer of very many accounts: applied in parts, changed by one, estimated and closed
     Family {
         #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(2..4_000_000))]
@@ -199,6 +203,8 @@ enum Scenario {
         listen: String,
         #[arg(long, value_delimiter = ',')]
         join: Vec<String>,
+        #[arg(long)]
+        provider: Option<String>,
     },
     /// The measured server; started by the bench itself
     #[command(name = server::SERVER, hide = true)]
@@ -220,7 +226,7 @@ async fn start() -> Result<()> {
     match Arguments::parse().scenario {
         // The scenarios start these two as child processes.
         Scenario::Server { nodes, shards, folder } => server::serve(nodes, shards, &folder).await,
-        Scenario::Node { folder, listen, join } => nodes::serve(&folder, &listen, join).await,
+        Scenario::Node { folder, listen, join, provider } => nodes::serve(&folder, &listen, join, provider).await,
 
         // Each other verb runs one scenario and prints a table or JSON lines.
         Scenario::Failover { kills, stops, output } => {
@@ -270,6 +276,7 @@ async fn start() -> Result<()> {
             }
             Ok(())
         }
+        Scenario::Collect { payers } => collect::run(payers).await,
         Scenario::Years { customers, months, output } => {
             let run = closes::years(customers, months).await?;
             match output {

@@ -1,6 +1,7 @@
 //! Nodes as processes of their own, with default settings on loopback: started, killed, started again, waited for.
 
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -21,9 +22,10 @@ pub const RETURN_MAX: Duration = Duration::from_secs(900);
 
 /// Runs a node until it is killed or told to stop by a signal. The first line on standard output names its address;
 /// what `RECKONER_LOG` asks for goes to standard error.
-pub async fn serve(folder: &Path, listen: &str, join: Vec<String>) -> Result<()> {
+pub async fn serve(folder: &Path, listen: &str, join: Vec<String>, payment_provider: Option<String>) -> Result<()> {
     reckoner_node::base::logging::start("error");
-    let config = Config { data_dir: folder.to_owned(), listen: listen.to_owned(), join, ..Config::default() };
+    let config =
+        Config { data_dir: folder.to_owned(), listen: listen.to_owned(), join, payment_provider, ..Config::default() };
     let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
     let node = Node::open(config, local::secret()).await?;
     println!("{}", node.address());
@@ -55,18 +57,30 @@ impl Drop for Process {
 impl Process {
     /// Starts one and waits until it listens.
     pub fn start(folder: PathBuf, listen: &str, join: &[String]) -> Result<Process> {
-        Process::launch(Command::new(std::env::current_exe()?), folder, listen, join)
+        Process::launch(Command::new(std::env::current_exe()?), folder, listen, join, None)
     }
 
     /// The same for a node that only gets the processor time that all others leave.
     pub fn start_behind(folder: PathBuf, listen: &str, join: &[String]) -> Result<Process> {
         let mut command = Command::new("chrt");
         command.args(["--idle", "0"]).arg(std::env::current_exe()?);
-        Process::launch(command, folder, listen, join)
+        Process::launch(command, folder, listen, join, None)
     }
 
-    fn launch(mut command: Command, folder: PathBuf, listen: &str, join: &[String]) -> Result<Process> {
+    /// The same for a node alone that charges cards at a sandbox.
+    pub fn start_paying(folder: PathBuf, listen: &str, sandbox: SocketAddr) -> Result<Process> {
+        Process::launch(Command::new(std::env::current_exe()?), folder, listen, &[], Some(sandbox))
+    }
+
+    fn launch(
+        mut command: Command,
+        folder: PathBuf,
+        listen: &str,
+        join: &[String],
+        sandbox: Option<SocketAddr>,
+    ) -> Result<Process> {
         command.arg(NODE).arg("--folder").arg(&folder).args(["--listen", listen]);
+        command.args(sandbox.map(|address| format!("--provider=http://{address}")));
         command.env(local::SECRET_VARIABLE, local::secret_text());
         if !join.is_empty() {
             command.args(["--join", &join.join(",")]);

@@ -3,6 +3,9 @@
 
 mod access;
 mod ask;
+mod calls;
+mod events;
+mod payments;
 
 use std::sync::Arc;
 use std::time::Duration;

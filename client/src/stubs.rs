@@ -8,7 +8,9 @@ use crate::proto::access_client::AccessClient;
 use crate::proto::bills_client::BillsClient;
 use crate::proto::cluster_client::ClusterClient;
 use crate::proto::documents_client::DocumentsClient;
+use crate::proto::events_client::EventsClient;
 use crate::proto::founding_client::FoundingClient;
+use crate::proto::payments_client::PaymentsClient;
 use crate::proto::usage_client::UsageClient;
 
 /// Largest message in either direction: a bill of two million lines fits in its canonical form.
@@ -38,3 +40,5 @@ stub!(documents, DocumentsClient);
 stub!(bills, BillsClient);
 stub!(founding, FoundingClient);
 stub!(cluster, ClusterClient);
+stub!(payments, PaymentsClient);
+stub!(events, EventsClient);

@@ -25,6 +25,7 @@
 
 pub mod api;
 pub mod apply;
+pub mod bank;
 pub mod base;
 pub mod contract;
 pub mod demo;
@@ -35,6 +36,7 @@ pub mod http;
 pub mod local;
 pub mod node;
 pub mod offline;
+pub mod outside;
 pub mod peers;
 pub mod replica;
 pub mod routing;

@@ -3,20 +3,24 @@
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use reckoner_client::cli::output::Out;
 use reckoner_client::cli::{self, Exit, Globals};
 use reckoner_client::task;
+use reckoner_node::base::clock::{Clock as _, SystemClock};
 use reckoner_node::base::config::{Config, Flags};
 use reckoner_node::base::datadir::DataDirError;
 use reckoner_node::base::{logging, memory};
 use reckoner_node::doctor;
 use reckoner_node::node::{Node, StartError};
 use reckoner_node::offline::command::{self, NodeCommand};
+use reckoner_node::outside::sandbox::{self, SandboxArguments};
 use reckoner_node::routing::identity_check::Fenced;
 use reckoner_node::start::joining::JoinError;
+use reckoner_shard::base::time::SECOND;
 use sd_notify::NotifyState;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -65,6 +69,8 @@ enum Verb {
     Node(NodeCommand),
     /// Check this machine before it serves: settings, secret, disk, limits, other nodes and their clocks
     Doctor(Serve),
+    /// Run a stand-in payment provider with a book of its own, and with faults on request
+    Sandbox(SandboxArguments),
     /// Print what a shell needs to complete commands: source <(reckoner completions bash)
     Completions {
         /// The shell
@@ -139,6 +145,7 @@ fn main() -> ExitCode {
             let (file, flags) = serve.parts(&arguments.globals);
             runtime.block_on(doctor::run(file.as_deref(), flags, &Out::new(arguments.globals.output))).into()
         }
+        Verb::Sandbox(sandbox) => runtime.block_on(run_sandbox(sandbox, &Out::new(arguments.globals.output))),
         Verb::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Arguments::command(), "reckoner", &mut script);
@@ -150,6 +157,22 @@ fn main() -> ExitCode {
     };
     runtime.shutdown_timeout(Duration::from_millis(500));
     code
+}
+
+async fn run_sandbox(arguments: SandboxArguments, out: &Out) -> ExitCode {
+    match sandbox::start(arguments, Arc::new(|| SystemClock.now().0 / SECOND)).await {
+        Ok(sandbox) => {
+            let address = format!("http://{}", sandbox.address());
+            out.say(&format!("the sandbox listens at {address}, which also tells what it can do"));
+            out.next(&format!("RECKONER_NODE_PAYMENT_PROVIDER={address} reckoner serve"));
+            // Its book is on disk after each answer, so it may end in any way.
+            std::future::pending().await
+        }
+        Err(why) => {
+            out.error(&why);
+            ExitCode::from(EXIT_FAILED)
+        }
+    }
 }
 
 fn show_version(globals: &Globals) -> ExitCode {

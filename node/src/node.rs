@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use ractor::{Actor, ActorRef};
 use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::task;
-use reckoner_client::trust::secret::Secret;
+use reckoner_client::trust::secret::{Secret, read_private};
 use reckoner_raft::error::Error;
 use reckoner_raft::host::{Host, HostConfig};
 use reckoner_raft::store::disk::{Room, Space};
@@ -32,6 +32,8 @@ use crate::base::net::Listener;
 use crate::base::tls;
 use crate::drive::supervisor::{self, Supervisor};
 use crate::drive::{clock_watch, disk_watch, document_sweep, replica_manager, upgrade};
+use crate::outside::https::Outbound;
+use crate::outside::provider::{HttpProvider, Provider};
 use crate::peers::channel::connector;
 use crate::peers::check_results::AllChecks;
 use crate::peers::cluster_time::ClusterTime;
@@ -390,6 +392,15 @@ async fn try_meta(host: &Host, identity: &Identity, address: &str) -> Result<Met
     Ok(Meta::new(group, seen))
 }
 
+/// The provider that the settings name.
+fn provider_of(config: &Config) -> Result<Option<Arc<dyn Provider>>, BadSetting> {
+    let Some(address) = &config.payment_provider else { return Ok(None) };
+    let key = config.payment_provider_key_file.as_deref().map(read_private).transpose();
+    let key = key.map_err(|error| BadSetting { setting: "payment_provider_key_file", message: error.to_string() })?;
+    let provider = HttpProvider::new(address, key.map(|key| key.trim().to_owned()));
+    Ok(Some(Arc::new(provider.map_err(|message| BadSetting { setting: "payment_provider", message })?)))
+}
+
 fn share(
     config: Config,
     identity: Identity,
@@ -409,6 +420,9 @@ fn share(
     let run = environment.seed.unwrap_or_else(rand::random);
     let resources = Resources {
         run,
+        provider: provider_of(&config).map_err(StartError::Setting)?,
+        webhooks: Outbound::public(config.networks_of_webhooks().map_err(StartError::Setting)?),
+        books_wake: Arc::default(),
         node: identity.node_id,
         cluster: identity.cluster_id()?,
         shards_founded: identity.shards,

@@ -43,6 +43,21 @@ fn a_bill_is_printed_and_exported() {
 }
 
 #[test]
+fn a_bill_is_paid_by_card() {
+    check_page("docs/payments/first-payment.md", Comparison::Lines);
+}
+
+#[test]
+fn debits_go_to_the_bank_and_statements_come_back() {
+    check_page("docs/payments/bank.md", Comparison::Lines);
+}
+
+#[test]
+fn a_limit_is_told() {
+    check_page("docs/payments/events.md", Comparison::Lines);
+}
+
+#[test]
 fn files_of_other_programs_are_pushed() {
     check_page("docs/usage/records.md", Comparison::Lines);
 }

@@ -4,6 +4,7 @@
 pub mod account;
 pub mod base;
 pub mod billing;
+pub mod books;
 pub mod contract;
 pub mod machine;
 pub mod placement;

@@ -2,7 +2,9 @@
 
 mod account_moves;
 mod backup;
+mod bank;
 mod bills;
+mod bursts;
 mod clocks;
 mod contract_years;
 mod damage;
@@ -18,6 +20,7 @@ mod kill9;
 mod majority;
 mod off_cycle;
 mod papers;
+mod payments;
 mod plain_writer;
 mod plan_years;
 mod processes;
@@ -29,3 +32,4 @@ mod simulation;
 mod subscriptions;
 mod tidy;
 mod versions;
+mod webhooks;

@@ -113,7 +113,7 @@ fn live(seed: u64) -> Vec<String> {
 fn request(machine: &mut Machine, hierarchy: &HierarchyDocument, request: &SubscriptionRequest) {
     let amendment = machine.state.view().amend(&hierarchy.root, request, &machine.store);
     let amendment = amendment.unwrap_or_else(|refusal| panic!("{request:?}: {refusal}"));
-    machine.done(Command::AmendContract { document: amendment.document, replaces: amendment.replaces });
+    machine.done(Command::AmendContract { document: amendment.document, replaces: amendment.replaces, event: None });
 }
 
 fn draw_catalogue(rng: &mut SmallRng) -> Value {

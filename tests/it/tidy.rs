@@ -24,12 +24,13 @@ const THREADS_IN: &[&str] = &[
 const DOORS_WITH_LOGIC: &[(&str, &str)] = &[("client/src/cli/mod.rs", "the switchboard of all verbs")];
 
 /// The floors inside shard, from the ground up: a file may import from its own floor and from those below.
-const SHARD_FLOORS: &[&str] = &["base", "placement", "account", "usage", "pricing", "contract", "billing", "machine"];
+const SHARD_FLOORS: &[&str] =
+    &["base", "placement", "account", "usage", "pricing", "contract", "billing", "books", "machine"];
 
 /// The same inside node.
 const NODE_FLOORS: &[&str] = &[
-    "base", "contract", "store", "tables", "peers", "replica", "routing", "apply", "drive", "gate", "http", "api",
-    "start", "offline", "node", "local", "demo", "doctor",
+    "base", "bank", "outside", "contract", "store", "tables", "peers", "replica", "routing", "apply", "drive", "gate",
+    "http", "api", "start", "offline", "node", "local", "demo", "doctor",
 ];
 
 /// Single words that look like participles and are nouns or adjectives of the field.

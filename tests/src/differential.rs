@@ -201,8 +201,16 @@ impl DifferentialTest {
             None => (None, &self.archives[&(root.to_owned(), cycle)]),
         };
         let archive = Some(*blake3::hash(archive).as_bytes());
-        let billed =
-            BilledRoot { root: id, cycle: name, bills, postings: postings(&bodies), run, archive, failure: None };
+        let billed = BilledRoot {
+            root: id,
+            cycle: name,
+            bills,
+            payables: bodies.iter().map(|body| body.payable).collect(),
+            postings: postings(&bodies),
+            run,
+            archive,
+            failure: None,
+        };
         self.issued.entry((root.to_owned(), cycle)).or_default().extend(bodies.iter().cloned());
         let known = self.ledger.roots.get_mut(root).expect("a known root");
         bodies.iter().for_each(|body| known.settle_exchange(cycle, body.payer.as_str()));

@@ -37,6 +37,7 @@ pub mod report;
 pub mod roots;
 pub mod row_caller;
 pub mod serve;
+pub mod shop;
 pub mod simulation;
 pub mod snapshot_mutations;
 pub mod soak;

@@ -141,7 +141,16 @@ impl Machine {
         let (bills, postings) = (bodies.iter().map(hash).collect(), postings(&bodies));
         let archive = self.state.view().archive(root, cycle).expect("a cycle that is cut");
         let hash = Some(*blake3::hash(&archive).as_bytes());
-        let billed = BilledRoot { root: root.clone(), cycle, bills, postings, run: None, archive: hash, failure: None };
+        let billed = BilledRoot {
+            root: root.clone(),
+            cycle,
+            bills,
+            payables: bodies.iter().map(|body| body.payable).collect(),
+            postings,
+            run: None,
+            archive: hash,
+            failure: None,
+        };
         self.done(Command::Billed { slot: slot_of(root.as_str()), roots: vec![billed] });
         let known = UsageSelection::WithLate(&archive);
         let again = self.state.view().fold_source_for(root, cycle, &self.store, known).expect("a closed cycle");

@@ -234,6 +234,7 @@ impl DifferentialTest {
             root: id,
             cycle: cycle_id(cycle),
             bills,
+            payables: bodies.iter().map(|body| body.payable).collect(),
             postings,
             run: Some(index),
             archive: None,

@@ -92,6 +92,8 @@ fn documents() -> Vec<proto::Document> {
         "Catalogue",
         json!({
             "kind": "Catalogue", "name": "simulated", "currency": "USD", "effective": CYCLE,
+            "issuer": { "name": "Simulated", "payment_days": 0 },
+            "terms": [{ "name": "standard", "first_use": "1d", "steps": [{ "id": "reminded", "after": "1d" }] }],
             "meters": [
                 { "id": "requests", "service": "gateway", "usage_type": "requests", "scale": 0 },
                 { "id": "transfer", "service": "gateway", "usage_type": "transfer", "scale": 3, "bucket": "day" },

@@ -2,6 +2,7 @@
 
 pub mod bill_run;
 pub mod closes;
+pub mod collect;
 pub mod failover;
 pub mod family;
 pub mod folds;

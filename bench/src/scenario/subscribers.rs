@@ -46,7 +46,7 @@ pub fn units(account: u32, meter: u32) -> u32 {
 }
 
 /// Even meters have 10 free units and cost 0.02; odd ones cost 0.09 up to 100 units and 0.05 beyond. Plan n costs
-/// 30 a month, brings 10 more units of meter 2, and takes n + 1 percent off.
+/// 30 a month, brings 10 more units of meter 2, and takes n + 1 percent off. Every bill is booked, on terms.
 pub fn catalogue() -> String {
     let mut text = format!("kind: Catalogue\nname: bench\ncurrency: USD\neffective: {FIRST}\nmeters:\n");
     for meter in 0..METERS {
@@ -62,6 +62,7 @@ pub fn catalogue() -> String {
         let price = if meter % 2 == 0 { "model: per_unit, rate: '0.02', free_units: '10'" } else { tiers };
         let _ = writeln!(text, "- {{id: p{meter}, {price}}}");
     }
+    text.push_str("terms: [{name: standard, retry: [3d, 15d], steps: [{id: reminded, after: 4d}]}]\n");
     for plan in 0..PLANS {
         let _ = writeln!(text, "---\nkind: Plan\nname: plan-{plan}\ncatalogue: bench\neffective: {FIRST}-01");
         text.push_str("fees: [{id: base, amount: '30', period: month}]\nallowances: [{id: s2, units: '10'}]\n");

@@ -7,6 +7,7 @@ use clap::Args;
 use reckoner_shard::account::document::Grace;
 use reckoner_shard::base::id::CatalogueName;
 use reckoner_shard::base::refusal::Reason;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::output::{Out, count};
@@ -60,7 +61,8 @@ struct Row {
 }
 
 /// The number of a line, and its row or why it has none.
-type Line = (u64, Result<Row, String>);
+type Line<R = Row> = (u64, Result<R, String>);
+type Lines<R> = Box<dyn Iterator<Item = Line<R>> + Send>;
 
 /// What `accounts import -o json` prints.
 #[derive(Default, Serialize)]
@@ -70,12 +72,13 @@ struct ImportReport {
     refused: Vec<RefusedRow>,
 }
 
+/// A row that was not taken, and why.
 #[derive(Serialize)]
-struct RefusedRow {
-    line: u64,
-    customer: String,
-    reason: String,
-    detail: String,
+pub struct RefusedRow {
+    pub line: u64,
+    pub customer: String,
+    pub reason: String,
+    pub detail: String,
 }
 
 /// Runs `accounts import`.
@@ -122,7 +125,7 @@ pub async fn run(arguments: &CustomerImportArguments, globals: &Globals, out: &O
     sent.map(|()| if report.refused.is_empty() { Exit::Ok } else { Exit::Failed })
 }
 
-fn lines(input: &Input) -> Result<Box<dyn Iterator<Item = Line> + Send>, Error> {
+fn lines(input: &Input) -> Result<Lines<Row>, Error> {
     if input.first_letter() == Some(b'{') {
         let lines = (1..).zip(input.text()?.split(b'\n').map_while(Result::ok));
         let lines = lines.filter(|(_, text)| !text.trim_ascii().is_empty());
@@ -130,14 +133,18 @@ fn lines(input: &Input) -> Result<Box<dyn Iterator<Item = Line> + Send>, Error> 
             lines.map(|(line, text)| (line, serde_json::from_slice(&text).map_err(|why| why.to_string()))),
         ));
     }
+    csv_lines(input, &COLUMNS)
+}
 
+/// The rows of a CSV file that has the column `customer`, which is the first of `columns`, and any of the others.
+pub fn csv_lines<R: DeserializeOwned>(input: &Input, columns: &[&str]) -> Result<Lines<R>, Error> {
     // Every row ends with a line feed, so the reader then stands in the line after it. A carriage return is trimmed.
     let mut form = csv::ReaderBuilder::new();
     form.trim(csv::Trim::All).flexible(true).terminator(csv::Terminator::Any(b'\n'));
     let mut reader = form.from_reader(input.text()?.chain(&b"\n"[..]));
     let header = reader.headers().map_err(|error| input.failed(&error))?.clone();
-    if !header.iter().any(|name| name == "customer") || header.iter().any(|name| !COLUMNS.contains(&name)) {
-        let (found, known) = (Vec::from_iter(&header).join(", "), COLUMNS[1..].join(", "));
+    if !header.iter().any(|name| name == "customer") || header.iter().any(|name| !columns.contains(&name)) {
+        let (found, known) = (Vec::from_iter(&header).join(", "), columns[1..].join(", "));
         return Err(input.failed(&format!("its columns are [{found:.200}]; it needs customer, and may have {known}")));
     }
     let mut records = reader.into_records();

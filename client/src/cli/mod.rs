@@ -37,6 +37,7 @@ mod accounts_import;
 mod accounts_move;
 pub mod against;
 pub mod backup;
+pub mod bank;
 pub mod bill_table;
 pub mod bills;
 pub mod catalogue;
@@ -47,18 +48,27 @@ mod connect;
 mod counterparts;
 pub mod diff;
 pub mod documents;
+pub mod endpoints;
+pub mod events;
 pub mod export;
 pub mod import;
+pub mod instruments;
 mod invoice;
+pub mod journal;
 pub mod nodes;
 pub mod output;
 mod payer;
+pub mod payer_books;
+mod payers_import;
+pub mod payments;
 pub mod printed;
 mod problems;
 pub mod push;
 pub mod push_arguments;
+mod reply_json;
 pub mod schema;
 pub mod shards;
+pub mod signals;
 pub mod simulate;
 pub mod subscriptions;
 mod summary;
@@ -66,6 +76,7 @@ mod survey;
 mod table;
 pub mod usage;
 pub mod verify;
+pub mod work;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -73,13 +84,13 @@ use std::time::Duration;
 
 use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand};
+use output::{Form, Out};
 
 use crate::client::{Client, ClientConfig};
 use crate::error::Error;
 use crate::task;
 use crate::trust::credentials::Credentials;
 use crate::trust::secret::Secret;
-use output::{Form, Out};
 
 /// What the process says when it ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -192,6 +203,33 @@ pub enum Command {
     /// Customers take plans, switch, pause and cancel them
     #[command(subcommand, alias = "subscription")]
     Subscriptions(subscriptions::SubscriptionsCommand),
+    /// What payers owe and have paid; their terms, holds and write-offs
+    #[command(subcommand, alias = "payer")]
+    Payers(payer_books::PayersCommand),
+    /// How payers pay: cards, direct debits, transfers
+    #[command(subcommand, alias = "instrument")]
+    Instruments(instruments::InstrumentsCommand),
+    /// Collect, book and pay back money
+    #[command(subcommand, alias = "payment")]
+    Payments(payments::PaymentsCommand),
+    /// SEPA files for the bank, and statements from it
+    #[command(subcommand)]
+    Bank(bank::BankCommand),
+    /// What needs a person
+    #[command(subcommand)]
+    Work(work::WorkCommand),
+    /// What happened to bills, payments and payers
+    #[command(subcommand, alias = "event")]
+    Events(events::EventsCommand),
+    /// Watch limits, budgets and bursts of usage
+    #[command(subcommand, alias = "signal")]
+    Signals(signals::SignalsCommand),
+    /// Where events are sent as webhooks
+    #[command(subcommand, alias = "endpoint")]
+    Endpoints(endpoints::EndpointsCommand),
+    /// Bills and payments as double entry, for accounting
+    #[command(subcommand)]
+    Journal(journal::JournalCommand),
     /// Catalogues and their versions
     #[command(subcommand, alias = "catalogues")]
     Catalogue(catalogue::CatalogueCommand),
@@ -250,6 +288,15 @@ pub async fn run(command: Command, globals: &Globals) -> Exit {
         Command::Export(arguments) => export::run(&arguments, globals, &out).await,
         Command::Accounts(command) => accounts::run(command, globals, &out).await,
         Command::Subscriptions(command) => subscriptions::run(command, globals, &out).await,
+        Command::Payers(command) => payer_books::run(command, globals, &out).await,
+        Command::Instruments(command) => instruments::run(command, globals, &out).await,
+        Command::Payments(command) => payments::run(command, globals, &out).await,
+        Command::Bank(command) => bank::run(command, globals, &out).await,
+        Command::Work(command) => work::run(command, globals, &out).await,
+        Command::Events(command) => events::run(command, globals, &out).await,
+        Command::Signals(command) => signals::run(command, globals, &out).await,
+        Command::Endpoints(command) => endpoints::run(command, globals, &out).await,
+        Command::Journal(command) => journal::run(command, globals, &out).await,
         Command::Catalogue(command) => catalogue::run(command, globals, &out).await,
         Command::Cluster(command) => cluster::run(command, globals, &out).await,
         Command::Token(command) => access::token(command, globals, &out).await,
@@ -317,6 +364,17 @@ mod tests {
             "reckoner bills show --customer acme --cycle 2024-09 --by sku",
             "reckoner bills list --customer acme",
             "reckoner bills explain --customer acme --cycle 2024-09 --line 3",
+            // These verbs lead from the bill to the money.
+            "reckoner payer write-off acme-0001 acme-0002 --customer acme --payer p",
+            "reckoner instruments add main --customer acme --debit DE02 --holder A --mandate m --signed 2026-09-01",
+            "reckoner payments receive --customer acme --amount 5 --reference r acme-0001",
+            "reckoner bank place e1 --customer acme acme-0001",
+            "reckoner bank place e1 --other",
+            "reckoner work list",
+            "reckoner events list --customer acme --after 3 --type payment.* bill.issued",
+            "reckoner signals watch w --customer acme --burst --floor 5",
+            "reckoner endpoint put shop --url https://a.example --type bill.*",
+            "reckoner journal export --from 2026-10-01 --until 2026-11-01 --as csv --by total",
             // The rest cover accounts, catalogues, the cluster and offline simulation.
             "reckoner accounts list",
             "reckoner accounts list --customer acme",
@@ -352,6 +410,9 @@ mod tests {
         check("reckoner bills explain --customer acme --cycle 2024-09 --line 0", Exit::Usage);
         check("reckoner cluster backup", Exit::Usage);
         check("reckoner cluster backup --to a verify b", Exit::Usage);
+        check("reckoner instruments add main --customer acme --debit DE02 --holder A", Exit::Usage);
+        check("reckoner bank place e1 --other acme-0001", Exit::Usage);
+        check("reckoner signals watch w --customer acme --budget 5 --floor 1", Exit::Usage);
         check("reckoner --help", Exit::Ok);
         check("reckoner bills estimate --help", Exit::Ok);
     }

@@ -7,7 +7,7 @@ use clap::ValueEnum;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
-use super::table::layout;
+use super::table::{layout, wrap};
 use crate::files::finding::Finding;
 
 /// The form of data on stdout.
@@ -20,6 +20,9 @@ pub enum Form {
 const ERROR: Style = AnsiColor::Red.on_default().bold();
 const WARNING: Style = AnsiColor::Yellow.on_default().bold();
 const NEXT: Style = AnsiColor::Cyan.on_default();
+
+/// Columns that folded text takes where no terminal says how many there are.
+const PAGE_WIDTH: usize = 80;
 
 /// The mouth of one run.
 #[derive(Clone, Debug)]
@@ -46,6 +49,23 @@ impl Out {
     pub fn table(&self, header: &[&str], right: &[usize], rows: Vec<Vec<String>>) {
         let terminal = std::io::stdout().is_terminal().then(terminal_width).flatten();
         print_out(&layout(header, right, &rows, terminal));
+    }
+
+    /// Prints a table for people that folds its texts to the page, also in a pipe. They may come from strangers.
+    pub fn folded_table(&self, header: &[&str], right: &[usize], mut rows: Vec<Vec<String>>) {
+        rows.iter_mut().flatten().for_each(|cell| *cell = printable(cell));
+
+        // Rows that do not fit side by side come as sentences, in which a long text is still one line.
+        let width = page_width();
+        layout(header, right, &rows, Some(width)).lines().for_each(|line| self.line(&wrap(line, width)));
+    }
+
+    /// Prints for people a line of short facts, and under it sentences that a column would squeeze.
+    pub fn paragraph(&self, facts: &[&str], text: &str) {
+        let facts: Vec<&str> = facts.iter().copied().filter(|fact| !fact.is_empty()).collect();
+        let width = page_width();
+        self.line(&wrap(&printable(&facts.join("  ")), width));
+        wrap(&printable(text), width.saturating_sub(4).max(1)).lines().for_each(|own| self.line(&format!("    {own}")));
     }
 
     /// Prints a line of data for people; nothing in JSON form.
@@ -103,6 +123,15 @@ pub fn say(text: &str) {
 /// `1 error`, `2 errors`.
 pub fn count(number: usize, word: &str) -> String {
     if number == 1 { format!("1 {word}") } else { format!("{number} {word}s") }
+}
+
+/// A text without the control characters by which its author could steer a terminal.
+fn printable(text: &str) -> String {
+    text.replace(char::is_control, " ")
+}
+
+fn page_width() -> usize {
+    std::io::stdout().is_terminal().then(terminal_width).flatten().unwrap_or(PAGE_WIDTH)
 }
 
 /// Columns of the terminal that data goes to.

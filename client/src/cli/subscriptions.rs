@@ -92,6 +92,9 @@ pub struct Common {
     /// Refuse unless this is what is due
     #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true)]
     pub expect: Option<String>,
+    /// Charge the card what is due first, and change nothing unless that works
+    #[arg(long)]
+    pub after_payment: bool,
 }
 
 /// Runs a verb of `subscriptions`.
@@ -117,9 +120,10 @@ pub async fn run(command: SubscriptionsCommand, globals: &Globals, out: &Out) ->
         Reinstate(common) => ("reinstate", common, plain),
         End(common) => ("end", common, plain),
     };
-    let Common { customer, id, from, dry_run, expect } = common;
+    let Common { customer, id, from, dry_run, expect, after_payment } = common;
     let (action, from, expect) = (action.to_owned(), text(from), text(expect));
-    let request = SubscriptionRequest { customer: customer.to_string(), id, action, from, expect, dry_run, ..own };
+    let request =
+        SubscriptionRequest { customer: customer.to_string(), id, action, from, expect, dry_run, after_payment, ..own };
     show(&client.change_subscription(&customer, request).await?, out);
     Ok(Exit::Ok)
 }
@@ -147,6 +151,7 @@ fn show(reply: &SubscriptionReply, out: &Out) {
     if verdict == "same" {
         return out.line("it is so already; nothing was changed");
     }
+    let verdict = if verdict == "waiting" { "waits for its payment, and then holds" } else { verdict };
     out.line(&format!("{verdict} from {effective} on, due {due} {currency}"));
     out.line(&format!("estimate of {cycle}: {estimate_before} before, {estimate_after} after"));
     if verdict == "planned" {

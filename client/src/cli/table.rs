@@ -78,7 +78,7 @@ fn unbroken(piece: &str, is_number: bool) -> usize {
 }
 
 /// A text in lines of a width: its pieces stay whole where they fit.
-fn wrap(text: &str, width: usize) -> String {
+pub fn wrap(text: &str, width: usize) -> String {
     let (mut lines, mut line) = (Vec::new(), String::new());
     for piece in pieces(text) {
         if !line.is_empty() && length(&line) + length(piece.trim_end()) > width {

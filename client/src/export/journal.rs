@@ -2,7 +2,9 @@
 //! first page, so each transaction balances.
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
+
+use reckoner_shard::base::id::Currency;
+use reckoner_shard::base::money::Money;
 
 use super::dataset::Dataset;
 use crate::error::Error;
@@ -21,13 +23,22 @@ pub fn transaction(invoice: &Invoice, dialect: Dataset, used: &mut BTreeSet<Stri
         _ => format!("{day} * () {} | {}\n", payer.replace([';', '|'], "_"), what.replace(';', "_")),
     };
 
-    let sums = summary(invoice)?.into_iter().filter(|own| !own.amount.is_zero());
-    let postings = sums.map(|own| (account_of(&own.kind), -own.amount));
-    for (account, amount) in std::iter::once((RECEIVABLE.to_owned(), body.payable)).chain(postings) {
-        writeln!(text, "  {account:<44}  {:>18}", amount.in_currency(body.currency)).expect("a string takes text");
+    for (account, amount) in std::iter::once((RECEIVABLE.to_owned(), body.payable)).chain(income_split(invoice)?) {
+        text += &posting_line(&account, amount, body.currency);
         used.insert(account);
     }
     Ok(text + "\n")
+}
+
+/// The postings that stand against a bill's receivable: income by service, taxes, prepayments.
+pub fn income_split(invoice: &Invoice) -> Result<Vec<(String, Money)>, Error> {
+    let sums = summary(invoice)?.into_iter().filter(|own| !own.amount.is_zero());
+    Ok(sums.map(|own| (account_of(&own.kind), -own.amount)).collect())
+}
+
+/// A posting, which both dialects write alike.
+pub fn posting_line(account: &str, amount: Money, currency: Currency) -> String {
+    format!("  {account:<44}  {:>18}\n", amount.in_currency(currency))
 }
 
 /// The lines that declare accounts. Neither dialect cares where they stand. Beancount lets an account be opened only
@@ -57,7 +68,8 @@ fn component(name: &str) -> String {
     text[..1].to_ascii_uppercase() + &text[1..]
 }
 
-fn quoted(text: &str) -> String {
+/// A string of beancount.
+pub fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }
 

@@ -1,9 +1,10 @@
 //! A cycle's issued bills as tables and journals for other programs. The same bills give the same bytes.
-//! [`run::export`] is the place to begin.
+//! [`run::export`] is the place to begin; [`event_journal::journal`] books the events of some days, payments too.
 
 mod charges;
 mod commitments;
 pub mod dataset;
+pub mod event_journal;
 mod focus;
 mod journal;
 pub mod parquet;

@@ -38,6 +38,8 @@ struct Authority {
     roots: Arc<RootCertStore>,
     /// Valid from 1975 to 4096: no cluster stops because a clock is wrong or a date has passed.
     member: Arc<CertifiedKey>,
+    /// From which keys for other purposes follow.
+    seed: [u8; 32],
 }
 
 impl std::fmt::Debug for Secret {
@@ -70,7 +72,12 @@ impl Secret {
         let mut member = CertificateParams::new([NODE_NAME.into(), CLUSTER_NAME.into()]).expect("these are names");
         member.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
         let member = sign(member, &issuer);
-        Secret(Arc::new(Authority { issuer, roots: Arc::new(roots), member }))
+        Secret(Arc::new(Authority {
+            issuer,
+            roots: Arc::new(roots),
+            member,
+            seed: blake3::derive_key("reckoner keys", text.as_bytes()),
+        }))
     }
 
     /// Reads the file of a secret.
@@ -106,6 +113,11 @@ impl Secret {
             )));
         }
         Secret::read(&path)
+    }
+
+    /// A key that follows from the secret and a purpose, and tells nothing of either.
+    pub fn derive(&self, purpose: &str) -> [u8; 32] {
+        *blake3::keyed_hash(&self.0.seed, purpose.as_bytes()).as_bytes()
     }
 
     /// The authority's certificate, for curl and other programs.

@@ -102,8 +102,15 @@ export async function download(operation: Operation, fields: Fields) {
   const file = await response.blob().catch(() => {
     throw new Problem("the file broke off and was not saved; try again");
   });
+  save(file, name);
+}
+
+export function save(file: Blob, name: string) {
   Object.assign(document.createElement("a"), { href: briefUrl(file), download: name }).click();
 }
+
+/** Names a request, so that a node does it once however often it is sent. */
+export const newReference = () => `console-${crypto.getRandomValues(new Uint32Array(2)).join("")}`;
 
 /** Opens a printed bill in a tab of its own. The tab is made first, while the click still counts. */
 export async function print(customer: string, number: string) {

@@ -14,6 +14,7 @@ import { Jobs } from "./pages/jobs";
 import { PriceChange, Prices } from "./pages/prices";
 import { Reference } from "./pages/reference";
 import { Usage } from "./pages/usage";
+import { Work } from "./pages/work";
 import { Card, Dialog, Field, Form, Notice, Opener, Page, sentence, Table, Time } from "./ui";
 
 /** Address, name, the key after `g`, and the calls of which a token needs one. */
@@ -22,6 +23,7 @@ const SECTIONS: [string, string, string, Operation[]][] = [
   ["prices", "Prices", "p", ["Documents.ListCatalogues"]],
   ["customers", "Customers", "c", ["Documents.ListAccounts"]],
   ["usage", "Usage", "u", ["Documents.ListAccounts"]],
+  ["work", "Work", "w", ["Payments.ListWork"]],
   ["events", "Events", "e", ["Usage.ListRefusals"]],
   ["api", "API", "i", ["Access.WhoAmI"]],
   ["cluster", "Cluster", "l", ["Cluster.Status"]],
@@ -48,6 +50,8 @@ function pageOf([section, first, second]: string[], query: Query) {
       return first ? <Customer customer={first} query={query} /> : <Customers query={query} />;
     case "usage":
       return <Usage query={query} />;
+    case "work":
+      return <Work />;
     case "events":
       return <Events query={query} />;
     case "api":

@@ -7,6 +7,7 @@ import { useLoad, useRoute } from "./hooks";
 import { monthAfter, thisMonth } from "./numbers";
 import { BillList, SoFar, Terms } from "./pages/account";
 import { Estimate, IssuedBill } from "./pages/bill";
+import { hasBooks, OwnBooks, Statement, usePayers } from "./pages/books";
 import { Usage } from "./pages/usage";
 import { Loaded, Notice, Page } from "./ui";
 
@@ -20,6 +21,23 @@ async function read() {
   session.me = await call("Access.WhoAmI");
   const [customer] = session.me.token!.grant!.customers;
   return { customer, ...(await call("Bills.Parties", { customer })) };
+}
+
+function Overview({ customer, name }: { customer: string; name: string }) {
+  const payers = usePayers(customer);
+  return (
+    <Page title={name}>
+      <OwnBooks state={payers} />
+      <SoFar customer={customer} cycles={[monthAfter(thisMonth(), -1), thisMonth()]} />
+      <div class="columns">
+        <BillList customer={customer} />
+        <Terms customer={customer} />
+      </div>
+      {payers.value?.filter(hasBooks).map((own) => (
+        <Statement payer={own} />
+      ))}
+    </Page>
+  );
 }
 
 function OwnPage() {
@@ -58,13 +76,7 @@ function OwnPage() {
     ) : section === "estimates" ? (
       <Estimate customer={customer} cycle={second} query={query} />
     ) : (
-      <Page title={name}>
-        <SoFar customer={customer} cycles={[monthAfter(thisMonth(), -1), thisMonth()]} />
-        <div class="columns">
-          <BillList customer={customer} />
-          <Terms customer={customer} />
-        </div>
-      </Page>
+      <Overview customer={customer} name={name} />
     );
   return (
     <Frame path={path} bar={bar}>

@@ -34,6 +34,9 @@ function minorUnit(currency: string): number {
 /** All digits, and at least those of the currency. */
 export const money = (decimal: string, currency: string) => number(decimal, minorUnit(currency));
 
+/** `EUR 12.50`, on one line. */
+export const amountIn = (decimal: string, currency: string) => `${currency}\u00a0${money(decimal, currency)}`;
+
 /** Rounded half up. */
 export function round(decimal: string, decimals: number): string {
   const [value, step] = [exact(decimal), 10n ** BigInt(SCALE - decimals)];
@@ -56,6 +59,16 @@ export function change(from: string, to: string): string {
 export const count = (many: number, word: string) => `${number(many)} ${word}${many === 1 ? "" : "s"}`;
 
 export const thisMonth = () => new Date().toISOString().slice(0, 7);
+
+/** In UTC, as the feed counts days. */
+export const today = () => new Date().toISOString().slice(0, 10);
+
+export const dayAfter = (day: string, days: number) =>
+  new Date(Date.parse(day) + days * 86_400_000).toISOString().slice(0, 10);
+
+/** A day that somebody wrote into an address, or another. */
+export const dayOr = (text = "", other: string) =>
+  /^\d{4}-\d\d-\d\d$/.test(text) && !isNaN(Date.parse(text)) ? text : other;
 
 export function monthAfter(cycle: string, months: number): string {
   const [year, month] = cycle.split("-").map(Number);

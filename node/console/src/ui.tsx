@@ -73,8 +73,11 @@ const TONES: Record<string, Tone> = {
   ...{ issued: "good", done: "good", active: "good", healthy: "good", equal: "good", ok: "good" },
   ...{ grace: "warn", closing: "warn", running: "warn", degraded: "warn", draining: "warn", paused: "warn" },
   ...{ refused: "bad", lost: "bad", unavailable: "bad", different: "bad", split: "bad" },
+  ...{ received: "good", paid: "good", settled: "good", good: "good", on: "good" },
+  ...{ contested: "warn", unknown: "warn", weak: "warn", unplaced: "warn", off: "warn" },
+  ...{ overdue: "bad", returned: "bad", unclear: "bad", dead: "bad" },
 };
-export const Status = ({ of }: { of: string }) => <Badge tone={TONES[of] ?? "quiet"}>{of}</Badge>;
+export const Status = ({ of }: { of: string }) => <Badge tone={TONES[of] ?? "quiet"}>{of.replaceAll("_", " ")}</Badge>;
 
 export const Notice = (props: { tone: Tone; children: Children }) => (
   <p class={`notice ${props.tone}`} role={props.tone === "bad" ? "alert" : "status"}>
@@ -111,6 +114,14 @@ export function Time({ at, dayOnly }: { at?: string; dayOnly?: boolean }) {
     <time dateTime={at} title={`${at.slice(0, 19).replace("T", " ")} UTC`}>
       {text}
     </time>
+  );
+}
+
+/** A day of the books, which is the same in every time zone. */
+export function Day({ of }: { of: string }) {
+  if (!of) return null;
+  return (
+    <time dateTime={of}>{new Date(of).toLocaleDateString("en-GB", { dateStyle: "medium", timeZone: "UTC" })}</time>
   );
 }
 
@@ -288,6 +299,8 @@ export function Form(props: {
   action(fields: Record<string, string>): Promise<Children>;
   /** The fields stay above the answer. */
   stays?: boolean;
+  /** Leads to the step before this form. */
+  onBack?(): void;
   children?: Children;
 }) {
   const [action, answer] = [useAction(props.action), useRef<HTMLDivElement>(null)];
@@ -303,10 +316,15 @@ export function Form(props: {
         <form class="stack" onSubmit={submit}>
           {props.children}
           <Failure of={action.problem} />
-          <p>
+          <p class="actions">
             <button class={props.tone ?? "primary"} aria-busy={action.isBusy}>
               {props.submit}
             </button>
+            {props.onBack && !action.isBusy && (
+              <button type="button" onClick={props.onBack}>
+                Back
+              </button>
+            )}
           </p>
         </form>
       )}

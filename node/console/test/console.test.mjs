@@ -296,7 +296,7 @@ describe("the console", { skip }, () => {
   });
 
   const ROLES = {
-    reader: "Bills Prices Customers Usage Events API",
+    reader: "Bills Prices Customers Usage Work Events API",
     operator: "Events API Cluster Jobs",
     producer: "Events API",
   };

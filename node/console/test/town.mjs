@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
+import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { chromium } from "playwright-core";
 
@@ -37,7 +38,11 @@ export async function openTown(customers) {
       if (found) resolve(found);
     });
   });
+  return connect(town, child);
+}
 
+/** Gives a town with `url` and `token` its calls. */
+function connect(town, child) {
   town.fetch = (path, { token = town.token, body, method = body ? "POST" : "GET", headers } = {}) =>
     fetch(town.url + path, {
       method,
@@ -54,6 +59,36 @@ export async function openTown(customers) {
     return execFileSync(BINARY, words, { env, encoding: "utf8", stdio: "pipe" });
   };
   town.close = async () => (child.kill(), once(child, "exit"));
+  return town;
+}
+
+/** One empty node, with the sandbox as its payment provider. It starts far sooner than the demo. */
+export async function openNode() {
+  const folder = mkdtempSync(join(tmpdir(), "console-"));
+  const env = { ...process.env, RECKONER_SECRET_FILE: join(folder, "secret") };
+  const run = (...words) => execFileSync(BINARY, words, { env, encoding: "utf8", stdio: "pipe" });
+  const start = (words, ready) =>
+    new Promise((resolve, reject) => {
+      const child = spawn(BINARY, [...words, "--listen", "127.0.0.1:0"], { env });
+      let output = "";
+      const read = (text) => ready.test((output += text)) && resolve([child, ready.exec(output)[1]]);
+      process.on("exit", () => child.kill());
+      child.on("error", reject).on("exit", () => reject(new Error(`${words[0]} ended: ${output.slice(-2000)}`)));
+      [child.stdout, child.stderr].forEach((own) => own.on("data", read));
+    });
+
+  writeFileSync(env.RECKONER_SECRET_FILE, run("secret"), { mode: 0o600 });
+  const [sandbox, provider] = await start(["sandbox", "--book", join(folder, "book")], /listens at (\S+),/);
+  Object.assign(env, { RECKONER_NODE_PAYMENT_PROVIDER: provider, RECKONER_NODE_WEBHOOK_NETWORKS: "127.0.0.0/8" });
+  const [node, address] = await start(
+    ["serve", "--data-dir", join(folder, "data"), "--shards", "2"],
+    /ready on (\S+)\n/,
+  );
+  const [, url, token] = /(http:\S+)\/#token=(\S+)/.exec(run("console", "--endpoint", address));
+
+  const town = connect({ url, token, folder }, node);
+  const closeNode = town.close;
+  town.close = async () => (await closeNode(), sandbox.kill(), rmSync(folder, { recursive: true }));
   return town;
 }
 

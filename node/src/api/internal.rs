@@ -39,6 +39,7 @@ use crate::routing::shard_client::{self, Freshness};
 use crate::routing::{directory, epochs, identity_check};
 use crate::tables::access_rows::AccessChange;
 use crate::tables::command::{self as meta, Command as MetaCommand, NodeState};
+use crate::tables::commerce::CommerceChange;
 use crate::tables::survival::Former;
 
 /// How long the leader may look for its majority.
@@ -80,7 +81,10 @@ fn tasks_in(asked: &[FoldId]) -> Result<Vec<FoldTask>, ApiError> {
 
 /// What nodes that do not lead the meta group have to tell it. All else follows from what its leader knows.
 fn is_for_any_node(command: &MetaCommand) -> bool {
-    use MetaCommand::{Access, ConfirmVoters, Decide, Finished, Join, PutNode, SetLayout, SetNode};
+    use MetaCommand::{Access, Commerce, ConfirmVoters, Decide, Finished, Join, PutNode, SetLayout, SetNode};
+    if let Commerce(change) = command {
+        return serde_json::from_slice::<CommerceChange>(change).is_ok();
+    }
     matches!(
         command,
         Access(AccessChange { change: Some(_) })

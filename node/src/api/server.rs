@@ -12,7 +12,9 @@ use reckoner_client::proto::access_server::AccessServer;
 use reckoner_client::proto::bills_server::BillsServer;
 use reckoner_client::proto::cluster_server::ClusterServer;
 use reckoner_client::proto::documents_server::DocumentsServer;
+use reckoner_client::proto::events_server::EventsServer;
 use reckoner_client::proto::founding_server::FoundingServer;
+use reckoner_client::proto::payments_server::PaymentsServer;
 use reckoner_client::proto::usage_server::UsageServer;
 use reckoner_client::{proto, task};
 use reckoner_raft::service::PeerService;
@@ -24,6 +26,7 @@ use tonic_health::server::HealthReporter;
 
 use super::guard::{self, Guard, Hosts};
 use super::{access, bills, cluster, documents, health, internal, pages, usage};
+use super::{events, payments};
 use crate::base::error::ApiError;
 use crate::base::internal::internal_server::InternalServer;
 use crate::base::net::{CONNECTION_WINDOW_BYTES, KEEPALIVE, Listener, STREAM_WINDOW_BYTES};
@@ -149,6 +152,8 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
         .add_service(limited!(UsageServer, usage::UsageService(context.clone())))
         .add_service(limited!(DocumentsServer, documents::DocumentsService(context.clone())))
         .add_service(limited!(BillsServer, bills::BillsService(context.clone())))
+        .add_service(limited!(PaymentsServer, payments::PaymentsService(context.clone())))
+        .add_service(limited!(EventsServer, events::EventsService(context.clone())))
         .add_service(limited!(FoundingServer, cluster::ClusterService(context.clone())))
         .add_service(limited!(ClusterServer, cluster::ClusterService(context.clone())));
 

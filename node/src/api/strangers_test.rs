@@ -148,7 +148,16 @@ async fn no_call_between_nodes_stops_one() {
 
     let (root, cycle) = (AccountId::new("acme").unwrap(), "2025-09".parse::<CycleId>().unwrap());
     let (bills, postings) = (Vec::new(), Vec::new());
-    let billed = BilledRoot { root, cycle, bills, postings, run: None, archive: Some([7; 32]), failure: None };
+    let billed = BilledRoot {
+        root,
+        cycle,
+        bills,
+        payables: Vec::new(),
+        postings,
+        run: None,
+        archive: Some([7; 32]),
+        failure: None,
+    };
     let slots = SlotRange { first: 0, last: 9 };
     let commands = [
         Command::UpgradeStateMachine { version: 99 },

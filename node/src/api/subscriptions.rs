@@ -16,6 +16,9 @@ use reckoner_shard::billing::difference::after_refunds;
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::input::{FoldError, FoldInput};
 use reckoner_shard::billing::plan_purchases::charged_ahead;
+use reckoner_shard::books::action::PayerAction;
+use reckoner_shard::books::day::Day;
+use reckoner_shard::books::payer::Purchase;
 use reckoner_shard::contract::document::{ChangeDocument, Settle, SubscriptionDocument, SubscriptionStatus};
 use reckoner_shard::contract::terms::Contract;
 use reckoner_shard::contract::timeline::timeline;
@@ -33,7 +36,7 @@ use crate::gate::grant::allows;
 use crate::peers::blobs;
 use crate::replica::billing::{self, FoldScope, Source};
 use crate::routing::context::Context;
-use crate::routing::shard_client;
+use crate::routing::{books, shard_client};
 
 /// So often a request is priced anew while others change the same contract.
 const TRIES_MAX: u32 = 20;
@@ -43,6 +46,7 @@ struct Preview {
     due: Money,
     estimates: [Money; 2],
     currency: Currency,
+    payer: Option<AccountId>,
 }
 
 /// Starts, changes or ends a subscription, or tells what that would cost.
@@ -55,9 +59,12 @@ pub async fn change(
     if !allows(kinds, "Contract") {
         return Err(ApiError::forbidden(format!("{} may apply only {}", caller.name(), kinds.join(", "))));
     }
+    if wanted.after_payment && !kinds.is_empty() {
+        return Err(ApiError::forbidden(format!("{} is held to documents, and moves no money", caller.name())));
+    }
     let expected: Option<Money> = field("expect", &wanted.expect, "an amount, like 40.00")?;
     for _ in 0..TRIES_MAX {
-        let (amendment, mut reply, due) = prepare(context, &root, &wanted).await?;
+        let (amendment, mut reply, Preview { due, currency, payer, .. }) = prepare(context, &root, &wanted).await?;
 
         // A request that is repeated after its answer was lost costs nothing more, and must not look like a failure.
         if amendment.effective.is_none() {
@@ -72,12 +79,24 @@ pub async fn change(
             return Ok(reply);
         }
 
-        let command = Command::AmendContract { document: amendment.document, replaces: amendment.replaces };
+        let (id, action) = (wanted.id.as_str().into(), wanted.action.as_str().into());
+        let from = amendment.effective.map_or(Day(0), Day::of);
+        let purchase =
+            Purchase { id, action, from, due, currency, contract: amendment.document, replaces: amendment.replaces };
+        let (command, verdict) = match payer.filter(|_| wanted.after_payment && due > Money::ZERO) {
+            Some(payer) => {
+                (books::command(context, books::of_payer(&root, &payer, PayerAction::Buy(purchase.into()))), "waiting")
+            }
+            None => {
+                let event = Some(Box::new(purchase.event()));
+                (Command::AmendContract { document: purchase.contract, replaces: purchase.replaces, event }, "changed")
+            }
+        };
         let (_, outcomes, _) = shard_client::execute_in(context, slot_of(root.as_str()), &[command]).await?;
         match outcomes.into_iter().next() {
             Some(CommandOutcome::Refused(refusal)) if refusal.reason == Reason::VersionConflict => continue,
             Some(CommandOutcome::Refused(refusal)) => return Err(refusal.into()),
-            _ => "changed".clone_into(&mut reply.verdict),
+            _ => verdict.clone_into(&mut reply.verdict),
         }
         return Ok(reply);
     }
@@ -100,12 +119,12 @@ pub async fn list(
     Ok(ListSubscriptionsReply { phases: phases.await.map_err(|lost| ApiError::unavailable(lost.to_string()))?? })
 }
 
-/// The contract with a request in it, the reply of a dry run, and what is due.
+/// The contract with a request in it, the reply of a dry run, and what it costs.
 async fn prepare(
     context: &Arc<Context>,
     root: &AccountId,
     wanted: &WireRequest,
-) -> Result<(Amendment, SubscriptionReply, Money), ApiError> {
+) -> Result<(Amendment, SubscriptionReply, Preview), ApiError> {
     let (_, read) = wire::read_of(context, root, None).await?;
     let (view, id) = (read.view, wanted.id.clone());
     let (hierarchy, cycles) = (view.hierarchy(root)?, view.cycles(root)?);
@@ -118,13 +137,17 @@ async fn prepare(
     let counting = cycles.counting(view.stamp).last().unwrap_or(cycles.open);
     let source = billing::source(context, &view, root, cycle.clamp(cycles.open, counting), FoldScope::Now).await?;
     let is_over = cycle < hierarchy.calendar.cycle_of(today);
-    let (blobs, root) = (context.catalogues.clone(), root.clone());
+    let (blobs, root, is_paid_first) = (context.catalogues.clone(), root.clone(), wanted.after_payment);
     let priced = workers::run(context.workers.as_ref(), move || {
         let amendment = view.amend(&root, &request, blobs.as_ref())?;
         let before = view.contracts(&root)?.last().map(|version| version.compile()).transpose()?;
         let preview = preview(&source, &catalogue, [before.as_ref(), Some(&amendment.contract)], (&id, day, cycle));
-        let Preview { due, estimates, currency } = preview.map_err(|error| ApiError::invalid(error.to_string()))?;
+        let preview = preview.map_err(|error| ApiError::invalid(error.to_string()))?;
+        let Preview { due, estimates, currency, .. } = preview;
         let is_at_once = amendment.contract.plans().any(|(own, _)| own.id.as_str() == id && own.at_once);
+        if is_paid_first && !(is_at_once && day == today) {
+            return Err(ApiError::invalid("after_payment needs a subscription with at_once, and a change from today"));
+        }
         let late = (is_over && is_at_once).then(|| format!("{cycle} is over, so this is on the bill that closes it"));
         let reply = SubscriptionReply {
             verdict: "planned".to_owned(),
@@ -140,7 +163,7 @@ async fn prepare(
                 .collect(),
             warnings: amendment.warnings.iter().map(ToString::to_string).chain(late).collect(),
         };
-        Ok::<_, ApiError>((amendment, reply, due))
+        Ok::<_, ApiError>((amendment, reply, preview))
     });
     priced.await.map_err(|lost| ApiError::unavailable(lost.to_string()))?
 }
@@ -175,7 +198,7 @@ fn preview(
     let refunded = Money(refunds.map(|own| own.payable.0).sum());
     let relief = |cost: Money| after_refunds(cost, refunded).map_or(0, |paid| paid.0 - cost.0);
     let due = Money(after.0.0 - before.0.0 + relief(after.1) - relief(before.1));
-    Ok(Preview { due, estimates: [before.1, after.1], currency })
+    Ok(Preview { due, estimates: [before.1, after.1], currency, payer: payer.cloned() })
 }
 
 fn phases(contract: &Contract, catalogue: &Catalogue, hierarchy: &Hierarchy) -> Vec<SubscriptionPhase> {

@@ -76,6 +76,12 @@ pub struct Config {
     pub console_name: String,
     /// The colour of the console's bar, such as `#b3261e`, so that nobody takes one cluster for another.
     pub console_colour: String,
+    /// The address of whoever charges cards, such as `reckoner sandbox`; the same on every node.
+    pub payment_provider: Option<String>,
+    /// File with the key that it gets as a bearer token.
+    pub payment_provider_key_file: Option<PathBuf>,
+    /// Private networks to which webhooks may go, also without TLS, such as `10.1.0.0/16`.
+    pub webhook_networks: Vec<String>,
     /// Records on their way at once; see [`admission::RECORDS_MAX`].
     pub records_in_flight_max: u32,
     /// Bytes on their way at once; see [`admission::BYTES_MAX`].
@@ -121,6 +127,9 @@ impl Default for Config {
             hosts: Vec::new(),
             console_name: String::new(),
             console_colour: "#2456d6".to_owned(),
+            payment_provider: None,
+            payment_provider_key_file: None,
+            webhook_networks: Vec::new(),
             records_in_flight_max: admission::RECORDS_MAX,
             bytes_in_flight_max: admission::BYTES_MAX,
             memory_max_bytes: 0,
@@ -173,6 +182,7 @@ fn environment() -> config::Environment {
         .list_separator(",")
         .with_list_parse_key("join")
         .with_list_parse_key("hosts")
+        .with_list_parse_key("webhook_networks")
 }
 
 fn unreadable(error: config::ConfigError) -> BadSetting {
@@ -233,6 +243,12 @@ impl Config {
         Ok(settings.collect())
     }
 
+    /// What `webhook_networks` names.
+    pub fn networks_of_webhooks(&self) -> Result<Vec<ipnet::IpNet>, BadSetting> {
+        let wrong = |text: &str| bad("webhook_networks", format!("'{text}' is no network; write it like 10.1.0.0/16"));
+        self.webhook_networks.iter().map(|text| text.parse().map_err(|_| wrong(text))).collect()
+    }
+
     /// Checks every setting by itself and against the others.
     pub fn check(&self) -> Result<(), BadSetting> {
         let address = self.listen_address()?;
@@ -250,6 +266,7 @@ impl Config {
         if !self.console_colour.strip_prefix('#').is_some_and(is_colour) {
             return Err(bad("console_colour", "write it as # and six hexadecimal digits, like #b3261e"));
         }
+        self.networks_of_webhooks()?;
         let positive = [
             ("records_in_flight_max", u64::from(self.records_in_flight_max)),
             ("bytes_in_flight_max", self.bytes_in_flight_max as u64),

@@ -20,6 +20,8 @@ pub struct Counts {
     pub calls: IntCounterVec,
     pub call_seconds: HistogramVec,
     pub bills: IntCounter,
+    pub provider_calls: IntCounterVec,
+    pub webhooks: IntCounterVec,
     pub double_folds: IntCounter,
     pub writer_differences: IntCounter,
 }
@@ -43,6 +45,8 @@ impl Default for Counts {
             calls: labelled("reckoner_calls_total", "public calls, by gRPC and HTTP", &["call", "status", "who"]),
             call_seconds: register(&registry, calls),
             bills: counter("reckoner_bills_issued_total", "bills that were issued while this node led their shard"),
+            provider_calls: labelled("reckoner_provider_calls_total", "calls to the provider", &["call", "answer"]),
+            webhooks: labelled("reckoner_webhooks_total", "webhooks that were sent", &["answer"]),
             double_folds: counter("reckoner_plain_bills_compared_total", "plain bills that were made in both ways"),
             writer_differences: counter("reckoner_plain_bills_different_total", "those that differed: a defect"),
             batches: counter("reckoner_usage_batches_total", "batches answered with verdicts"),

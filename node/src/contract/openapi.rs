@@ -42,7 +42,7 @@ fn operation(call: &Call, route: &Route, index: usize, schemas: &mut Schemas) ->
         "description": format!("{} Roles: {}.", comment(&method.parent_file(), method.path()), roles.join(", ")),
         "x-roles": roles,
         "x-all-customers": call.rule.as_ref().is_some_and(|rule| rule.reach() == Reach::AllCustomers),
-        "x-issues-bills": call.rule.as_ref().is_some_and(|rule| rule.issues_bills),
+        "x-issues-bills": call.rule.as_ref().is_some_and(|rule| rule.issues_bills || rule.moves_money),
         "parameters": parameters(call, route, schemas),
         "responses": responses(call, schemas),
     });

@@ -330,7 +330,7 @@ fn entries<'a>(folded: impl Iterator<Item = &'a Arc<FoldOutcome>>) -> Vec<Vec<&'
 
 /// Bytes of a hierarchy's bills in an entry, about.
 fn size_of(billed: &BilledRoot) -> usize {
-    let bills: usize = billed.bills.iter().map(|bill| bill.payer.as_str().len() + 48).sum();
+    let bills: usize = billed.bills.iter().map(|bill| bill.payer.as_str().len() + 68).sum();
     let postings: usize = billed.postings.iter().map(|posting| posting.balance.of.len() + 64).sum();
     billed.root.as_str().len() + 64 + bills + postings
 }
@@ -360,8 +360,16 @@ mod tests {
             };
             let (root, cycle) = ("acme".parse().unwrap(), "2024-09".parse().unwrap());
             let bills = (0..bills).map(bill).collect();
-            let billed =
-                BilledRoot { root, cycle, bills, postings: Vec::new(), run: None, archive: None, failure: None };
+            let billed = BilledRoot {
+                root,
+                cycle,
+                bills,
+                payables: Vec::new(),
+                postings: Vec::new(),
+                run: None,
+                archive: None,
+                failure: None,
+            };
             Arc::new(FoldOutcome { billed, digest: [0; 32], lacks_input: false })
         };
         let all = [vec![folded(60_000)], (0..1_000).map(|_| folded(1)).collect(), vec![folded(60_000)]].concat();

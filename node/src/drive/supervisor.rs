@@ -10,6 +10,7 @@ use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, SpawnErr, 
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::bookkeeper::Bookkeeper;
 use super::job_runner::JobRunner;
 use super::rebalancer::Rebalancer;
 use super::reconciler::{Reconcile, Reconciler};
@@ -22,8 +23,12 @@ const RESTARTS_MAX: usize = 5;
 const RESTART_WINDOW: Duration = Duration::from_secs(60);
 
 /// The loops that follow the cluster's tables: their names, and how they start. They stop in this order.
-const LOOPS: [(&str, StartLoop); 3] =
-    [("slot migrator", start::<SlotMigrator>), ("rebalancer", start::<Rebalancer>), ("job runner", start::<JobRunner>)];
+const LOOPS: [(&str, StartLoop); 4] = [
+    ("bookkeeper", start::<Bookkeeper>),
+    ("slot migrator", start::<SlotMigrator>),
+    ("rebalancer", start::<Rebalancer>),
+    ("job runner", start::<JobRunner>),
+];
 
 type StartLoop = fn(Arc<Context>, ActorCell) -> BoxFuture<'static, Result<ActorCell, SpawnErr>>;
 

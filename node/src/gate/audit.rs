@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use prost_reflect::DynamicMessage;
 use reckoner_client::task;
 use reckoner_client::trust::token::sha256;
 use reckoner_shard::base::hash::hex;
@@ -17,11 +16,13 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::caller::{self, Caller};
 use crate::base::error::ApiError;
-use crate::contract::json_out;
+use crate::contract::{fields, json_out};
 use crate::drive::rebalancer;
 use crate::routing::context::Context;
 use crate::tables::access_rows::{AccessChange, Change};
 use crate::tables::command::{Command, Outcome};
+use prost_reflect::{DynamicMessage, ReflectMessage as _};
+use reckoner_client::proto::Form;
 
 /// An answer waits no longer for its result to be written.
 const RESULT_PATIENCE: Duration = Duration::from_secs(1);
@@ -49,7 +50,11 @@ pub async fn begin(
     request: &DynamicMessage,
     encoded: Option<&[u8]>,
 ) -> Result<u64, ApiError> {
-    let about = shortened(json_out::outline(request, ITEMS_MAX).into());
+    let mut about = json_out::outline(request, ITEMS_MAX);
+    for private in fields::of(&request.descriptor()).iter().filter(|field| field.has(Form::Private)) {
+        about.shift_remove(&private.name);
+    }
+    let about = shortened(about.into());
     let hash = hex(&encoded.map_or_else(|| sha256(&prost::Message::encode_to_vec(request)), sha256));
     let entry = json!({ "who": caller.name(), "from": caller.from, "call": call, "about": about, "request": hash });
     let written = write(context, entry).await.map_err(|error| {

@@ -232,6 +232,9 @@ fn check_rule(caller: &Caller, call: &Call) -> Result<(), ApiError> {
     if !kinds.is_empty() && rule.issues_bills {
         return forbidden(format!("the token is held to documents of kind {}, and issues no bill", kinds.join(", ")));
     }
+    if !kinds.is_empty() && rule.moves_money {
+        return forbidden(format!("the token is held to documents of kind {}, and moves no money", kinds.join(", ")));
+    }
     if caller.is_confined() && rule.reach() == Reach::AllCustomers {
         let next = if call.name.starts_with("Usage.") { "; send usage to /v1/events or /v1/usage" } else { "" };
         return forbidden(format!("that concerns all customers, and the token is held to some{next}"));

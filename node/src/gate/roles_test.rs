@@ -28,7 +28,7 @@ enum Confinement {
 use Confinement::{ByCustomer, Closed, Open};
 
 /// The first letters of the roles that may make the calls.
-const TABLE: [(&str, Confinement, &str); 23] = [
+const TABLE: [(&str, Confinement, &str); 33] = [
     ("P", Closed, "Usage.Push Usage.PushBatch Usage.OpenProducer"),
     ("P", Open, "Usage.PushRows"),
     ("PRBOA", Open, "Usage.Resolve"),
@@ -56,6 +56,16 @@ const TABLE: [(&str, Confinement, &str); 23] = [
     ("O", Closed, "Cluster.SwitchDemoNode"),
     ("G", Open, "Access.CreateToken Access.RotateToken Access.RevokeToken Access.ListTokens"),
     ("A", Closed, "Access.ReadAudit"),
+    ("RBAC", ByCustomer, "Payments.ListPayers"),
+    ("BC", ByCustomer, "Payments.Pay"),
+    ("B", ByCustomer, "Payments.SetPayer Payments.PutInstrument Payments.RemoveInstrument Payments.PutHold"),
+    ("B", ByCustomer, "Payments.RemoveHold Payments.Receive Payments.PayBack Payments.ReportPayment"),
+    ("B", ByCustomer, "Payments.WriteOff Payments.Uphold Payments.PutOpening Events.PutWatch Events.RemoveWatch"),
+    ("RBA", Closed, "Payments.ListPayments Payments.ListWork Events.ListEndpoints"),
+    ("B", Closed, "Payments.Reconcile Payments.PutBankFile Payments.ImportStatement Payments.PlaceEntry"),
+    ("B", Closed, "Events.PutEndpoint Events.RemoveEndpoint Events.Replay"),
+    ("RBA", ByCustomer, "Events.ListWatches Events.ListEvents"),
+    ("RBA", Closed, "Events.ListAllEvents"),
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -140,7 +140,12 @@ async fn request_of(
     } else if has_json_body {
         let has_rows =
             members.iter().any(|field| field.descriptor.is_list() && field.descriptor.kind().as_message().is_some());
-        let text = body::read(parts, body, if has_rows { ROWS_BYTES_MAX } else { BODY_BYTES_MAX }).await?;
+        let bytes_max = match (members.iter().any(|field| field.has(Form::File)), has_rows) {
+            (true, _) => DOCUMENT_BYTES_MAX,
+            (false, true) => ROWS_BYTES_MAX,
+            (false, false) => BODY_BYTES_MAX,
+        };
+        let text = body::read(parts, body, bytes_max).await?;
         if !text.is_empty() {
             body::media_type(parts, &[JSON])?;
         }

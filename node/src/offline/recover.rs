@@ -16,6 +16,7 @@ use reckoner_raft::types::{GroupId, NodeId};
 use reckoner_shard::machine::state::MACHINE_VERSION;
 use serde::Serialize;
 
+use crate::base::clock::{Clock as _, SystemClock};
 use crate::base::datadir::{DataDir, DataDirError, Identity, RECOVERY};
 use crate::replica::actor::restored;
 use crate::tables::command::{Command, NodeState, Recover, encode};
@@ -162,7 +163,7 @@ pub fn recover(data_dir: &Path) -> Result<RecoveryReport, RecoverError> {
         let commands = match GroupId(group.shard) {
             GROUP => {
                 let cluster = Bytes::copy_from_slice(&cluster.to_be_bytes());
-                vec![encode(Command::Recover(Recover { cluster, node: report.node }))]
+                vec![encode(Command::Recover(Recover { cluster, node: report.node, at: SystemClock.now().0 }))]
             }
             _ => Vec::new(),
         };

@@ -17,6 +17,7 @@ use reckoner_raft::store::journal::Journal;
 use reckoner_raft::types::{GroupId, NodeId};
 use serde::Serialize;
 
+use crate::base::clock::{Clock as _, SystemClock};
 use crate::base::datadir::{DataDir, DataDirError, Identity};
 use crate::store::bills::{BillStore as _, DiskBills};
 use crate::store::blobs::{BlobStore as _, SledBlobs};
@@ -102,7 +103,7 @@ fn fill(
     let old = u128::from_str_radix(&backup.manifest.cluster, 16)
         .map_err(|_| Error::invalid(format!("cluster id '{}' is not hexadecimal", backup.manifest.cluster)))?;
     let cluster: u128 = rand::random();
-    let (state, node) = MetaState::restored(cluster, &backup.cluster, old, address);
+    let (state, node) = MetaState::restored(cluster, &backup.cluster, old, address, SystemClock.now());
     let disk = || DiskAccess::of(data.path());
     let unfinished = data.begin_work("a restore")?;
 

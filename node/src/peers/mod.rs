@@ -7,6 +7,7 @@ pub mod check_results;
 pub mod clock_sync;
 pub mod cluster_time;
 pub mod contents;
+pub mod feed;
 pub mod history;
 pub mod rebuild_queue;
 pub mod resources;

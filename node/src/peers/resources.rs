@@ -9,7 +9,7 @@ use reckoner_client::trust::secret::Secret;
 use reckoner_raft::host::Host;
 use reckoner_raft::machine::Workers;
 use reckoner_shard::base::id::ShardId;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::check_results::AllChecks;
@@ -24,6 +24,8 @@ use crate::base::draws::Draws;
 use crate::base::fatal_error::FatalError;
 use crate::base::refused_records::RefusalHistory;
 use crate::base::workers::FoldTurns;
+use crate::outside::https::Outbound;
+use crate::outside::provider::Provider;
 use crate::store::blobs::BlobStore;
 use crate::store::catalogues::Catalogues;
 use crate::store::probe::Probes;
@@ -92,6 +94,12 @@ pub struct Resources {
     pub waits: Waits,
     /// Jobs that wait for their turn between slot moves.
     pub turns: Turns,
+    /// Who charges cards, if anybody does.
+    pub provider: Option<Arc<dyn Provider>>,
+    /// The way to receivers of webhooks.
+    pub webhooks: Outbound,
+    /// Told when a payment or a webhook may be due at once.
+    pub books_wake: Arc<Notify>,
     /// Only in the demo: a node of the same process, and whether it should run.
     pub demo_node: OnceLock<(u64, watch::Sender<bool>)>,
     /// Cancelled when the node begins to stop: no new usage is taken.

@@ -73,6 +73,8 @@ pub enum Message {
     Restore { source: Box<dyn ChunkSource>, reply: oneshot::Sender<Result<(), Halt>> },
     /// The hash of the state.
     Hash { reply: oneshot::Sender<(Position, Hash)> },
+    /// A short look at the state itself, which no view is made for.
+    Inspect(Box<dyn FnOnce(&State) + Send>),
     /// What the state holds.
     Totals { reply: oneshot::Sender<Totals> },
     /// What is due at a time, `max` steps at most, and where asked for the thresholds to look at.
@@ -170,6 +172,7 @@ impl Actor for ShardActor {
             Message::View { slot, reply } => drop(reply.send(owned.read(slot))),
             Message::Restore { source, reply } => drop(reply.send(owned.restore(source).await)),
             Message::Hash { reply } => drop(reply.send((owned.position, owned.state.hash()))),
+            Message::Inspect(look) => look(&owned.state),
             Message::Totals { reply } => drop(reply.send(owned.state.totals())),
             Message::Due { now, max, with_thresholds, reply } => {
                 let (due, plain) = (owned.state.due(now, max), owned.state.plain_due(now));
@@ -392,6 +395,7 @@ impl ActorState {
                     task::spawn(async move { contents::ensure_named(&resources, &Arc::new(view)).await });
                 }
             }
+            Effect::BooksChanged => self.parts.resources.books_wake.notify_one(),
             Effect::ProducerFenced => self.parts.epochs.store(Arc::new(self.state.epochs().clone())),
             Effect::CatalogueActivated { .. } | Effect::AccountLeft => (),
             Effect::Digest { .. } => {

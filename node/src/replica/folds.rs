@@ -34,6 +34,7 @@ use crate::base::workers::{self, SMALL_FOLD_MAX};
 use crate::peers::contents;
 use crate::peers::resources::Resources;
 use crate::store::bills::BillStore as _;
+use reckoner_shard::base::money::Money;
 
 /// Hierarchies of one job.
 const RUNS_MAX: usize = 1_024;
@@ -351,13 +352,15 @@ fn fold(
     };
 
     let (run, postings) = (task.run, postings(&bodies));
-    let mut bills: Vec<BillHash> = Vec::with_capacity(bodies.len());
+    let mut bills: Vec<(BillHash, Money)> = Vec::with_capacity(bodies.len());
     for body in bodies {
         let bytes = codec::encode(&body);
         let body_hash = codec::body_hash(&bytes);
-        bills.push(BillHash { payer: body.payer, currency: body.currency, body_hash: keep(bytes, body_hash) });
+        let hash = BillHash { payer: body.payer, currency: body.currency, body_hash: keep(bytes, body_hash) };
+        bills.push((hash, body.payable));
     }
     bills.sort();
+    let (bills, payables) = bills.into_iter().unzip();
     let archive = match claimed {
         _ if is_refund => None,
         Some((_, archive)) => Some(archive),
@@ -367,7 +370,7 @@ fn fold(
         let hash = *blake3::hash(&archive).as_bytes();
         keep(archive, hash)
     });
-    let billed = BilledRoot { root: root.clone(), cycle, bills, postings, run, archive, failure: None };
+    let billed = BilledRoot { root: root.clone(), cycle, bills, payables, postings, run, archive, failure: None };
     if let Err(why) = check_size(&billed) {
         contents.truncate(from);
         tracing::error!(%root, %cycle, why, "bills cannot be made");
@@ -398,9 +401,9 @@ fn computed<T>(compute: impl FnOnce() -> Result<T, String>) -> Result<T, String>
 
 /// That a task has no bills, which a majority agrees on like on bills.
 fn failed(task: &FoldTask, why: String) -> FoldOutcome {
-    let (bills, postings) = Default::default();
+    let (bills, payables, postings) = Default::default();
     let (root, cycle, run) = (task.root.clone(), task.cycle, task.run);
-    let billed = BilledRoot { root, cycle, bills, postings, run, archive: None, failure: Some(why) };
+    let billed = BilledRoot { root, cycle, bills, payables, postings, run, archive: None, failure: Some(why) };
     FoldOutcome { digest: digest(&billed), billed, lacks_input: false }
 }
 

@@ -32,6 +32,7 @@ use super::plain_folds::PlainFolds;
 use crate::base::workers;
 use crate::peers::cluster_time::TimeReading;
 use crate::peers::{blobs, clock_sync};
+use reckoner_shard::machine::state::State;
 
 /// How long a proposal may take: a few elections. After it the outcome is unknown and the sender repeats.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -252,6 +253,14 @@ impl Shard {
     /// A view at the last entry applied here, however old that is: of one slot, which is cheap, or of all.
     pub async fn view(&self, slot: Option<Slot>) -> Result<Read, Error> {
         self.ask(|reply| Message::View { slot, reply }).await
+    }
+
+    /// Answers a question from the state as it is here. The shard waits meanwhile.
+    pub async fn inspect<T: Send + 'static>(
+        &self,
+        look: impl FnOnce(&State) -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        self.ask(|reply| Message::Inspect(Box::new(move |state| drop(reply.send(look(state)))))).await
     }
 
     /// What this replica holds in memory.

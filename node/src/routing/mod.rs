@@ -1,5 +1,6 @@
 //! The open shards of a node, and the way to any shard of the cluster, wherever it is led.
 
+pub mod books;
 pub mod context;
 pub mod directory;
 pub mod epochs;

@@ -312,6 +312,9 @@ pub struct Tables {
     pub changes: Vec<String>,
     #[prost(message, optional, tag = "17")]
     pub access: Option<AccessTables>,
+    /// A [`super::commerce::CommerceState`].
+    #[prost(bytes = "bytes", tag = "18")]
+    pub commerce: Bytes,
 }
 
 /// An identity that this cluster had, or that of the cluster whose backup it was made of.
@@ -333,6 +336,9 @@ pub struct Recover {
     pub cluster: Bytes,
     #[prost(uint64, tag = "2")]
     pub node: u64,
+    /// When, in nanoseconds since 1970.
+    #[prost(int64, tag = "3")]
+    pub at: i64,
 }
 
 /// A node was heard to follow the meta group: from then on an empty directory of its is a lost one.
@@ -534,12 +540,15 @@ pub enum Command {
     Seen(NodeSeen),
     #[prost(message, tag = "18")]
     Access(AccessChange),
+    /// A [`super::commerce::CommerceChange`].
+    #[prost(bytes, tag = "19")]
+    Commerce(Bytes),
 }
 
 /// One entry of the meta group's log.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Entry {
-    #[prost(oneof = "Command", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18")]
+    #[prost(oneof = "Command", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19")]
     pub command: Option<Command>,
 }
 

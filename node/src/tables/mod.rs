@@ -3,6 +3,7 @@
 pub mod access;
 pub mod access_rows;
 pub mod command;
+pub mod commerce;
 pub mod group;
 pub mod layout;
 pub mod plan;

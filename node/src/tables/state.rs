@@ -13,6 +13,7 @@ use super::command::{
     CatalogueRow, Command, ConfirmVoters, EndSteps, Entry, FoundCluster, JobRow, Join, NodeRow, NodeSeen, NodeState,
     OpenJob, Outcome, PlaceReplicas, RangeRow, Register, ReplicasRow, SetNode, StepState, Tables,
 };
+use super::commerce::CommerceState;
 
 /// Number of slots; fixed for good.
 pub const SLOTS: u32 = 4096;
@@ -40,6 +41,7 @@ pub struct MetaState {
     /// Copies of the state share them: they are most of its bytes, and every entry makes a copy.
     pub(super) jobs: Vec<Arc<JobRow>>,
     pub(super) access: AccessState,
+    pub(super) commerce: Arc<CommerceState>,
 }
 
 impl MetaState {
@@ -48,12 +50,14 @@ impl MetaState {
         let mut tables = Tables::decode(bytes).map_err(|error| format!("meta tables: {error}"))?;
         let jobs = tables.jobs.drain(..).map(Arc::new).collect();
         let access = AccessState::of_tables(tables.access.take().unwrap_or_default());
-        Ok(Self { tables, jobs, access })
+        let commerce = Arc::new(CommerceState::decode(&std::mem::take(&mut tables.commerce))?);
+        Ok(Self { tables, jobs, access, commerce })
     }
 
     /// All tables; equal states give equal bytes.
     pub fn encode(&self) -> Vec<u8> {
-        Tables { access: Some(self.access.tables(0)), ..self.with_jobs() }.encode_to_vec()
+        Tables { access: Some(self.access.tables(0)), commerce: self.commerce.encode().into(), ..self.with_jobs() }
+            .encode_to_vec()
     }
 
     fn with_jobs(&self) -> Tables {
@@ -83,6 +87,11 @@ impl MetaState {
             Command::Retire(retire) => self.retire(&retire),
             Command::Recover(recover) => self.recover(recover),
             Command::Seen(seen) => self.see(seen),
+            Command::Commerce(change) => {
+                let change = serde_json::from_slice(&change).map_err(|error| format!("meta entry: {error}"))?;
+                let applied = Arc::make_mut(&mut self.commerce).apply(change);
+                applied.map(|is_changed| Outcome { unchanged: !is_changed, ..Outcome::default() })
+            }
             Command::Access(AccessChange { change }) => {
                 let applied = self.access.apply(change.ok_or("meta entry without a change of access")?);
                 applied.map(|()| Outcome { audit_entry: self.access.entries(), ..Outcome::default() })
@@ -141,6 +150,11 @@ impl MetaState {
     /// Tokens and the audit log.
     pub fn access(&self) -> &AccessState {
         &self.access
+    }
+
+    /// Endpoints, bank files and the like.
+    pub fn commerce(&self) -> &CommerceState {
+        &self.commerce
     }
 
     pub fn ranges(&self) -> &[RangeRow] {

@@ -10,7 +10,9 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use super::access::AccessState;
 use super::access_rows::{AccessTables, Change};
 use super::command::{CatalogueRow, FormerRow, NodeRow, NodeState, Outcome, RangeRow, Recover, ReplicasRow, Tables};
+use super::commerce::CommerceState;
 use super::state::{MetaState, unchanged};
+use reckoner_shard::base::time::Timestamp;
 
 /// What became of an older identity of this cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +25,13 @@ pub enum Former {
 
 impl MetaState {
     /// The tables of a new cluster that holds what a backup holds, all on one node.
-    pub fn restored(cluster: u128, backup: &proto::BackupReply, from: u128, address: &str) -> (MetaState, u64) {
+    pub fn restored(
+        cluster: u128,
+        backup: &proto::BackupReply,
+        from: u128,
+        address: &str,
+        at: Timestamp,
+    ) -> (MetaState, u64) {
         // Ids of the old nodes are not used again: their directories may still be somewhere.
         let node = backup.last_node + 1;
         let id = |number: u128| Bytes::copy_from_slice(&number.to_be_bytes());
@@ -58,7 +66,8 @@ impl MetaState {
         let mut access = AccessState::of_tables(AccessTables::decode(backup.access.clone()).unwrap_or_default());
         let entry = format!(r#""call":"restore","about":{{"from":"{from:032x}","cluster":"{cluster:032x}"}}"#);
         access.apply(Change::Audit(entry)).expect("an entry is never refused");
-        (MetaState { tables, jobs: Vec::new(), access }, node)
+        let commerce = CommerceState::decode(&backup.commerce).unwrap_or_default().restored(at).into();
+        (MetaState { tables, jobs: Vec::new(), access, commerce }, node)
     }
 
     /// What became of `cluster`, where it is an older identity of this one.
@@ -89,6 +98,7 @@ impl MetaState {
         let cluster = std::mem::replace(&mut tables.cluster, recover.cluster);
         tables.former.push(FormerRow { cluster, is_restored: false });
         tables.epoch += 1;
+        self.commerce = self.commerce.restored(Timestamp(recover.at)).into();
         Ok(Outcome { node: recover.node, ..Outcome::default() })
     }
 }
@@ -108,10 +118,11 @@ mod tests {
             (outcome.refusal == 0, outcome.unchanged, state.clone())
         };
         assert!(apply(founding(7, vec![node(1), node(2), node(3)], 2)).0);
-        let recover = |node| Command::Recover(Recover { cluster: Bytes::copy_from_slice(&8_u128.to_be_bytes()), node });
+        let recover =
+            |node| Command::Recover(Recover { cluster: Bytes::copy_from_slice(&8_u128.to_be_bytes()), node, at: 5 });
         assert!(!apply(recover(9)).0, "a stranger does not go on");
         let (_, unchanged, after) = apply(recover(2));
-        assert!(!unchanged);
+        assert!(!unchanged && after.commerce().is_held, "payments may have been lost with the others");
         assert_eq!((after.cluster(), after.former(7), after.former(8)), (Some(8), Some(Former::Recovered), None));
         assert_eq!(after.nodes().map(|row| row.id).collect::<Vec<_>>(), [2]);
         assert!(after.replicas().iter().all(|row| row.nodes == [2] && row.is_stable()));
@@ -131,7 +142,7 @@ mod tests {
             last_shard: 9,
             ..proto::BackupReply::default()
         };
-        let (state, node) = MetaState::restored(2, &backup, 1, "h:1");
+        let (state, node) = MetaState::restored(2, &backup, 1, "h:1", Timestamp(5));
         assert_eq!((node, state.epoch(), state.last_ids()), (5, 6, (5, 6, 9)));
         assert_eq!((state.cluster(), state.former(1)), (Some(2), Some(Former::Restored)));
         assert_eq!((&state.replicas()[0].nodes, state.replicas()[0].is_stable()), (&vec![5], true));

@@ -7,6 +7,7 @@ pub mod ladder_span;
 pub mod money;
 pub mod packed;
 pub mod party;
+pub mod payment_terms;
 pub mod problem;
 pub mod refusal;
 pub(crate) mod schema;

@@ -174,13 +174,16 @@ macro_rules! scaled {
 
         impl Serialize for $name {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                serializer.collect_str(self)
+                if serializer.is_human_readable() { serializer.collect_str(self) } else { self.0.serialize(serializer) }
             }
         }
 
-        /// Only from a string: a bare YAML or JSON number would pass through binary floating point.
+        /// In a document only from a string: a bare YAML or JSON number would pass through binary floating point.
         impl<'de> Deserialize<'de> for $name {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                if !deserializer.is_human_readable() {
+                    return i128::deserialize(deserializer).map(Self);
+                }
                 let value = String::deserialize(deserializer)?;
                 value.parse().map_err(serde::de::Error::custom)
             }
@@ -203,6 +206,8 @@ scaled!(
     Rate,
     RATE_SCALE
 );
+
+crate::base::schema::written_as!(Money, "amount", {"type": "string", "pattern": "^-?[0-9]+(\\.[0-9]+)?$"});
 
 impl Money {
     /// `quantity * rate`, exact in 256 bits and rounded half up once to 12 decimals. `None` on overflow, which limits

@@ -6,6 +6,7 @@ use super::subscription::Subscriber;
 use super::terms::Contract;
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
+use crate::base::party::BillToDocument;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 
@@ -22,6 +23,8 @@ pub struct StandardContract {
     pub until: Option<CycleId>,
     /// A clause names the customer as its payer, so [`Contract::of_customer`] does not do for it.
     pub names_payer: bool,
+    /// What its `bill_to` says of that.
+    pub payment_days: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -85,7 +88,8 @@ impl StandardContract {
             let fields = "customer and effective, and of subscriptions account, from and to";
             return Err(invalid(format!("names a customer or a date of its own; leave out {fields}")));
         }
-        Ok(StandardContract { text: text.into(), blanks, until: document.until, names_payer: payers > 0 })
+        let payment_days = BillToDocument::of(&document.bill_to, &document.root).and_then(|own| own.payment_days);
+        Ok(StandardContract { text: text.into(), blanks, until: document.until, names_payer: payers > 0, payment_days })
     }
 
     /// The canonical form, with its blanks.

@@ -105,7 +105,13 @@ impl State {
             Command::PutHierarchy { document, job } => self.put_hierarchy(document, job, generation),
             Command::PutDirectory { account, root, periods } => self.put_directory(account, root, periods, generation),
             Command::PutContract { document, job } => self.put_contract(document, job, None),
-            Command::AmendContract { document, replaces } => self.put_contract(document, "", Some(replaces)),
+            Command::AmendContract { document, replaces, event } => {
+                let done = self.put_contract(document, "", Some(replaces))?;
+                if let Some(event) = event.as_deref().filter(|_| done != Done::Unchanged) {
+                    roots_of_command(command).iter().for_each(|root| self.tell(root, event.clone()));
+                }
+                Ok(done)
+            }
             Command::Enrol(enrolment) => self.enrol(enrolment, generation),
             Command::ActivateCatalogue { name, version, hash, effective } => {
                 let compiled = self.compiled.get(hash).expect("an entry's blobs are handed in beside it");
@@ -131,6 +137,7 @@ impl State {
             }
             Command::StoreCycle { slot, cycle } => self.store_cycle(*slot, *cycle, effects),
             Command::RecallCycle { root, cycle, stored } => self.recall_cycle(root, *cycle, stored, effects),
+            Command::Books(command) => self.change_books(command, generation, effects),
 
             // Slots migrate between shards, and accounts transfer between hierarchies.
             Command::FreezeSlots { id, slots } => self.freeze_slots(*id, *slots),
@@ -213,6 +220,7 @@ fn roots_of_command(command: &Command) -> Vec<AccountId> {
         | Command::HandOverLevels { root, .. } => {
             vec![root.clone()]
         }
+        Command::Books(command) => command.root().cloned().into_iter().collect(),
         Command::Billed { roots, .. } => roots.iter().map(|billed| billed.root.clone()).collect(),
         Command::TransferAccount { step, transfer } => match step {
             TransferStep::End | TransferStep::Settle | TransferStep::Cancel => vec![transfer.from.clone()],

@@ -25,6 +25,7 @@ use crate::base::id::{CatalogueName, GroupName, ProducerId, ShardId};
 use crate::base::refusal::Refusal;
 use crate::base::time::Timestamp;
 use crate::billing::kind::Cause;
+use crate::books::action::BooksCommand;
 use crate::placement::SlotRange;
 
 /// First byte of an entry and of an outcome.
@@ -144,8 +145,9 @@ fn to_wire(command: &Command) -> wire::Command {
             periods: periods.iter().map(period_to_wire).collect(),
         }),
         Command::PutContract { document: bytes, job } => Kind::PutContract(document(bytes, job)),
-        Command::AmendContract { document, replaces } => {
-            Kind::AmendContract(wire::AmendContract { document: document.clone(), replaces: replaces.to_vec() })
+        Command::AmendContract { document, replaces, event } => {
+            let event = event.as_ref().and_then(|own| postcard::to_allocvec(own).ok()).unwrap_or_default();
+            Kind::AmendContract(wire::AmendContract { document: document.clone(), replaces: replaces.to_vec(), event })
         }
         Command::ActivateCatalogue { name, version, hash, effective } => {
             let (version, not_for) = (*version, Arc::default());
@@ -226,6 +228,7 @@ fn to_wire(command: &Command) -> wire::Command {
         Command::ForgetLevelRecords { slot, numbers } => {
             Kind::ForgetLevelRecords(wire_moves::ForgetLevelRecords { slot: slot.0.into(), numbers: numbers.clone() })
         }
+        Command::Books(own) => Kind::Books(own.encode()),
         Command::Tick => Kind::Tick(wire::Empty {}),
         Command::Digest => Kind::Digest(wire::Empty {}),
         Command::UpgradeStateMachine { version } => Kind::UpgradeStateMachine(*version),
@@ -259,7 +262,10 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             periods: put.periods.iter().map(period_from_wire).collect(),
         },
         Kind::PutContract(put) => Command::PutContract { document: put.document, job: put.job },
-        Kind::AmendContract(own) => Command::AmendContract { replaces: hash(&own.replaces)?, document: own.document },
+        Kind::AmendContract(own) => {
+            let event = (!own.event.is_empty()).then(|| postcard::from_bytes(&own.event)).transpose().map_err(text)?;
+            Command::AmendContract { replaces: hash(&own.replaces)?, document: own.document, event }
+        }
         Kind::ActivateCatalogue(activate) => {
             let (name, CatalogueVersion { version, hash, effective, .. }) = version_from_wire(&activate)?;
             Command::ActivateCatalogue { name, version, hash, effective }
@@ -329,6 +335,7 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
             Command::RecallCycle { root: account(&own.root)?, cycle: cycle(own.cycle)?, stored }
         }
         Kind::ForgetLevelRecords(own) => Command::ForgetLevelRecords { slot: slot(own.slot)?, numbers: own.numbers },
+        Kind::Books(own) => Command::Books(Box::new(BooksCommand::decode(&own)?)),
         Kind::Tick(_) => Command::Tick,
         Kind::Digest(_) => Command::Digest,
         Kind::UpgradeStateMachine(version) => Command::UpgradeStateMachine { version },
@@ -455,6 +462,7 @@ fn outcome_to_wire(outcome: &CommandOutcome) -> wire::CommandOutcome {
     let kind = match outcome {
         CommandOutcome::Refused(refusal) => OutcomeKind::Refused(refusal_to_wire(refusal)),
         CommandOutcome::Done(Done::Unchanged) => OutcomeKind::Unchanged(wire::Empty {}),
+        CommandOutcome::Done(Done::Count(count)) => OutcomeKind::Count(*count),
         CommandOutcome::Done(Done::Changed) => OutcomeKind::Changed(wire::Empty {}),
         CommandOutcome::Done(Done::Producer { epoch, file }) => {
             OutcomeKind::Producer(wire::ProducerOpened { epoch: *epoch, file: file.as_ref().map(file_to_wire) })
@@ -474,6 +482,7 @@ fn outcome_from_wire(outcome: wire::CommandOutcome) -> Result<CommandOutcome, St
     Ok(CommandOutcome::Done(match outcome.kind.ok_or("a command's outcome has no kind that this code knows")? {
         OutcomeKind::Refused(refusal) => return Ok(CommandOutcome::Refused(refusal_from_wire(refusal)?)),
         OutcomeKind::Unchanged(_) => Done::Unchanged,
+        OutcomeKind::Count(count) => Done::Count(count),
         OutcomeKind::Changed(_) => Done::Changed,
         OutcomeKind::Producer(opened) => {
             Done::Producer { epoch: opened.epoch, file: opened.file.as_ref().map(file_from_wire).transpose()? }

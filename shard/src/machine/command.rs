@@ -11,6 +11,8 @@ use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::billing::cycle::{BillHash, Posting};
 use crate::billing::kind::Cause;
+use crate::books::action::BooksCommand;
+use crate::books::event::EventKind;
 use crate::placement::SlotRange;
 
 /// Commands of one entry that a leader proposes: what one step of a job may carry at once without holding up usage
@@ -41,7 +43,8 @@ pub enum Command {
     /// A new version of the root's contract. `document`: canonical JSON of a `ContractDocument`.
     PutContract { document: Vec<u8>, job: String },
     /// The same, only while the newest version has this hash: what a caller was told about the change then holds.
-    AmendContract { document: Vec<u8>, replaces: Hash },
+    /// The feed gets `event` with the change.
+    AmendContract { document: Vec<u8>, replaces: Hash, event: Option<Box<EventKind>> },
     /// Creates plain customers, in any slots of the shard.
     Enrol(Enrolment),
     /// Asks whether a catalogue version could come into force; `stages`: those that it offers, as a set. Where it can,
@@ -87,6 +90,8 @@ pub enum Command {
     HandOverLevels { account: AccountId, root: AccountId, at: Timestamp },
     /// What a slot made of levels for other hierarchies has come there, or is nothing that they count.
     ForgetLevelRecords { slot: Slot, numbers: Vec<u64> },
+    /// Changes the books of a slot: its payers, bank entries, watches or lanes.
+    Books(Box<BooksCommand>),
     /// Moves the shard's time to the entry's stamp.
     Tick,
     /// Fixes this entry's index for a comparison of all replicas.
@@ -204,6 +209,8 @@ pub struct BilledRoot {
     pub cycle: CycleId,
     /// One a (payer, currency), sorted by both.
     pub bills: Vec<BillHash>,
+    /// What each of them asks for, in the same order.
+    pub payables: Vec<Money>,
     /// What the bills take from or add to lasting balances of the contract.
     pub postings: Vec<Posting>,
     /// Where they are not the bills of the cycle's close: the entry of the billing run.
@@ -250,6 +257,8 @@ pub enum Done {
         same: Vec<u32>,
         refused: Vec<(u32, Refusal)>,
     },
+    /// So many things were changed.
+    Count(u32),
 }
 
 /// What a batch of usage came to. A segment that is not listed was accepted wholly and in time, defined nothing, and
@@ -343,6 +352,8 @@ pub enum Effect {
     SlotsVerified { id: u64 },
     /// An account went elsewhere: its levels are to follow.
     AccountLeft,
+    /// A caller has changed the books: a payment or a webhook may be due at once.
+    BooksChanged,
     /// Other writers may push now: see [`super::epochs`].
     ProducerFenced,
     /// The catalogue version is in use: keep its blob.

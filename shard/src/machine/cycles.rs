@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::bookkeeping::{Bookkeeper, NewBills};
 use super::catalogues::check_not_pending;
 use super::command::{BilledRoot, Done, Effect};
 use super::compact::compact_if_idle;
@@ -10,7 +11,8 @@ use crate::base::id::{AccountId, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::billing_run::BillingRunResult;
-use crate::billing::cycle::{CutRequest, CycleBills};
+use crate::billing::cycle::{CutRequest, CycleBills, Cycles, Inputs, OffCycleBills, Phase};
+use crate::billing::kind::{Cause, Kind};
 use crate::pricing::document::LevelRecords;
 
 impl State {
@@ -60,7 +62,7 @@ impl State {
             ));
         };
         let mut next = Vec::with_capacity(roots.len());
-        let (mut changed, mut closed) = (false, Vec::new());
+        let (mut changed, mut closed, mut new_bills) = (false, Vec::new(), Vec::new());
         for billed in roots {
             let number = live.data.root_number(&billed.root)?;
             let row = live.data.roots[number].exception().ok_or_else(|| not_cut_alone(billed))?;
@@ -79,6 +81,10 @@ impl State {
                 next.push((number, cycles));
                 continue;
             }
+            if billed.payables.len() != bills.len() {
+                let detail = format!("the bills of cycle {cycle} of '{}' come without their payables", billed.root);
+                return Err(Refusal::new(Reason::InvalidDocument, detail));
+            }
             let is_new = match billed.run {
                 Some(index) => {
                     let result = BillingRunResult { cycle: *cycle, index, bills, postings, archive: *archive };
@@ -91,6 +97,7 @@ impl State {
             };
             if is_new {
                 effects.push(Effect::CycleBilled { root: billed.root.clone(), cycle: *cycle });
+                new_bills.extend(newest_bills(now, number, billed));
                 closed.extend(billed.run.is_none().then_some((number, *cycle)));
             }
             changed |= is_new;
@@ -106,6 +113,8 @@ impl State {
             live.opens[number as usize] = live.data.roots[number].open_ordinal();
             live.due.changed(number);
         }
+        let keeper = Bookkeeper { catalogues: &self.catalogues, blobs: &self.compiled, now: stamp, cluster: 0 };
+        new_bills.into_iter().for_each(|new| keeper.book(&mut live.data, new));
         for (number, cycle) in closed {
             // A month later, so that others of the slot have closed the same month by then.
             live.data.deduplication.forget_before(&mut live.deduplication_index, cycle.ordinal());
@@ -114,6 +123,24 @@ impl State {
         }
         Ok(if changed { Done::Changed } else { Done::Unchanged })
     }
+}
+
+/// The bills that were just recorded, with their envelopes; `None` where there are none.
+fn newest_bills(cycles: &Cycles, root: u32, billed: &BilledRoot) -> Option<NewBills> {
+    let (bills, kind, inputs, refunds) = match billed.run {
+        Some(index) => {
+            let OffCycleBills { run, bills, .. } = cycles.off_cycle.last().filter(|own| own.run.index == index)?;
+            let refunds = if let Cause::Refund(refund) = &run.cause { Some(refund.number) } else { None };
+            (bills, run.kind(), run.inputs.clone(), refunds)
+        }
+        None => {
+            let cut = cycles.find(billed.cycle)?;
+            let Phase::Issued { bills, .. } = &cut.phase else { return None };
+            (bills, Kind::Anniversary, Inputs::clone(&cut.inputs), None)
+        }
+    };
+    let bills = bills.iter().cloned().zip(billed.payables.iter().copied()).collect();
+    Some(NewBills { root, cycle: billed.cycle, kind, inputs, refunds, bills })
 }
 
 fn not_cut_alone(billed: &BilledRoot) -> Refusal {

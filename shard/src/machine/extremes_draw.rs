@@ -14,6 +14,12 @@ use crate::base::money::Money;
 use crate::base::time::{CycleId, DAY, HOUR, Period, Timestamp};
 use crate::billing::cycle::{BillHash, Posting};
 use crate::billing::kind::{Cause, Refund};
+use crate::books::action::{BooksCommand, PayerAction, SlotAction};
+use crate::books::day::Day;
+use crate::books::instrument::Means;
+use crate::books::ledger::PaymentId;
+use crate::books::payer::Hold;
+use crate::books::payment::{Notice, NoticeKind, RefusalClass, Route};
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::placement::{SLOTS, SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
@@ -181,6 +187,9 @@ pub fn catalogues() -> Vec<Arc<Catalogue>> {
 
 fn priced(effective: &str, rate: &str) -> Catalogue {
     let mut document = document(effective, rate, &[]);
+    let steps = json!([{"id": "a", "after": "1d"}, {"id": "b", "after": "3660d"}]);
+    document["terms"] =
+        json!([{"name": "t", "retry": ["3660d"], "steps": steps, "credit": "pay_back", "first_use": "0d"}]);
     let meters = document["meters"].as_array_mut().unwrap();
     for (name, fields) in [
         ("peak", json!({"aggregation": "maximum", "scale": 0})),
@@ -307,7 +316,9 @@ pub fn contract(draw: &mut Draw, now: Timestamp) -> String {
 /// Any command, with any values.
 pub fn command(draw: &mut Draw, now: Timestamp) -> Command {
     let (root, cycle) = (draw.root(), draw.cycle(now));
-    match draw.below(23) {
+    match draw.below(27) {
+        23.. => Command::Books(Box::new(books(draw, now))),
+
         // Plain customers have the names of everybody else.
         20 => Command::Enrol(Enrolment {
             first: if draw.one_in(4) { cycle } else { now.cycle() },
@@ -453,6 +464,29 @@ fn cause(draw: &mut Draw) -> Cause {
     }
 }
 
+fn books(draw: &mut Draw, now: Timestamp) -> BooksCommand {
+    let (root, day) = (draw.root(), Day(draw.of(&[i32::MIN, 0, Day::of(now).0 + 1, i32::MAX])));
+    let (slot, name): (_, Box<str>) = (slot_of(root.as_str()), draw.of(&["", "a", "b", LONG]).into());
+    let amount = (if draw.one_in(2) { Money::ONE } else { money(draw) }, draw.of(&[None, "JPY".parse().ok()]));
+    let (reference, items) = (name.clone(), vec![format!("{root}-0001"); draw.below(3)]);
+    let id = PaymentId::new((slot, 0), 1, &root, 1 + draw.below(2) as u32);
+    let outcome = draw.of(&[NoticeKind::Received, NoticeKind::Silent, NoticeKind::Returned(RefusalClass::Limit)]);
+    let notice = Notice { outcome, code: name.clone(), fee: money(draw), until: Some(draw.time(now)) };
+    let action = match draw.below(12) {
+        0 => PayerAction::PutInstrument { name, means: Means::Card { token: "tok".into() } },
+        1 => PayerAction::PutHold(Hold { name, by: reference.clone(), reason: reference, until: day }),
+        2 => PayerAction::Pay { reference, items },
+        3 => PayerAction::Receive { reference, route: Route::Bank, amount, items },
+        4 => PayerAction::PayBack { reference, amount: None, currency: amount.1, by_hand: draw.one_in(2) },
+        5 => PayerAction::Opening { name, amount, due: Some(day) },
+        6 => PayerAction::WriteOff { items },
+        7 => PayerAction::Begin { id },
+        8 => PayerAction::Report { id, notice, by_hand: draw.one_in(2) },
+        _ => return BooksCommand { slot, cluster: 1, action: SlotAction::Look },
+    };
+    BooksCommand { slot, cluster: 1, action: SlotAction::Payer { payer: root.clone(), root, action } }
+}
+
 fn money(draw: &mut Draw) -> Money {
     Money(draw.quantity())
 }
@@ -474,6 +508,7 @@ fn billed(draw: &mut Draw, now: Timestamp) -> BilledRoot {
     BilledRoot {
         root: draw.root(),
         cycle: draw.cycle(now),
+        payables: bills.iter().map(|_| money(draw)).collect(),
         bills,
         postings: (0..draw.below(3)).map(|_| posting(draw)).collect(),
         run: draw.one_in(3).then(|| draw.number()),

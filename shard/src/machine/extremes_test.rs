@@ -288,7 +288,16 @@ impl World {
         }
         bills.sort();
         let run = run.map(|run| run.index);
-        Some(BilledRoot { root: root.clone(), cycle, bills, postings: postings(&bodies), run, archive, failure: None })
+        Some(BilledRoot {
+            root: root.clone(),
+            cycle,
+            bills,
+            payables: bodies.iter().map(|body| body.payable).collect(),
+            postings: postings(&bodies),
+            run,
+            archive,
+            failure: None,
+        })
     }
 
     /// All steps of an account's way, of which the first comes now.
@@ -430,6 +439,8 @@ impl World {
         let view = self.shard.state.view();
         let stamp = view.stamp;
         drop((self.due(), self.shard.state.due(Timestamp(i64::MAX), 1), self.shard.state.thresholds(stamp)));
+        // What was remembered at the end of time says nothing of today.
+        self.shard.state.forget_due_times();
         let named: usize = view.billed_cycles().into_iter().map(|cycle| view.contents_of(cycle).len()).sum();
         drop((named, view.halted()));
         for name in NAMES {

@@ -32,6 +32,8 @@ use crate::billing::bill::BillBody;
 use crate::billing::codec::{body_hash, decode, encode};
 use crate::billing::cycle::Status;
 use crate::billing::kind::Cause;
+use crate::books::action::{BooksCommand, SlotAction};
+use crate::books::watch::WatchRule;
 use crate::contract::document::ContractDocument;
 use crate::placement::{SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
@@ -114,7 +116,7 @@ fn history() -> Vec<TestShard> {
     store.run_for("2024-09", Cause::Late);
 
     let document = ContractDocument::empty(&account("globex"), cycle("2024-11"), cycle("2024-11")).canonical();
-    store.shard.ok(Command::AmendContract { document, replaces: NO_CONTRACT });
+    store.shard.ok(Command::AmendContract { document, replaces: NO_CONTRACT, event: None });
 
     // A plain customer comes as a row, and its September is closed with its slot.
     store.shard.ok(Command::Enrol(enrolment(&[("initech", 18)], Some(&standard(CLAUSES, "")))));
@@ -129,6 +131,10 @@ fn history() -> Vec<TestShard> {
         .unwrap()
         .bills;
     store.shard.ok(Command::BilledPlain { slot, cycle: september, cut: store.shard.index, bills });
+
+    let (name, rule) = ("month".into(), Some(WatchRule::Budget { amount: "50".parse().unwrap() }));
+    let action = SlotAction::Watch { root: account("acme"), name, rule };
+    store.shard.ok(Command::Books(Box::new(BooksCommand { slot: slot_of("acme"), cluster: 1, action })));
 
     // The slot of acme migrates to a second shard.
     let mut other = empty(1 << 20);
@@ -270,6 +276,7 @@ fn kind(command: &Command) -> &'static str {
         Command::PutDirectory { .. } => "put-directory",
         Command::PutContract { .. } => "put-contract",
         Command::AmendContract { .. } => "amend-contract",
+        Command::Books(_) => "books",
         Command::ActivateCatalogue { .. } => "activate-catalogue",
         Command::HoldCatalogue { .. } => "hold-catalogue",
         Command::Cut { .. } => "cut",
@@ -294,7 +301,7 @@ fn kind(command: &Command) -> &'static str {
 }
 
 /// All of them.
-const KINDS: usize = 27;
+const KINDS: usize = 28;
 
 #[test]
 fn golden_logs_give_the_same_bytes() {

@@ -18,10 +18,14 @@ use super::snapshot_cycles::{cycles_from_wire, cycles_to_wire};
 use super::state::{Blobs, RootRow, SlotData, State};
 use super::wire_state;
 use crate::base::hash::Hash;
-use crate::base::id::{AccountId, Slot};
+use crate::base::id::{AccountId, BadId, Currency, Slot};
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::CycleId;
+use crate::base::time::{CycleId, Timestamp};
 use crate::billing::cycle::{Cycles, Phase};
+use crate::billing::kind::Kind;
+use crate::books::day::Day;
+use crate::books::event::{Event, EventKind};
+use crate::books::feed::FeedEntry;
 
 /// A page ends with the record that takes it past this size: it is made while its shard waits, and read as a whole.
 pub(super) const PAGE_BYTES: usize = 256 << 10;
@@ -55,6 +59,26 @@ impl HistoryPage {
         };
         let others = self.0.records.iter().map(|own| Ok((own.root.clone(), count(read_record(&own.record)?))));
         plain.chain(others).collect()
+    }
+
+    /// The entries of a page of the feed.
+    pub fn feed_entries(&self) -> Result<Vec<FeedEntry>, Refusal> {
+        FeedEntry::read_all(&self.0.events).map_err(unreadable)
+    }
+
+    /// The events of its plain bills, whose due days the feed has in runs.
+    pub fn bill_events(&self, cycle: CycleId, dues: &[(u32, Option<Day>)]) -> Result<Vec<Event>, Refusal> {
+        let Some(page) = &self.0.plain else { return Ok(Vec::new()) };
+        let dues = dues.iter().flat_map(|(count, due)| std::iter::repeat_n(*due, *count as usize));
+        let event = |(row, due): (PlainRow<'_>, _)| {
+            let currency = row.root.cut.and_then(|at| page.currencies.get(at)).map_or("", String::as_str);
+            let (currency, payer) = (Currency::new(currency)?, Some(AccountId::new(row.root.name)?));
+            let (number, kind) = (u64::from(row.root.bills) + 1, Kind::Anniversary.name().into());
+            let kind = EventKind::BillIssued { number, cycle, kind, payable: row.payable, currency, due };
+            Ok(Event { at: Timestamp(page.issued_at), customer: payer.clone(), payer, kind })
+        };
+        let rows = page.all_rows()?.into_iter().filter(|row| row.body.is_some());
+        rows.zip(dues).map(event).collect::<Result<_, BadId>>().map_err(unreadable)
     }
 
     /// The bills and archives that lie beside it.
@@ -91,16 +115,22 @@ pub fn read_record(bytes: &[u8]) -> Result<Cycles, Refusal> {
     cycles_from_wire(&wire_state::Cycles::decode(bytes).map_err(unreadable)?).map_err(unreadable)
 }
 
-/// Makes a page the slot's newest of a cycle.
-pub(super) fn add_page(data: &mut SlotData, cycle: CycleId, page: wire_state::HistoryPage, effects: &mut Vec<Effect>) {
+/// Makes a page the slot's newest of a cycle, and answers its hash.
+pub(super) fn add_page(
+    data: &mut SlotData,
+    cycle: CycleId,
+    page: wire_state::HistoryPage,
+    effects: &mut Vec<Effect>,
+) -> Hash {
     let hash = emit(data.slot, cycle, page.encode_to_vec(), effects);
     let pages = Arc::make_mut(&mut data.pages);
     pages.retain(|page| *page != (cycle, hash));
     pages.insert(pages.partition_point(|(own, _)| *own <= cycle), (cycle, hash));
+    hash
 }
 
 /// Hands a content to the node, and answers its hash.
-fn emit(slot: Slot, cycle: CycleId, bytes: Vec<u8>, effects: &mut Vec<Effect>) -> Hash {
+pub(super) fn emit(slot: Slot, cycle: CycleId, bytes: Vec<u8>, effects: &mut Vec<Effect>) -> Hash {
     let hash = *blake3::hash(&bytes).as_bytes();
     effects.push(Effect::ContentMade { slot, cycle, hash, bytes });
     hash
@@ -146,7 +176,7 @@ impl State {
                 break;
             }
         }
-        add_page(&mut live.data, cycle, wire_state::HistoryPage { records, plain: None }, effects);
+        add_page(&mut live.data, cycle, wire_state::HistoryPage { records, ..Default::default() }, effects);
         Ok(Done::Changed)
     }
 

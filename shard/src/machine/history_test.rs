@@ -19,10 +19,11 @@ fn live(store: &mut TestBillStore, months: usize) {
     }
 }
 
+/// Without the newest events, which leave memory by a rule of their own.
 fn snapshot_bytes(store: &mut TestBillStore) -> usize {
     let mut bytes = 0;
     store.shard.state.view().write(&mut |_, part| bytes += part.len());
-    bytes
+    bytes - store.shard.state.view().slots.values().map(|slot| slot.books.feed.tail().1.len()).sum::<usize>()
 }
 
 #[test]

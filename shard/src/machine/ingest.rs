@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use super::command::{BatchVerdict, NO_SERIES, SegmentVerdict, Verdict, VerdictRange};
 use super::counting::count;
+use super::first_use::FIRST_USE_STEPS;
 use super::record::{Record, RecordName};
 use super::state::{LiveSlot, SlotData, State};
 use super::target::{Catalogues, Target, account_of, unknown_account};
@@ -41,15 +42,19 @@ impl State {
         };
         let mut verdict = BatchVerdict { refused: None, slot_epoch, segments: Vec::new() };
         let mut window = Window::new(self.stamp);
-        let mut writer: Option<(&str, u64)> = None;
+        let (mut writer, mut steps) = (None, FIRST_USE_STEPS);
         for (at, segment) in batch.segments.iter().enumerate() {
             if let Some(later) = batch.segments.get(at + AHEAD) {
                 self.touch(later, &window);
             }
             let admitted = self.check_writer(segment, &mut writer);
-            let counted = admitted.and_then(|()| {
-                self.part(|state| state.roots_of_segment(segment), |state| state.ingest_segment(segment, &mut window))
-            });
+            let count = |state: &mut State| {
+                let new_series = (!segment.definitions.is_empty()).then(|| state.next_series(segment.slot));
+                let counted = state.ingest_segment(segment, &mut window)?;
+                new_series.into_iter().for_each(|from| state.watch_first_use(segment.slot, from, &mut steps));
+                Ok(counted)
+            };
+            let counted = admitted.and_then(|()| self.part(|state| state.roots_of_segment(segment), count));
             let live = self.slots[usize::from(segment.slot.0)].as_ref();
             let table = live.map_or(0, |live| live.data.series.generation);
             let (whole, series, ranges) = match counted {

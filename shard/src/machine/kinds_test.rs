@@ -301,7 +301,16 @@ fn what_was_refunded_is_not_paid_back_again_by_a_correction() {
 /// A majority agrees that there can be no bills.
 fn fail(store: &mut TestBillStore, name: &str, run: Option<u64>) -> Done {
     let (bills, postings, failure) = (Vec::new(), Vec::new(), Some("too large".to_owned()));
-    let billed = BilledRoot { root: account("acme"), cycle: cycle(name), bills, postings, run, archive: None, failure };
+    let billed = BilledRoot {
+        root: account("acme"),
+        cycle: cycle(name),
+        bills,
+        payables: Vec::new(),
+        postings,
+        run,
+        archive: None,
+        failure,
+    };
     store.shard.ok(Command::Billed { slot: slot_of("acme"), roots: vec![billed] })
 }
 

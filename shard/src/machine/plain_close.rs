@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::bookkeeping::{Bookkeeper, NewPlainBill};
 use super::catalogues::check_not_pending;
 use super::command::{Done, Effect, PlainBill};
 use super::compact::compact_if_idle;
@@ -21,6 +22,8 @@ use crate::base::id::{Currency, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::cycle::{CutRequest, Cycles, IssuedBill, bill_hash};
+use crate::books::slot_books::PlainItems;
+use crate::pricing::catalogue::Catalogue;
 use crate::usage::counter::lane_of;
 
 /// Customers of one cut: their bills are one entry of 350 kB, which is applied in some 15 milliseconds.
@@ -117,10 +120,12 @@ impl State {
 
         live.thaw();
         live.data.deduplication.forget_before(&mut live.deduplication_index, cycle.ordinal());
+        forget_taken_bills(&mut live.data);
         live.data.touch_plain(cycle);
         let of_cut = live.data.roots.plain().filter(|(_, plain)| plain.cut.is_some()).map(|(number, _)| number);
         let (mut bills, mut sums) = (bills.iter().peekable(), Vec::new());
-        let (mut page, mut issued) = (RowWriter::new(self.stamp), 0);
+        let (mut page, mut new_bills, mut issued) = (RowWriter::new(self.stamp), Vec::new(), 0);
+        let keeper = Bookkeeper { catalogues: &self.catalogues, blobs: &self.compiled, now: self.stamp, cluster: 0 };
         for number in of_cut.collect::<Vec<u32>>() {
             // A bill without an archive is kept as its counters, so these must fit a row.
             while bills.next_if(|bill| bill.number < number).is_some() {}
@@ -132,7 +137,13 @@ impl State {
                 continue;
             };
             let catalogue = plain.cut.as_ref().and_then(|cut| self.compiled.get(&cut.catalogue_hash));
-            let currency = catalogue.expect("every version in use was loaded").currency;
+            let Catalogue { currency, payment_days, .. } = **catalogue.expect("every version in use was loaded");
+            if bill.body.is_some() {
+                let contract = plain.profile.contract.as_ref().filter(|own| own.until.is_none_or(|end| cycle < end));
+                let payment_days = contract.and_then(|own| own.payment_days).unwrap_or(payment_days);
+                let (root, number, payable) = (number, plain.bills + 1, bill.payable);
+                new_bills.push(NewPlainBill { root, number, payable, currency, payment_days });
+            }
             page.add(&live.data, plain, (bill, currency), if bill.archive.is_none() { &sums } else { &[] });
 
             // The cycle leaves memory.
@@ -146,10 +157,11 @@ impl State {
 
             // A table that was compacted numbers its metrics anew.
             if compact_if_idle(live, number, generation) || page.len() >= PAGE_BYTES {
-                write_page(std::mem::replace(&mut page, RowWriter::new(self.stamp)), &mut live.data, cycle, effects);
+                let full = (std::mem::replace(&mut page, RowWriter::new(self.stamp)), std::mem::take(&mut new_bills));
+                write_page(full, &mut live.data, (cycle, &keeper), effects);
             }
         }
-        write_page(page, &mut live.data, cycle, effects);
+        write_page((page, new_bills), &mut live.data, (cycle, &keeper), effects);
         *Arc::make_mut(&mut live.data.plain_bills).entry(cycle).or_default() += issued;
         effects.push(Effect::PlainBilled { slot });
         Ok(Done::Changed)
@@ -182,10 +194,31 @@ fn issue(plain: &mut PlainRoot, bill: &PlainBill, currency: Currency, issued_at:
     plain.last_bill = bill_hash(&IssuedBill { payer, currency, body_hash, number, issued_at, previous, hash: [0; 32] });
 }
 
-fn write_page(rows: RowWriter, data: &mut SlotData, cycle: CycleId, effects: &mut Vec<Effect>) {
+/// Ends a page, and books its bills.
+fn write_page(
+    (rows, bills): (RowWriter, Vec<NewPlainBill>),
+    data: &mut SlotData,
+    (cycle, keeper): (CycleId, &Bookkeeper<'_>),
+    effects: &mut Vec<Effect>,
+) {
     if let Some(plain) = rows.finish() {
-        add_page(data, cycle, HistoryPage { records: Vec::new(), plain: Some(plain) }, effects);
+        let page = add_page(data, cycle, HistoryPage { plain: Some(plain), ..HistoryPage::default() }, effects);
+        keeper.book_plain(data, (cycle, page), &bills);
     }
+}
+
+/// Forgets the open bills of earlier months that their customers have taken into books of their own since.
+fn forget_taken_bills(data: &mut SlotData) {
+    if data.books.plain.is_empty() || data.books.payers(None).next().is_none() {
+        return;
+    }
+    let is_open = |bill: &&(u32, u32, i64)| data.books.payer(&(bill.0, data.roots[bill.0].name().clone())).is_none();
+    let open = |own: &PlainItems| PlainItems {
+        bills: Arc::new(own.bills.iter().filter(is_open).copied().collect()),
+        ..own.clone()
+    };
+    let plain = data.books.plain.iter().map(open).filter(|own| !own.bills.is_empty()).collect();
+    data.books_mut().plain = Arc::new(plain);
 }
 
 impl SlotData {

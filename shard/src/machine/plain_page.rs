@@ -87,7 +87,7 @@ impl RowWriter {
 pub(super) struct PlainRow<'a> {
     pub root: PackedRoot<'a>,
     pub body: Option<Hash>,
-    payable: Money,
+    pub payable: Money,
     pub archive: Option<Hash>,
     counters: Unpacker<'a>,
 }

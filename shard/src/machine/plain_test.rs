@@ -30,6 +30,10 @@ use crate::billing::codec::{body_hash, decode, encode};
 use crate::billing::cycle::{BillHash, IssuedBill, Phase};
 use crate::billing::kind::Cause;
 use crate::billing::plain_bill::injected_bug;
+use crate::books::action::{BooksCommand, PayerAction, SlotAction};
+use crate::books::event;
+use crate::books::feed::FeedEntry;
+use crate::books::payment::Route;
 use crate::contract::document::ContractDocument;
 use crate::placement::slot_of;
 use crate::pricing::catalogue::Catalogue;
@@ -67,6 +71,7 @@ fn prices(effective: &str, rate: &str) -> Catalogue {
     sku.insert("price".to_owned(), json!("p"));
     let tiers = json!([{"up_to": "100", "rate": rate}, {"rate": "0.005"}]);
     document["prices"] = json!([{"id": "p", "model": "graduated", "free_units": "10", "tiers": tiers}]);
+    document["terms"] = json!([{"name": "t", "steps": [{"id": "late", "after": "3d"}, {"id": "off", "after": "20d"}]}]);
     document["fees"] = json!([{"id": "plan", "amount": "30", "period": "month"}]);
     Catalogue::compile(&serde_json::from_value(document).unwrap()).unwrap()
 }
@@ -143,7 +148,16 @@ impl TestNode {
             let bytes = encode(body);
             BillHash { payer: body.payer.clone(), currency: body.currency, body_hash: keep(body_hash(&bytes), bytes) }
         });
-        BilledRoot { bills: bills.collect(), postings: postings(&bodies), root, cycle, run, archive, failure: None }
+        BilledRoot {
+            bills: bills.collect(),
+            payables: bodies.iter().map(|body| body.payable).collect(),
+            postings: postings(&bodies),
+            root,
+            cycle,
+            run,
+            archive,
+            failure: None,
+        }
     }
 
     /// All bills of a cycle with their bodies, and the archive of its close, from memory or from its page.
@@ -161,6 +175,29 @@ impl TestNode {
             _ => None,
         };
         (bills.collect(), archive)
+    }
+
+    fn books(&mut self, action: SlotAction) -> Result<Done, Reason> {
+        self.shard.command(Command::Books(Box::new(BooksCommand { slot: slot(), cluster: 1, action })))
+    }
+
+    /// Does all that the time asks of the books.
+    fn look(&mut self) {
+        while self.books(SlotAction::Look) == Ok(Done::Changed) {}
+    }
+
+    /// All events of the slot, from its pages and from memory.
+    fn feed(&mut self) -> Vec<event::Event> {
+        let feed = self.shard.state.view().slot(slot()).unwrap().books.feed.clone();
+        let page = |hash: &Hash| HistoryPage::read(self.shard.content(hash)).unwrap();
+        let stored = feed.pages.iter().flat_map(|own| page(&own.hash).feed_entries().unwrap());
+        let events = stored.chain(FeedEntry::read_all(feed.tail().1).unwrap()).flat_map(|entry| match entry {
+            FeedEntry::Event(event) => vec![event],
+            FeedEntry::PlainBills { cycle, page: hash, dues, .. } => page(&hash).bill_events(cycle, &dues).unwrap(),
+        });
+        let events: Vec<_> = events.collect();
+        assert_eq!(events.len() as u64, feed.last);
+        events
     }
 
     fn restart(&mut self) {
@@ -185,6 +222,7 @@ enum Event {
     },
     LinkAccount,
     InterimBill,
+    Cash,
     NewPrices,
     Restart,
 }
@@ -194,6 +232,7 @@ fn event() -> impl Strategy<Value = (usize, Event)> {
     let any = prop_oneof![
         20 => usage(0), 2 => usage(1), 1 => usage(3), 3 => Just(Event::Restart),
         1 => Just(Event::LinkAccount), 1 => Just(Event::InterimBill), 1 => Just(Event::NewPrices),
+        2 => Just(Event::Cash),
     ];
     (0..8_usize, any)
 }
@@ -212,6 +251,11 @@ fn happen(node: &mut TestNode, name: &str, event: &Event, number: u64, is_closin
             let started = node.shard.command(Command::StartBillingRun { root, cycle: running, cause: Cause::Asked });
             node.settle();
             format!("{:?}", started.map(drop))
+        }
+        Event::Cash => {
+            let (reference, amount) = (number.to_string().into(), ("20".parse().unwrap(), None));
+            let action = PayerAction::Receive { reference, route: Route::Hand, amount, items: Vec::new() };
+            format!("{:?}", node.books(SlotAction::Payer { payer: root.clone(), root, action }))
         }
         Event::NewPrices => {
             format!("{:?}", node.shard.activate(prices(&running.to_string(), &format!("0.0{number}")), 2 + number))
@@ -257,6 +301,7 @@ proptest! {
             live(&mut both, between, true);
             billed.into_iter().for_each(|billed| drop(both[0].shard.ok(billed)));
             both.iter_mut().for_each(TestNode::settle);
+            both.iter_mut().for_each(TestNode::look);
             month = month.next();
         }
 
@@ -266,11 +311,38 @@ proptest! {
                 let bills: Vec<_> = cycles.map(|cycle| node.issued(&root, cycle)).collect();
                 let view = node.shard.state.view();
                 let memberships = view.slot(slot()).unwrap().memberships(&root);
-                (bills, view.usage(&root, month), view.hierarchy(&root), view.contracts(&root), memberships)
+                let books = view.payers(&root, None, (&node.shard.blobs, view.stamp)).unwrap().remove(0).payer;
+                let told: Vec<String> = node.feed().iter().filter(|own| own.customer.as_ref() == Some(&root)).map(|own| own.body()).collect();
+                (bills, books, told, view.usage(&root, month), view.hierarchy(&root), view.contracts(&root), memberships)
             });
             prop_assert_eq!(row, document);
         }
     }
+}
+
+#[test]
+fn plain_bills_are_booked_without_books_until_a_step_is_due() {
+    let (mut node, names) = (TestNode::new(), neighbours(300));
+    let customers: Vec<(&str, u8)> = names.iter().map(|name| (name.as_str(), 1)).collect();
+    let rest = format!(r#"{FEE},"bill_to":[{{"payment_days":10}}]"#);
+    node.shard.ok(Command::Enrol(enrolment(&customers, Some(&standard("", &rest)))));
+    node.shard.stamp = time("2024-10-02");
+    node.cut_all(cycle("2024-09"));
+    node.settle();
+
+    // The bills are due on the 12th, and three days later each customer has a step to remember.
+    for (day, with_books) in [("2024-10-14", 0), ("2024-10-15", 300)] {
+        node.shard.stamp = time(day);
+        node.restart();
+        node.look();
+        let view = node.shard.state.view();
+        assert_eq!(view.slot(slot()).unwrap().books.payers(None).count(), with_books);
+        let books = view.payers(&account("c0"), None, (&node.shard.blobs, view.stamp)).unwrap().remove(0);
+        let item = &books.payer.ledger.items()[0];
+        assert_eq!((item.rest.to_string().as_str(), item.due.to_string().as_str()), ("30", "2024-10-12"));
+    }
+    assert_eq!((node.plain(), node.feed().len()), (300, 600));
+    assert_eq!(node.shard.state.view().contents_of(cycle("2024-10")).len(), 1, "the page of the feed");
 }
 
 #[test]

@@ -22,6 +22,7 @@ use super::wire_values::{
 };
 use crate::base::id::{AccountId, CatalogueName, ProducerId};
 use crate::base::packed::{Pack, Unpacker};
+use crate::books::slot_books::SlotBooks;
 use crate::usage::counter::{LANES, Meta, SideCell, SideKey};
 use crate::usage::deduplication::{Deduplication, DepartedProducers};
 use crate::usage::ids::IdEntry;
@@ -139,6 +140,7 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
     in_parts(data.pages.iter(), put, |part, (cycle, hash)| {
         part.pages.push(wire_state::PageId { cycle: cycle.ordinal(), hash: hash.to_vec() });
     });
+    data.books.write(&mut |part| put(wire_state::SlotPart { books: vec![part], ..wire_state::SlotPart::default() }));
 }
 
 fn write_plain(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
@@ -243,6 +245,7 @@ pub(super) fn restore_slot(part: wire_state::SlotPart, profiles: &mut Profiles) 
     }
     let pages = part.pages.iter().map(|page| Ok((cycle(page.cycle)?, hash(&page.hash)?)));
     data.pages = Arc::new(pages.collect::<Result<_, String>>()?);
+    data.books = Arc::new(SlotBooks::read(&part.books, data.roots.len())?);
     Ok(LiveSlot::new(data))
 }
 

@@ -22,6 +22,7 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::sorted_map::SortedMap;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::bill::FIRST_MACHINE;
+use crate::books::slot_books::SlotBooks;
 use crate::contract::terms::Contract;
 use crate::placement::{SLOTS, SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
@@ -165,6 +166,8 @@ pub struct SlotData {
     pub(super) pages: Arc<Vec<(CycleId, Hash)>>,
     /// How many bills each cycle gave to plain customers.
     pub(super) plain_bills: Arc<BTreeMap<CycleId, u64>>,
+    /// What its payers owe and have paid, and its events.
+    pub books: Arc<SlotBooks>,
     /// Of a frozen copy, once it was asked for. Not part of the state proper.
     pub(super) hash: OnceLock<Hash>,
 }
@@ -195,6 +198,7 @@ impl SlotData {
             frozen: Arc::default(),
             pages: Arc::default(),
             plain_bills: Arc::default(),
+            books: Arc::default(),
             hash: OnceLock::new(),
         }
     }
@@ -248,6 +252,7 @@ impl SlotData {
             frozen: self.frozen.clone(),
             pages: self.pages.clone(),
             plain_bills: self.plain_bills.clone(),
+            books: self.books.clone(),
             hash: OnceLock::new(),
         }
     }
@@ -289,6 +294,8 @@ pub(super) struct LiveSlot {
     pub opens: Vec<u32>,
     /// When something may be due for its hierarchies.
     pub due: Timetable,
+    /// How often it was written to since this replica has it.
+    pub writes: u64,
     /// The latest copy, while nothing was written since.
     frozen: Option<Arc<SlotData>>,
 }
@@ -299,13 +306,14 @@ impl LiveSlot {
         let deduplication_index = DeduplicationIndex::build(&data.deduplication);
         let opens = data.roots.iter().map(|root| root.open_ordinal()).collect();
         let due = Timetable::new(&data.roots);
-        LiveSlot { data, series_index, deduplication_index, opens, due, frozen: None }
+        LiveSlot { data, series_index, deduplication_index, opens, due, writes: 0, frozen: None }
     }
 
     /// Must come before any write, so that no copy is handed out that is older than the slot.
     pub fn thaw(&mut self) {
         self.frozen = None;
         self.due.is_written = true;
+        self.writes += 1;
     }
 
     /// A hierarchy to be changed. A plain customer becomes an exception by that: it gets a row and a directory entry.

@@ -103,8 +103,16 @@ impl TestBillStore {
             bills.push(BillHash { payer: body.payer.clone(), currency: body.currency, body_hash: hash });
             self.bodies.insert(hash, body.clone());
         }
-        let billed =
-            BilledRoot { root: root.clone(), cycle, bills, postings: postings(&bodies), run, archive, failure: None };
+        let billed = BilledRoot {
+            root: root.clone(),
+            cycle,
+            bills,
+            payables: bodies.iter().map(|body| body.payable).collect(),
+            postings: postings(&bodies),
+            run,
+            archive,
+            failure: None,
+        };
         let command = Command::Billed { slot: slot_of("acme"), roots: vec![billed] };
         assert_eq!((self.shard.ok(command.clone()), self.shard.ok(command)), (Done::Changed, Done::Unchanged));
         bodies.iter().map(|body| body.payable).collect()

@@ -274,6 +274,7 @@ pub fn billed(root: &AccountId, cycle: CycleId, body: u8) -> Command {
         root,
         cycle,
         bills: vec![bill],
+        payables: vec![crate::base::money::Money::ONE],
         postings: Vec::new(),
         run: None,
         archive: Some([9; 32]),

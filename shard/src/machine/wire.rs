@@ -15,7 +15,7 @@ pub struct Commands {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 11, 12, 13, 14, 15, 16, 17, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32"
     )]
     pub kind: Option<command::Kind>,
 }
@@ -75,6 +75,8 @@ pub mod command {
         CutPlain(super::super::wire_plain::CutPlain),
         #[prost(message, tag = "30")]
         BilledPlain(super::super::wire_plain::BilledPlain),
+        #[prost(bytes, tag = "32")]
+        Books(Vec<u8>),
         #[prost(uint32, tag = "21")]
         UpgradeStateMachine(u32),
     }
@@ -137,6 +139,9 @@ pub struct AmendContract {
     pub document: Vec<u8>,
     #[prost(bytes = "vec", tag = "2")]
     pub replaces: Vec<u8>,
+    /// In postcard; empty for none.
+    #[prost(bytes = "vec", tag = "3")]
+    pub event: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -243,6 +248,8 @@ pub struct BilledRoot {
     pub archive: Vec<u8>,
     #[prost(string, optional, tag = "7")]
     pub failure: Option<String>,
+    #[prost(bytes = "vec", repeated, tag = "8")]
+    pub payables: Vec<Vec<u8>>,
 }
 
 /// A bill's content, and its envelope once it is issued.
@@ -297,7 +304,7 @@ pub struct CommandOutcomes {
 
 #[derive(Clone, PartialEq, Message)]
 pub struct CommandOutcome {
-    #[prost(oneof = "command_outcome::Kind", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "command_outcome::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub kind: Option<command_outcome::Kind>,
 }
 
@@ -316,6 +323,8 @@ pub mod command_outcome {
         Cut(super::CutDone),
         #[prost(message, tag = "6")]
         Enrolled(super::EnrolmentVerdicts),
+        #[prost(uint32, tag = "7")]
+        Count(u32),
     }
 }
 

@@ -207,7 +207,7 @@ pub struct PackedRoot<'a> {
     day: u8,
     /// Cycles that are issued.
     closed: u32,
-    bills: u32,
+    pub bills: u32,
     last_bill: Option<Hash>,
 }
 

@@ -164,6 +164,9 @@ pub struct SlotPart {
     /// `roots` are the others, which take the numbers that these leave free.
     #[prost(message, optional, tag = "29")]
     pub plain: Option<super::wire_plain::PlainRoots>,
+    /// Parts of its books, each in postcard.
+    #[prost(bytes = "vec", repeated, tag = "30")]
+    pub books: Vec<Vec<u8>>,
 }
 
 /// An entry that a meter keeps; 128-bit numbers are zigzag.
@@ -553,6 +556,9 @@ pub struct HistoryPage {
     pub records: Vec<HistoryRecord>,
     #[prost(message, optional, tag = "2")]
     pub plain: Option<PlainPage>,
+    /// A page of the feed has these entries, and nothing else.
+    #[prost(bytes = "vec", tag = "3")]
+    pub events: Vec<u8>,
 }
 
 /// One stored cycle of a hierarchy; `record` is an encoded [`Cycles`].

@@ -91,6 +91,7 @@ pub(super) fn billed_to_wire(billed: &BilledRoot) -> wire::BilledRoot {
         run: billed.run.unwrap_or(0),
         archive: billed.archive.map_or(Vec::new(), |hash| hash.to_vec()),
         failure: billed.failure.clone(),
+        payables: billed.payables.iter().copied().map(money_to_wire).collect(),
     }
 }
 
@@ -103,6 +104,7 @@ pub(super) fn billed_from_wire(billed: &wire::BilledRoot) -> Result<BilledRoot, 
         run: Some(billed.run).filter(|index| *index > 0),
         archive: some_hash(&billed.archive)?,
         failure: billed.failure.clone(),
+        payables: billed.payables.iter().map(|own| money_from_wire(own)).collect::<Result<_, _>>()?,
     })
 }
 

@@ -22,6 +22,7 @@ use super::rounding::RoundingRule;
 use super::selector::Pattern;
 use crate::base::id::{AccountId, CatalogueName, ClauseId, Currency, MeterId, PriceId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, SCALE};
+use crate::base::payment_terms::PaymentTerms;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, HOUR, Period, Timestamp};
 use crate::base::wide::Rounding;
@@ -409,6 +410,10 @@ pub struct Catalogue {
     pub not_for: Arc<[AccountId]>,
     pub rounding: RoundingRule,
     pub stages: Vec<Stage>,
+    /// Its bills are due so many days after their date, unless a contract says otherwise.
+    pub payment_days: u32,
+    /// The first hold for a payer that names none. Without any, no bill is booked.
+    pub terms: Vec<PaymentTerms>,
     /// Those declared, then one for each fee.
     pub(super) meters: Vec<Meter>,
     /// As the meters.

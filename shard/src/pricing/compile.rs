@@ -22,7 +22,8 @@ use super::selector::Pattern;
 use super::zones::{self, Zones};
 use crate::base::id::{BadId, PriceId, SkuId, check_name};
 use crate::base::money::Quantity;
-use crate::base::party::ServiceDocument;
+use crate::base::party::{PAYMENT_DAYS_DEFAULT, ServiceDocument};
+use crate::base::payment_terms::PaymentTerms;
 use crate::base::problem::{DocumentPath, Problem, Problems};
 use crate::base::spelling::SpellChecker;
 use crate::base::work::{CHECK_STEPS_MAX, Work};
@@ -124,6 +125,7 @@ impl Compiler<'_> {
         self.sizes();
         document.issuer.iter().for_each(|own| own.check(&self.top.key("issuer"), &mut self.problems));
         ServiceDocument::check_all(&document.services, &self.top.key("services"), &mut self.problems);
+        PaymentTerms::check_all(&document.terms, &self.top.key("terms"), &mut self.problems);
         let (mut prices, price_ids) = self.prices();
         let mut meters = self.meters()?;
         let mut skus = self.skus(&mut prices, &price_ids)?;
@@ -138,6 +140,8 @@ impl Compiler<'_> {
             not_for: not_for.into(),
             rounding,
             stages,
+            payment_days: document.issuer.as_ref().and_then(|own| own.payment_days).unwrap_or(PAYMENT_DAYS_DEFAULT),
+            terms: document.terms.clone(),
             meters: Vec::new(),
             skus: Vec::new(),
             prices,

@@ -14,6 +14,7 @@ use super::document_record::EachRecordDocument;
 use super::order::Stage;
 use crate::base::id::{AccountId, CatalogueName, Currency};
 use crate::base::party::{IssuerDocument, ServiceDocument};
+use crate::base::payment_terms::PaymentTerms;
 use crate::base::time::{CycleId, DAY, HOUR, Period, Timestamp};
 use crate::base::wide::Rounding;
 
@@ -72,6 +73,9 @@ pub struct CatalogueDocument {
     /// What bills and exports call its services.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<ServiceDocument>,
+    /// Terms of payment. With any, its bills are booked and collected; the first hold for a payer that names none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub terms: Vec<PaymentTerms>,
 }
 
 /// When and how amounts are rounded to what can be paid.

@@ -11,6 +11,20 @@ from .values import decode
 
 
 @dataclass(frozen=True, kw_only=True)
+class Event:
+    """Something that happened."""
+
+    id: str
+    number: int
+    type: str
+    at: datetime
+    customer: str
+    text: str
+    data: Any
+    postings: list[JournalPosting]
+
+
+@dataclass(frozen=True, kw_only=True)
 class FileMark:
     """Of a file that is pushed under a name."""
 
@@ -866,6 +880,238 @@ class AuditReply:
     newest: int
 
 
+@dataclass(frozen=True, kw_only=True)
+class Balance:
+    """What a payer owes in one currency."""
+
+    currency: str
+    balance: Decimal
+    overdue: Decimal
+    free: Decimal
+    next_payment_on: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Item:
+    """Something that a payer owes or has."""
+
+    name: str
+    kind: str
+    currency: str
+    amount: Decimal
+    open: Decimal
+    day: str
+    due: str
+    state: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Instrument:
+    """How a payer pays."""
+
+    name: str
+    kind: str
+    state: str
+    iban: str
+    holder: str
+    mandate: str
+    signed: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Payment:
+    """Money that comes or goes."""
+
+    id: str
+    customer: str
+    payer: str
+    direction: str
+    route: str
+    amount: Decimal
+    currency: str
+    state: str
+    day: str
+    instrument: str
+    covers: list[str]
+    class_: str
+    code: str
+    dispute: str
+    reference: str
+    file: str
+    of: str
+    account: Instrument | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Hold:
+    """A pause of collection."""
+
+    name: str
+    by: str
+    reason: str
+    until: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Payer:
+    """One payer's books."""
+
+    customer: str
+    payer: str
+    terms: str
+    step: str
+    next_step: str
+    next_step_on: str
+    balances: list[Balance]
+    items: list[Item]
+    payments: list[Payment]
+    instruments: list[Instrument]
+    holds: list[Hold]
+
+
+@dataclass(frozen=True, kw_only=True)
+class PayersReply:
+    """The books of some payers, from one view."""
+
+    payers: list[Payer]
+
+
+@dataclass(frozen=True, kw_only=True)
+class PayerReply:
+    """A payer after a change."""
+
+    verdict: str
+    payer: Payer | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListPaymentsReply:
+    """A page of payments."""
+
+    payments: list[Payment]
+    next_page_token: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Task:
+    """Something that only a person can do."""
+
+    kind: str
+    customer: str
+    payer: str
+    subject: str
+    detail: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListWorkReply:
+    """A page of work."""
+
+    tasks: list[Task]
+    next_page_token: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReconcileReply:
+    """What a reconciliation found."""
+
+    read: int
+    taken_in: int
+    problems: list[str]
+    held: bool
+
+
+@dataclass(frozen=True, kw_only=True)
+class BankFile:
+    """A SEPA file."""
+
+    name: str
+    kind: str
+    payments: int
+    sum: Decimal
+    xml: str
+    again: bool
+    more: bool
+
+
+@dataclass(frozen=True, kw_only=True)
+class BankEntry:
+    """One movement on our bank account."""
+
+    id: str
+    day: str
+    amount: Decimal
+    currency: str
+    text: str
+    state: str
+    placed: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class ImportStatementReply:
+    """What came of it."""
+
+    known: int
+    entries: list[BankEntry]
+
+
+@dataclass(frozen=True, kw_only=True)
+class JournalPosting:
+    """One line of the journal."""
+
+    account: str
+    amount: Decimal
+    currency: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListEventsReply:
+    """A page of the feed."""
+
+    events: list[Event]
+    next_page_token: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Endpoint:
+    """A receiver of webhooks."""
+
+    name: str
+    url: str
+    types: list[str]
+    customer: str
+    state: str
+    round: int
+    secret: str
+    since: datetime
+
+
+@dataclass(frozen=True, kw_only=True)
+class EndpointsReply:
+    """Some endpoints."""
+
+    endpoints: list[Endpoint]
+
+
+@dataclass(frozen=True, kw_only=True)
+class UsageWatch:
+    """Something that is watched."""
+
+    name: str
+    kind: str
+    meter: str
+    amount: Decimal
+    cycle: str
+    percent: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class WatchesReply:
+    """A customer's watches."""
+
+    watches: list[UsageWatch]
+
+
 class Api:
     """Every call of /v1 that has one answer."""
 
@@ -899,10 +1145,10 @@ class Api:
         Without a bill in the answer nothing is left to be paid back. Roles: billing."""
         return decode(CloseReply, self._call("POST", "/v1/customers/{customer}/bills/{number}/refunds", {"customer": customer, "number": number}, {}, {"amount": amount, "reason": reason, "reference": reference}))
 
-    def bills_change_subscription(self, customer: str | int, id: str | int, *, action: str | None = None, from_: str | None = None, plan: str | None = None, seats: str | None = None, settle: str | None = None, account: str | None = None, trial_until: str | None = None, at_once: bool | None = None, expect: Decimal | None = None, dry_run: bool | None = None) -> SubscriptionReply:
+    def bills_change_subscription(self, customer: str | int, id: str | int, *, action: str | None = None, from_: str | None = None, plan: str | None = None, seats: str | None = None, settle: str | None = None, account: str | None = None, trial_until: str | None = None, at_once: bool | None = None, expect: Decimal | None = None, dry_run: bool | None = None, after_payment: bool | None = None) -> SubscriptionReply:
         """Starts, changes, pauses, resumes, cancels or ends a subscription to a plan, or tells what that would cost.
         The same again changes nothing. Roles: billing."""
-        return decode(SubscriptionReply, self._call("POST", "/v1/customers/{customer}/subscriptions/{id}", {"customer": customer, "id": id}, {}, {"action": action, "from": from_, "plan": plan, "seats": seats, "settle": settle, "account": account, "trial_until": trial_until, "at_once": at_once, "expect": expect, "dry_run": dry_run}))
+        return decode(SubscriptionReply, self._call("POST", "/v1/customers/{customer}/subscriptions/{id}", {"customer": customer, "id": id}, {}, {"action": action, "from": from_, "plan": plan, "seats": seats, "settle": settle, "account": account, "trial_until": trial_until, "at_once": at_once, "expect": expect, "dry_run": dry_run, "after_payment": after_payment}))
 
     def bills_list_subscriptions(self, customer: str | int) -> ListSubscriptionsReply:
         """Which plans a customer has when. Roles: reader, billing, auditor, customer."""
@@ -1081,3 +1327,129 @@ class Api:
     def access_read_audit(self, *, after: int | None = None, page_size: int | None = None) -> AuditReply:
         """Reads the audit log, oldest first. Roles: auditor."""
         return decode(AuditReply, self._call("GET", "/v1/audit", {}, {"after": after, "page_size": page_size}))
+
+    def payments_list_payers(self, customer: str | int) -> PayersReply:
+        """The books of a customer's payers: what is open, what was paid, what comes next. Roles: reader, billing,
+        auditor, customer."""
+        return decode(PayersReply, self._call("GET", "/v1/customers/{customer}/payers", {"customer": customer}, {}))
+
+    def payments_list_payers_2(self, customer: str | int, payer: str | int) -> PayersReply:
+        """The books of a customer's payers: what is open, what was paid, what comes next. Roles: reader, billing,
+        auditor, customer."""
+        return decode(PayersReply, self._call("GET", "/v1/customers/{customer}/payers/{payer}", {"customer": customer, "payer": payer}, {}))
+
+    def payments_set_payer(self, customer: str | int, payer: str | int, *, terms: str | None = None, step: str | None = None) -> PayerReply:
+        """Gives a payer other terms of its catalogue, or takes it to a step that its terms leave to a person. Roles:
+        billing."""
+        return decode(PayerReply, self._call("PUT", "/v1/customers/{customer}/payers/{payer}", {"customer": customer, "payer": payer}, {}, {"terms": terms, "step": step}))
+
+    def payments_put_instrument(self, customer: str | int, payer: str | int, name: str | int, *, kind: str | None = None, token: str | None = None, iban: str | None = None, holder: str | None = None, mandate: str | None = None, signed: str | None = None) -> PayerReply:
+        """Says how a payer pays. Instruments are tried in the order in which they were added. Roles: billing."""
+        return decode(PayerReply, self._call("PUT", "/v1/customers/{customer}/payers/{payer}/instruments/{name}", {"customer": customer, "payer": payer, "name": name}, {}, {"kind": kind, "token": token, "iban": iban, "holder": holder, "mandate": mandate, "signed": signed}))
+
+    def payments_remove_instrument(self, customer: str | int, payer: str | int, name: str | int) -> PayerReply:
+        """Removes an instrument. Payments that have left with it go on. Roles: billing."""
+        return decode(PayerReply, self._call("DELETE", "/v1/customers/{customer}/payers/{payer}/instruments/{name}", {"customer": customer, "payer": payer, "name": name}, {}))
+
+    def payments_put_hold(self, customer: str | int, payer: str | int, name: str | int, *, reason: str | None = None, until: str | None = None) -> PayerReply:
+        """Stops collection and steps for a while. The days of overdue bills go on counting. Roles: billing."""
+        return decode(PayerReply, self._call("PUT", "/v1/customers/{customer}/payers/{payer}/holds/{name}", {"customer": customer, "payer": payer, "name": name}, {}, {"reason": reason, "until": until}))
+
+    def payments_remove_hold(self, customer: str | int, payer: str | int, name: str | int) -> PayerReply:
+        """Ends a hold before its day. Roles: billing."""
+        return decode(PayerReply, self._call("DELETE", "/v1/customers/{customer}/payers/{payer}/holds/{name}", {"customer": customer, "payer": payer, "name": name}, {}))
+
+    def payments_pay(self, customer: str | int, payer: str | int, *, reference: str | None = None, items: list[str] | None = None) -> PayerReply:
+        """Collects open bills now from the payer's instrument, whether they are due or not. Roles: billing,
+        customer."""
+        return decode(PayerReply, self._call("POST", "/v1/customers/{customer}/payers/{payer}/payments", {"customer": customer, "payer": payer}, {}, {"reference": reference, "items": items}))
+
+    def payments_receive(self, customer: str | int, payer: str | int, *, reference: str | None = None, amount: Decimal | None = None, currency: str | None = None, items: list[str] | None = None, bank: bool | None = None) -> PayerReply:
+        """Books money that has come by itself, such as cash or a cheque. Roles: billing."""
+        return decode(PayerReply, self._call("POST", "/v1/customers/{customer}/payers/{payer}/receipts", {"customer": customer, "payer": payer}, {}, {"reference": reference, "amount": amount, "currency": currency, "items": items, "bank": bank}))
+
+    def payments_pay_back(self, customer: str | int, payer: str | int, *, reference: str | None = None, amount: Decimal | None = None, currency: str | None = None, by_hand: bool | None = None) -> PayerReply:
+        """Pays free money back the way it came, and never more than came. Roles: billing."""
+        return decode(PayerReply, self._call("POST", "/v1/customers/{customer}/payers/{payer}/paybacks", {"customer": customer, "payer": payer}, {}, {"reference": reference, "amount": amount, "currency": currency, "by_hand": by_hand}))
+
+    def payments_report_payment(self, customer: str | int, payer: str | int, payment: str | int, *, outcome: str | None = None, code: str | None = None, fee: Decimal | None = None) -> PayerReply:
+        """Says what became of a payment, where a person knows it and no provider or bank tells it. Roles: billing."""
+        return decode(PayerReply, self._call("POST", "/v1/customers/{customer}/payers/{payer}/payments/{payment}", {"customer": customer, "payer": payer, "payment": payment}, {}, {"outcome": outcome, "code": code, "fee": fee}))
+
+    def payments_write_off(self, customer: str | int, payer: str | int, *, items: list[str] | None = None) -> PayerReply:
+        """Writes off what is open of some items. Money that comes later and finds nothing open undoes that. Roles:
+        billing."""
+        return decode(PayerReply, self._call("POST", "/v1/customers/{customer}/payers/{payer}/write-offs", {"customer": customer, "payer": payer}, {}, {"items": items}))
+
+    def payments_uphold(self, customer: str | int, payer: str | int, *, items: list[str] | None = None) -> PayerReply:
+        """Decides that contested items are owed, so that they are collected again. Roles: billing."""
+        return decode(PayerReply, self._call("POST", "/v1/customers/{customer}/payers/{payer}/uphold", {"customer": customer, "payer": payer}, {}, {"items": items}))
+
+    def payments_put_opening(self, customer: str | int, payer: str | int, name: str | int, *, amount: Decimal | None = None, currency: str | None = None, due: str | None = None) -> PayerReply:
+        """Takes over an open item, or free money, from another system. Roles: billing."""
+        return decode(PayerReply, self._call("PUT", "/v1/customers/{customer}/payers/{payer}/openings/{name}", {"customer": customer, "payer": payer, "name": name}, {}, {"amount": amount, "currency": currency, "due": due}))
+
+    def payments_list_payments(self, *, state: str | None = None, file: str | None = None, page_token: str | None = None) -> ListPaymentsReply:
+        """The payments of all customers. A page may be empty before the last. Roles: reader, billing, auditor."""
+        return decode(ListPaymentsReply, self._call("GET", "/v1/payments", {}, {"state": state, "file": file, "page_token": page_token}))
+
+    def payments_list_work(self, *, page_token: str | None = None) -> ListWorkReply:
+        """Everything that needs a person. A page may be empty before the last. Roles: reader, billing, auditor."""
+        return decode(ListWorkReply, self._call("GET", "/v1/work", {}, {"page_token": page_token}))
+
+    def payments_reconcile(self, *, bank_files: list[str] | None = None, resume: bool | None = None, despite: bool | None = None) -> ReconcileReply:
+        """After a restore or a recovery: takes in what was paid since, and on request lets money move again. Roles:
+        billing."""
+        return decode(ReconcileReply, self._call("POST", "/v1/reconciliations", {}, {}, {"bank_files": bank_files, "resume": resume, "despite": despite}))
+
+    def payments_put_bank_file(self, name: str | int, *, kind: str | None = None, creditor: str | None = None, iban: str | None = None, bic: str | None = None, creditor_id: str | None = None) -> BankFile:
+        """Puts the planned direct debits, or the money that goes back, into a SEPA file. The same name gives the same
+        file. Roles: billing."""
+        return decode(BankFile, self._call("PUT", "/v1/bank/files/{name}", {"name": name}, {}, {"kind": kind, "creditor": creditor, "iban": iban, "bic": bic, "creditor_id": creditor_id}))
+
+    def payments_import_statement(self, *, xml: str | None = None) -> ImportStatementReply:
+        """Books a bank statement, camt.053. Entries that were booked before are passed over. Roles: billing."""
+        return decode(ImportStatementReply, self._call("POST", "/v1/bank/statements", {}, {}, {"xml": xml}))
+
+    def payments_place_entry(self, entry: str | int, *, customer: str | None = None, payer: str | None = None, items: list[str] | None = None, other: bool | None = None, provider: bool | None = None, payment: str | None = None, file: str | None = None, booked: bool | None = None) -> BankEntry:
+        """Says whose money an entry of a statement is, or that it is no payer's. Roles: billing."""
+        return decode(BankEntry, self._call("PUT", "/v1/bank/entries/{entry}", {"entry": entry}, {}, {"customer": customer, "payer": payer, "items": items, "other": other, "provider": provider, "payment": payment, "file": file, "booked": booked}))
+
+    def events_list_events(self, customer: str | int, *, after: int | None = None, types: list[str] | None = None, from_: str | None = None, until: str | None = None, page_token: str | None = None) -> ListEventsReply:
+        """The feed of one customer, in the order of its numbers. A page may be empty before the last. Roles: reader,
+        billing, auditor."""
+        return decode(ListEventsReply, self._call("GET", "/v1/customers/{customer}/feed", {"customer": customer}, {"after": after, "types": types, "from": from_, "until": until, "page_token": page_token}))
+
+    def events_list_all_events(self, *, customer: str | None = None, after: int | None = None, types: list[str] | None = None, from_: str | None = None, until: str | None = None, page_token: str | None = None) -> ListEventsReply:
+        """The same of all customers and of the bank, slot by slot. Roles: reader, billing, auditor."""
+        return decode(ListEventsReply, self._call("GET", "/v1/feed", {}, {"customer": customer, "after": after, "types": types, "from": from_, "until": until, "page_token": page_token}))
+
+    def events_put_endpoint(self, name: str | int, *, url: str | None = None, types: list[str] | None = None, customer: str | None = None, round: int | None = None, off: bool | None = None) -> Endpoint:
+        """Lets events be sent to an address from now on, or gives an endpoint another address. The answer has its
+        secret. Roles: billing."""
+        return decode(Endpoint, self._call("PUT", "/v1/endpoints/{name}", {"name": name}, {}, {"url": url, "types": types, "customer": customer, "round": round, "off": off}))
+
+    def events_remove_endpoint(self, name: str | int) -> EndpointsReply:
+        """Removes an endpoint. Roles: billing."""
+        return decode(EndpointsReply, self._call("DELETE", "/v1/endpoints/{name}", {"name": name}, {}))
+
+    def events_replay(self, name: str | int, *, from_: str | None = None) -> Endpoint:
+        """Sends an endpoint the events of a customer's slot again, from a number on. Roles: billing."""
+        return decode(Endpoint, self._call("POST", "/v1/endpoints/{name}/replay", {"name": name}, {}, {"from": from_}))
+
+    def events_list_endpoints(self) -> EndpointsReply:
+        """All endpoints, without their secrets. Roles: reader, billing, auditor."""
+        return decode(EndpointsReply, self._call("GET", "/v1/endpoints", {}, {}))
+
+    def events_put_watch(self, customer: str | int, name: str | int, *, kind: str | None = None, meter: str | None = None, amount: Decimal | None = None) -> WatchesReply:
+        """Watches a customer's usage, and tells the feed what it sees. No usage is ever refused for it. Roles:
+        billing."""
+        return decode(WatchesReply, self._call("PUT", "/v1/customers/{customer}/watches/{name}", {"customer": customer, "name": name}, {}, {"kind": kind, "meter": meter, "amount": amount}))
+
+    def events_remove_watch(self, customer: str | int, name: str | int) -> WatchesReply:
+        """Ends a watch. Roles: billing."""
+        return decode(WatchesReply, self._call("DELETE", "/v1/customers/{customer}/watches/{name}", {"customer": customer, "name": name}, {}))
+
+    def events_list_watches(self, customer: str | int) -> WatchesReply:
+        """What is watched of a customer. Roles: reader, billing, auditor."""
+        return decode(WatchesReply, self._call("GET", "/v1/customers/{customer}/watches", {"customer": customer}, {}))

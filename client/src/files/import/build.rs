@@ -90,6 +90,7 @@ pub fn build(list: List, wanted: &ImportOptions<'_>) -> Result<ImportedCatalogue
         fees: Vec::new(),
         issuer: None,
         services: Vec::new(),
+        terms: Vec::new(),
     };
 
     // A list of which nothing is left makes no catalogue; the notes say why.

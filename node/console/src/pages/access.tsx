@@ -8,7 +8,7 @@ const AUDIT_PAGE = 100;
 const ROLES: Record<string, string> = {
   producer: "sends usage",
   reader: "reads usage, bills and documents",
-  billing: "also changes prices, closes and refunds",
+  billing: "also changes prices, closes, refunds and moves money",
   operator: "runs the cluster",
   auditor: "reads, and reads the audit log",
   grant: "makes and revokes tokens",

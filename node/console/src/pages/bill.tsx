@@ -1,5 +1,5 @@
 // One bill or estimate. A line opens into why it is so; each step leads on to the price, the clause or the counter.
-import { call, download, may, print, Problem, type Schemas } from "../api";
+import { call, newReference, download, may, print, Problem, type Schemas } from "../api";
 import { changed, filter, link, type Query, useLoad } from "../hooks";
 import {
   count,
@@ -428,7 +428,7 @@ function Refund({ bill, left, onClose }: { bill: Bill; left: string; onClose(): 
     if (exact(amount) > exact(left)) throw new Problem(`only ${money(left, currency)} are left of this bill`);
 
     // A second try after a lost answer has the same reference, and so pays nothing back twice.
-    const reference = `console-${crypto.getRandomValues(new Uint32Array(2)).join("")}`;
+    const reference = newReference();
     const refund = async () => {
       const [made] = (await call("Bills.Refund", { customer, number: bill.number, amount, reason, reference })).bills;
       if (!made) throw new Problem("later bills have given back all that was left of this one");

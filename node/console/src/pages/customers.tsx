@@ -21,10 +21,13 @@ import {
   yamlOf,
 } from "../ui";
 import { BillList, SoFar, Terms } from "./account";
+import { Feed, Watches } from "./feed";
+import { Payments } from "./payments";
 
 const PAGE = 50;
 const TABS = [
   ["", "Overview"],
+  ["payments", "Payments"],
   ["accounts", "Accounts"],
   ["contract", "Contract"],
 ];
@@ -190,6 +193,12 @@ export function Customer({ customer, query }: { customer: string; query: Query }
             </nav>
             {tab === "contract" ? (
               <Contract customer={customer} version={Number(query.version)} />
+            ) : tab === "payments" ? (
+              <>
+                <Payments customer={customer} />
+                <Feed customer={customer} query={query} />
+                <Watches customer={customer} />
+              </>
             ) : tab === "accounts" ? (
               <Card>
                 <Table
@@ -279,7 +288,8 @@ function Links({ customer }: { customer: string }) {
     <>
       <Form submit="Make a link" action={create}>
         <p>
-          Whoever has the link reads the bills and the usage of this customer, of all its payers, and changes nothing.
+          Whoever has the link reads the bills and the usage of this customer, of all its payers. They can have open
+          bills collected from a card or a mandate that is there, and change nothing else.
         </p>
         <Field label="Days that it works">
           <input name="days" type="number" min={1} max={90} defaultValue="7" required />

@@ -1,8 +1,9 @@
-// Records that were refused lately, and a form that sends one.
-import { call, may, requestOf, send, session } from "../api";
-import { type Query, useLoad } from "../hooks";
+// Records that were refused lately, and a form that sends one. The feed and its endpoints are tabs beside them.
+import { call, may, type Operation, requestOf, send, session } from "../api";
+import { link, type Query, useLoad } from "../hooks";
 import { number } from "../numbers";
 import { Card, Code, Field, Form, Input, Loaded, Notice, Opener, Page, Select, sentence, Table, Time } from "../ui";
+import { Endpoints, Feed } from "./feed";
 
 const VERDICTS: Record<string, string> = {
   accepted: "the event is counted",
@@ -10,60 +11,84 @@ const VERDICTS: Record<string, string> = {
   late: "the event is counted; its month is closed, so a correction will bill it",
 };
 
+/** Name in the address, text, the call that a token needs, and what the tab is for. */
+const TABS: [string, string, Operation, string][] = [
+  [
+    "",
+    "Refused records",
+    "Usage.ListRefusals",
+    "The latest records that were refused. None of them is counted; mend the cause and send it again.",
+  ],
+  ["feed", "Feed", "Events.ListAllEvents", "What happened to bills, payments and payers, and the signals of watches."],
+  ["endpoints", "Endpoints", "Events.ListEndpoints", "Where the feed is sent as webhooks."],
+];
+
 export function Events({ query }: { query: Query }) {
+  const tabs = TABS.filter(([, , operation]) => may(operation));
+  const [tab, , , lead] = tabs.find(([name]) => name === query.tab) ?? TABS[0];
+  const actions = !tab && may("Usage.Events") && (
+    <Opener label="Send an event…" tone="primary">
+      <Send />
+    </Opener>
+  );
+  return (
+    <Page title="Events" lead={lead} actions={actions}>
+      {tabs.length > 1 && (
+        <nav class="tabs" aria-label="Kinds of events">
+          {tabs.map(([name, text]) => (
+            <a href={link(["events"], { tab: name })} aria-current={name === tab ? "page" : undefined}>
+              {text}
+            </a>
+          ))}
+        </nav>
+      )}
+      {tab === "feed" ? <Feed query={query} /> : tab === "endpoints" ? <Endpoints /> : <Refusals query={query} />}
+    </Page>
+  );
+}
+
+function Refusals({ query }: { query: Query }) {
   const state = useLoad(() => call("Usage.ListRefusals", { producer: query.producer }), [query.producer], 3);
   const reasons = [
     ...new Set([...(state.value?.refusals.map((own) => own.reason) ?? []), ...(query.reason ? [query.reason] : [])]),
   ];
   return (
-    <Page
-      title="Events"
-      lead="The latest records that were refused. None of them is counted; mend the cause and send it again."
-      actions={
-        may("Usage.Events") && (
-          <Opener label="Send an event…" tone="primary">
-            <Send />
-          </Opener>
-        )
-      }
-    >
-      <Card>
-        <div class="filters">
-          <Input label="Producer" name="producer" value={query.producer} hint="any" />
-          <Select label="Reason" name="reason" value={query.reason} of={[["", "any"], ...reasons]} />
-        </div>
-        <Loaded state={state}>
-          {({ refusals, silent }) => (
-            <>
-              {silent.length > 0 && (
-                <Notice tone="warn">Node {silent.join(", ")} does not answer, so its refusals are missing.</Notice>
-              )}
-              <Table
-                label="Refusals"
-                rows={refusals.filter((own) => !query.reason || own.reason === query.reason)}
-                empty="No record was refused since the nodes started."
-                columns={[
-                  { name: "When", as: "wide", cell: (own) => <Time at={own.at} /> },
-                  { name: "Producer", as: "prose", cell: (own) => own.producer },
-                  { name: "First id", as: "prose wide", cell: (own) => own.id },
-                  { name: "Records", as: "number wide", cell: (own) => number(own.records) },
-                  {
-                    name: "Why",
-                    as: "prose",
-                    cell: (own) => (
-                      <>
-                        <code>{own.reason}</code>
-                        <div>{sentence(own.detail)}</div>
-                      </>
-                    ),
-                  },
-                ]}
-              />
-            </>
-          )}
-        </Loaded>
-      </Card>
-    </Page>
+    <Card>
+      <div class="filters">
+        <Input label="Producer" name="producer" value={query.producer} hint="any" />
+        <Select label="Reason" name="reason" value={query.reason} of={[["", "any"], ...reasons]} />
+      </div>
+      <Loaded state={state}>
+        {({ refusals, silent }) => (
+          <>
+            {silent.length > 0 && (
+              <Notice tone="warn">Node {silent.join(", ")} does not answer, so its refusals are missing.</Notice>
+            )}
+            <Table
+              label="Refusals"
+              rows={refusals.filter((own) => !query.reason || own.reason === query.reason)}
+              empty="No record was refused since the nodes started."
+              columns={[
+                { name: "When", as: "wide", cell: (own) => <Time at={own.at} /> },
+                { name: "Producer", as: "prose", cell: (own) => own.producer },
+                { name: "First id", as: "prose wide", cell: (own) => own.id },
+                { name: "Records", as: "number wide", cell: (own) => number(own.records) },
+                {
+                  name: "Why",
+                  as: "prose",
+                  cell: (own) => (
+                    <>
+                      <code>{own.reason}</code>
+                      <div>{sentence(own.detail)}</div>
+                    </>
+                  ),
+                },
+              ]}
+            />
+          </>
+        )}
+      </Loaded>
+    </Card>
   );
 }
 

@@ -1,0 +1,63 @@
+//! The replies about payments and events as `-o json` prints them: in the words of the contract, with instants as text.
+
+use reckoner_shard::base::time::Timestamp;
+use serde::ser::{Serialize, SerializeMap as _, Serializer};
+use serde_json::{Value, json};
+
+use crate::proto;
+
+/// Each message names all its fields, so that a new field of the contract cannot be forgotten here.
+macro_rules! as_json {
+    ($($message:ident: $($field:ident)*;)*) => {$(
+        impl Serialize for proto::$message {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                let (proto::$message { $($field),* }, mut map) = (self, serializer.serialize_map(None)?);
+                $(map.serialize_entry(stringify!($field), $field)?;)*
+                map.end()
+            }
+        }
+    )*};
+}
+
+as_json! {
+    PayersReply: payers;
+    PayerReply: verdict payer;
+    Payer: customer payer terms step next_step next_step_on balances items payments instruments holds;
+    Balance: currency balance overdue free next_payment_on;
+    Item: name kind currency amount open day due state;
+    Payment: id customer payer direction route amount currency state day instrument covers class code dispute
+        reference file of account;
+    Instrument: name kind state iban holder mandate signed;
+    Hold: name by reason until;
+    Task: kind customer payer subject detail;
+    ReconcileReply: read taken_in problems held;
+    ImportStatementReply: known entries;
+    BankEntry: id day amount currency text state placed;
+    JournalPosting: account amount currency;
+    EndpointsReply: endpoints;
+    WatchesReply: watches;
+    UsageWatch: name kind meter amount cycle percent;
+}
+
+impl Serialize for proto::Event {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let proto::Event { id, number, r#type, at_ns, customer, text, data, postings } = self;
+        let data: Value = serde_json::from_str(data).unwrap_or_else(|_| json!(data));
+        let event = json!({
+            "id": id, "number": number, "type": r#type, "at": Timestamp(*at_ns), "customer": customer, "text": text,
+            "data": data, "postings": postings,
+        });
+        event.serialize(serializer)
+    }
+}
+
+impl Serialize for proto::Endpoint {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let proto::Endpoint { name, url, types, customer, state, round, secret, since_ns } = self;
+        let endpoint = json!({
+            "name": name, "url": url, "types": types, "customer": customer, "state": state, "round": round,
+            "secret": secret, "since": Timestamp(*since_ns),
+        });
+        endpoint.serialize(serializer)
+    }
+}

@@ -1,0 +1,190 @@
+// What the console and a customer's own page both show of a payer's books, and the part that only the customer sees.
+import { call, type Schemas } from "../api";
+import { Confirmed, Offer, Offers } from "../confirm";
+import { link, useLoad } from "../hooks";
+import { amountIn, count, exact, sum, today } from "../numbers";
+import { Card, Day, Failure, Figures, Notice, Status, Table } from "../ui";
+
+export type Payer = Schemas["Payer"];
+export type Item = Schemas["Item"];
+export type Payment = Schemas["Payment"];
+
+/** Items that one request may name. */
+const ITEMS_MAX = 100;
+
+const ITEM_KINDS: Record<string, string> = {
+  bill: "Bill",
+  credit: "Credit note",
+  opening: "Earlier bill",
+  opening_credit: "Earlier credit",
+  payment: "Payment",
+  payback: "Money back",
+};
+
+export const usePayers = (customer: string) =>
+  useLoad(async () => (await call("Payments.ListPayers", { customer })).payers, [customer], 5);
+
+export const hasBooks = (payer: Payer) => !!payer.terms || payer.items.length > 0;
+export const isOpen = (item: Item) => exact(item.open) > 0n;
+export const isOwed = (item: Item) => !!item.due;
+
+/** The fields that name a payer in a call. */
+export const keyOf = ({ customer, payer }: Payer) => ({ customer, payer });
+
+export const ItemName = ({ customer, item }: { customer: string; item: Item }) => (
+  <>
+    <span class="quiet">{ITEM_KINDS[item.kind]}</span>{" "}
+    {item.kind === "bill" || item.kind === "credit" ? (
+      <a href={link(["bills", customer, item.name])}>{item.name}</a>
+    ) : (
+      item.name
+    )}
+  </>
+);
+
+export const balanceFigures = ({ currency, balance, overdue, next_payment_on }: Schemas["Balance"]) =>
+  [
+    ["Balance", amountIn(balance, currency), exact(balance) < 0n ? "in credit" : ""],
+    ["Overdue", amountIn(overdue, currency)],
+    ["Next payment", next_payment_on ? <Day of={next_payment_on} /> : "none"],
+  ] satisfies Parameters<typeof Figures>[0]["of"];
+
+/** A button for each currency in which something is open and an instrument can collect. */
+export function PayNow({ payer }: { payer: Payer }) {
+  const offer = ({ currency }: Schemas["Balance"]) => {
+    const usable = payer.instruments.filter(
+      (own) => own.state !== "dead" && (own.kind === "card" || (own.kind === "debit" && currency === "EUR")),
+    );
+    const instrument = usable.find((own) => own.state !== "weak") ?? usable[0];
+    const items = payer.items
+      .filter((own) => own.currency === currency && (own.state === "open" || own.state === "overdue"))
+      .slice(0, ITEMS_MAX);
+    if (!instrument || !items.length) return null;
+
+    // The request names the items, so that a bill which is issued meanwhile is not collected unseen.
+    const pay = async (_: unknown, reference: string) => {
+      await call("Payments.Pay", { ...keyOf(payer), reference, items: items.map((own) => own.name) });
+      return <PaymentProgress payer={payer} reference={reference} />;
+    };
+    const amount = amountIn(sum(items.map((own) => own.open)), currency);
+    const review = () => (
+      <>
+        <strong>{amount}</strong> for{" "}
+        {items.length > 5 ? count(items.length, "bill") : items.map((own) => own.name).join(", ")} will be collected
+        from {instrument.kind === "card" ? `the card “${instrument.name}”` : `the account ${instrument.iban}`}.
+      </>
+    );
+    const label = payer.balances.length > 1 ? `Pay ${currency} now…` : "Pay now…";
+    return (
+      <Offer needs="Payments.Pay" label={label} title="Pay now" tone="primary">
+        <Confirmed submit={`Pay ${amount}`} review={review} action={pay} />
+      </Offer>
+    );
+  };
+  return <>{payer.balances.map(offer)}</>;
+}
+
+/** A call only plans a payment. This follows it until the provider has answered. */
+function PaymentProgress({ payer, reference }: { payer: Payer; reference: string }) {
+  const state = useLoad(() => call("Payments.ListPayers.2", keyOf(payer)), [reference], 1);
+  const payment = state.value?.payers[0].payments.find((own) => own.reference === reference);
+  const amount = payment && amountIn(payment.amount, payment.currency);
+  if (payment?.state === "received") return <Notice tone="good">{amount} are paid.</Notice>;
+  if (payment && ["refused", "returned", "dropped"].includes(payment.state)) {
+    return (
+      <Notice tone="bad">
+        The payment was {payment.state}
+        {payment.code && ` (code ${payment.code})`}, and has paid nothing.
+      </Notice>
+    );
+  }
+  return (
+    <Notice tone="quiet">
+      {payment && payment.day > today() ? (
+        <>
+          {amount} will be collected on <Day of={payment.day} />.
+        </>
+      ) : (
+        "The payment is under way. It goes on if you close this."
+      )}
+    </Notice>
+  );
+}
+
+/** The books on a customer's own page; nothing where there are none. */
+export function OwnBooks({ state }: { state: ReturnType<typeof usePayers> }) {
+  const payers = state.value?.filter(hasBooks) ?? [];
+  return (
+    <Offers onClose={state.reload}>
+      <Failure of={state.problem} />
+      {payers.map((payer) => (
+        <>
+          {whose(payer) && <h2>Payer {payer.payer}</h2>}
+          <Figures of={payer.balances.flatMap(balanceFigures)} />
+          <Card title={`Open bills${whose(payer)}`} actions={<PayNow payer={payer} />}>
+            <Table
+              label={`Open bills${whose(payer)}`}
+              rows={payer.items.filter((own) => isOwed(own) && isOpen(own))}
+              empty="Nothing is open."
+              columns={[
+                { name: "What", as: "prose", cell: (own) => <ItemName customer={payer.customer} item={own} /> },
+                { name: "Due", cell: (own) => <DayAndState day={own.due} state={own.state} /> },
+                { name: "State", as: "wide", cell: (own) => <Status of={own.state} /> },
+                { name: "Open", as: "number", cell: (own) => amountIn(own.open, own.currency) },
+              ]}
+            />
+          </Card>
+        </>
+      ))}
+    </Offers>
+  );
+}
+
+const whose = (payer: Payer) => (payer.payer === payer.customer ? "" : ` of ${payer.payer}`);
+
+/** On a small screen the state stands under the day, in place of its own column. */
+export const DayAndState = ({ day, state }: { day: string; state: string }) => (
+  <>
+    <Day of={day} />
+    <div class="narrow">
+      <Status of={state} />
+    </div>
+  </>
+);
+
+/** Items and payments by day. A payment that has come is an item too, and stands here once. */
+export function Statement({ payer }: { payer: Payer }) {
+  const items = payer.items
+    .filter((own) => own.kind !== "payment" && own.kind !== "payback")
+    .map((own) => ({ ...own, what: <ItemName customer={payer.customer} item={own} />, raises: isOwed(own) }));
+  const payments = payer.payments
+    .filter((own) => own.state !== "dropped")
+    .map((own) => ({
+      ...own,
+      state: own.state,
+      what:
+        own.direction === "out" ? "Money back" : `Payment${own.covers.length ? ` for ${own.covers.join(", ")}` : ""}`,
+      raises: own.direction === "out",
+    }));
+  const rows = [...items, ...payments].sort((one, other) => one.day.localeCompare(other.day));
+  const amount = (own: (typeof rows)[number]) => {
+    const text = amountIn((own.raises ? "" : "-") + own.amount, own.currency);
+    return own.state === "refused" || own.state === "returned" ? <s class="quiet">{text}</s> : text;
+  };
+  return (
+    <Card title={`Statement${whose(payer)}`}>
+      <Table
+        label={`Statement${whose(payer)}`}
+        rows={rows}
+        least={rows.length}
+        empty="Nothing was billed or paid in the last 400 days."
+        columns={[
+          { name: "Day", cell: (own) => <DayAndState day={own.day} state={own.state} /> },
+          { name: "What", as: "prose", cell: (own) => own.what },
+          { name: "State", as: "wide", cell: (own) => <Status of={own.state} /> },
+          { name: "Amount", as: "number", cell: amount },
+        ]}
+      />
+    </Card>
+  );
+}

@@ -1,0 +1,174 @@
+//! Lists over all customers: payments, and what needs a person. A page has slots of one shard.
+
+use std::sync::Arc;
+
+use reckoner_client::proto::{ListPaymentsReply, ListPaymentsRequest, ListWorkReply, Role, Task};
+use reckoner_shard::base::time::{HOUR, Timestamp};
+use reckoner_shard::books::payer::Queue;
+use reckoner_shard::books::payment::PaymentState;
+use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::state::SlotData;
+
+use super::books_wire::{PAGE_ROWS, means_out, payment_out, slots_from, token_after};
+use super::wire;
+use crate::bank::camt;
+use crate::base::error::ApiError;
+use crate::base::workers;
+use crate::gate::caller::{self, Caller};
+use crate::peers::calls;
+use crate::routing::context::Context;
+use crate::tables::commerce::{CommerceState, EndpointStatus};
+
+/// An endpoint that has failed for so long is no longer being restarted or deployed.
+const LATE_AFTER: i64 = HOUR;
+
+pub async fn payments(
+    context: &Arc<Context>,
+    caller: &Caller,
+    request: ListPaymentsRequest,
+) -> Result<ListPaymentsReply, ApiError> {
+    let ListPaymentsRequest { state, file, page_token } = request;
+    if !state.is_empty() && !PaymentState::WORDS.contains(&state.as_str()) {
+        return Err(ApiError::invalid(format!("state is one of {}", PaymentState::WORDS.join(", "))));
+    }
+    let (view, slots) = slots_from(context, first_slot(&page_token)?).await?;
+    let shows_accounts =
+        !file.is_empty() && caller.grant().roles.contains(&Role::Billing.into()) && caller.grant().documents.is_empty();
+    let list = move || {
+        let mut reply = ListPaymentsReply::default();
+        for slot in slots {
+            reply.next_page_token = token_after(slot);
+            let Some(data) = view.slot(slot) else { continue };
+            for ((root, name), payer) in data.books.payers(None) {
+                let payments =
+                    payer.payments.iter().filter(|own| state.is_empty() || own.state.word_of(own.direction) == state);
+                for own in payments.filter(|own| file.is_empty() || own.file.as_deref() == Some(&file)) {
+                    let mut payment = payment_out(data.roots[*root].name(), name, own);
+                    payment.account = own.instrument.as_ref().filter(|_| shows_accounts).map(|own| means_out(&own.1));
+                    reply.payments.push(payment);
+                }
+            }
+            if reply.payments.len() >= PAGE_ROWS {
+                break;
+            }
+        }
+        reply
+    };
+    workers::run(context.workers.as_ref(), list).await.map_err(|lost| ApiError::unavailable(lost.to_string()))
+}
+
+/// A page of work. What concerns many slots alike is told once, so the token lists what has been.
+pub async fn tasks(context: &Arc<Context>, token: &str) -> Result<ListWorkReply, ApiError> {
+    let mut parts = token.split(',');
+    let (view, slots) = slots_from(context, first_slot(parts.next().unwrap_or_default())?).await?;
+    let mut told: Vec<String> = parts.take(256).map(str::to_owned).collect();
+    if token.is_empty() {
+        calls::latest_map(context).await?;
+    }
+    let (state, now, context, is_first) =
+        (context.meta.state(), caller::now(context), context.clone(), token.is_empty());
+
+    let workers = context.workers.clone();
+    let list = move || {
+        let mut reply = ListWorkReply::default();
+        reply.tasks.extend(is_first.then(|| of_cluster(state.commerce())).into_iter().flatten());
+        for slot in slots {
+            reply.next_page_token = token_after(slot);
+            let Some(data) = view.slot(slot) else { continue };
+            reply.tasks.extend(of_payers(&context, &view, data, now)?);
+            for (mark, task) in of_slot(state.commerce(), data, now) {
+                if mark.as_ref().is_none_or(|mark| !told.contains(mark)) {
+                    told.extend(mark);
+                    reply.tasks.push(task);
+                }
+            }
+            if reply.tasks.len() >= PAGE_ROWS {
+                break;
+            }
+        }
+        if !reply.next_page_token.is_empty() {
+            told.insert(0, reply.next_page_token);
+            reply.next_page_token = told.join(",");
+        }
+        Ok(reply)
+    };
+    workers::run(workers.as_ref(), list).await.map_err(|lost| ApiError::unavailable(lost.to_string()))?
+}
+
+fn first_slot(token: &str) -> Result<u16, ApiError> {
+    if token.is_empty() { Ok(0) } else { token.parse().map_err(|_| wire::no_token(&format!("{token:.40}"))) }
+}
+
+fn task(kind: &str, subject: impl Into<String>, detail: impl Into<String>) -> Task {
+    Task { kind: kind.to_owned(), subject: subject.into(), detail: detail.into(), ..Task::default() }
+}
+
+fn of_cluster(commerce: &CommerceState) -> Vec<Task> {
+    let held = "the cluster was restored, so no money leaves and no webhook is sent; use 'payments reconcile'";
+    let problems = commerce
+        .problems
+        .iter()
+        .map(|own| format!("{own}; mend that and use 'payments reconcile', or pass it over with --resume --despite"));
+    let gone = commerce.endpoints.iter().filter(|(_, own)| own.status == EndpointStatus::Gone);
+    (commerce.is_held.then(|| held.to_owned()).into_iter().chain(problems))
+        .map(|detail| task("reconcile", "", detail))
+        .chain(camt::gaps(&commerce.statements).map(|own| {
+            let detail =
+                format!("no statement ends at {}, where that of {} begins; import it", own.opening, own.days.0);
+            task("statement", &own.account, detail)
+        }))
+        .chain(gone.map(|(name, _)| task("endpoint", name, "it has answered 410; put it again, or remove it")))
+        .collect()
+}
+
+fn of_payers(context: &Context, view: &View, data: &SlotData, now: Timestamp) -> Result<Vec<Task>, ApiError> {
+    let mut tasks = Vec::new();
+    for key in data.books.queued(Queue::Work, now) {
+        let books = view.payer_books(data, key, (context.catalogues.as_ref(), now))?;
+        let all = books.payer.tasks(books.payer.terms_of(&books.catalogue.terms), books.today);
+        for (kind, subject, detail) in all.iter().filter(|own| own.0 <= books.today).map(|own| own.1.words(&key.1)) {
+            tasks.push(Task {
+                customer: books.customer.to_string(),
+                payer: key.1.to_string(),
+                ..task(kind, subject, detail)
+            });
+        }
+    }
+    Ok(tasks)
+}
+
+/// The tasks of a slot that concern no payer, some with a mark under which they are told once.
+fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Option<String>, Task)> {
+    let mut tasks = Vec::new();
+    let waiting = data.books.queued(Queue::BankFile, now).filter_map(|key| data.books.payer(key));
+    let waiting: Vec<_> = waiting.flat_map(|payer| &payer.payments).filter(|own| own.waits_for_file()).collect();
+    for (direction, kind, flag) in [("in", "debits", ""), ("out", "paybacks", " --paybacks")] {
+        if waiting.iter().any(|own| own.direction.word() == direction) {
+            let detail = format!("{kind} wait for a file; use 'bank file NAME{flag}' and give it to the bank");
+            tasks.push((Some(direction.to_owned()), task("bank_file", kind, detail)));
+        }
+    }
+
+    for entry in data.books.unplaced() {
+        let amount = entry.amount.in_currency(entry.currency);
+        let next = entry.placement.as_ref().map(|own| format!(" to {own} again")).unwrap_or_default();
+        let detail = format!("{amount} of {} ({}); use 'bank place'{next}", entry.day, entry.text);
+        tasks.push((None, task("unplaced", &*entry.id, detail)));
+    }
+
+    for (name, endpoint) in &commerce.endpoints {
+        let Some(lane) = data.books.feed.lanes.get(&endpoint.id) else { continue };
+        let failure = lane.failure.as_ref().filter(|own| now.0 - own.since.0 >= LATE_AFTER);
+        if let Some(failure) = failure.filter(|_| endpoint.status == EndpointStatus::On) {
+            let since = Timestamp(failure.since.0 - failure.since.0 % 1_000_000_000);
+            let detail = format!("it fails since {since}: {}; its events are kept and tried again", failure.why);
+            tasks.push((Some(endpoint.id.to_string()), task("endpoint", name, detail)));
+        }
+        for (number, at) in &lane.aside {
+            let id = format!("evt_{}_{}_{number}", data.slot, commerce.generation(*at));
+            let detail = format!("endpoint {name} keeps rejecting it; mend that and use 'endpoints replay'");
+            tasks.push((None, task("set_aside", id, detail)));
+        }
+    }
+    tasks
+}

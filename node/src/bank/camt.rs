@@ -1,0 +1,494 @@
+//! Reads bank statements (`camt.053`, versions .001.02 and .001.08) into booked entries with stable keys.
+//!
+//! The entries of a statement always add up to the change of its balance. The caller matches them to payments.
+
+use std::collections::BTreeMap;
+
+use jiff::civil::Date;
+use serde::{Deserialize, Serialize};
+
+use super::values::{amount_text, cut, read_amount, read_day};
+use super::xml::{Document, Element};
+
+/// Texts enter the log, so they are bounded.
+const TEXT_BYTES_MAX: usize = 500;
+
+/// ISO 20022 allows 140 characters in a name, and 35 in an id.
+const NAME_BYTES_MAX: usize = 140;
+
+/// Banks write these where they have no reference.
+const PLACEHOLDERS: [&str; 4] = ["NONREF", "NOTPROVIDED", "NOT PROVIDED", "NOREF"];
+
+/// The bank transaction codes of returned debits, transfers and cheques, and of reversals.
+const RETURN_FAMILIES: [&str; 5] = ["UPDD", "RRTN", "PRDD", "RCDD", "UPCQ"];
+
+/// Money that was booked on our account: a whole entry, or one transaction of it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StatementEntry {
+    /// 20 hexadecimal digits, the same in every statement that shows this booking.
+    pub key: String,
+    /// The day of booking.
+    pub day: Date,
+    /// Above zero, money came in.
+    pub amount: i128,
+    pub currency: String,
+    pub end_to_end: Option<String>,
+    /// The `PmtInfId`, only where the entry is one sum without single transactions.
+    pub batch: Option<String>,
+    /// Why a payment came back, such as `AM04`; empty for a return or reversal without a code.
+    pub return_code: Option<String>,
+    /// Charges that the bank has taken within `amount`, never below zero. The payment itself is `amount + fee`.
+    pub fee: i128,
+    /// The name of the other party; may be empty.
+    pub party: String,
+    /// The remittance texts and structured references, at most 500 bytes.
+    pub text: String,
+}
+
+/// What a file has.
+#[derive(Debug, Default)]
+pub struct StatementFile {
+    pub entries: Vec<StatementEntry>,
+    /// One for each statement with entries.
+    pub spans: Vec<StatementSpan>,
+}
+
+/// From where to where a statement takes an account.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct StatementSpan {
+    /// With its currency.
+    pub account: String,
+    /// Of its first and its last entry.
+    pub days: (Date, Date),
+    pub opening: String,
+    pub closing: String,
+}
+
+/// The statements before which another is missing: none of the others ends where they begin, or reaches into them.
+pub fn gaps(spans: &[StatementSpan]) -> impl Iterator<Item = &StatementSpan> {
+    spans.iter().filter(|own| {
+        let mut others = spans.iter().filter(|other| other.account == own.account && other != own);
+        let is_first = others.clone().all(|other| other.days.0 >= own.days.0);
+        !is_first
+            && !others
+                .any(|other| other.closing == own.opening || (other.days.0 < own.days.0 && own.days.0 <= other.days.1))
+    })
+}
+
+/// Reads the booked entries of all statements of a file. Statements that overlap repeat their common keys.
+///
+/// # Errors
+/// Why the whole file is refused, and what to do next.
+pub fn read(xml: &str) -> Result<StatementFile, String> {
+    let document = Document::read(xml).map_err(|why| format!("{why}; fetch the statement from the bank again"))?;
+    let statements = document.root.all("BkToCstmrStmt/Stmt");
+    if statements.is_empty() {
+        let what = if document.root.first("BkToCstmrStmt").is_some() { "empty".into() } else { document.description() };
+        return Err(format!("the file is {what}, not a statement; ask the bank for a camt.053"));
+    }
+
+    let mut file = StatementFile::default();
+    for statement in statements {
+        let id = cut(statement.text("Id").unwrap_or_default(), 40);
+        let refusal = |why| format!("in statement `{id}`, {why}; ask the bank for a complete and correct statement");
+        read_statement(statement, &mut file).map_err(refusal)?;
+    }
+    Ok(file)
+}
+
+/// Gives the entries of one statement their keys.
+struct KeyMaker<'a> {
+    account: &'a str,
+    currency: &'a str,
+    /// The balance before the statement's first entry of each day.
+    mornings: BTreeMap<Date, i128>,
+    /// Counts the entries that had each hash so far.
+    equals: BTreeMap<[u8; 32], u64>,
+}
+
+impl KeyMaker<'_> {
+    /// Sets the keys of the parts of one entry.
+    ///
+    /// Day and amount count beside the reference, because some banks use a reference again. Were only the place among
+    /// equal references to count, a statement that begins between two such entries would confuse them.
+    fn assign(&mut self, reference: Option<&str>, day: Date, amount: i128, parts: &mut [StatementEntry]) {
+        let morning = self.mornings.get(&day).copied().unwrap_or_default().to_string();
+        let (day, amount) = (day.to_string(), amount.to_string());
+        let mut fields = vec![self.account, self.currency, reference.unwrap_or_default(), &day, &amount];
+        if reference.is_none() {
+            // A second statement of the day may have an entry that looks the same, and begins at another balance.
+            fields.push(&morning);
+            for part in parts.iter() {
+                let ids = [&part.end_to_end, &part.batch].map(|id| id.as_deref().unwrap_or_default());
+                fields.extend(ids.into_iter().chain([&*part.party, &part.text]));
+            }
+        }
+
+        let mut hasher = blake3::Hasher::new();
+        for field in fields {
+            hasher.update(&(field.len() as u64).to_le_bytes()).update(field.as_bytes());
+        }
+        let place = self.equals.entry(hasher.finalize().into()).or_default();
+        hasher.update(&place.to_le_bytes());
+        *place += 1;
+
+        for (index, part) in (0u64..).zip(parts) {
+            part.key = hasher.clone().update(&index.to_le_bytes()).finalize().to_hex()[..20].into();
+        }
+    }
+}
+
+fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), String> {
+    let account = statement.text("Acct/Id/IBAN").or(statement.text("Acct/Id/Othr/Id"));
+    let account = account.ok_or("the account is missing")?;
+    let opening = balance(statement, "OPBD").or_else(|| balance(statement, "PRCD"));
+    let opening = opening.ok_or("the opening balance (OPBD or PRCD) is missing")?;
+    let closing = balance(statement, "CLBD").ok_or("the closing balance (CLBD) is missing")?;
+    let currency = statement.text("Acct/Ccy").or_else(|| opening.first("Amt")?.currency.as_deref());
+    let currency = currency.filter(|code| code.len() == 3 && code.bytes().all(|byte| byte.is_ascii_uppercase()));
+    let currency = currency.ok_or("the account has no currency like EUR")?;
+    let (opening, closing) = (signed_amount(opening, currency)?, signed_amount(closing, currency)?);
+
+    // Only booked entries move the balance.
+    let mut booked = statement.all("Ntry");
+    booked.retain(|entry| entry.text("Sts/Cd").or(entry.text("Sts")) == Some("BOOK"));
+    let mut mornings: BTreeMap<Date, i128> = BTreeMap::new();
+    for entry in &booked {
+        let sum = read_sum(entry, currency)?;
+        *mornings.entry(sum.day).or_default() += sum.amount;
+    }
+    mornings.values_mut().fold(opening, |balance, of_day| balance + std::mem::replace(of_day, balance));
+    let days = mornings.keys().next().copied().zip(mornings.keys().next_back().copied());
+
+    let (mut keys, mut entries) = (KeyMaker { account, currency, mornings, equals: BTreeMap::new() }, Vec::new());
+    for entry in booked {
+        entries.extend(read_entry(entry, currency, &mut keys)?);
+    }
+
+    let sum: i128 = entries.iter().map(|entry| entry.amount).sum();
+    if opening + sum != closing {
+        let [opening, sum, result, closing] = [opening, sum, opening + sum, closing].map(amount_text);
+        return Err(format!(
+            "the opening balance {opening} and entries of {sum} make {result} {currency}, but the closing balance is \
+             {closing}"
+        ));
+    }
+    let (account, opening, closing) =
+        (format!("{} {currency}", cut(account, 40)), amount_text(opening), amount_text(closing));
+    file.spans.extend(days.map(|days| StatementSpan { account, days, opening, closing }));
+    file.entries.extend(entries);
+    Ok(())
+}
+
+fn balance<'a>(statement: &'a Element<'a>, code: &str) -> Option<&'a Element<'a>> {
+    statement.all("Bal").into_iter().find(|balance| balance.text("Tp/CdOrPrtry/Cd") == Some(code))
+}
+
+/// Reads the amount of a balance or an entry, which must be in the account's currency.
+fn signed_amount(element: &Element, currency: &str) -> Result<i128, String> {
+    let amount = read_amount(element.required("Amt")?)?;
+    let stated = element.first("Amt").and_then(|amount| amount.currency.as_deref()).unwrap_or("no currency");
+    if stated != currency {
+        return Err(format!("currencies are mixed: {} is in {}, not {currency}", amount_text(amount), cut(stated, 20)));
+    }
+    Ok(amount * sign(element).ok_or_else(|| format!("{} is neither CRDT nor DBIT", amount_text(amount)))?)
+}
+
+fn sign(element: &Element) -> Option<i128> {
+    match element.text("CdtDbtInd")? {
+        "CRDT" => Some(1),
+        "DBIT" => Some(-1),
+        _ => None,
+    }
+}
+
+/// Reads an amount that may be absent. One in another currency counts as absent.
+fn optional_amount(element: &Element, path: &str, currency: &str) -> Result<Option<i128>, String> {
+    let amount = element.first(path).filter(|amount| amount.currency.as_deref() == Some(currency));
+    amount.map(|amount| read_amount(amount.content())).transpose()
+}
+
+/// Reads an entry as its transactions or as one sum, never as both.
+fn read_entry(entry: &Element, currency: &str, keys: &mut KeyMaker) -> Result<Vec<StatementEntry>, String> {
+    let sum = read_sum(entry, currency)?;
+    let (day, amount) = (sum.day, sum.amount);
+    let details = entry.all("NtryDtls/TxDtls");
+    let mut reference = usable(entry.text("AcctSvcrRef"));
+
+    let mut parts = match details[..] {
+        [detail] if !stands_for_batch(entry, detail) => {
+            reference = reference.or(usable(detail.text("Refs/AcctSvcrRef")));
+            let mut part = read_transaction(detail, &sum, amount)?;
+            if part.fee == 0 {
+                part.fee = read_fee(entry, &part)?;
+            }
+            vec![part]
+        }
+        _ => match split(&details, &sum)? {
+            Some(parts) => parts,
+            None => vec![with_details(sum, entry, &details)],
+        },
+    };
+    keys.assign(reference, day, amount, &mut parts);
+    Ok(parts)
+}
+
+/// Reads what an entry says without its details.
+fn read_sum(entry: &Element, currency: &str) -> Result<StatementEntry, String> {
+    let amount = signed_amount(entry, currency)?;
+    let day = ["BookgDt/Dt", "BookgDt/DtTm", "ValDt/Dt", "ValDt/DtTm"].iter().find_map(|path| entry.text(path));
+    let mut sum = StatementEntry {
+        key: String::new(),
+        day: read_day(day.ok_or_else(|| format!("the entry of {} has no day", amount_text(amount)))?)?,
+        amount,
+        currency: currency.into(),
+        end_to_end: None,
+        batch: None,
+        return_code: return_code(entry),
+        fee: 0,
+        party: String::new(),
+        text: joined(entry.text("AddtlNtryInf"), TEXT_BYTES_MAX),
+    };
+    sum.fee = read_fee(entry, &sum)?;
+    Ok(sum)
+}
+
+/// Some banks describe a whole batch in one `TxDtls`, or show only one transaction of many.
+fn stands_for_batch(entry: &Element, detail: &Element) -> bool {
+    match entry.text("NtryDtls/Btch/NbOfTxs").and_then(|count| count.parse::<u64>().ok()) {
+        Some(2..) => true,
+        _ => usable(detail.text("Refs/EndToEndId")).is_none() && batch(entry, &[detail]).is_some(),
+    }
+}
+
+/// The one `PmtInfId` that an entry names. A sum over several batches has none.
+fn batch(entry: &Element, details: &[&Element]) -> Option<String> {
+    let of_batches = entry.all("NtryDtls/Btch/PmtInfId").into_iter().map(|id| Some(id.content()));
+    let mut ids = of_batches.chain(details.iter().map(|detail| detail.text("Refs/PmtInfId"))).filter_map(usable);
+    let id = ids.next()?;
+    ids.all(|other| other == id).then(|| cut(id, NAME_BYTES_MAX).into())
+}
+
+/// Adds to a sum what its details say about all of it.
+fn with_details(mut sum: StatementEntry, entry: &Element, details: &[&Element]) -> StatementEntry {
+    sum.batch = batch(entry, details);
+    if let Some(codes) = details.iter().map(|detail| return_code(detail)).collect::<Option<Vec<_>>>()
+        && let Some(first) = codes.first()
+    {
+        sum.return_code = Some(if codes.iter().all(|code| code == first) { first.clone() } else { String::new() });
+    }
+
+    // A payer's own transfer may bear the payer's batch id; its name and text must survive that.
+    if let [detail] = details {
+        sum.party = party(detail, &sum);
+        sum.text = remittance(detail).unwrap_or(sum.text);
+    }
+    sum
+}
+
+/// The transactions of an entry, if there are several and their amounts add up to it.
+fn split(details: &[&Element], sum: &StatementEntry) -> Result<Option<Vec<StatementEntry>>, String> {
+    if details.len() < 2 {
+        return Ok(None);
+    }
+    let mut parts = Vec::new();
+    for detail in details {
+        let amount = |path| optional_amount(detail, path, &sum.currency);
+        let amount = amount("Amt")?.or(amount("AmtDtls/TxAmt/Amt")?).or(amount("AmtDtls/InstdAmt/Amt")?);
+        let Some(amount) = amount else { return Ok(None) };
+        let sign = sign(detail).unwrap_or(if sum.amount < 0 { -1 } else { 1 });
+        parts.push(read_transaction(detail, sum, sign * amount)?);
+    }
+    Ok((parts.iter().map(|part| part.amount).sum::<i128>() == sum.amount).then_some(parts))
+}
+
+fn read_transaction(detail: &Element, sum: &StatementEntry, amount: i128) -> Result<StatementEntry, String> {
+    let mut part = StatementEntry {
+        amount,
+        end_to_end: usable(detail.text("Refs/EndToEndId")).map(|id| cut(id, NAME_BYTES_MAX).into()),
+        return_code: return_code(detail).or_else(|| sum.return_code.clone()),
+        text: remittance(detail).unwrap_or_else(|| sum.text.clone()),
+        ..sum.clone()
+    };
+    part.party = party(detail, &part);
+    part.fee = read_fee(detail, &part)?;
+    Ok(part)
+}
+
+/// The charges within the amount of `part`, as `element` (its entry or its detail) shows them.
+fn read_fee(element: &Element, part: &StatementEntry) -> Result<i128, String> {
+    // The amount of the original payment tells for certain whether charges are included.
+    let instructed = optional_amount(element, "AmtDtls/InstdAmt/Amt", &part.currency)?;
+    let difference = instructed.map(|instructed| if part.amount < 0 { -instructed } else { instructed } - part.amount);
+    let fee = match difference {
+        Some(0) => 0,
+        Some(difference @ 1..) if part.return_code.is_some() => difference,
+        _ => stated_charges(element, &part.currency)?,
+    };
+
+    // A debit cannot include more than itself.
+    Ok(if part.amount < 0 && fee > -part.amount { 0 } else { fee })
+}
+
+/// Adds up `Chrgs`: version 2 repeats the element, version 8 has records and a total in it.
+fn stated_charges(element: &Element, currency: &str) -> Result<i128, String> {
+    let mut sum = 0;
+    for charges in element.all("Chrgs") {
+        let records = charges.all("Rcrd");
+        for record in if records.is_empty() { vec![charges] } else { records } {
+            // `CdtDbtInd` is not looked at, because banks disagree about whose side it shows.
+            if !matches!(record.text("ChrgInclInd"), Some("false" | "0")) {
+                let amount = |path| optional_amount(record, path, currency);
+                sum += amount("Amt")?.or(amount("TtlChrgsAndTaxAmt")?).unwrap_or(0);
+            }
+        }
+    }
+    Ok(sum)
+}
+
+/// Whether an entry or a detail is a return, and with which code.
+fn return_code(element: &Element) -> Option<String> {
+    let returned = element.first("RtrInf").is_some()
+        || matches!(element.text("RvslInd"), Some("true" | "1"))
+        || element.text("BkTxCd/Domn/Fmly/SubFmlyCd").is_some_and(|code| RETURN_FAMILIES.contains(&code));
+    returned.then(|| joined(element.text("RtrInf/Rsn/Cd").or(element.text("RtrInf/Rsn/Prtry")), NAME_BYTES_MAX))
+}
+
+/// The other party's name. In a return the parties have the roles of the original payment.
+fn party(detail: &Element, part: &StatementEntry) -> String {
+    let role = if (part.amount >= 0) == part.return_code.is_none() { "RltdPties/Dbtr" } else { "RltdPties/Cdtr" };
+    joined(detail.first(role).and_then(|party| party.text("Nm").or(party.text("Pty/Nm"))), NAME_BYTES_MAX)
+}
+
+/// Joins the remittance texts. A long text is cut before the structured references are, since those name the bills.
+fn remittance(detail: &Element) -> Option<String> {
+    let texts = |path| detail.all(path).into_iter().map(Element::content);
+    let references = joined(texts("RmtInf/Strd/CdtrRefInf/Ref").chain(texts("RmtInf/Strd/RfrdDocInf/Nb")), 250);
+    let room = TEXT_BYTES_MAX - if references.is_empty() { 0 } else { references.len() + 1 };
+    let text = joined([&*joined(texts("RmtInf/Ustrd"), room), &references], TEXT_BYTES_MAX);
+    let text = if text.is_empty() { joined(detail.text("AddtlTxInf"), TEXT_BYTES_MAX) } else { text };
+    (!text.is_empty()).then_some(text)
+}
+
+/// Joins texts by single spaces, without control characters, in at most `bytes` bytes.
+fn joined<'a>(texts: impl IntoIterator<Item = &'a str>, bytes: usize) -> String {
+    let words = texts.into_iter().flat_map(|text| text.split(|c: char| c.is_whitespace() || c.is_control()));
+    let words: Vec<&str> = words.filter(|word| !word.is_empty()).take(bytes).collect();
+    cut(&words.join(" "), bytes).trim_end().into()
+}
+
+fn usable(reference: Option<&str>) -> Option<&str> {
+    reference.filter(|text| !text.is_empty() && !PLACEHOLDERS.iter().any(|word| text.eq_ignore_ascii_case(word)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(xml: &str) -> Result<Vec<StatementEntry>, String> {
+        super::read(xml).map(|file| file.entries)
+    }
+
+    fn amount(name: &str, text: &str) -> String {
+        let side = if text.starts_with('-') { "DBIT" } else { "CRDT" };
+        format!("<{name} Ccy='EUR'>{}</{name}><CdtDbtInd>{side}</CdtDbtInd>", text.trim_start_matches('-'))
+    }
+
+    fn entry(sum: &str, reference: &str, rest: &str) -> String {
+        let day = "<BookgDt><Dt>2026-10-19</Dt></BookgDt>";
+        format!("<Ntry>{}<Sts>BOOK</Sts>{day}<AcctSvcrRef>{reference}</AcctSvcrRef>{rest}</Ntry>", amount("Amt", sum))
+    }
+
+    fn detail(id: &str, rest: &str) -> String {
+        format!("<NtryDtls><TxDtls><Refs><EndToEndId>{id}</EndToEndId></Refs>{rest}</TxDtls></NtryDtls>")
+    }
+
+    /// A statement that opens at zero.
+    fn file(closing: &str, entries: &str) -> String {
+        let balance =
+            |code, sum| format!("<Bal><Tp><CdOrPrtry><Cd>{code}</Cd></CdOrPrtry></Tp>{}</Bal>", amount("Amt", sum));
+        format!(
+            "<Document><BkToCstmrStmt><Stmt><Id>s</Id><Acct><Id><IBAN>DE89</IBAN></Id></Acct>{}{}{entries}</Stmt>\
+             </BkToCstmrStmt></Document>",
+            balance("PRCD", "0"),
+            balance("CLBD", closing)
+        )
+    }
+
+    fn line(entry: &StatementEntry) -> String {
+        let [id, batch, code] =
+            [&entry.end_to_end, &entry.batch, &entry.return_code].map(|id| id.as_deref().unwrap_or("-"));
+        format!("{} {id} {batch} [{code}] {}", amount_text(entry.amount), amount_text(entry.fee))
+    }
+
+    #[test]
+    fn an_entry_is_its_transactions_or_its_sum() {
+        let batch = "<NtryDtls><Btch><PmtInfId>b</PmtInfId></Btch></NtryDtls>";
+        let two = |a, b| format!("{batch}{}{}", detail("p1", &amount("Amt", a)), detail("p2", &amount("Amt", b)));
+        let code = "<RtrInf><Rsn><Cd>AM04</Cd></Rsn></RtrInf>";
+        let original = format!("<AmtDtls><InstdAmt><Amt Ccy='EUR'>120</Amt></InstdAmt></AmtDtls>{code}");
+        let charges = "<Chrgs><Amt Ccy='EUR'>3</Amt></Chrgs>";
+        let record = |is| format!("<Chrgs><Rcrd><Amt Ccy='EUR'>3</Amt><ChrgInclInd>{is}</ChrgInclInd></Rcrd></Chrgs>");
+        for (sum, rest, expected) in [
+            ("200", batch.into(), "200.00 - b [-] 0.00"),
+            ("200", two("120", "80"), "120.00 p1 - [-] 0.00, 80.00 p2 - [-] 0.00"),
+            ("40", two("120", "-80"), "120.00 p1 - [-] 0.00, -80.00 p2 - [-] 0.00"),
+            ("200", two("120", "70"), "200.00 - b [-] 0.00"),
+            ("200", detail("p1", "") + &detail("p2", ""), "200.00 - - [-] 0.00"),
+            ("200", batch.to_owned() + &detail("NOTPROVIDED", ""), "200.00 - b [-] 0.00"),
+            ("200", batch.to_owned() + &detail("p1", ""), "200.00 p1 - [-] 0.00"),
+            ("-123", detail("p1", &original), "-123.00 p1 - [AM04] 3.00"),
+            ("117", detail("p1", &original), "117.00 p1 - [AM04] 3.00"),
+            ("-120", detail("p1", &(original.clone() + charges)), "-120.00 p1 - [AM04] 0.00"),
+            ("-123", charges.to_owned() + &detail("p1", code), "-123.00 p1 - [AM04] 3.00"),
+            ("117", detail("p1", &record(true)), "117.00 p1 - [-] 3.00"),
+            ("120", detail("p1", &record(false)), "120.00 p1 - [-] 0.00"),
+            ("-5", "<RvslInd>true</RvslInd>".into(), "-5.00 - - [] 0.00"),
+        ] {
+            let entries = read(&file(sum, &entry(sum, "r", &rest))).unwrap();
+            assert_eq!(entries.iter().map(line).collect::<Vec<_>>().join(", "), expected, "{rest}");
+        }
+        assert_eq!(read(&file("0", &entry("5", "r", "").replace("BOOK", "<Cd>PDNG</Cd>"))), Ok(vec![]));
+    }
+
+    #[test]
+    fn keys_differ_within_a_statement_and_survive_overlap() {
+        let keys = |sum, entries: &[String]| -> Vec<String> {
+            read(&file(sum, &entries.concat())).unwrap().into_iter().map(|entry| entry.key).collect()
+        };
+        let entries = [("1", "r"), ("2", "r"), ("2", "r"), ("3", "NONREF"), ("3", "")].map(|(a, r)| entry(a, r, ""));
+        let all = keys("11", &entries);
+        assert_eq!(all.iter().collect::<std::collections::BTreeSet<_>>().len(), 5);
+        assert_eq!(keys("10", &entries[1..]), all[1..]);
+        assert_eq!(keys("6", &entries[3..]), all[3..]);
+    }
+
+    #[test]
+    fn a_long_text_keeps_its_reference() {
+        let text = format!(
+            "<RltdPties><Dbtr><Pty><Nm>A &amp; B</Nm></Pty></Dbtr></RltdPties><RmtInf><Ustrd>{}</Ustrd>\
+             <Strd><CdtrRefInf><Ref>RF18</Ref></CdtrRefInf></Strd></RmtInf>",
+            "ü".repeat(400)
+        );
+        let entry = read(&file("1", &entry("1", "r", &detail("p", &text)))).unwrap().remove(0);
+        assert_eq!((&*entry.party, entry.text), ("A & B", "ü".repeat(247) + " RF18"));
+    }
+
+    #[test]
+    fn refusals_say_why() {
+        let good = file("5", &entry("5", "r", ""));
+        for (xml, why) in [
+            (file("6", &entry("5", "r", "")), "entries of 5.00 make 5.00 EUR, but the closing balance is 6.00"),
+            (good.replace("PRCD", "ITBD"), "opening balance (OPBD or PRCD) is missing"),
+            (good.replace("CLBD", "CLAV"), "closing balance (CLBD) is missing"),
+            (file("5", &entry("5", "r", "").replace("EUR", "USD")), "5.00 is in USD, not EUR"),
+            (file("0.000001", ""), "more than 5 decimals"),
+            (file("1000000000000001", ""), "above 10^15"),
+            ("<Document xmlns='urn:iso:std:iso:20022:tech:xsd:camt.054.001.08'/>".into(), "is a `camt.054.001.08`"),
+        ] {
+            let refusal = read(&xml).unwrap_err();
+            assert!(refusal.contains(why), "{refusal}");
+        }
+        assert!((0..good.len()).all(|length| read(&good[..length]).is_err()));
+    }
+}

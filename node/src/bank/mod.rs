@@ -1,0 +1,9 @@
+//! Bank files of ISO 20022: orders go out as `pain`, statements come in as `camt`.
+//!
+//! These modules only translate text. Files, banking days and the matching of entries to payments live elsewhere.
+//! Amounts are steps of 10^-12 of their currency.
+
+pub mod camt;
+pub mod pain;
+mod values;
+mod xml;

@@ -1,0 +1,190 @@
+//! The loop behind payments, collections, webhooks and watches. For each shard that this node leads it asks what is due
+//! and starts a task for it, so a slow provider or receiver holds up neither a shard nor anything else here. It keeps
+//! nothing that the next leader would miss.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use parking_lot::Mutex;
+use reckoner_client::task;
+use reckoner_raft::error::Error;
+use reckoner_shard::base::id::{ShardId, Slot};
+use reckoner_shard::base::refusal::Reason;
+use reckoner_shard::books::action::SlotAction;
+use reckoner_shard::machine::books_query::BooksQuestion;
+use reckoner_shard::machine::command::{CommandOutcome, Done};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep};
+
+use super::reconciler::{Reconcile, Wake};
+use super::watcher::{self, WatchKind, WatchMemory};
+use super::{errands, provider_book, webhooks};
+use crate::replica::shard::Shard;
+use crate::routing::books;
+use crate::routing::context::Context;
+use crate::tables::commerce::EndpointStatus;
+
+/// Slots whose looks share an entry.
+const LOOKS_MAX: usize = 8;
+
+/// Lanes of one endpoint and shard at once. An endpoint that hangs so leaves the others theirs.
+const LANES_MAX: usize = 8;
+
+/// How often limits on counters are looked at, so that one is told within a second.
+const LIMIT_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A slot whose look has met an error of the program is left alone for so long.
+const BROKEN_PAUSE: Duration = Duration::from_secs(3_600);
+
+pub struct Bookkeeper {
+    context: Arc<Context>,
+    shards: BTreeMap<ShardId, ShardWork>,
+    book: Job,
+}
+
+/// What runs for one shard.
+#[derive(Default)]
+struct ShardWork {
+    looks: Job,
+    errands: Job,
+    lanes: BTreeMap<(Slot, u64), Job>,
+    watches: [(Job, Arc<Mutex<WatchMemory>>); 2],
+    broken: Arc<Mutex<BTreeMap<Slot, Instant>>>,
+    first: u16,
+}
+
+/// One task at a time, which ends with its owner.
+#[derive(Default)]
+struct Job(Option<JoinHandle<()>>);
+
+impl Job {
+    fn is_idle(&self) -> bool {
+        self.0.as_ref().is_none_or(JoinHandle::is_finished)
+    }
+
+    /// Runs work that answers whether it has done anything. After that there may be more; a failure is a pause.
+    fn start<E: std::fmt::Display + Send>(
+        &mut self,
+        context: &Context,
+        what: &'static str,
+        work: impl Future<Output = Result<bool, E>> + Send + 'static,
+    ) {
+        let wake = context.books_wake.clone();
+        self.0 = Some(task::spawn(async move {
+            match work.await {
+                Ok(true) => wake.notify_one(),
+                Ok(false) => sleep(LIMIT_INTERVAL / 2).await,
+                Err(error) => {
+                    tracing::info!(%error, "{what} wait");
+                    sleep(Duration::from_secs(1)).await;
+                }
+            }
+        }));
+    }
+}
+
+impl Drop for Job {
+    fn drop(&mut self) {
+        self.0.iter().for_each(JoinHandle::abort);
+    }
+}
+
+impl Reconcile for Bookkeeper {
+    type Arguments = Arc<Context>;
+
+    fn begin(context: Arc<Context>) -> (Self, Wake) {
+        let wake = Wake { asked: context.books_wake.clone(), tables: None };
+        (Self { context, shards: BTreeMap::new(), book: Job::default() }, wake)
+    }
+
+    async fn look(&mut self) -> Duration {
+        // Whoever woke it ends meanwhile, and others join in.
+        sleep(Duration::from_millis(2)).await;
+        let context = &self.context;
+        let (state, interval) = (context.meta.state(), Duration::from_millis(context.config.cycle_interval_ms));
+        if state.cluster() != Some(context.cluster) {
+            return interval;
+        }
+        if context.provider.is_some() && context.meta.leads() && !state.commerce().is_held && self.book.is_idle() {
+            self.book.start(context, "the provider's notices", provider_book::follow(context.clone(), interval));
+        }
+
+        let led: Vec<Shard> = context.shards.all().into_iter().filter(|own| own.leads() && own.has_begun()).collect();
+        self.shards.retain(|id, _| led.iter().any(|shard| shard.id() == *id));
+        led.iter().for_each(|shard| _ = self.shards.entry(shard.id()).or_default());
+        let looks = self.shards.values_mut().zip(&led).map(|(work, shard)| work.look(context, shard));
+        let has_limits = join_all(looks).await.into_iter().any(|found| found.unwrap_or(false));
+        if has_limits { LIMIT_INTERVAL.min(interval) } else { interval }
+    }
+}
+
+impl ShardWork {
+    /// Starts what is due; answers whether the shard has limits to watch. Nothing starts while clocks are in doubt.
+    async fn look(&mut self, context: &Arc<Context>, shard: &Shard) -> Result<bool, Error> {
+        let Some(time) = shard.reading().filter(|time| time.is_trusted) else { return Ok(false) };
+        let (state, now) = (context.meta.state(), time.now);
+        let commerce = state.commerce();
+
+        self.lanes.retain(|_, job| !job.is_idle());
+        let room = |id: u64| LANES_MAX.saturating_sub(self.lanes.keys().filter(|lane| lane.1 == id).count());
+        let endpoints = commerce.endpoints.values().filter(|own| own.status == EndpointStatus::On && !commerce.is_held);
+        let may_pay = context.provider.is_some() && !commerce.is_held && self.errands.is_idle();
+        let question = BooksQuestion {
+            errands: if may_pay { books::ENTRY_COMMANDS } else { 0 },
+            endpoints: endpoints.map(|own| (own.id, own.changed_at, room(own.id))).collect(),
+            busy: self.lanes.keys().copied().collect(),
+            first: self.first,
+        };
+        self.first = self.first.wrapping_add(61);
+        let mut due = shard.inspect(move |state| state.books_due(now, &question)).await?;
+
+        due.looks.retain(|slot| self.broken.lock().get(slot).is_none_or(|since| since.elapsed() > BROKEN_PAUSE));
+        due.looks.truncate(LOOKS_MAX);
+        if !due.looks.is_empty() && self.looks.is_idle() {
+            self.looks.start(
+                context,
+                "collections",
+                looks(context.clone(), shard.clone(), due.looks, self.broken.clone()),
+            );
+        }
+        if !due.errands.is_empty() {
+            self.errands.start(context, "payments", errands::run(context.clone(), shard.clone(), due.errands));
+        }
+        for (slot, endpoint, feed) in due.lanes {
+            let turn = webhooks::turn(context.clone(), shard.clone(), (slot, feed), endpoint);
+            self.lanes.entry((slot, endpoint)).or_default().start(context, "webhooks", turn);
+        }
+
+        let has_limits = due.watched.iter().any(|own| own.has_limits);
+        let turn = Duration::from_millis(context.config.cycle_interval_ms);
+        for ((job, memory), kind) in self.watches.iter_mut().zip([WatchKind::Counters, WatchKind::Money]) {
+            let slots = if job.is_idle() { memory.lock().changed(kind, &due.watched, turn) } else { Vec::new() };
+            if !slots.is_empty() {
+                job.start(
+                    context,
+                    "watches",
+                    watcher::look(context.clone(), shard.clone(), (kind, memory.clone()), slots),
+                );
+            }
+        }
+        Ok(has_limits)
+    }
+}
+
+async fn looks(
+    context: Arc<Context>,
+    shard: Shard,
+    slots: Vec<Slot>,
+    broken: Arc<Mutex<BTreeMap<Slot, Instant>>>,
+) -> Result<bool, Error> {
+    let commands: Vec<_> = slots.iter().map(|slot| books::command(&context, (*slot, SlotAction::Look))).collect();
+    let (outcomes, _) = shard.command(&commands).await?;
+    for (slot, outcome) in slots.into_iter().zip(&outcomes) {
+        if matches!(outcome, CommandOutcome::Refused(refusal) if refusal.reason == Reason::HierarchyHalted) {
+            broken.lock().insert(slot, Instant::now());
+        }
+    }
+    Ok(outcomes.contains(&CommandOutcome::Done(Done::Changed)))
+}

@@ -1,0 +1,110 @@
+//! The one way in for what a provider has to tell later: returns, disputes, late answers, and payments that a restored
+//! cluster has never heard of. Its book is read in order, and the place in it is kept by the meta group.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::time::{DAY, SECOND, Timestamp};
+use reckoner_shard::books::action::PayerAction;
+use reckoner_shard::books::day::Day;
+use reckoner_shard::books::instrument::Means;
+use reckoner_shard::books::ledger::MEMORY_DAYS;
+use reckoner_shard::books::payment::{Direction, Payment, Route};
+use reckoner_shard::machine::command::Done;
+
+use super::{errands, rebalancer};
+use crate::base::error::ApiError;
+use crate::outside::provider::{self, BookEntry};
+use crate::routing::books::{self, BooksChange};
+use crate::routing::context::Context;
+use crate::tables::command::Command;
+use crate::tables::commerce::CommerceChange;
+
+/// What came of some entries of the book.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct BookProgress {
+    pub read: u64,
+    pub taken_in: u64,
+}
+
+/// Changes the cluster's tables of payments; answers whether they are different. This node has them so afterwards.
+pub async fn change_tables(context: &Arc<Context>, change: &CommerceChange) -> Result<bool, ApiError> {
+    let command = Command::Commerce(serde_json::to_vec(change).expect("its keys are text").into());
+    let outcome = rebalancer::propose(context, command).await?;
+    crate::peers::calls::latest_map(context).await?;
+    Ok(!outcome.unchanged)
+}
+
+/// Reads a page, and pauses where there is none.
+pub async fn follow(context: Arc<Context>, pause: Duration) -> Result<bool, String> {
+    let after = context.meta.state().commerce().book_read;
+    let progress = read_page(&context, after).await.map_err(|error| error.words().1)?;
+    if progress.read == 0 {
+        tokio::time::sleep(pause).await;
+    }
+    Ok(progress.read > 0)
+}
+
+/// Brings a page of the book to the payers, and then notes that it is read.
+pub async fn read_page(context: &Arc<Context>, after: u64) -> Result<BookProgress, ApiError> {
+    let Some(provider) = &context.provider else { return Ok(BookProgress::default()) };
+    let page = provider.book(after).await;
+    context.counts.provider_calls.with_label_values(&["book", if page.is_ok() { "taken" } else { "none" }]).inc();
+    let page = page.map_err(|why| ApiError::unavailable(format!("the provider's book cannot be read: {why}")))?;
+    let Some(until) = page.last else {
+        return Ok(BookProgress::default());
+    };
+
+    // A payer may have forgotten what is older, and would take it in a second time.
+    let oldest = (context.clock.now().0 - i64::from(MEMORY_DAYS - 5) * DAY) / SECOND;
+    let mut progress = BookProgress { read: (page.entries.len() + page.unreadable.len()) as u64, taken_in: 0 };
+    let (mut entries, mut problems) = (Vec::new(), page.unreadable);
+    let mut problem = |BookEntry { order, .. }: &BookEntry, why: &str| {
+        let (id, amount) = (&order.id, format!("{:.40} {:.3}", order.amount, order.currency));
+        problems.push(format!("payment {id:.40} of {amount} by '{:.128}': {why:.300}", order.payer));
+    };
+    let is_restored = !context.meta.state().commerce().restores.is_empty();
+    for entry in page.entries.iter().filter(|entry| entry.at >= oldest) {
+        match changes_of(entry, is_restored) {
+            Ok(changes) => entries.push((entry, changes)),
+            Err(error) => problem(entry, &error.to_string()),
+        }
+    }
+
+    // A notice counts only where the order that it speaks of is ours, as we gave it.
+    let known = books::change_all(context, entries.iter().map(|(_, [take_in, _])| take_in.clone()).collect()).await?;
+    let mut reports = Vec::new();
+    for ((entry, [_, report]), known) in entries.into_iter().zip(known) {
+        progress.taken_in += u64::from(known == Ok(Done::Changed));
+        match known {
+            Ok(_) => reports.push((entry, report)),
+            Err(refusal) => problem(entry, &refusal.detail),
+        }
+    }
+    let results = books::change_all(context, reports.iter().map(|(_, report)| report.clone()).collect()).await?;
+    for ((entry, _), result) in reports.into_iter().zip(results) {
+        result.err().into_iter().for_each(|refusal| problem(entry, &refusal.detail));
+    }
+    change_tables(context, &CommerceChange::BookRead { after, until, problems }).await?;
+    Ok(progress)
+}
+
+/// The payment, for books that may not know it, and what became of it.
+fn changes_of(BookEntry { at, order, answer, .. }: &BookEntry, is_restored: bool) -> anyhow::Result<[BooksChange; 2]> {
+    let (root, payer) = (AccountId::new(&order.customer)?, AccountId::new(&order.payer)?);
+    let (id, amount) = (order.id.parse()?, (order.amount.parse()?, order.currency.parse()?));
+    let direction = if order.direction == provider::Direction::In { Direction::In } else { Direction::Out };
+    let day = Day::of(Timestamp(at.saturating_mul(SECOND)).check_range("time")?);
+    let payment = Payment {
+        route: Route::Provider,
+        is_taken_in: is_restored,
+        reference: order.reference.as_deref().map(Into::into),
+        instrument: Some((order.instrument.as_str().into(), Means::Card { token: order.token.as_str().into() })),
+        of: order.of.as_deref().map(str::parse).transpose()?,
+        ..Payment::new(id, direction, amount, day)
+    };
+    let take_in = PayerAction::TakeIn { payment: Box::new(payment), covers: order.covers.clone() };
+    let report = PayerAction::Report { id, notice: errands::notice_of(answer), by_hand: false };
+    Ok([take_in, report].map(|action| books::of_payer(&root, &payer, action)))
+}

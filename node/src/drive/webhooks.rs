@@ -1,0 +1,103 @@
+//! One turn of a lane: the next events of a slot go to an endpoint, one after the other, and one entry says how far
+//! they came. An event arrives at least once, with the same id and the same bytes; one that fails holds up its lane.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use reckoner_client::trust::secret::Secret;
+use reckoner_shard::base::id::Slot;
+use reckoner_shard::base::time::{DAY, SECOND, Timestamp};
+use reckoner_shard::books::action::SlotAction;
+use reckoner_shard::books::feed::{Feed, LaneFailure, LaneProgress};
+use tokio::time::Instant;
+
+use super::provider_book;
+use crate::outside::webhook::{self, Delivery};
+use crate::peers::feed::{self, EventFilter};
+use crate::replica::shard::Shard;
+use crate::routing::books;
+use crate::routing::context::Context;
+use crate::tables::commerce::{CommerceChange, EndpointRow};
+
+/// A turn ends after this, so that a new leader repeats little and a change of the endpoint is soon obeyed.
+const TURN: Duration = Duration::from_secs(1);
+
+/// So often an event is rejected while a ping is taken, before it is set aside.
+const REJECTIONS_MAX: u32 = 10;
+
+/// The key of an endpoint's round.
+pub fn key_of(secret: &Secret, endpoint: &EndpointRow, round: u32) -> [u8; 32] {
+    secret.derive(&format!("webhook {} {round}", endpoint.seed))
+}
+
+/// Takes a turn; answers whether the lane has come further.
+pub async fn turn(context: Arc<Context>, shard: Shard, (slot, feed): (Slot, Feed), id: u64) -> Result<bool, String> {
+    let state = context.meta.state();
+    let Some(endpoint) = state.commerce().endpoints.values().find(|own| own.id == id) else { return Ok(false) };
+    let lane = feed.lanes.get(&id).cloned().unwrap_or_default();
+    let since = if lane.is_replayed { Timestamp::FIRST } else { endpoint.since };
+    let filter = EventFilter { since, types: &endpoint.types, customer: &endpoint.customer };
+    let run = feed::read(&context, (slot, &feed), lane.delivered, filter).await?;
+
+    let (mut progress, begun) = (LaneProgress { delivered: run.read_to, ..LaneProgress::default() }, Instant::now());
+    for (at, (number, event)) in run.events.iter().enumerate() {
+        let now = shard.reading().filter(|_| shard.leads() && begun.elapsed() < TURN).map(|time| time.now);
+        let Some(now) = now else {
+            progress.delivered = number - 1;
+            break;
+        };
+        let event_id = feed::event_id(&context, slot, *number, event);
+        let (why, wait, is_rejected) = match send(&context, endpoint, &event_id, now, event.body()).await {
+            Delivery::Accepted => continue,
+            Delivery::Failed { why, retry_after } => (why, retry_after, false),
+            Delivery::Rejected(status) => {
+                (format!("it answers {status}"), None, takes_ping(&context, endpoint, now).await)
+            }
+            Delivery::Gone => {
+                let gone = CommerceChange::EndpointGone { id, url: endpoint.url.clone() };
+                provider_book::change_tables(&context, &gone).await.map_err(|error| error.words().1)?;
+                ("it answers 410".to_owned(), None, false)
+            }
+        };
+
+        let before = lane.failure.as_ref().filter(|_| at == 0);
+        let tries = before.map_or(0, |own| own.tries).saturating_add(1);
+        let rejections = before.map_or(0, |own| own.rejections) + u32::from(is_rejected);
+        if rejections >= REJECTIONS_MAX {
+            (progress.delivered, progress.aside) = (*number, Some((*number, event.at)));
+            break;
+        }
+        let wait = webhook::retry_delay(tries, context.draws.generation() % 11).max(wait.unwrap_or_default());
+        let retry_at = Timestamp(now.0 + (wait.as_nanos() as i64).min(2 * DAY));
+        let (why, since) = (why.chars().take(200).collect(), before.map_or(now, |own| own.since));
+        progress.failure = Some(LaneFailure { tries, rejections, why, since, tried_at: now, retry_at });
+        progress.delivered = number - 1;
+        break;
+    }
+
+    let mut endpoints: Vec<u64> = state.commerce().endpoints.values().map(|own| own.id).collect();
+    endpoints.sort_unstable();
+    let deliver = SlotAction::Deliver { endpoint: id, after: lane.delivered, progress, endpoints };
+    shard.command(&[books::command(&context, (slot, deliver))]).await.map_err(|error| error.to_string())?;
+    Ok(true)
+}
+
+/// For a day after a change of rounds both secrets sign.
+async fn send(context: &Context, endpoint: &EndpointRow, id: &str, now: Timestamp, body: String) -> Delivery {
+    let former = endpoint.former.filter(|(_, left)| now.0.saturating_sub(left.0) < DAY).map(|(round, _)| round);
+    let rounds = [endpoint.round].into_iter().chain(former);
+    let keys: Vec<[u8; 32]> = rounds.map(|round| key_of(&context.secret, endpoint, round)).collect();
+    let delivery = webhook::deliver(&context.webhooks, &endpoint.url, &keys, id, now.0 / SECOND, body.into()).await;
+    let answer = match delivery {
+        Delivery::Accepted => "taken",
+        Delivery::Rejected(_) | Delivery::Gone => "rejected",
+        Delivery::Failed { .. } => "failed",
+    };
+    context.counts.webhooks.with_label_values(&[answer]).inc();
+    delivery
+}
+
+async fn takes_ping(context: &Context, endpoint: &EndpointRow, now: Timestamp) -> bool {
+    let body = serde_json::json!({ "type": "ping", "timestamp": now, "data": {} }).to_string();
+    matches!(send(context, endpoint, &format!("ping_{}", now.0), now, body).await, Delivery::Accepted)
+}

@@ -1,0 +1,8 @@
+//! What speaks to the outside: webhooks, payment providers, and a stand-in provider. Nothing here decides what is due,
+//! and nothing here asks the system for the time.
+
+pub mod https;
+pub mod provider;
+pub mod sandbox;
+pub mod sandbox_book;
+pub mod webhook;

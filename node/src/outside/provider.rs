@@ -1,0 +1,267 @@
+//! What a payment provider is asked and what it answers, and the same over HTTP and JSON. Nothing is retried here: only
+//! the state knows whether an order may be sent again.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use http::header::{AUTHORIZATION, CONTENT_TYPE};
+use http::{HeaderValue, Request, StatusCode};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::https::{Outbound, Target};
+
+/// Entries in one answer of `Provider::book`, at most.
+pub const BOOK_PAGE_MAX: usize = 1_000;
+
+/// A call may begin 60 s after its `Begin` and is unknown after 90 s; this leaves 10 s for the report.
+const PATIENCE: Duration = Duration::from_secs(20);
+
+/// One payment that a provider is asked to make.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Order {
+    /// The idempotency key: letters, digits, hyphens and underscores.
+    pub id: String,
+    pub customer: String,
+    pub payer: String,
+    pub direction: Direction,
+    /// A decimal such as `120.00`.
+    pub amount: String,
+    pub currency: String,
+    /// The name of the instrument.
+    pub instrument: String,
+    pub token: String,
+    /// For money out: the payment that it pays back.
+    pub of: Option<String>,
+    /// The numbers of the bills that it pays.
+    #[serde(default)]
+    pub covers: Vec<String>,
+    /// What the caller who asked for it named it, so that a restored cluster knows that request again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reference: Option<String>,
+    /// The provider must not begin the payment after this Unix second.
+    pub deadline: i64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Direction {
+    In,
+    Out,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Outcome {
+    /// The payment is pending.
+    Accepted,
+    /// The money has moved, in either direction.
+    Received,
+    Refused,
+    Returned,
+    DisputeAsked,
+    DisputeTaken,
+    DisputeWon,
+    DisputeLost,
+}
+
+/// The provider maps its codes to these; the engine knows only classes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RefusalClass {
+    /// The same instrument may work on another day.
+    Soft,
+    /// The instrument is dead.
+    Hard,
+    /// The payer contests the payment.
+    Objected,
+    /// There were too many tries; `until` says when the next is allowed.
+    Limit,
+    /// The payment has not happened and never will.
+    Lost,
+}
+
+/// What a provider says about a payment.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Answer {
+    pub outcome: Outcome,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub class: Option<RefusalClass>,
+    /// The provider's own code, such as `51` or `AM04`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub code: String,
+    /// What the provider charges for this, in the order's currency.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fee: Option<String>,
+    /// The Unix second at which a limit ends.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub until: Option<i64>,
+}
+
+impl Answer {
+    pub fn of(outcome: Outcome) -> Answer {
+        Answer { outcome, class: None, code: String::new(), fee: None, until: None }
+    }
+
+    pub fn refused(class: RefusalClass, code: &str) -> Answer {
+        Answer { class: Some(class), code: code.to_owned(), ..Answer::of(Outcome::Refused) }
+    }
+}
+
+/// One notice in a provider's book. The same notice may come again under a later number, with its first `at`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct BookEntry {
+    /// Numbers begin at 1.
+    pub number: u64,
+    /// The Unix second at which it happened.
+    pub at: i64,
+    pub order: Order,
+    pub answer: Answer,
+}
+
+/// Some entries of a provider's book.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct BookPage {
+    pub entries: Vec<BookEntry>,
+    /// What is wrong with the others. They must not keep those behind them out.
+    pub unreadable: Vec<String>,
+    /// The number of the last of either kind; `None` where there is none.
+    pub last: Option<u64>,
+}
+
+/// An `Err` means that no answer came that can be trusted: the call may or may not have had its effect.
+pub trait Provider: Send + Sync {
+    /// Asks for a payment. Providers forget keys, so an order without an answer is voided instead of sent again.
+    fn send<'a>(&'a self, order: &'a Order) -> BoxFuture<'a, Result<Answer, String>>;
+
+    /// Ends the doubt about a payment, atomically and for ever. One that has happened gives its first final answer, or
+    /// `Accepted` while it is pending. Any other is refused as `Lost`, and so is a later `send` of its id.
+    fn void<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Answer, String>>;
+
+    /// At most `BOOK_PAGE_MAX` entries after that number, in order. Only an empty page says that there are no more.
+    fn book(&self, after: u64) -> BoxFuture<'_, Result<BookPage, String>>;
+}
+
+/// A provider behind `POST /payments`, `POST /payments/{id}/void` and `GET /book?after=N`.
+pub struct HttpProvider {
+    /// It has no slash at its end.
+    base_url: String,
+    authorization: Option<HeaderValue>,
+}
+
+impl HttpProvider {
+    pub fn new(base_url: &str, bearer: Option<String>) -> Result<HttpProvider, String> {
+        let Target { is_tls, host, .. } = Target::parse(base_url)?;
+        let is_local = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+        if !is_tls && !is_local {
+            return Err(format!("the provider {host} may not be called by plain http: tokens travel in it; use https"));
+        }
+        if base_url.contains(['?', '#']) {
+            return Err("the provider's URL has a query or a fragment, so no path can follow; leave it out".to_owned());
+        }
+
+        let authorization = bearer.map(|bearer| HeaderValue::try_from(format!("Bearer {}", bearer.trim()))).transpose();
+        let mut authorization =
+            authorization.map_err(|_| "the provider's bearer token holds control characters; write it on one line")?;
+        authorization.iter_mut().for_each(|value| value.set_sensitive(true));
+        Ok(HttpProvider { base_url: base_url.trim_end_matches('/').to_owned(), authorization })
+    }
+
+    async fn ask<T: DeserializeOwned>(&self, mut request: http::request::Builder, body: Bytes) -> Result<T, String> {
+        if let Some(authorization) = &self.authorization {
+            request = request.header(AUTHORIZATION, authorization);
+        }
+        let request = request.body(body).map_err(|error| format!("the request cannot be made: {error}"))?;
+
+        let response = Outbound::trusted().call(request, PATIENCE).await?;
+        if response.status() != StatusCode::OK {
+            return Err(format!("the provider answered {}", response.status()));
+        }
+        serde_json::from_slice(response.body()).map_err(|error| format!("the provider's answer is malformed: {error}"))
+    }
+}
+
+impl Provider for HttpProvider {
+    fn send<'a>(&'a self, order: &'a Order) -> BoxFuture<'a, Result<Answer, String>> {
+        Box::pin(async move {
+            check_id(&order.id)?;
+            let body = serde_json::to_vec(order).map_err(|error| error.to_string())?;
+            let request = Request::post(format!("{}/payments", self.base_url))
+                .header(CONTENT_TYPE, "application/json")
+                .header("idempotency-key", &order.id);
+            self.ask(request, body.into()).await
+        })
+    }
+
+    fn void<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Result<Answer, String>> {
+        Box::pin(async move {
+            check_id(id)?;
+            // Some proxies refuse a POST that states no length.
+            let request = Request::post(format!("{}/payments/{id}/void", self.base_url)).header("content-length", 0);
+            self.ask(request, Bytes::new()).await
+        })
+    }
+
+    fn book(&self, after: u64) -> BoxFuture<'_, Result<BookPage, String>> {
+        Box::pin(async move {
+            let request = Request::get(format!("{}/book?after={after}", self.base_url));
+            let entries: Vec<serde_json::Value> = self.ask(request, Bytes::new()).await?;
+            let mut page = BookPage::default();
+            for entry in entries.into_iter().take(BOOK_PAGE_MAX) {
+                // A cursor that follows numbers out of order would skip entries.
+                let number = entry["number"].as_u64().filter(|number| *number > page.last.unwrap_or(after));
+                let number =
+                    number.ok_or_else(|| format!("the provider's book after number {after} is out of order"))?;
+                page.last = Some(number);
+                match serde_json::from_value(entry) {
+                    Ok(entry) => page.entries.push(entry),
+                    Err(error) => page
+                        .unreadable
+                        .push(format!("entry {number} of the provider's book: {:.200}", error.to_string())),
+                }
+            }
+            Ok(page)
+        })
+    }
+}
+
+/// An id stands in a path as it is. One that could not be voided must not be sent either.
+pub(super) fn check_id(id: &str) -> Result<(), String> {
+    let is_plain = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_');
+    if is_plain && (1..=255).contains(&id.len()) {
+        return Ok(());
+    }
+    Err("the payment's id cannot stand in a path; use 1 to 255 letters, digits, hyphens and underscores".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::https::tests::answering;
+    use super::*;
+
+    #[test]
+    fn plain_http_stays_on_this_machine() {
+        for url in ["http://127.0.0.1:7480", "http://localhost/", "http://[::1]:1", "https://pay.example/v1/"] {
+            assert!(HttpProvider::new(url, None).is_ok(), "{url}");
+        }
+        for url in ["http://10.0.0.1", "http://localhost.example", "https://pay.example?a", "pay.example"] {
+            assert!(HttpProvider::new(url, None).is_err(), "{url}");
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_whole_answer_with_200_is_trusted() {
+        let good = r#"{"outcome":"received"}"#;
+        for (status, body, is_trusted) in [(200, good, true), (202, good, false), (200, "{}", false)] {
+            let answer = format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+            let (url, server) = answering(answer).await;
+            let provider = HttpProvider::new(&format!("{url}/v1/"), Some("key".into())).unwrap();
+            assert!(provider.void("../p1").await.is_err());
+            assert_eq!(provider.void("p1").await.ok(), is_trusted.then(|| Answer::of(Outcome::Received)));
+            let request = server.await.unwrap();
+            assert!(request.starts_with("POST /v1/payments/p1/void ") && request.contains("Bearer key\r\n"));
+        }
+    }
+}

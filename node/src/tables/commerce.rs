@@ -1,0 +1,194 @@
+//! What payments and events keep for the whole cluster: endpoints, bank files, how far the provider's book is read, and
+//! whether money waits after a restore. Pure. It is JSON in the meta group's log and state, and in a backup.
+
+use std::collections::BTreeMap;
+
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::base::time::{DAY, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::bank::camt::StatementSpan;
+
+/// Each is looked at for every slot.
+pub const ENDPOINTS_MAX: usize = 100;
+
+/// A file's name is kept for as long as any of its payments may be, so that it never names two files.
+const FILE_DAYS: i64 = 830;
+const FILES_MAX: usize = 10_000;
+
+/// A year of two accounts. They are compared in pairs.
+const STATEMENTS_MAX: usize = 500;
+
+/// Of more problems than a person reads, the first are kept.
+const PROBLEMS_MAX: usize = 100;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CommerceState {
+    pub endpoints: BTreeMap<String, EndpointRow>,
+    last_endpoint: u64,
+    pub files: BTreeMap<String, BankFileRow>,
+    /// The newest that were imported, so that one that is missing between them is seen.
+    pub statements: Vec<StatementSpan>,
+    /// The number of the last entry of the provider's book that the payers have.
+    pub book_read: u64,
+    /// Entries of that book that no payer could take.
+    pub problems: Vec<String>,
+    /// When the cluster was restored or recovered, oldest first.
+    pub restores: Vec<Timestamp>,
+    /// No money leaves and no webhook is sent, for the cluster may not know what has happened since its backup.
+    pub is_held: bool,
+}
+
+/// A receiver of webhooks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EndpointRow {
+    /// Never used again.
+    pub id: u64,
+    pub url: String,
+    pub types: Vec<String>,
+    pub customer: String,
+    /// Random. With the cluster's secret and the round it gives the endpoint's secret, which is stored nowhere.
+    pub seed: String,
+    pub round: u32,
+    /// The round before, and when it was left.
+    pub former: Option<(u32, Timestamp)>,
+    pub status: EndpointStatus,
+    pub since: Timestamp,
+    pub changed_at: Timestamp,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EndpointStatus {
+    On,
+    Off,
+    /// It has answered 410.
+    Gone,
+}
+
+/// A SEPA file. Its payments name it, so it can be written again at any time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BankFileRow {
+    pub is_paybacks: bool,
+    /// It takes payments that were planned before this.
+    pub made_at: Timestamp,
+    /// Name, IBAN, BIC and creditor identifier. `None`: it was made by the cluster that this one was restored from.
+    pub creditor: Option<[String; 4]>,
+    /// It takes no more payments.
+    pub is_complete: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CommerceChange {
+    /// Of an endpoint that exists, id, seed and beginning stay, and so does its round where the new one is 0.
+    PutEndpoint(String, EndpointRow),
+    RemoveEndpoint(String),
+    EndpointGone {
+        id: u64,
+        url: String,
+    },
+    /// Of a file that exists, nothing but its completion changes.
+    PutFile(String, BankFileRow),
+    /// The book is read from `after` up to a number, unless somebody has begun it anew meanwhile.
+    BookRead {
+        after: u64,
+        until: u64,
+        problems: Vec<String>,
+    },
+    Statements(Vec<StatementSpan>),
+    ReadBookAgain,
+    Resume,
+}
+
+impl CommerceState {
+    /// No bytes are the state of a cluster that has nothing of this.
+    pub fn decode(bytes: &[u8]) -> Result<CommerceState, String> {
+        let read = || serde_json::from_slice(bytes).map_err(|error| format!("the tables of payments: {error}"));
+        if bytes.is_empty() { Ok(CommerceState::default()) } else { read() }
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        if *self == CommerceState::default() {
+            Vec::new()
+        } else {
+            serde_json::to_vec(self).expect("its keys are text")
+        }
+    }
+
+    /// The same after a restore or a recovery. The provider's book is read anew, for the shards may be older than this.
+    pub fn restored(&self, at: Timestamp) -> CommerceState {
+        let restores = self.restores.iter().copied().chain([at]).collect();
+        CommerceState { book_read: 0, problems: Vec::new(), restores, is_held: true, ..self.clone() }
+    }
+
+    /// The generation in the id of an event: 1, or the second of the last restore before it. Two restores of one backup
+    /// so give no id twice.
+    pub fn generation(&self, at: Timestamp) -> i64 {
+        self.restores.iter().rfind(|restore| **restore <= at).map_or(1, |restore| restore.0 / 1_000_000_000)
+    }
+
+    /// Applies a change; false where it changes nothing.
+    pub fn apply(&mut self, change: CommerceChange) -> Result<bool, Refusal> {
+        match change {
+            CommerceChange::PutEndpoint(name, row) => return self.put_endpoint(name, row),
+            CommerceChange::RemoveEndpoint(name) => return Ok(self.endpoints.remove(&name).is_some()),
+            CommerceChange::EndpointGone { id, url } => {
+                let gone = self.endpoints.values_mut().filter(|own| (own.id, &own.url) == (id, &url));
+                gone.for_each(|own| own.status = EndpointStatus::Gone);
+            }
+            CommerceChange::PutFile(name, row) => return self.put_file(name, row),
+            CommerceChange::BookRead { after, .. } if after != self.book_read => return Ok(false),
+            CommerceChange::BookRead { until, problems, .. } => {
+                self.book_read = until;
+                for problem in problems {
+                    let is_new = self.problems.len() < PROBLEMS_MAX && !self.problems.contains(&problem);
+                    self.problems.extend(is_new.then_some(problem));
+                }
+            }
+            CommerceChange::Statements(spans) => {
+                self.statements.extend(spans);
+                self.statements.sort_by(|one, other| (one.days, one).cmp(&(other.days, other)));
+                self.statements.dedup();
+                self.statements.drain(..self.statements.len().saturating_sub(STATEMENTS_MAX));
+            }
+            CommerceChange::ReadBookAgain => (self.book_read, self.problems) = (0, Vec::new()),
+            CommerceChange::Resume => (self.is_held, self.problems) = (false, Vec::new()),
+        }
+        Ok(true)
+    }
+
+    fn put_endpoint(&mut self, name: String, row: EndpointRow) -> Result<bool, Refusal> {
+        let Some(known) = self.endpoints.get_mut(&name) else {
+            if self.endpoints.len() >= ENDPOINTS_MAX {
+                let detail = format!("the cluster has {ENDPOINTS_MAX} endpoints, the most that it keeps; remove one");
+                return Err(Refusal::new(Reason::LimitReached, detail));
+            }
+            self.last_endpoint += 1;
+            self.endpoints.insert(name, EndpointRow { id: self.last_endpoint, round: row.round.max(1), ..row });
+            return Ok(true);
+        };
+        if (1..known.round).contains(&row.round) {
+            let detail = format!("endpoint '{name}' is at round {}, and rounds only rise", known.round);
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
+        if row.round > known.round {
+            known.former = Some((std::mem::replace(&mut known.round, row.round), row.changed_at));
+        }
+        (known.url, known.types, known.customer) = (row.url, row.types, row.customer);
+        (known.status, known.changed_at) = (row.status, row.changed_at);
+        Ok(true)
+    }
+
+    fn put_file(&mut self, name: String, row: BankFileRow) -> Result<bool, Refusal> {
+        if let Some(known) = self.files.get_mut(&name) {
+            return Ok(row.is_complete && !std::mem::replace(&mut known.is_complete, true));
+        }
+        self.files.retain(|_, own| row.made_at.0.saturating_sub(own.made_at.0) < FILE_DAYS * DAY);
+        if self.files.len() >= FILES_MAX {
+            let detail = format!("{FILES_MAX} bank files were made in {FILE_DAYS} days, the most; make fewer a day");
+            return Err(Refusal::new(Reason::LimitReached, detail));
+        }
+        self.files.insert(name, row);
+        Ok(true)
+    }
+}

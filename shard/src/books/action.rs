@@ -1,0 +1,184 @@
+//! What can be asked of the books, as data in the log. Each is safe to repeat. Variants are only ever appended.
+
+use serde::{Deserialize, Serialize};
+
+use super::bank_entry::{BankEntry, Placement};
+use super::day::Day;
+use super::feed::LaneProgress;
+use super::instrument::Means;
+use super::ledger::PaymentId;
+use super::payer::{Hold, Purchase};
+use super::payment::{Direction, Notice, Payment, Route};
+use super::watch::{Measurement, WatchRule};
+use crate::base::id::{AccountId, Currency, Slot};
+use crate::base::money::Money;
+use crate::base::time::Timestamp;
+
+/// A change of one slot's books.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BooksCommand {
+    pub slot: Slot,
+    /// The id of the cluster that proposes it, from which new payments get theirs.
+    pub cluster: u128,
+    pub action: SlotAction,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SlotAction {
+    /// Does what follows from the time, for some of the payers that are due, and stores the feed's tail if it is full.
+    Look,
+    Payer {
+        root: AccountId,
+        payer: AccountId,
+        action: PayerAction,
+    },
+    /// The same for the payer that has this payment, or else the one whose instrument a `TakeIn` names.
+    OfPayment {
+        id: PaymentId,
+        action: PayerAction,
+    },
+    /// Puts payments that were planned before an instant into a bank file, `most` of them at most.
+    File {
+        name: Box<str>,
+        direction: Direction,
+        planned_before: Timestamp,
+        most: u32,
+    },
+    /// Records an entry of a statement, in the slot of its id.
+    RecordEntry(BankEntry),
+    /// Decides where an entry goes; `None` takes back a decision that could not be carried out.
+    PlaceEntry {
+        id: Box<str>,
+        placement: Option<Placement>,
+    },
+    /// The entry's money has been booked where it was placed.
+    FinishEntry {
+        id: Box<str>,
+    },
+    /// What an endpoint has made of the events behind `after`. `endpoints`: the ids of all that exist, in order.
+    Deliver {
+        endpoint: u64,
+        after: u64,
+        progress: LaneProgress,
+        endpoints: Vec<u64>,
+    },
+    /// An endpoint gets the events from this number on again.
+    Replay {
+        endpoint: u64,
+        from: u64,
+    },
+    /// Tells the feed that the cluster was restored at this instant.
+    Restored {
+        at: Timestamp,
+    },
+    /// Puts a watch, or removes it.
+    Watch {
+        root: AccountId,
+        name: Box<str>,
+        rule: Option<WatchRule>,
+    },
+    /// What the leader has seen of a watch.
+    Observe {
+        root: AccountId,
+        name: Box<str>,
+        reading: Measurement,
+    },
+}
+
+/// An amount above zero; without a currency it is in the payer's.
+pub type Amount = (Money, Option<Currency>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PayerAction {
+    Set {
+        terms: Option<Box<str>>,
+        step: Option<Box<str>>,
+    },
+    PutInstrument {
+        name: Box<str>,
+        means: Means,
+    },
+    RemoveInstrument {
+        name: Box<str>,
+    },
+    PutHold(Hold),
+    RemoveHold {
+        name: Box<str>,
+    },
+    /// Collects these items now, or all.
+    Pay {
+        reference: Box<str>,
+        items: Vec<String>,
+    },
+    Receive {
+        reference: Box<str>,
+        route: Route,
+        amount: Amount,
+        items: Vec<String>,
+    },
+    /// Without an amount, all that can go back.
+    PayBack {
+        reference: Box<str>,
+        amount: Option<Money>,
+        currency: Option<Currency>,
+        by_hand: bool,
+    },
+    WriteOff {
+        items: Vec<String>,
+    },
+    Uphold {
+        items: Vec<String>,
+    },
+    /// Its amount may be below zero.
+    Opening {
+        name: Box<str>,
+        amount: Amount,
+        due: Option<Day>,
+    },
+    /// From this entry on the payment may leave. Only whoever is answered `Changed` sends it.
+    Begin {
+        id: PaymentId,
+    },
+    /// A notice that does not fit the payment's state changes nothing; a person is told so.
+    Report {
+        id: PaymentId,
+        notice: Notice,
+        by_hand: bool,
+    },
+    /// An entry of a statement names the payment. `amount` is signed, and includes the fee.
+    BankNotice {
+        id: PaymentId,
+        entry: Box<str>,
+        amount: (Money, Currency),
+        code: Box<str>,
+        fee: Money,
+    },
+    /// A payment has left that these books may not know, since they come from a backup. `covers` are names of items.
+    TakeIn {
+        payment: Box<Payment>,
+        covers: Vec<String>,
+    },
+    /// Charges the card, and changes a subscription once that has worked.
+    Buy(Box<Purchase>),
+}
+
+impl BooksCommand {
+    pub fn encode(&self) -> Vec<u8> {
+        postcard::to_allocvec(self).expect("a vector takes any number of bytes")
+    }
+
+    /// The error says what is wrong with the bytes.
+    pub fn decode(bytes: &[u8]) -> Result<BooksCommand, String> {
+        postcard::from_bytes(bytes).map_err(|error| format!("a command of the books: {error}"))
+    }
+
+    /// The hierarchy that it names.
+    pub fn root(&self) -> Option<&AccountId> {
+        match &self.action {
+            SlotAction::Payer { root, .. } | SlotAction::Watch { root, .. } | SlotAction::Observe { root, .. } => {
+                Some(root)
+            }
+            _ => None,
+        }
+    }
+}

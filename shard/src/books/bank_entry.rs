@@ -1,0 +1,57 @@
+//! Entries of our bank statements. Each is recorded in the slot of its own id before anything else happens with it, and
+//! the first decision on where it goes stands. So it is booked once, however often and whenever it is imported.
+
+use serde::{Deserialize, Serialize};
+
+use super::day::Day;
+use super::ledger::PaymentId;
+use crate::base::id::{AccountId, Currency};
+use crate::base::money::Money;
+
+/// One movement on our account.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BankEntry {
+    pub id: Box<str>,
+    pub day: Day,
+    /// Below zero it left the account.
+    pub amount: Money,
+    pub currency: Currency,
+    pub text: Box<str>,
+    /// Of a return: why.
+    pub code: Box<str>,
+    /// What the bank has charged within the amount.
+    pub fee: Money,
+    pub placement: Option<Placement>,
+    /// Its money has been booked where it was placed.
+    pub is_finished: bool,
+}
+
+/// Where an entry's money goes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Placement {
+    Payer {
+        root: AccountId,
+        payer: AccountId,
+    },
+    Payment(PaymentId),
+    /// All payments of a bank file and a day.
+    Batch(Box<str>, Day),
+    /// The provider pays out what it has collected.
+    Provider,
+    Other,
+    /// A person has booked its parts as payments through the bank.
+    Booked,
+}
+
+impl std::fmt::Display for Placement {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Placement::Payer { payer, .. } => write!(f, "payer {payer}"),
+            Placement::Payment(id) => write!(f, "payment {id}"),
+            Placement::Batch(file, day) => write!(f, "file {file}, {day}"),
+            Placement::Provider => f.write_str("the provider"),
+            Placement::Booked => f.write_str("payments by hand"),
+            Placement::Other => f.write_str("no payer"),
+        }
+    }
+}

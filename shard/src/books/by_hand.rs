@@ -1,0 +1,406 @@
+//! What people and their programs ask of a payer's books. The same again changes nothing, and the same name with
+//! another content is refused.
+
+use super::action::{Amount, PayerAction};
+use super::collection::{COVERS_MAX, collection_day};
+use super::day::Day;
+use super::event::{EventKind, Signal};
+use super::instrument::{INSTRUMENTS_MAX, Instrument, InstrumentState, Means};
+use super::ledger::{ITEMS_MAX, Item, ItemKey, total};
+use super::payer::{HOLD_DAYS_MAX, HOLDS_MAX, Hold};
+use super::payment::{Direction, Payment, PaymentState, RefusalClass, Route};
+use super::session::{AMOUNT_LIMIT, Session, invalid};
+use crate::base::id::{Currency, check_name};
+use crate::base::money::{Money, SCALE};
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::DAY;
+use crate::base::wide::power_of_ten;
+
+/// So many added instruments, or refused cards, within a day look like somebody who tries stolen ones.
+const CARD_TESTING: (usize, usize) = (5, 3);
+
+const REASON_BYTES_MAX: usize = 500;
+
+impl Session<'_> {
+    /// Carries out an action.
+    pub fn act(&mut self, action: &PayerAction) -> Result<(), Refusal> {
+        match action {
+            PayerAction::Set { terms, step } => self.set(terms.as_deref(), step.as_deref()),
+            PayerAction::PutInstrument { name, means } => self.put_instrument(name, means),
+            PayerAction::RemoveInstrument { name } => {
+                let removed = self.payer.instruments.extract_if(.., |own| own.name == *name);
+                self.events.extend(removed.map(|own| EventKind::Instrument { name: own.name, state: None }));
+                Ok(())
+            }
+            PayerAction::PutHold(hold) => self.put_hold(hold),
+            PayerAction::RemoveHold { name } => {
+                self.payer.holds.iter_mut().filter(|own| own.name == *name).for_each(|own| own.until = self.today);
+                Ok(())
+            }
+
+            // These move money or change what is owed.
+            PayerAction::Pay { reference, items } => self.pay(reference, items),
+            PayerAction::Receive { reference, route, amount, items } => self.receive(reference, *route, *amount, items),
+            PayerAction::PayBack { reference, amount, currency, by_hand } => {
+                self.pay_back(reference, *amount, *currency, *by_hand)
+            }
+            PayerAction::Buy(purchase) => self.buy(purchase),
+            PayerAction::WriteOff { items } => self.write_off(items),
+            PayerAction::Uphold { items } => self.uphold(items),
+            PayerAction::Opening { name, amount, due } => self.open(name, *amount, *due),
+
+            // These follow a payment on its way.
+            PayerAction::Begin { id } => self.begin(*id),
+            PayerAction::Report { id, notice, by_hand } => self.report(*id, notice, *by_hand),
+            PayerAction::BankNotice { id, entry, amount, code, fee } => {
+                self.bank_notice((*id, entry), *amount, code, *fee)
+            }
+            PayerAction::TakeIn { payment, covers } => self.take_in(payment, covers),
+        }
+    }
+
+    fn set(&mut self, terms: Option<&str>, step: Option<&str>) -> Result<(), Refusal> {
+        if let Some(name) = terms {
+            let all: Vec<&str> = self.around.terms.iter().map(|own| own.name.as_str()).collect();
+            if !all.contains(&name) {
+                let detail = format!("the catalogue has no terms '{name:.64}'; it has {}", all.join(", "));
+                return Err(Refusal::new(Reason::NotFound, detail));
+            }
+            self.payer.terms = Some(name.into());
+            self.fall();
+        }
+
+        let Some(step) = step.filter(|step| *step != self.payer.step()) else { return Ok(()) };
+        match self.payer.next_step(self.terms(), self.today) {
+            Some((next, day)) if next.id == step && day <= self.today => self.rise(),
+            Some((next, day)) => {
+                let rule = "steps rise one at a time, and fall with the money";
+                return Err(invalid(format!("the next step is {}, on {day}; {rule}", next.id)));
+            }
+            None => return Err(invalid(format!("no step follows {} for what is open now", self.payer.step()))),
+        }
+        Ok(())
+    }
+
+    fn put_instrument(&mut self, name: &str, means: &Means) -> Result<(), Refusal> {
+        name_in("instrument", name)?;
+        means.check(self.today).map_err(invalid)?;
+        if let Some(known) = self.payer.instruments.iter().find(|own| *own.name == *name) {
+            return same_or_conflict(
+                known.means == *means,
+                format!("instrument '{name}' is another one; remove it first"),
+            );
+        }
+        room(self.payer.instruments.len(), INSTRUMENTS_MAX, "instruments", "remove one")?;
+
+        let (now, today, state) = (self.around.clock.now, self.today, InstrumentState::New);
+        let instrument = Instrument { name: name.into(), means: means.clone(), state, used: today, not_before: today };
+        self.events.push(EventKind::Instrument { name: name.into(), state: Some(state) });
+        for item in self.payer.ledger.items_mut().iter_mut().filter(|item| item.is_open()) {
+            // Whoever brings a new instrument wants it tried, also for bills whose retries are used up.
+            item.next_try = if instrument.can_collect(item.currency, today) { Some(item.due) } else { item.next_try };
+        }
+        self.payer.instruments.push(instrument);
+
+        let additions = &mut self.payer.additions;
+        additions.retain(|at| now.0.saturating_sub(at.0) < DAY);
+        if additions.len() < CARD_TESTING.0 {
+            additions.push(now);
+            if additions.len() == CARD_TESTING.0 {
+                self.tell_card_testing(format!("has added {} instruments", CARD_TESTING.0));
+            }
+        }
+        Ok(())
+    }
+
+    /// Raises a signal where the newest refusal is that of one card too many.
+    pub(super) fn watch_refused_cards(&mut self) {
+        let is_refused = |own: &&Payment| {
+            (own.route, own.state) == (Route::Provider, PaymentState::Refused)
+                && own.failure.as_ref().is_some_and(|(class, _)| *class != RefusalClass::Lost)
+                && self.around.clock.now.0.saturating_sub(own.changed_at.0) < DAY
+        };
+        let refused: Vec<&Payment> = self.payer.payments.iter().filter(is_refused).collect();
+        let card = |at: usize| refused[at].instrument.as_ref().map(|(_, means)| means);
+        let firsts: Vec<usize> = (0..refused.len()).filter(|at| (0..*at).all(|own| card(own) != card(*at))).collect();
+        if firsts.len() == CARD_TESTING.1 && firsts.last() == Some(&(refused.len() - 1)) {
+            self.tell_card_testing(format!("has had {} cards refused", CARD_TESTING.1));
+        }
+    }
+
+    fn tell_card_testing(&mut self, what: String) {
+        let text = format!("{} {what} within 24 hours", self.around.name);
+        self.events.push(EventKind::Signal(Signal::new("card_testing", text, &[])));
+    }
+
+    fn put_hold(&mut self, hold: &Hold) -> Result<(), Refusal> {
+        let (Hold { name, reason, until, .. }, today) = (hold, self.today);
+        name_in("hold", name)?;
+        if let Some(known) = self.payer.holds.iter().find(|own| own.name == *name && own.until > today) {
+            let detail = format!("hold '{name}' lasts until {} for another reason; release it first", known.until);
+            return same_or_conflict((&known.reason, known.until) == (reason, *until), detail);
+        }
+        if reason.trim().is_empty() || reason.len() > REASON_BYTES_MAX || reason.contains(char::is_control) {
+            return Err(invalid(format!("a hold needs a reason: one line of up to {REASON_BYTES_MAX} bytes")));
+        }
+        let (first, last) = (today.plus(1), today.plus(HOLD_DAYS_MAX));
+        if !(first..=last).contains(until) {
+            return Err(invalid(format!("a hold cannot last until {until}; name a day from {first} to {last}")));
+        }
+        room(self.payer.holds.len(), HOLDS_MAX, "holds", "release one")?;
+        self.payer.holds.retain(|own| own.name != *name);
+        self.payer.holds.push(hold.clone());
+        self.events.push(EventKind::Hold { name: name.clone(), until: Some(*until) });
+        Ok(())
+    }
+
+    fn pay(&mut self, reference: &str, names: &[String]) -> Result<(), Refusal> {
+        let (named, today, payer) = (self.items_in(names)?, self.today, self.around.name);
+        if let Some(known) = self.with_reference(reference)?.first() {
+            let is_same = known.direction == Direction::In && known.instrument.is_some();
+            return same_or_conflict(
+                is_same && (named.is_empty() || known.covers.iter().all(|own| named.contains(own))),
+                taken(reference, known),
+            );
+        }
+
+        let under_way = self.payer.under_way();
+        let is_wanted = |item: &&Item| if named.is_empty() { !item.is_contested } else { named.contains(&item.key) };
+        let items = self.payer.ledger.items().iter().filter(|item| item.is_open()).filter(is_wanted);
+        let items: Vec<Item> = items.filter(|item| under_way.binary_search(&item.key).is_err()).cloned().collect();
+        if items.is_empty() {
+            return Err(invalid(format!("nothing of that is open and not under way; see 'payers show' for '{payer}'")));
+        }
+        if let Some(item) = items.iter().find(|item| item.is_contested) {
+            return Err(invalid(format!("{} is contested; uphold it first", item.key.name(payer))));
+        }
+
+        for currency in self.payer.ledger.currencies() {
+            let items: Vec<&Item> = items.iter().filter(|item| item.currency == currency).collect();
+            for items in items.chunks(COVERS_MAX) {
+                let missing = || invalid(format!("'{payer}' has no card or mandate for {currency}; add an instrument"));
+                let instrument = self.payer.collector(currency, today).ok_or_else(missing)?;
+                self.check_may_try(instrument)?;
+                let days = items.iter().map(|item| collection_day(item, today, &instrument.means, self.terms(), today));
+                let (day, covers) = (days.fold(today, Ord::max), items.iter().map(|item| item.key.clone()).collect());
+                self.plan_collection(currency, day, covers, Some(reference));
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses a try on request that card schemes or the provider would not allow.
+    pub(super) fn check_may_try(&self, instrument: &Instrument) -> Result<(), Refusal> {
+        let allowed = self.payer.allowed_on(instrument, self.today);
+        if allowed > self.today || self.payer.room_for_payments() == 0 {
+            let (name, day) = (&instrument.name, allowed.max(self.today.plus(1)));
+            let detail = format!("instrument '{name}' was tried too often; try again on {day}");
+            return Err(Refusal::new(Reason::LimitReached, detail));
+        }
+        Ok(())
+    }
+
+    fn receive(&mut self, reference: &str, route: Route, amount: Amount, names: &[String]) -> Result<(), Refusal> {
+        if let Some(known) = self.with_reference(reference)?.first() {
+            let is_same = (known.direction, known.amount) == (Direction::In, amount.0) && known.instrument.is_none();
+            return same_or_conflict(
+                is_same && amount.1.is_none_or(|own| own == known.currency),
+                taken(reference, known),
+            );
+        }
+        let (amount, named) = (self.amount_in(amount)?, self.items_in(names)?);
+        if let Some(other) =
+            named.iter().filter_map(|key| self.payer.ledger.get(key)).find(|own| own.currency != amount.1)
+        {
+            let name = other.key.name(self.around.name);
+            return Err(invalid(format!(
+                "{name} is in {}, the money in {}; nothing is converted",
+                other.currency, amount.1
+            )));
+        }
+        let books = self.payer.ledger.currencies();
+        if !books.is_empty() && !books.contains(&amount.1) && amount.1 != self.around.currency {
+            return Err(invalid(format!(
+                "'{}' has books in {books:?}, not in {}; nothing is converted",
+                self.around.name, amount.1
+            )));
+        }
+        room(self.payer.payments.len(), ITEMS_MAX, "payments of 400 days", "book several receipts as one")?;
+
+        let at = self.add_payment(Direction::In, amount, self.today);
+        let payment = &mut self.payer.payments[at];
+        (payment.route, payment.reference, payment.covers) = (route, Some(reference.into()), named);
+        let id = payment.id;
+        self.arrive(at);
+        self.payer.payments[at].covers.sort();
+
+        // Banks on the way keep a little of a transfer. Of money that pays most of a bill, that is not asked for again.
+        self.settle(amount.1);
+        let last = self.payer.ledger.get(&ItemKey::Payment(id)).and_then(|own| own.matches.last().cloned());
+        let short_by = self.terms().short_by;
+        if let Some((key, part)) = last.filter(|_| route == Route::Bank)
+            && let Some(item) = self.payer.ledger.get_mut(&key)
+            && item.is_open()
+            && item.rest <= short_by.min(part)
+        {
+            let (amount, currency) = (std::mem::take(&mut item.rest), item.currency);
+            item.is_contested = false;
+            self.events.push(EventKind::WriteOff { item: key, amount, currency, is_charge: true });
+        }
+        Ok(())
+    }
+
+    fn pay_back(
+        &mut self,
+        reference: &str,
+        wanted: Option<Money>,
+        currency: Option<Currency>,
+        by_hand: bool,
+    ) -> Result<(), Refusal> {
+        let known = self.with_reference(reference)?;
+        if let Some(first) = known.first() {
+            let is_same = first.direction == Direction::Out && (first.route == Route::Hand) == by_hand;
+            let has_amount = wanted.is_none_or(|own| own == total(known.iter().map(|own| own.amount)));
+            return same_or_conflict(is_same && has_amount, taken(reference, first));
+        }
+
+        let currency = self.currency_in(currency)?;
+        let spare = self.payer.spare(currency);
+        let sources = self.payer.returnable(currency).into_iter().take(self.payer.room_for_payments());
+        let most = if by_hand { spare } else { spare.min(total(sources.map(|own| own.1))) };
+        let amount = wanted.map_or(Ok((most, currency)), |own| self.amount_in((own, Some(currency))))?;
+        if amount.0.is_zero() || amount.0 > most {
+            let (spare, most) = (spare.in_currency(currency), most.in_currency(currency));
+            let next = "add an account of the payer, or pay it outside and book that by hand";
+            return Err(invalid(match spare == most {
+                true => format!("'{}' has {spare} free, and no more can go back", self.around.name),
+                false => format!("{spare} are free, but only {most} can go back the way they came; {next}"),
+            }));
+        }
+        if !by_hand {
+            self.plan_paybacks(amount, Some(reference));
+            return Ok(());
+        }
+        room(self.payer.payments.len(), ITEMS_MAX, "payments of 400 days", "book several as one")?;
+        let at = self.add_payment(Direction::Out, amount, self.today);
+        self.payer.payments[at].reference = Some(reference.into());
+        self.arrive(at);
+        Ok(())
+    }
+
+    fn write_off(&mut self, names: &[String]) -> Result<(), Refusal> {
+        let has_left = self.payer.covered_by(PaymentState::has_left);
+        for key in self.some_items_in(names)? {
+            if has_left.binary_search(&key).is_ok() {
+                let name = key.name(self.around.name);
+                return Err(Refusal::new(Reason::InUse, format!("a payment of {name} is under way; wait for its end")));
+            }
+            let item = self.payer.ledger.get_mut(&key).expect("it was found just before");
+            item.written_off.0 += std::mem::take(&mut item.rest).0;
+            item.is_contested = false;
+        }
+        Ok(())
+    }
+
+    fn uphold(&mut self, names: &[String]) -> Result<(), Refusal> {
+        for key in self.some_items_in(names)? {
+            if let Some(item) = self.payer.ledger.get_mut(&key).filter(|item| item.is_contested) {
+                (item.is_contested, item.next_try) = (false, Some(item.due));
+            }
+        }
+        Ok(())
+    }
+
+    fn open(&mut self, name: &str, (signed, currency): Amount, due: Option<Day>) -> Result<(), Refusal> {
+        name_in("opening", name)?;
+        let (owed, credit) = (ItemKey::Opening(name.into()), ItemKey::OpeningCredit(name.into()));
+        if ItemKey::owed(name, self.around.name) != owed {
+            return Err(invalid(format!("'{name}' could be the name of a bill or a payment here; write old-{name}")));
+        }
+        let key = if signed > Money::ZERO { owed.clone() } else { credit.clone() };
+        let size = Money(signed.0.saturating_abs());
+        if let Some(known) = self.payer.ledger.get(&owed).or(self.payer.ledger.get(&credit)) {
+            let is_same =
+                (&known.key, known.amount) == (&key, size) && currency.is_none_or(|own| own == known.currency);
+            let detail = format!("'{name}' was taken over with {}", known.amount.in_currency(known.currency));
+            return same_or_conflict(is_same && due.is_none_or(|due| due == known.due), detail);
+        }
+        room(self.payer.ledger.items().len(), ITEMS_MAX, "items", "take several over as one")?;
+
+        let amount = self.amount_in((size, currency))?;
+        let item = Item::new(key, amount, self.today, due.unwrap_or(self.today));
+        if item.key.is_owed() {
+            self.add_owed(item)
+        } else {
+            self.payer.ledger.add(item)
+        }
+        self.events.push(EventKind::Opening { name: name.into(), amount: signed, currency: amount.1 });
+        Ok(())
+    }
+
+    /// Refuses what is no amount of money.
+    pub(super) fn amount_in(&self, (amount, currency): Amount) -> Result<(Money, Currency), Refusal> {
+        let currency = self.currency_in(currency)?;
+        if amount <= Money::ZERO || amount >= AMOUNT_LIMIT {
+            return Err(invalid(format!("{amount} is no amount here; state one above zero and below 10^20")));
+        }
+        let decimals = currency.minor_unit();
+        if amount.0 % power_of_ten(SCALE - decimals) != 0 {
+            return Err(invalid(format!("{amount} has more decimals than {currency}, which has {decimals}")));
+        }
+        Ok((amount, currency))
+    }
+
+    fn currency_in(&self, named: Option<Currency>) -> Result<Currency, Refusal> {
+        match (named, &self.payer.ledger.currencies()[..]) {
+            (Some(own), _) | (None, &[own]) => Ok(own),
+            (None, []) => Ok(self.around.currency),
+            (None, all) => Err(invalid(format!("'{}' has books in {all:?}; name the currency", self.around.name))),
+        }
+    }
+
+    /// The items of these names, in their order and each once.
+    fn items_in(&self, names: &[String]) -> Result<Vec<ItemKey>, Refusal> {
+        if names.len() > COVERS_MAX {
+            return Err(invalid(format!("{} items are named, at most {COVERS_MAX} are taken at once", names.len())));
+        }
+        let (mut keys, payer) = (Vec::new(), self.around.name);
+        for name in names {
+            let key = ItemKey::owed(name, payer);
+            if self.payer.ledger.get(&key).is_none() {
+                let detail = format!("the books of '{payer}' have no bill '{name:.140}'; see 'payers show'");
+                return Err(Refusal::new(Reason::NotFound, detail));
+            }
+            keys.extend(Some(key.clone()).filter(|_| !keys.contains(&key)));
+        }
+        Ok(keys)
+    }
+
+    fn some_items_in(&self, names: &[String]) -> Result<Vec<ItemKey>, Refusal> {
+        Some(self.items_in(names)?).filter(|keys| !keys.is_empty()).ok_or_else(|| invalid("name an item"))
+    }
+
+    /// The payments that a request of this reference has made.
+    fn with_reference(&self, reference: &str) -> Result<Vec<&Payment>, Refusal> {
+        name_in("reference", reference)?;
+        Ok(self.payer.payments.iter().filter(|own| own.reference.as_deref() == Some(reference)).collect())
+    }
+}
+
+fn name_in(kind: &'static str, name: &str) -> Result<(), Refusal> {
+    check_name(kind, name).map_err(|error| invalid(error.to_string()))
+}
+
+fn same_or_conflict(is_same: bool, detail: String) -> Result<(), Refusal> {
+    if is_same { Ok(()) } else { Err(Refusal::new(Reason::VersionConflict, detail)) }
+}
+
+fn taken(reference: &str, by: &Payment) -> String {
+    let amount = by.amount.in_currency(by.currency);
+    format!("reference '{reference}' names payment {} of {amount} already; choose another", by.id)
+}
+
+fn room(used: usize, most: usize, what: &str, next: &str) -> Result<(), Refusal> {
+    let full = || Refusal::new(Reason::LimitReached, format!("a payer has {most} {what} at most; {next}"));
+    (used < most).then_some(()).ok_or_else(full)
+}

@@ -1,0 +1,30 @@
+//! What follows a bill: each payer's items and payments, collection, the feed of events, signals. What is due follows
+//! from state and a stamp. Nothing here calls anybody; the node does, between a `Begin` and a `Report`.
+
+pub mod action;
+pub mod bank_entry;
+pub mod burst;
+mod by_hand;
+mod collection;
+pub mod day;
+pub mod event;
+pub mod event_text;
+pub mod feed;
+pub mod instrument;
+pub mod journal;
+pub mod ledger;
+mod notices;
+pub mod payer;
+pub mod payment;
+mod purchase;
+pub mod session;
+pub mod slot_books;
+pub mod tasks;
+pub mod watch;
+
+#[cfg(test)]
+mod histories_test;
+#[cfg(test)]
+mod stories_test;
+#[cfg(test)]
+mod test_payer;

@@ -1,0 +1,305 @@
+//! The way of a payment from `Begin` to its end. A notice counts by its rank and not by its arrival: one that tells
+//! nothing new changes nothing, and one that skips a state implies it.
+
+use super::day::Day;
+use super::event::{EventKind, PaymentSummary};
+use super::instrument::{InstrumentState, Means};
+use super::ledger::{Item, ItemKey, PaymentId};
+use super::payment::{Direction, Dispute, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route};
+use super::session::{Session, invalid};
+use crate::base::id::Currency;
+use crate::base::money::Money;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::Timestamp;
+
+impl Session<'_> {
+    /// Lets a planned payment leave for the provider.
+    pub(super) fn begin(&mut self, id: PaymentId) -> Result<(), Refusal> {
+        self.drop_stale(Direction::In);
+        let at = self.position(id)?;
+        let Payment { state, route, .. } = self.payer.payments[at];
+        if (state, route) != (PaymentState::Planned, Route::Provider) {
+            return Err(Refusal::new(Reason::VersionConflict, format!("payment {id} is {}", state.word())));
+        }
+        self.payer.payments[at].day = self.today;
+        self.set_state(at, PaymentState::Sending);
+        Ok(())
+    }
+
+    /// Puts planned payments into a bank file; answers how many. A debit moves on where its day is too near by now.
+    pub fn file(&mut self, name: &str, direction: Direction, planned_before: Timestamp, most: u32) -> u32 {
+        self.drop_stale(direction);
+        let is_meant =
+            |own: &Payment| own.waits_for_file() && own.direction == direction && own.changed_at < planned_before;
+        let meant = (0..self.payer.payments.len()).filter(|at| is_meant(&self.payer.payments[*at]));
+        let meant: Vec<usize> = meant.take(most as usize).collect();
+        let earliest = self.today.banking().plus(i32::from(direction == Direction::In)).banking();
+        for at in &meant {
+            let payment = &mut self.payer.payments[*at];
+            (payment.file, payment.day) = (Some(name.into()), payment.day.max(earliest));
+            self.set_state(*at, PaymentState::Pending);
+        }
+        meant.len() as u32
+    }
+
+    pub(super) fn report(&mut self, id: PaymentId, notice: &Notice, by_hand: bool) -> Result<(), Refusal> {
+        let at = self.position(id)?;
+        let Payment { state, route, currency, .. } = self.payer.payments[at];
+
+        // A fee that is no amount must not keep a provider's answer out.
+        let fee = match self.amount_in((notice.fee, Some(currency))) {
+            Err(refusal) if by_hand && !notice.fee.is_zero() => return Err(refusal),
+            fee => fee.ok(),
+        };
+
+        // A person's word must not race a call that is still open, and a person is told where it changes nothing.
+        let is_repeated = matches!(
+            (notice.outcome, state),
+            (NoticeKind::Received, PaymentState::Received)
+                | (NoticeKind::Refused(_), PaymentState::Refused)
+                | (NoticeKind::Returned(_), PaymentState::Returned)
+        );
+        let is_news = !(by_hand && state == PaymentState::Sending) && self.hear(at, notice);
+        if by_hand && !is_news && !is_repeated {
+            let next = "only one that has left can be received or refused, and only one that has come can be returned";
+            return Err(Refusal::new(Reason::VersionConflict, format!("payment {id} is {}; {next}", state.word())));
+        }
+        if let Some((amount, currency)) = fee.filter(|_| is_news) {
+            self.events.push(EventKind::Fee { payment: id, route, amount, currency });
+        }
+        Ok(())
+    }
+
+    /// Reads an entry of a statement as a notice: money that moves the payment's way is the payment, else its return.
+    pub(super) fn bank_notice(
+        &mut self,
+        (id, entry): (PaymentId, &str),
+        (amount, currency): (Money, Currency),
+        code: &str,
+        fee: Money,
+    ) -> Result<(), Refusal> {
+        let at = self.position(id)?;
+        let payment = &self.payer.payments[at];
+        let own = if payment.direction == Direction::In { payment.amount.0 } else { -payment.amount.0 };
+        let is_return = (amount.0.saturating_add(fee.0) > 0) != (own > 0);
+
+        // Banks take their charge for a return within its amount, and not all say so.
+        let kept = Money((if is_return { -own } else { own }).saturating_sub(amount.0));
+        let is_fee = kept == fee || (is_return && (Money::ZERO..=RETURN_FEE_MAX).contains(&kept));
+        if !is_fee || (currency, payment.route) != (payment.currency, Route::Bank) {
+            let own = payment.amount.in_currency(payment.currency);
+            return Err(invalid(format!("payment {id} is of {own}, the entry of {}", amount.in_currency(currency))));
+        }
+
+        // A payment moves once each way. More money under its id is something else, which a person has to place.
+        if let Some((_, known)) = payment.entries.iter().find(|own| own.0 == is_return) {
+            let detail = format!("payment {id} is entry {known} already; this is other money");
+            return if **known == *entry { Ok(()) } else { Err(Refusal::new(Reason::InUse, detail)) };
+        }
+        let outcome =
+            if is_return { NoticeKind::Returned(RefusalClass::of_bank_code(code)) } else { NoticeKind::Received };
+        if is_return || payment.state != PaymentState::Returned {
+            self.report(id, &Notice { outcome, code: code.into(), fee: kept, until: None }, true)?;
+        }
+        self.payer.payments[at].entries.push((is_return, entry.into()));
+        Ok(())
+    }
+
+    /// Takes in a payment that has left without these books knowing, where it says that it may be such a one.
+    pub(super) fn take_in(&mut self, payment: &Payment, covers: &[String]) -> Result<(), Refusal> {
+        let state = if payment.route == Route::Bank { PaymentState::Pending } else { PaymentState::Unknown(0) };
+        if let Ok(at) = self.position(payment.id) {
+            let known = &mut self.payer.payments[at];
+            if (known.direction, known.amount, known.currency) != (payment.direction, payment.amount, payment.currency)
+            {
+                return Err(invalid(format!("the books have it with {}", known.amount.in_currency(known.currency))));
+            }
+            if matches!(known.state, PaymentState::Planned | PaymentState::Dropped) {
+                (known.file, known.day) = (payment.file.clone(), payment.day);
+                self.set_state(at, state);
+            }
+            return Ok(());
+        }
+
+        if !payment.is_taken_in || payment.id.home().0 != self.around.home.0 {
+            return Err(Refusal::new(Reason::NotFound, "it was not asked for here, or for another payer"));
+        }
+        self.amount_in((payment.amount, Some(payment.currency)))?;
+        let mut covers: Vec<ItemKey> = covers.iter().map(|name| ItemKey::owed(name, self.around.name)).collect();
+        covers.sort();
+        covers.dedup();
+        let mut payment = Payment { covers, ..payment.clone() };
+
+        // A bank file knows an instrument by its account alone.
+        if let Some((name, means @ Means::Account(_))) = &mut payment.instrument
+            && let Some(known) = self.payer.instruments.iter().find(|own| own.means.is_of_same_account(means))
+        {
+            (*name, *means) = (known.name.clone(), known.means.clone());
+        }
+        self.payer.payments.push(payment);
+        self.set_state(self.payer.payments.len() - 1, state);
+        Ok(())
+    }
+
+    fn position(&self, id: PaymentId) -> Result<usize, Refusal> {
+        let name = self.around.name;
+        let missing = || Refusal::new(Reason::NotFound, format!("'{name}' has no payment {id}; see 'payers show'"));
+        self.payer.payments.iter().rposition(|own| own.id == id).ok_or_else(missing)
+    }
+
+    /// Answers whether the notice told anything new.
+    fn hear(&mut self, at: usize, notice: &Notice) -> bool {
+        use PaymentState::*;
+        let Payment { state, dispute, direction, .. } = self.payer.payments[at];
+
+        // Money that has come is booked, even where somebody has said before that it would not.
+        let may_come = state.has_left() || state == Refused;
+        match notice.outcome {
+            NoticeKind::Silent => return state.after_silence().inspect(|next| self.set_state(at, *next)).is_some(),
+            NoticeKind::Accepted if state.has_left() && state != Pending => self.set_state(at, Pending),
+            NoticeKind::Received if may_come => self.arrive(at),
+            NoticeKind::Refused(class) if state.has_left() => self.fail(at, Refused, class, notice),
+            NoticeKind::Returned(class) if may_come || state == Received => {
+                if may_come {
+                    self.arrive(at);
+                }
+                self.fail(at, Returned, class, notice);
+            }
+            NoticeKind::Dispute(next)
+                if direction == Direction::In && (may_come || matches!(state, Received | Returned)) =>
+            {
+                if dispute.is_some_and(|now| now.rank() >= next.rank()) {
+                    return false;
+                }
+                if may_come {
+                    self.arrive(at);
+                }
+                match (next, self.payer.payments[at].state) {
+                    (Dispute::Taken | Dispute::Lost, Received) => {
+                        self.fail(at, Returned, RefusalClass::Objected, notice)
+                    }
+                    (Dispute::Won, Returned) if dispute == Some(Dispute::Taken) => self.arrive(at),
+                    _ => (),
+                }
+                let payment = &mut self.payer.payments[at];
+                payment.dispute = Some(next);
+                self.events.push(EventKind::Dispute(PaymentSummary::of(payment), next));
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    /// Books a payment that has happened.
+    pub(super) fn arrive(&mut self, at: usize) {
+        self.payer.payments[at].failure = None;
+        self.set_state(at, PaymentState::Received);
+        let payment = self.payer.payments[at].clone();
+        let amount = (payment.amount, payment.currency);
+        if payment.direction == Direction::In {
+            self.take_money(payment.id, amount, &payment.covers);
+            for key in &payment.covers {
+                // A dispute that is won ends the objection, also where other money has settled a part meanwhile.
+                self.payer
+                    .ledger
+                    .get_mut(key)
+                    .into_iter()
+                    .for_each(|item| item.is_contested &= payment.dispute.is_none());
+            }
+            return self.set_instrument(&payment, InstrumentState::Good, None);
+        }
+
+        // Money that went back is settled by what was free, so that it is owed should that come back too.
+        let key = ItemKey::Payback(payment.id);
+        self.add_owed(Item::new(key.clone(), amount, self.today, self.today));
+        let free = self.payer.ledger.items().iter().filter(|item| !item.key.is_owed() && !item.rest.is_zero());
+        for source in free.map(|item| item.key.clone()).collect::<Vec<ItemKey>>() {
+            self.payer.ledger.apply(&source, std::slice::from_ref(&key), payment.amount, false);
+        }
+    }
+
+    /// Takes a payment to `Refused` or `Returned`, and its items and its instrument to what the class says.
+    fn fail(&mut self, at: usize, state: PaymentState, class: RefusalClass, notice: &Notice) {
+        let (today, id) = (self.today, self.payer.payments[at].id);
+        let opened = self.payer.ledger.take_back(id);
+
+        // A bank file is written again from its payments, so these keep what they were for.
+        let payment = &mut self.payer.payments[at];
+        payment.failure = Some((class, notice.code.chars().filter(|own| !own.is_control()).take(35).collect()));
+        if payment.file.is_none() && !opened.is_empty() {
+            payment.covers.clone_from(&opened);
+        }
+        self.set_state(at, state);
+        let payment = self.payer.payments[at].clone();
+
+        // A closed account is closed both ways, and a mandate that the bank does not know will not be known later.
+        // A card may refuse a payback for reasons of that one payment.
+        if payment.route == Route::Bank && (class == RefusalClass::Hard || &*notice.code == "MD01") {
+            self.set_instrument(&payment, InstrumentState::Dead, None);
+        }
+        if payment.direction == Direction::Out {
+            if state == PaymentState::Returned {
+                self.take_money(id, (payment.amount, payment.currency), &[ItemKey::Payback(id)]);
+            }
+            return;
+        }
+
+        let retry = &self.terms().retry;
+        for key in if state == PaymentState::Returned { &opened } else { &payment.covers } {
+            let Some(item) = self.payer.ledger.get_mut(key).filter(|item| item.is_open()) else { continue };
+            match class {
+                RefusalClass::Soft => {
+                    let days = [0].into_iter().chain(retry.iter().map(|days| days.0));
+                    item.next_try = days.map(|days| item.due.plus(days)).find(|day| *day > today);
+                }
+                RefusalClass::Objected => item.is_contested = true,
+                RefusalClass::Hard | RefusalClass::Limit | RefusalClass::Lost => (),
+            }
+        }
+        match class {
+            RefusalClass::Soft => self.set_instrument(&payment, InstrumentState::Weak, None),
+            RefusalClass::Hard => self.set_instrument(&payment, InstrumentState::Dead, None),
+            RefusalClass::Limit => {
+                let until =
+                    notice.until.map_or(today, Day::of).plus(1).clamp(today.plus(1), today.plus(LIMIT_DAYS_MAX));
+                self.set_instrument(&payment, InstrumentState::Weak, Some(until));
+            }
+            RefusalClass::Objected | RefusalClass::Lost => (),
+        }
+        if state == PaymentState::Refused && class != RefusalClass::Lost {
+            self.watch_refused_cards();
+        }
+    }
+
+    /// A dead instrument stays dead.
+    fn set_instrument(&mut self, payment: &Payment, state: InstrumentState, not_before: Option<Day>) {
+        let instrument = self.payer.instruments.iter_mut().find(|own| payment.uses(&own.name, &own.means));
+        let Some(instrument) = instrument.filter(|own| own.state != InstrumentState::Dead) else { return };
+        if state == InstrumentState::Good {
+            instrument.used = self.today;
+        }
+        instrument.not_before = not_before.unwrap_or(instrument.not_before);
+        if std::mem::replace(&mut instrument.state, state) != state {
+            self.events.push(EventKind::Instrument { name: instrument.name.clone(), state: Some(state) });
+        }
+    }
+}
+
+/// No bank charges more for a return, in euros.
+const RETURN_FEE_MAX: Money = Money(100 * Money::ONE.0);
+
+/// No limit that a provider states keeps an instrument for longer.
+const LIMIT_DAYS_MAX: i32 = 60;
+
+impl Dispute {
+    /// Won and lost are both final.
+    fn rank(self) -> u8 {
+        (self as u8).min(Dispute::Won as u8)
+    }
+}
+
+impl Means {
+    pub(crate) fn is_of_same_account(&self, other: &Means) -> bool {
+        matches!((self, other), (Means::Account(one), Means::Account(other)) if one.iban == other.iban)
+    }
+}

@@ -1,0 +1,262 @@
+//! Money that comes or goes, and what others tell of it. How a notice changes a payment is in `notices.rs`.
+
+use serde::{Deserialize, Serialize};
+
+use super::day::Day;
+use super::instrument::Means;
+use super::ledger::{ItemKey, PaymentId};
+use crate::base::id::Currency;
+use crate::base::money::Money;
+use crate::base::time::{DAY, HOUR, MINUTE, Timestamp};
+
+/// Payments of one payer that are planned or have no final answer.
+pub const UNDER_WAY_MAX: usize = 100;
+
+/// After each silence the provider is asked again so much later: at once, soon, and then daily for a week.
+const ASK_AFTER: [i64; 11] = [0, MINUTE, 5 * MINUTE, HOUR, DAY, DAY, DAY, DAY, DAY, DAY, DAY];
+
+/// An instrument's name, and what it was when a payment was planned.
+pub type InstrumentCopy = (Box<str>, Means);
+
+/// One payment. Another try is another payment, with another id.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Payment {
+    pub id: PaymentId,
+    pub direction: Direction,
+    pub route: Route,
+    /// Above zero.
+    pub amount: Money,
+    pub currency: Currency,
+    pub state: PaymentState,
+    pub day: Day,
+    /// When its state last changed.
+    pub changed_at: Timestamp,
+    pub instrument: Option<InstrumentCopy>,
+    /// In order. No other payment that is under way has one of them.
+    pub covers: Vec<ItemKey>,
+    /// Of money that goes: the payment that it pays back of.
+    pub of: Option<PaymentId>,
+    /// What its caller named it; one that the terms planned has none.
+    pub reference: Option<Box<str>>,
+    /// The bank file that has it.
+    pub file: Option<Box<str>>,
+    /// The entries of statements that show it, each with whether it is its return.
+    pub entries: Vec<(bool, Box<str>)>,
+    /// Why it was refused or returned, with the provider's or the bank's code.
+    pub failure: Option<(RefusalClass, Box<str>)>,
+    pub dispute: Option<Dispute>,
+    /// It was made by the cluster that this one was restored from.
+    pub is_taken_in: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Direction {
+    In,
+    Out,
+}
+
+/// Who carries a payment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Route {
+    Provider,
+    Bank,
+    Hand,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PaymentState {
+    Planned,
+    /// It never left.
+    Dropped,
+    Sending,
+    /// The provider was silent so many times. It is asked about the payment, and never sent it again.
+    Unknown(u8),
+    /// Asking did not help.
+    Unclear,
+    Pending,
+    /// Of money that goes: paid.
+    Received,
+    Refused,
+    Returned,
+}
+
+/// What follows from a refusal. Providers and banks have codes; the books know classes alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RefusalClass {
+    /// The same instrument is tried on the next retry day.
+    Soft,
+    /// The instrument is dead, and the next one is tried at once.
+    Hard,
+    /// The items are contested until a person decides.
+    Objected,
+    /// The instrument is not tried before a day that the provider states.
+    Limit,
+    /// It never arrived and never will, so another follows at once.
+    Lost,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Dispute {
+    Asked,
+    Taken,
+    Won,
+    Lost,
+}
+
+/// What somebody tells of a payment. Notices may come twice and in any order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notice {
+    pub outcome: NoticeKind,
+    pub code: Box<str>,
+    /// What it costs us; 0 or more.
+    pub fee: Money,
+    /// Of a limit: when it ends.
+    pub until: Option<Timestamp>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum NoticeKind {
+    /// No answer came that can be trusted.
+    Silent,
+    Accepted,
+    Received,
+    Refused(RefusalClass),
+    Returned(RefusalClass),
+    Dispute(Dispute),
+}
+
+impl Notice {
+    pub fn of(outcome: NoticeKind) -> Notice {
+        Notice { outcome, code: "".into(), fee: Money::ZERO, until: None }
+    }
+}
+
+impl Direction {
+    pub fn word(self) -> &'static str {
+        ["in", "out"][self as usize]
+    }
+}
+
+impl Route {
+    pub fn word(self) -> &'static str {
+        ["provider", "bank", "hand"][self as usize]
+    }
+
+    pub fn of(means: &Means) -> Route {
+        if matches!(means, Means::Card { .. }) { Route::Provider } else { Route::Bank }
+    }
+}
+
+impl Dispute {
+    pub fn word(self) -> &'static str {
+        ["asked", "taken", "won", "lost"][self as usize]
+    }
+}
+
+impl RefusalClass {
+    pub fn word(self) -> &'static str {
+        ["soft", "hard", "objected", "limit", "lost"][self as usize]
+    }
+
+    /// The class of a reason code of ISO 20022, as the SEPA rulebook uses them.
+    pub fn of_bank_code(code: &str) -> RefusalClass {
+        match code {
+            "MD01" | "MD06" | "MS02" | "SL01" => RefusalClass::Objected,
+            "AC01" | "AC04" | "AC06" | "AC13" | "AG01" | "MD02" | "MD07" | "RC01" => RefusalClass::Hard,
+            _ => RefusalClass::Soft,
+        }
+    }
+}
+
+impl PaymentState {
+    /// All that [`PaymentState::word_of`] answers.
+    pub const WORDS: [&str; 10] =
+        ["planned", "dropped", "sending", "unknown", "unclear", "pending", "received", "paid", "refused", "returned"];
+
+    pub fn word(self) -> &'static str {
+        match self {
+            PaymentState::Planned => "planned",
+            PaymentState::Dropped => "dropped",
+            PaymentState::Sending => "sending",
+            PaymentState::Unknown(_) => "unknown",
+            PaymentState::Unclear => "unclear",
+            PaymentState::Pending => "pending",
+            PaymentState::Received => "received",
+            PaymentState::Refused => "refused",
+            PaymentState::Returned => "returned",
+        }
+    }
+
+    /// Money that goes is paid where money that comes is received.
+    pub fn word_of(self, direction: Direction) -> &'static str {
+        if (self, direction) == (PaymentState::Received, Direction::Out) { "paid" } else { self.word() }
+    }
+
+    /// It may have left, and has no final answer.
+    pub fn has_left(self) -> bool {
+        use PaymentState::*;
+        matches!(self, Sending | Unknown(_) | Unclear | Pending)
+    }
+
+    pub fn is_under_way(self) -> bool {
+        self == PaymentState::Planned || self.has_left()
+    }
+
+    /// The state after one more silence of the provider.
+    pub(super) fn after_silence(self) -> Option<PaymentState> {
+        match self {
+            PaymentState::Sending => Some(PaymentState::Unknown(0)),
+            PaymentState::Unknown(asked) if usize::from(asked) + 1 < ASK_AFTER.len() => {
+                Some(PaymentState::Unknown(asked + 1))
+            }
+            PaymentState::Unknown(_) => Some(PaymentState::Unclear),
+            _ => None,
+        }
+    }
+}
+
+impl Payment {
+    /// One that is planned, and has nothing but an amount yet.
+    pub fn new(id: PaymentId, direction: Direction, (amount, currency): (Money, Currency), day: Day) -> Payment {
+        let (instrument, covers, of, reference, file, entries, failure, dispute, is_taken_in) = Default::default();
+        let (route, state, changed_at) = (Route::Hand, PaymentState::Planned, day.start());
+        Payment {
+            id,
+            direction,
+            route,
+            amount,
+            currency,
+            state,
+            day,
+            changed_at,
+            instrument,
+            covers,
+            of,
+            reference,
+            file,
+            entries,
+            failure,
+            dispute,
+            is_taken_in,
+        }
+    }
+
+    /// From when on the provider is to be called about it: to send it where it is planned, else to ask. Whoever finds
+    /// it in `Sending` has not sent it, for a runner reports its own calls before it looks again.
+    pub fn errand_at(&self) -> Option<Timestamp> {
+        let wait = match self.state {
+            PaymentState::Planned | PaymentState::Sending => 0,
+            PaymentState::Unknown(asked) => *ASK_AFTER.get(usize::from(asked))?,
+            _ => return None,
+        };
+        (self.route == Route::Provider).then_some(Timestamp(self.changed_at.0.saturating_add(wait)))
+    }
+
+    pub fn waits_for_file(&self) -> bool {
+        self.route == Route::Bank && self.state == PaymentState::Planned
+    }
+
+    pub fn uses(&self, name: &str, means: &Means) -> bool {
+        self.instrument.as_ref().is_some_and(|own| *own.0 == *name && own.1 == *means)
+    }
+}

@@ -1,0 +1,68 @@
+//! A change of a subscription that waits for its money. The card is charged first, and the entry that reports the
+//! payment also makes the change. So no bill has to be credited where the card is refused.
+
+use super::event::EventKind;
+use super::payer::{Purchase, WaitingPurchase};
+use super::payment::{Direction, PaymentState, Route};
+use super::session::{Session, invalid};
+use crate::base::refusal::{Reason, Refusal};
+
+impl Purchase {
+    /// The event that tells that it has come to nothing.
+    pub fn dropped(&self) -> EventKind {
+        let Purchase { id, from, due, currency, .. } = self.clone();
+        EventKind::Subscription { id, action: "dropped".into(), from, due, currency }
+    }
+
+    pub fn event(&self) -> EventKind {
+        let Purchase { id, action, from, due, currency, .. } = self.clone();
+        EventKind::Subscription { id, action, from, due, currency }
+    }
+}
+
+impl Session<'_> {
+    pub(super) fn buy(&mut self, purchase: &Purchase) -> Result<(), Refusal> {
+        let (name, today) = (self.around.name, self.today);
+        match &self.payer.purchase {
+            Some(known) if known.purchase.contract == purchase.contract => return Ok(()),
+            Some(known) => {
+                let detail =
+                    format!("a change of subscription {} waits for its payment; wait for that", known.purchase.id);
+                return Err(Refusal::new(Reason::InUse, detail));
+            }
+            None => (),
+        }
+        let amount = self.amount_in((purchase.due, Some(purchase.currency)))?;
+        let card = self.payer.collector(amount.1, today).filter(|own| Route::of(&own.means) == Route::Provider);
+        let card = card.ok_or_else(|| invalid(format!("the first instrument of '{name}' is no card; add one")))?;
+        let instrument = (card.name.clone(), card.means.clone());
+        self.check_may_try(card)?;
+
+        let at = self.add_payment(Direction::In, amount, today);
+        let payment = &mut self.payer.payments[at];
+        (payment.route, payment.instrument) = (Route::Provider, Some(instrument));
+        payment.reference = Some(format!("subscription:{}", purchase.id).into());
+        let waiting =
+            WaitingPurchase { purchase: purchase.clone(), payment: payment.id, until: self.around.clock.in_a_day() };
+        self.payer.purchase = Some(Box::new(waiting));
+        self.set_state(at, PaymentState::Planned);
+        Ok(())
+    }
+
+    /// Drops a purchase whose payment has failed or is late. Money that comes for it after all is the payer's.
+    pub(super) fn drop_purchase(&mut self) {
+        let payer = &mut self.payer;
+        let state = payer.purchase.as_ref().and_then(|own| payer.payment(own.payment)).map(|own| own.state);
+        let may_come = state.is_some_and(|state| state.is_under_way() || state == PaymentState::Received);
+        let dropped = payer.purchase.take_if(|own| !may_come || own.until <= self.around.clock.now);
+        self.events.extend(dropped.map(|own| own.purchase.dropped()));
+    }
+
+    /// Takes a purchase out that has been paid, so that the machine makes its change.
+    pub fn take_paid_purchase(&mut self) -> Option<Purchase> {
+        self.drop_purchase();
+        let payment = self.payer.payment(self.payer.purchase.as_ref()?.payment)?;
+        let is_paid = payment.state == PaymentState::Received;
+        self.payer.purchase.take_if(|_| is_paid).map(|own| own.purchase)
+    }
+}

@@ -1,0 +1,242 @@
+//! One change of a payer's books. It works on a copy, so a refusal moves nothing. However the change came about,
+//! [`Session::finish`] then matches free money, drops what may no longer leave, lets the step fall and tells what is
+//! different: no action can forget one of these.
+
+use super::day::Day;
+use super::event::{EventKind, PaymentSummary};
+use super::ledger::{Item, ItemKey, MEMORY_DAYS, PaymentId, total};
+use super::payer::Payer;
+use super::payment::{Direction, Payment, PaymentState};
+use crate::base::id::{AccountId, Currency, Slot};
+use crate::base::money::Money;
+use crate::base::payment_terms::PaymentTerms;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{DAY, Timestamp};
+
+/// No amount in the books reaches this, 10^20 of a currency, so that no sum of a payer overflows.
+pub const AMOUNT_LIMIT: Money = Money(100_000_000_000_000_000_000 * Money::ONE.0);
+
+/// An instant, as a payer's calendar has it.
+#[derive(Clone, Copy, Debug)]
+pub struct PayerClock {
+    pub now: Timestamp,
+    /// What the payer's time is ahead of UTC, in nanoseconds.
+    pub shift: i64,
+}
+
+/// Everything around a payer that a change depends on.
+#[derive(Clone, Copy)]
+pub struct Surroundings<'a> {
+    pub name: &'a AccountId,
+    /// Its slot, and the number of its customer there.
+    pub home: (Slot, u32),
+    /// All terms of its catalogue, and that one's currency.
+    pub terms: &'a [PaymentTerms],
+    pub currency: Currency,
+    pub clock: PayerClock,
+    pub cluster: u128,
+}
+
+/// A bill as the books see it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BookedBill {
+    pub number: u64,
+    /// Below zero it is a credit document.
+    pub payable: Money,
+    pub currency: Currency,
+    pub day: Day,
+    pub due: Day,
+    /// The number of the bill that it pays back of.
+    pub refunds: Option<u64>,
+}
+
+/// A change that is under way.
+pub struct Session<'a> {
+    pub(super) around: Surroundings<'a>,
+    pub(super) today: Day,
+    pub(super) payer: Payer,
+    pub(super) events: Vec<EventKind>,
+    /// The items that were owed when events last told of them: what was open, and what was written off.
+    told: Vec<(ItemKey, Money, Money)>,
+}
+
+impl PayerClock {
+    pub fn today(self) -> Day {
+        Day::of(Timestamp(self.now.0.saturating_add(self.shift)))
+    }
+
+    pub(super) fn in_a_day(self) -> Timestamp {
+        Timestamp(self.now.0.saturating_add(DAY))
+    }
+
+    /// The instant at which a day of the payer begins. A change of summer time moves it by an hour at most.
+    pub fn start_of(self, day: Day) -> Timestamp {
+        Timestamp(day.start().0.saturating_sub(self.shift))
+    }
+}
+
+pub(super) fn invalid(detail: impl Into<String>) -> Refusal {
+    Refusal::new(Reason::InvalidValue, detail)
+}
+
+impl<'a> Session<'a> {
+    pub fn new(payer: Payer, around: Surroundings<'a>) -> Session<'a> {
+        let owed = payer.ledger.items().iter().filter(|item| item.key.is_owed());
+        let told = owed.map(|item| (item.key.clone(), item.rest, item.written_off)).collect();
+        Session { today: around.clock.today(), around, payer, events: Vec::new(), told }
+    }
+
+    pub(super) fn terms(&self) -> &'a PaymentTerms {
+        self.payer.terms_of(self.around.terms)
+    }
+
+    /// Books a bill, or below zero a credit document.
+    pub fn book(&mut self, bill: BookedBill) {
+        let BookedBill { number, payable, currency, day, due, refunds } = bill;
+        if payable > Money::ZERO {
+            self.add_owed(Item::new(ItemKey::Bill(number), (payable, currency), day, due));
+        } else if payable < Money::ZERO {
+            self.payer
+                .ledger
+                .add(Item { refunds, ..Item::new(ItemKey::Credit(number), (-payable, currency), day, day) });
+        }
+    }
+
+    pub(super) fn add_owed(&mut self, item: Item) {
+        if let Err(at) = self.told.binary_search_by(|own| own.0.cmp(&item.key)) {
+            self.told.insert(at, (item.key.clone(), item.rest, Money::ZERO));
+        }
+        self.payer.ledger.add(item);
+    }
+
+    /// Ends the change; answers the books as they are now, and what is to be told.
+    pub fn finish(mut self) -> (Payer, Vec<EventKind>) {
+        // A payback that is dropped frees money, and money that is matched may leave a collection without a reason.
+        self.drop_stale(Direction::Out);
+        for currency in self.payer.ledger.currencies() {
+            self.settle(currency);
+        }
+        self.tell_items();
+        self.drop_purchase();
+        self.drop_stale(Direction::In);
+        self.drop_purchase();
+        self.fall();
+        self.forget();
+
+        self.payer.queued = self.payer.queues(self.terms(), self.around.clock);
+        self.payer.shrink();
+        (self.payer, self.events)
+    }
+
+    /// Adds a payment with the next id of the payer, and answers its position.
+    pub(super) fn add_payment(&mut self, direction: Direction, amount: (Money, Currency), day: Day) -> usize {
+        let Surroundings { name, home, cluster, clock, .. } = self.around;
+        self.payer.payment_count = self.payer.payment_count.wrapping_add(1);
+        let id = PaymentId::new(home, cluster, name, self.payer.payment_count);
+        self.payer.payments.push(Payment { changed_at: clock.now, ..Payment::new(id, direction, amount, day) });
+        self.payer.payments.len() - 1
+    }
+
+    /// Takes a payment to a state. Receivers are not told of the moments in which a provider is being asked.
+    pub(super) fn set_state(&mut self, at: usize, state: PaymentState) {
+        let payment = &mut self.payer.payments[at];
+        (payment.state, payment.changed_at) = (state, self.around.clock.now);
+        if !matches!(state, PaymentState::Sending | PaymentState::Unknown(_)) {
+            self.events.push(EventKind::Payment(PaymentSummary::of(payment)));
+        }
+    }
+
+    /// Books money that has come, and lets it settle the items that the payer names, or else the exact ones.
+    pub(super) fn take_money(&mut self, id: PaymentId, amount: (Money, Currency), named: &[ItemKey]) {
+        let key = ItemKey::Payment(id);
+        self.payer.ledger.add(Item::new(key.clone(), amount, self.today, self.today));
+        let first = if named.is_empty() { self.exact(amount) } else { named.to_vec() };
+        for undoes in [false, true] {
+            self.payer.ledger.apply(&key, &first, amount.0, undoes);
+        }
+    }
+
+    /// The one open item of that very amount, or else all that is due where it comes to that together.
+    fn exact(&self, (amount, currency): (Money, Currency)) -> Vec<ItemKey> {
+        let open = || self.payer.ledger.open(currency).filter(|item| !item.is_contested && self.terms().exact);
+        let same: Vec<&Item> = open().filter(|item| item.rest == amount).collect();
+        let due: Vec<&Item> = open().filter(|item| item.due <= self.today).collect();
+        let found = match () {
+            () if same.len() == 1 => same,
+            () if total(due.iter().map(|item| item.rest)) == amount => due,
+            () => Vec::new(),
+        };
+        found.into_iter().map(|item| item.key.clone()).collect()
+    }
+
+    /// Lets spare money settle what is open, the oldest due day first, and then undo write-offs. Items for which money
+    /// has been asked already come last.
+    pub(super) fn settle(&mut self, currency: Currency) {
+        let mut spare = self.payer.spare(currency);
+        if spare.is_zero() {
+            return;
+        }
+
+        // A refund first closes its own bill, also one that is contested or is opened again long after it.
+        let credits = self.payer.ledger.items().iter().filter(|item| item.currency == currency && !item.rest.is_zero());
+        for (key, bill) in credits.filter_map(|item| Some((item.key.clone(), item.refunds?))).collect::<Vec<_>>() {
+            spare.0 -= self.payer.ledger.apply(&key, &[ItemKey::Bill(bill)], spare, false).0;
+        }
+
+        let has_left = self.payer.covered_by(PaymentState::has_left);
+        let sorted = |is_meant: &dyn Fn(&Item) -> bool| {
+            let items = self.payer.ledger.items().iter().filter(|item| item.currency == currency && is_meant(item));
+            let mut items: Vec<&Item> = items.collect();
+            items.sort_by_key(|item| (has_left.binary_search(&item.key).is_ok(), item.due));
+            items.into_iter().map(|item| item.key.clone()).collect::<Vec<ItemKey>>()
+        };
+        let sources = sorted(&|item| !item.key.is_owed() && !item.rest.is_zero());
+        let open = sorted(&|item| item.is_open() && !item.is_contested);
+        let written_off = sorted(&|item| !item.written_off.is_zero());
+
+        for (owed, undoes) in [(open, false), (written_off, true)] {
+            let mut owed = &owed[..];
+            for source in &sources {
+                spare.0 -= self.payer.ledger.apply(source, owed, spare, undoes).0;
+                let is_done = |item: &Item| if undoes { item.written_off.is_zero() } else { item.rest.is_zero() };
+                owed = &owed[owed.iter().take_while(|key| self.payer.ledger.get(key).is_some_and(is_done)).count()..];
+            }
+        }
+    }
+
+    /// Tells of every item that was written off, settled or opened since it was last told of.
+    fn tell_items(&mut self) {
+        for (key, rest, written_off) in std::mem::take(&mut self.told) {
+            let item = self.payer.ledger.get(&key).expect("an item that is owed leaves only after it was told of");
+            let (currency, amount) = (item.currency, Money(item.written_off.0 - written_off.0));
+            if !amount.is_zero() {
+                self.events.push(EventKind::WriteOff { item: key.clone(), amount, currency, is_charge: false });
+            }
+            match (rest.is_zero(), item.rest.is_zero()) {
+                _ if matches!(key, ItemKey::Payback(_)) && item.rest.is_zero() => (),
+                (false, true) => {
+                    self.events.push(EventKind::BillSettled { item: key, is_written_off: !item.written_off.is_zero() });
+                }
+                (true, false) => self.events.push(EventKind::BillOpened { item: key, open: item.rest, currency }),
+                _ => (),
+            }
+        }
+    }
+
+    /// Forgets holds that have ended, and payments and items that nothing can change any more.
+    fn forget(&mut self) {
+        let (today, before) = (self.today, self.today.plus(-MEMORY_DAYS));
+        let ended = self.payer.holds.extract_if(.., |hold| hold.until <= today);
+        self.events.extend(ended.map(|hold| EventKind::Hold { name: hold.name, until: None }));
+
+        let Payer { ledger, payments, .. } = &mut self.payer;
+        let is_free = |own: &Payment| ledger.get(&ItemKey::Payment(own.id)).is_some_and(|item| !item.rest.is_zero());
+        let paid_back: Vec<PaymentId> = payments.iter().filter(|own| is_free(own)).map(|own| own.id).collect();
+        payments.retain(|own| {
+            // What went back of a payment counts for as long as more could.
+            let limits_payback = own.of.is_some_and(|of| paid_back.contains(&of));
+            Day::of(own.changed_at) >= before || own.state.is_under_way() || is_free(own) || limits_payback
+        });
+        ledger.forget(before, |id| payments.iter().any(|own| own.id == id));
+    }
+}

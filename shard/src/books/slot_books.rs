@@ -1,0 +1,246 @@
+//! The books of one slot: its payers in order of who needs them next, the open bills of plain customers that have no
+//! books of their own yet, its feed, watches and bank entries. Copies share what neither has changed.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::bank_entry::{BankEntry, Placement};
+use super::day::Day;
+use super::event::{Event, EventKind};
+use super::feed::{Feed, FeedEntry};
+use super::ledger::MEMORY_DAYS;
+use super::payer::{Payer, Queue};
+use super::session::{AMOUNT_LIMIT, BookedBill, invalid};
+use super::watch::{Watch, WatchRule};
+use crate::base::id::{AccountId, Currency};
+use crate::base::money::{Money, SCALE};
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::sorted_map::SortedMap;
+use crate::base::time::Timestamp;
+use crate::base::wide::power_of_ten;
+
+/// A payer within its slot: the number of its customer, and its name.
+pub type PayerKey = (u32, AccountId);
+
+/// Rows of one part of a snapshot.
+const PART_ROWS: usize = 1_024;
+
+/// The books of one slot.
+#[derive(Clone, Debug, Default)]
+pub struct SlotBooks {
+    payers: SortedMap<PayerKey, Arc<Payer>>,
+    /// Follows from what each payer says of its queues.
+    queues: SortedMap<(Queue, Timestamp, PayerKey), ()>,
+    /// Oldest first.
+    pub plain: Arc<Vec<PlainItems>>,
+    pub feed: Feed,
+    /// By the number of their customer.
+    pub watches: SortedMap<u32, Arc<Vec<Watch>>>,
+    /// How many of these are limits, which are looked at more often. It follows from them.
+    pub limits: usize,
+    entries: SortedMap<Box<str>, BankEntry>,
+    /// Stands for the versions of terms by which the payers were queued.
+    pub terms_mark: u64,
+    /// While payers are being queued anew by other terms: the last one that was.
+    pub reviewed: Option<PayerKey>,
+}
+
+/// Bills of one entry, of plain customers without books of their own: 16 bytes each. A customer that gets books takes
+/// its bills out of all of these; so a bill here is open unless its customer has books.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlainItems {
+    pub currency: Currency,
+    pub day: Day,
+    pub due: Day,
+    /// From then on a step may be due for them, and they get books. `None`: their terms have no steps.
+    pub look_at: Option<Timestamp>,
+    /// The number of the customer, that of the bill, and its payable in minor units; by customer.
+    pub bills: Arc<Vec<(u32, u32, i64)>>,
+}
+
+/// A part of a snapshot.
+#[derive(Serialize, Deserialize)]
+enum BooksPart {
+    Head { feed: Feed, terms_mark: u64, reviewed: Option<PayerKey> },
+    Payers(Vec<(PayerKey, Arc<Payer>)>),
+    Plain(PlainItems),
+    Watches(Vec<(u32, Arc<Vec<Watch>>)>),
+    Entries(Vec<BankEntry>),
+}
+
+impl PlainItems {
+    /// A payable in minor units, where it is above zero and fits.
+    pub fn minor(payable: Money, currency: Currency) -> Option<i64> {
+        let step = power_of_ten(SCALE - currency.minor_unit());
+        i64::try_from(payable.0 / step).ok().filter(|minor| *minor > 0 && payable.0 % step == 0)
+    }
+
+    fn bill_of(&self, root: u32) -> Option<BookedBill> {
+        let (_, number, minor) = self.bills[self.bills.binary_search_by_key(&root, |bill| bill.0).ok()?];
+        let (currency, day, due) = (self.currency, self.day, self.due);
+        let payable = Money(i128::from(minor) * power_of_ten(SCALE - currency.minor_unit()));
+        Some(BookedBill { number: number.into(), payable, currency, day, due, refunds: None })
+    }
+}
+
+impl SlotBooks {
+    pub fn payer(&self, key: &PayerKey) -> Option<&Arc<Payer>> {
+        self.payers.get(key)
+    }
+
+    /// Those behind a key, or all; in order.
+    pub fn payers(&self, after: Option<&PayerKey>) -> impl Iterator<Item = (&PayerKey, &Arc<Payer>)> {
+        self.payers.from(move |key| after.is_some_and(|after| key <= after))
+    }
+
+    /// Those of one customer, by name.
+    pub fn payers_of(&self, root: u32) -> impl Iterator<Item = (&PayerKey, &Arc<Payer>)> {
+        self.payers.from(move |key| key.0 < root).take_while(move |(key, _)| key.0 == root)
+    }
+
+    /// The bills of a customer without books of its own.
+    pub fn plain_bills_of(&self, root: u32) -> impl Iterator<Item = BookedBill> {
+        self.plain.iter().filter_map(move |items| items.bill_of(root))
+    }
+
+    /// The payers that stand in a queue by an instant, those that have waited longest first.
+    pub fn queued(&self, queue: Queue, now: Timestamp) -> impl Iterator<Item = &PayerKey> {
+        let from = self.queues.from(move |key| key.0 < queue).map(|(key, ())| key);
+        from.take_while(move |key| key.0 == queue && key.1 <= now).map(|key| &key.2)
+    }
+
+    pub fn put_payer(&mut self, key: PayerKey, payer: Arc<Payer>) {
+        let before = self.payers.get(&key).map(|own| own.queued).unwrap_or_default();
+        for ((queue, before), now) in
+            Queue::ALL.into_iter().zip(before).zip(payer.queued).filter(|own| own.0.1 != own.1)
+        {
+            before.into_iter().for_each(|at| self.queues.remove(&(queue, at, key.clone())));
+            now.into_iter().for_each(|at| self.queues.insert((queue, at, key.clone()), ()));
+        }
+        self.payers.insert(key, payer);
+    }
+
+    /// Gives a customer these watches in place of its own.
+    pub fn put_watches(&mut self, root: u32, mut watches: Vec<Watch>) {
+        let limits = |all: &[Watch]| all.iter().filter(|own| matches!(own.rule, WatchRule::Limit { .. })).count();
+        self.limits = self.limits + limits(&watches) - self.watches.get(&root).map_or(0, |own| limits(own));
+        watches.sort_by(|one, other| one.name.cmp(&other.name));
+        if watches.is_empty() { self.watches.remove(&root) } else { self.watches.insert(root, Arc::new(watches)) }
+    }
+
+    /// Whether any payer or bill is here whose queues depend on terms.
+    pub fn has_payers(&self) -> bool {
+        !self.payers.is_empty() || !self.plain.is_empty()
+    }
+
+    pub fn tell(&mut self, at: Timestamp, customer: Option<&AccountId>, payer: Option<&AccountId>, kind: EventKind) {
+        self.feed.push(&FeedEntry::Event(Event { at, customer: customer.cloned(), payer: payer.cloned(), kind }));
+    }
+
+    pub fn entry(&self, id: &str) -> Result<&BankEntry, Refusal> {
+        let missing = || Refusal::new(Reason::NotFound, format!("there is no bank entry '{id:.40}'; see 'work list'"));
+        self.entries.get(&id.into()).ok_or_else(missing)
+    }
+
+    /// The entries whose money is not booked for anybody.
+    pub fn unplaced(&self) -> impl Iterator<Item = &BankEntry> {
+        self.entries.iter().map(|(_, entry)| entry).filter(|entry| !entry.is_finished)
+    }
+
+    /// Records an entry; false where it is known. One that is too old to be known again is refused.
+    pub fn record_entry(&mut self, entry: &BankEntry, now: Timestamp) -> Result<bool, Refusal> {
+        let (BankEntry { id, day, amount, currency, text, .. }, today) = (entry.clone(), Day::of(now));
+        let oldest = today.plus(-MEMORY_DAYS);
+        if self.entries.get(&id).is_some() {
+            return Ok(false);
+        }
+        if day < oldest || day > today.plus(1) || amount.0.saturating_abs() >= AMOUNT_LIMIT.0 {
+            return Err(invalid(format!(
+                "an entry of {day} is not taken; import statements from {oldest} until today"
+            )));
+        }
+        if self.entries.len().is_multiple_of(PART_ROWS / 16) {
+            let is_kept = |own: &BankEntry| own.day >= oldest || !own.is_finished;
+            let kept = self.entries.iter().filter(|(_, own)| is_kept(own));
+            self.entries = kept.map(|(id, own)| (id.clone(), own.clone())).collect();
+        }
+        self.entries.insert(id.clone(), BankEntry { placement: None, is_finished: false, ..entry.clone() });
+        self.tell(now, None, None, EventKind::BankEntry { id, day, amount, currency, text });
+        Ok(true)
+    }
+
+    /// Decides where an entry goes; false where that was decided before.
+    pub fn place_entry(&mut self, id: &str, placement: Option<&Placement>) -> Result<bool, Refusal> {
+        let entry = self.entry(id)?;
+        match &entry.placement {
+            known if known.as_ref() == placement => return Ok(false),
+            Some(known) if placement.is_some() || entry.is_finished => {
+                let next =
+                    "if that is wrong, report that payment as returned, and receive it with --bank where it belongs";
+                return Err(Refusal::new(Reason::InUse, format!("entry {id} has gone to {known}; {next}")));
+            }
+            _ => self.entries.insert(id.into(), BankEntry { placement: placement.cloned(), ..entry.clone() }),
+        }
+        Ok(true)
+    }
+
+    /// Notes that an entry's money is booked; false where it was.
+    pub fn finish_entry(&mut self, id: &str, now: Timestamp) -> Result<bool, Refusal> {
+        let entry = self.entry(id)?.clone();
+        if entry.is_finished || entry.placement.is_none() {
+            return Ok(false);
+        }
+        if let Some(own @ (Placement::Provider | Placement::Other)) = &entry.placement {
+            let (amount, currency, is_providers) = (entry.amount, entry.currency, *own == Placement::Provider);
+            self.tell(now, None, None, EventKind::BankEntryPlaced { id: id.into(), amount, currency, is_providers });
+        }
+        self.entries.insert(id.into(), BankEntry { is_finished: true, ..entry });
+        Ok(true)
+    }
+
+    /// Writes them in parts of bounded size. Equal books write equal bytes, and empty ones none.
+    pub fn write(&self, sink: &mut dyn FnMut(Vec<u8>)) {
+        fn in_parts<T>(mut rows: impl Iterator<Item = T>, mut put: impl FnMut(Vec<T>)) {
+            let parts = std::iter::repeat_with(|| rows.by_ref().take(PART_ROWS).collect::<Vec<T>>());
+            parts.take_while(|part| !part.is_empty()).for_each(&mut put);
+        }
+        let mut put = |part: BooksPart| sink(postcard::to_allocvec(&part).expect("a vector takes any number of bytes"));
+        if self.feed != Feed::default() || self.terms_mark != 0 {
+            put(BooksPart::Head {
+                feed: self.feed.clone(),
+                terms_mark: self.terms_mark,
+                reviewed: self.reviewed.clone(),
+            });
+        }
+        in_parts(self.payers.iter().map(|(key, own)| (key.clone(), own.clone())), |own| put(BooksPart::Payers(own)));
+        self.plain.iter().for_each(|items| put(BooksPart::Plain(items.clone())));
+        in_parts(self.watches.iter().map(|(root, own)| (*root, own.clone())), |own| put(BooksPart::Watches(own)));
+        in_parts(self.entries.iter().map(|(_, own)| own.clone()), |own| put(BooksPart::Entries(own)));
+    }
+
+    /// Reads such parts, of a slot with so many customers.
+    pub fn read(parts: &[Vec<u8>], roots: usize) -> Result<SlotBooks, String> {
+        let mut books = SlotBooks::default();
+        for part in parts {
+            match postcard::from_bytes(part).map_err(|error| format!("its books: {error}"))? {
+                BooksPart::Head { feed, terms_mark, reviewed } => {
+                    (books.feed, books.terms_mark, books.reviewed) = (feed, terms_mark, reviewed);
+                }
+                BooksPart::Payers(payers) => payers.into_iter().for_each(|(key, payer)| books.put_payer(key, payer)),
+                BooksPart::Plain(items) => Arc::make_mut(&mut books.plain).push(items),
+                BooksPart::Watches(all) => {
+                    all.into_iter().for_each(|(root, own)| books.put_watches(root, own.to_vec()))
+                }
+                BooksPart::Entries(all) => all.into_iter().for_each(|own| books.entries.insert(own.id.clone(), own)),
+            }
+        }
+        let plain = books.plain.iter().flat_map(|items| items.bills.iter().map(|bill| bill.0));
+        let named = books.payers.iter().map(|(key, _)| key.0).chain(books.watches.iter().map(|(root, _)| *root));
+        let are_known = named.chain(plain).all(|root| (root as usize) < roots);
+        match are_known {
+            true => Ok(books),
+            false => Err("its books name a customer that is missing".to_owned()),
+        }
+    }
+}

@@ -1,0 +1,380 @@
+//! The worked examples of docs/payments/rules.md. Every expected amount and day was worked out by hand.
+
+use super::action::PayerAction;
+use super::ledger::PaymentId;
+use super::payer::Hold;
+use super::payment::{Dispute, NoticeKind, Payment, PaymentState, RefusalClass};
+use super::test_payer::{TestPayer, card, day, debit, money, names};
+use crate::base::payment_terms::{FreeMoney, PaymentTerms};
+use crate::base::refusal::Reason;
+use NoticeKind::{Received, Refused, Returned, Silent};
+use RefusalClass::{Hard, Lost, Objected, Soft};
+
+fn tasks(own: &TestPayer) -> Vec<&'static str> {
+    let all = own.payer.tasks(own.payer.terms_of(&own.terms), own.today());
+    all.iter().filter(|task| task.0 <= own.today()).map(|task| task.1.words(&"acme".parse().unwrap()).0).collect()
+}
+
+#[test]
+fn money_settles_what_is_named_then_the_exact_amount_then_the_oldest() {
+    for (amount, named, open) in [
+        ("150", &[][..], "0002 50, 0003 50"),
+        ("150", &["acme-0002"], "0001 50, 0003 50"),
+        ("80", &[], "0001 120, 0003 50"),
+        ("260", &[], "free 10"),
+        ("119", &["acme-0001"], "0002 80, 0003 50"),
+        ("118.99", &["acme-0001"], "0001 1.01, 0002 80, 0003 50"),
+    ] {
+        let mut own = TestPayer::on("2026-08-01");
+        [("120", "2026-09-01"), ("80", "2026-10-01"), ("50", "2026-11-01")]
+            .iter()
+            .for_each(|bill| own.bill(bill.0, bill.1));
+        own.go("2026-10-10");
+        own.transfer(amount, named);
+        assert_eq!(own.open(), open, "{amount} {named:?}");
+        assert_eq!(own.account("Expenses:PaymentCharges"), if amount == "119" { "1" } else { "0" });
+    }
+}
+
+#[test]
+fn half_a_year_of_one_payer() {
+    let mut own = TestPayer::on("2026-10-03");
+    let check = |own: &TestPayer, open: &str, balance: &str| {
+        assert_eq!(
+            (own.open().as_str(), own.account("Assets:Receivable").as_str()),
+            (open, balance),
+            "{}",
+            own.today()
+        );
+    };
+    let collect = |own: &mut TestPayer, planned: &str, on: &str| {
+        own.go(planned);
+        own.send();
+        assert_eq!(own.payer.payments[own.last()].day, day(on));
+        own.go(on);
+        own.tell(own.last(), Received, "0");
+        own.last()
+    };
+    own.act(&debit()).unwrap();
+    own.bill("120", "2026-10-17");
+    check(&own, "0001 120", "120");
+    let first = collect(&mut own, "2026-10-15", "2026-10-19");
+    check(&own, "", "0");
+    own.go("2026-10-21");
+    own.tell(first, Returned(Soft), "3");
+    check(&own, "0001 120", "120");
+    own.go("2026-10-24");
+    own.transfer("150", &["acme-0001"]);
+    check(&own, "free 30", "-30");
+
+    own.go("2026-11-03");
+    own.bill("80", "2026-11-17");
+    check(&own, "0002 50", "50");
+    let second = collect(&mut own, "2026-11-13", "2026-11-17");
+    check(&own, "", "0");
+    own.go("2026-12-03");
+    own.bill("50", "2026-12-17");
+    check(&own, "0003 50", "50");
+    own.go("2026-12-10");
+    own.refund("60", 2);
+    check(&own, "free 10", "-10");
+    own.go("2026-12-11");
+    own.pay_back("back", None).unwrap();
+    own.send();
+    own.tell(own.last(), Received, "0");
+    check(&own, "", "0");
+
+    own.go("2027-01-05");
+    own.tell(second, Returned(Objected), "0");
+    check(&own, "0002 50 contested", "50");
+    own.go("2027-05-01");
+    assert_eq!(tasks(&own), ["contested"]);
+    own.act(&PayerAction::WriteOff { items: names(&["acme-0002"]) }).unwrap();
+    check(&own, "", "0");
+
+    // 120 - 120 - 3 + 150 + 50 - 10 - 50 have gone through the bank, for sales of 120 + 80 + 50 - 60.
+    let accounts = ["Assets:Clearing:Bank", "Income:Sales", "Expenses:BadDebt", "Expenses:PaymentCharges"];
+    assert_eq!(accounts.map(|name| own.account(name)), ["137", "-190", "50", "3"]);
+    assert_eq!(own.payer.payments.len(), 4, "the retry never came to be");
+}
+
+#[test]
+fn a_debit_waits_for_its_notice_and_a_banking_day() {
+    for (issued, due, collected) in
+        [("2026-12-18", "2027-01-01", "2027-01-04"), ("2026-10-05", "2026-10-06", "2026-10-19")]
+    {
+        let mut own = TestPayer::on(issued);
+        own.act(&debit()).unwrap();
+        own.bill("10", due);
+        assert_eq!(own.payer.next_payment_on(&own.terms[0], "EUR".parse().unwrap(), own.today()), Some(day(collected)));
+    }
+}
+
+#[test]
+fn a_refund_moves_no_more_money_than_was_paid() {
+    let mut own = TestPayer::on("2026-10-01");
+    own.act(&debit()).unwrap();
+    own.bill("120", "2026-12-01");
+    own.refund("20", 1);
+    assert_eq!(own.pay_back("a", None).unwrap_err().reason, Reason::InvalidValue);
+    own.transfer("70", &[]);
+    own.refund("40", 1);
+    assert_eq!(own.open(), "free 10");
+    assert!(own.pay_back("a", Some("10.01")).is_err());
+    (0..2).for_each(|_| own.pay_back("a", Some("10")).unwrap());
+    assert_eq!(own.pay_back("a", Some("5")).unwrap_err().reason, Reason::VersionConflict);
+    assert_eq!(own.payer.promised("EUR".parse().unwrap()), money("10"));
+
+    // A refund of what was written off undoes that, and frees nothing.
+    let mut own = TestPayer::on("2026-10-01");
+    own.bill("120", "2026-12-01");
+    own.act(&PayerAction::WriteOff { items: names(&["acme-0001"]) }).unwrap();
+    own.refund("120", 1);
+    assert_eq!((own.open(), own.account("Expenses:BadDebt")), (String::new(), "0".to_owned()));
+}
+
+#[test]
+fn a_payment_comes_back_after_a_year_and_is_forgotten_after_400_days() {
+    for back in ["2026-03-11", "2027-01-15"] {
+        let mut own = TestPayer::on("2026-01-01");
+        own.act(&card("tok")).unwrap();
+        for month in 1..=2 {
+            own.bill("80", &format!("2026-{month:02}-15"));
+            own.go(&format!("2026-{month:02}-15"));
+            own.send();
+            own.tell(own.last(), Received, "0");
+        }
+        own.go(back);
+        own.tell(0, Returned(Objected), "0");
+        assert_eq!(own.open(), "0001 80 contested");
+        own.go("2029-01-01");
+        assert_eq!((own.payer.payments.len(), own.payer.ledger.items().len()), (0, 1));
+    }
+}
+
+#[test]
+fn steps_rise_one_at_a_time_and_fall_with_the_money() {
+    let mut own = TestPayer::on("2026-09-01");
+    own.bill("120", "2026-10-01");
+    own.bill("80", "2026-10-20");
+    own.go("2026-11-03");
+    own.transfer("120", &[]);
+    own.go("2026-11-30");
+    let steps =
+        ["10-05 reminded", "10-17 warned", "10-31 restricted", "11-03 reminded", "11-05 warned", "11-19 restricted"];
+    assert_eq!(own.steps(), steps);
+
+    // All nodes are off from 2 October to 10 December.
+    let mut own = TestPayer::on("2026-09-01");
+    own.bill("120", "2026-10-01");
+    own.now = day("2026-12-10").start();
+    own.go("2027-02-05");
+    assert_eq!(own.steps(), ["12-10 reminded", "12-17 warned", "12-24 restricted", "01-07 suspended"]);
+    let give_up = PayerAction::Set { terms: None, step: Some("given_up".into()) };
+    assert!(own.act(&give_up).is_err() && tasks(&own).is_empty());
+    own.go("2027-02-06");
+    assert_eq!(tasks(&own), ["step"]);
+    own.act(&give_up).unwrap();
+
+    own.refund("120", 1);
+    assert_eq!((own.payer.step(), tasks(&own).len()), ("clear", 0), "in the change that books the credit");
+}
+
+#[test]
+fn little_leads_to_no_step_and_a_hold_to_one_at_its_end() {
+    let mut own = TestPayer::on("2026-09-01");
+    own.bill("4.99", "2026-09-01");
+    own.go("2026-10-01");
+    own.bill("100", "2026-10-01");
+    own.act(&PayerAction::PutHold(Hold {
+        name: "h".into(),
+        by: "a".into(),
+        reason: "b".into(),
+        until: day("2026-12-01"),
+    }))
+    .unwrap();
+    own.act(&card("tok")).unwrap();
+    own.go("2026-11-30");
+    assert!(own.steps().is_empty() && own.payer.payments.is_empty());
+    own.go("2026-12-01");
+    own.send();
+    own.tell(0, Refused(Soft), "0");
+    own.go("2026-12-07");
+    assert_eq!(own.steps(), ["12-01 reminded"]);
+}
+
+#[test]
+fn refusals_lead_where_their_class_says() {
+    let mut own = TestPayer::on("2026-10-01");
+    ["stolen", "poor"].iter().for_each(|token| own.act(&card(token)).unwrap());
+    own.bill("80", "2026-10-01");
+    let mut tries = Vec::new();
+    for days in 0..60 {
+        own.until(day("2026-10-01").plus(days));
+        while own.payer.payments.last().is_some_and(|last| last.state == PaymentState::Planned) {
+            own.send();
+            let name = own.payer.payments[own.last()].instrument.clone().unwrap().0;
+            own.tell(own.last(), Refused([Hard, Lost].get(tries.len()).copied().unwrap_or(Soft)), "0");
+            tries.push(format!("{days} {name}"));
+            own.until(own.today());
+        }
+    }
+    assert_eq!(tries, ["0 stolen", "0 poor", "0 poor", "3 poor", "15 poor", "29 poor", "44 poor"]);
+    assert_eq!(own.steps(), ["10-05 reminded", "10-17 warned", "10-31 restricted", "11-15 suspended"]);
+    own.act(&card("new")).unwrap();
+    own.until(own.today());
+    own.send();
+    own.tell(own.last(), Received, "0");
+    assert_eq!(own.payer.step(), "clear");
+}
+
+#[test]
+fn a_payment_without_an_answer_keeps_its_items_until_somebody_knows() {
+    let mut own = TestPayer::on("2026-10-01");
+    own.act(&card("tok")).unwrap();
+    own.bill("80", "2026-10-01");
+    own.go("2026-10-01");
+    own.send();
+    while let Some(at) = own.payer.payments[0].errand_at() {
+        own.now = at;
+        own.tell(0, Silent, "0");
+    }
+    assert_eq!((own.today(), tasks(&own)), (day("2026-10-08"), vec!["unclear_payment"]));
+    own.go("2027-01-01");
+    assert!(own.act(&PayerAction::Pay { reference: "r".into(), items: Vec::new() }).is_err());
+    assert_eq!((own.payer.payments.len(), own.steps().len()), (1, 0));
+}
+
+#[test]
+fn notices_count_by_their_rank_in_any_order() {
+    let [taken, won] = [Dispute::Taken, Dispute::Won].map(NoticeKind::Dispute);
+    for (notices, open, fees) in [
+        (&[Received, Refused(Soft), Received][..], "", "0"),
+        (&[taken, Received, taken], "0001 80 contested", "15"),
+        (&[Received, taken, won, taken, Received, won], "", "15"),
+        (&[won, taken], "", "0"),
+        (&[Refused(Lost), Received], "", "0"),
+    ] {
+        let mut own = TestPayer::on("2026-10-01");
+        own.act(&card("tok")).unwrap();
+        own.bill("80", "2026-10-01");
+        own.go("2026-10-01");
+        own.send();
+        notices.iter().for_each(|notice| own.tell(0, *notice, if *notice == taken { "15" } else { "0" }));
+        assert_eq!((own.open().as_str(), own.account("Expenses:PaymentCharges").as_str()), (open, fees), "{notices:?}");
+    }
+}
+
+#[test]
+fn cards_are_not_tried_without_end() {
+    let mut own = TestPayer::on("2026-10-01");
+    own.act(&card("tok")).unwrap();
+    own.bill("80", "2027-10-01");
+    let mut refusals = Vec::new();
+    for days in 0..31 {
+        own.until(day("2026-10-01").plus(days));
+        while own.act(&PayerAction::Pay { reference: refusals.len().to_string().into(), items: Vec::new() }).is_ok() {
+            own.send();
+            own.tell(own.last(), Refused(Soft), "0");
+            refusals.push(days);
+        }
+    }
+    assert_eq!(refusals, [[0; 10], [1; 10], [30; 10]].concat());
+
+    for count in 2..=7 {
+        own.act(&card(&format!("tok{count}"))).unwrap();
+    }
+    assert_eq!(own.events.iter().filter(|event| event.type_name() == "signal.raised").count(), 1);
+    assert!(own.act(&card("4242 4242 4242 4242")).is_err());
+}
+
+#[test]
+fn a_new_card_is_tried_before_one_that_was_refused() {
+    let mut own = TestPayer::on("2026-10-01");
+    own.act(&card("poor")).unwrap();
+    own.bill("80", "2026-10-01");
+    own.go("2026-10-01");
+    own.send();
+    own.tell(0, Refused(Soft), "0");
+    own.act(&card("new")).unwrap();
+    own.go("2026-10-01");
+    assert_eq!(&*own.payer.payments[1].instrument.as_ref().unwrap().0, "new");
+}
+
+#[test]
+fn money_for_a_bill_that_a_restore_has_lost_waits_for_it() {
+    let [mut old, mut restored] = ["2026-10-01", "2026-10-09"].map(TestPayer::on);
+    old.act(&card("tok")).unwrap();
+    old.bill("80", "2026-10-01");
+    old.go("2026-10-01");
+    restored.terms[0].credit = FreeMoney::PayBack;
+    let payment = Box::new(Payment { is_taken_in: true, ..old.payer.payments[0].clone() });
+    restored.act(&PayerAction::TakeIn { payment, covers: names(&["acme-0001"]) }).unwrap();
+    restored.tell(0, Received, "0");
+    restored.go("2026-10-20");
+    assert_eq!((restored.open().as_str(), tasks(&restored), restored.last()), ("free 80", vec!["reconcile"], 0));
+    restored.bill("80", "2026-11-01");
+    assert!(restored.open().is_empty() && tasks(&restored).is_empty());
+}
+
+#[test]
+fn a_payer_whose_terms_are_gone_is_not_charged_by_others() {
+    let mut own = TestPayer::on("2026-10-01");
+    own.terms.push(PaymentTerms { name: "invoice".into(), collect: false, ..own.terms[0].clone() });
+    own.act(&PayerAction::Set { terms: Some("invoice".into()), step: None }).unwrap();
+    own.act(&card("tok")).unwrap();
+    own.bill("80", "2026-10-01");
+    own.terms.pop();
+    own.look();
+    assert_eq!((own.payer.payments.len(), tasks(&own)), (0, vec!["terms"]));
+}
+
+#[test]
+fn a_payer_that_was_given_up_stays_so_until_it_pays_what_was_written_off() {
+    let mut own = TestPayer::on("2026-01-01");
+    own.bill("80", "2026-01-01");
+    own.go("2026-06-01");
+    own.act(&PayerAction::Set { terms: None, step: Some("given_up".into()) }).unwrap();
+    own.act(&PayerAction::WriteOff { items: names(&["acme-0001"]) }).unwrap();
+    assert_eq!((own.payer.step(), tasks(&own).len()), ("given_up", 0));
+    own.bill("30", "2026-07-01");
+    own.transfer("80", &["acme-0001"]);
+    assert_eq!((own.payer.step(), own.open().as_str()), ("clear", "0002 30"));
+}
+
+#[test]
+fn a_bill_that_is_refunded_and_then_disputed_leaves_nothing_free() {
+    let mut own = TestPayer::on("2026-10-01");
+    own.act(&card("tok")).unwrap();
+    own.bill("120", "2026-10-01");
+    own.go("2026-10-01");
+    own.send();
+    own.tell(0, Received, "0");
+    own.refund("120", 1);
+    own.tell(0, NoticeKind::Dispute(Dispute::Taken), "0");
+    own.bill("50", "2026-11-01");
+    assert_eq!(own.open(), "0003 50", "the refund is number 2");
+}
+
+#[test]
+fn a_debit_is_one_entry_of_the_bank_and_a_provider_cannot_change_an_order() {
+    let mut own = TestPayer::on("2026-10-01");
+    own.act(&debit()).unwrap();
+    own.bill("120", "2026-10-01");
+    own.go("2026-10-15");
+    own.send();
+    let payment = own.payer.payments[0].clone();
+    for (entry, amount, is_booked) in
+        [("a", "120", true), ("a", "120", true), ("b", "120", false), ("c", "-123", true), ("d", "-120", false)]
+    {
+        let (id, amount, code) = (payment.id, (money(amount), payment.currency), "".into());
+        let notice = PayerAction::BankNotice { id, entry: entry.into(), amount, code, fee: money("0") };
+        assert_eq!(own.act(&notice).is_ok(), is_booked, "{entry}");
+    }
+    assert_eq!((own.open().as_str(), own.account("Expenses:PaymentCharges").as_str()), ("0001 120", "3"));
+
+    let other = PaymentId::new(payment.id.home(), 9, &"acme".parse().unwrap(), 1);
+    for told in [Payment { amount: money("1"), ..payment.clone() }, Payment { id: other, ..payment }] {
+        assert!(own.act(&PayerAction::TakeIn { payment: Box::new(told), covers: Vec::new() }).is_err());
+    }
+}

@@ -1,0 +1,134 @@
+//! Who has to come to a payer next, and when: the machine, the provider's runner, a bank file or a person.
+
+use super::day::Day;
+use super::ledger::{ItemKey, MEMORY_DAYS};
+use super::payer::Payer;
+use super::payment::{Dispute, Payment, PaymentState, Route};
+use super::session::PayerClock;
+use crate::base::id::AccountId;
+use crate::base::payment_terms::{FreeMoney, PaymentTerms};
+use crate::base::time::Timestamp;
+
+/// Banks return a debit within five banking days, so after twice as many days a statement must have shown it.
+const PENDING_DAYS_MAX: i32 = 10;
+
+/// Something that only a person can do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Task<'p> {
+    /// No provider has taken a payment for a day.
+    Provider(&'p Payment),
+    UnclearPayment(&'p Payment),
+    Dispute(&'p Payment),
+    Contested(&'p ItemKey),
+    /// A payment is for an item that a restore has lost.
+    LostItem(&'p Payment, &'p ItemKey),
+    /// The step is due and is taken by hand, or the payer stands at it and it is the last.
+    Step(&'p str, bool),
+    /// Its catalogue no longer has the terms of this name.
+    Terms(&'p str),
+    /// Money should go back and cannot.
+    Payback,
+}
+
+impl Task<'_> {
+    /// Its kind, its subject, and what to do.
+    pub fn words(&self, payer: &AccountId) -> (&'static str, String, String) {
+        let of_payment = |kind, own: &Payment, what: &str| {
+            (kind, own.id.to_string(), format!("{} of {} {what}", own.amount.in_currency(own.currency), own.day))
+        };
+        match self {
+            Task::Provider(own) => of_payment("provider", own, "have not left; check the setting payment_provider"),
+            Task::UnclearPayment(own) if own.route == Route::Bank => {
+                of_payment("unclear_payment", own, "are on no statement; import it, or use 'payments report'")
+            }
+            Task::UnclearPayment(own) => {
+                of_payment("unclear_payment", own, "have no answer; ask the provider, then use 'payments report'")
+            }
+            Task::Dispute(own) => of_payment("dispute", own, "are disputed; give the provider your evidence"),
+            Task::LostItem(own, item) => {
+                let what = format!("paid {}, which was lost in a restore; issue or import it again", item.name(payer));
+                of_payment("reconcile", own, &what)
+            }
+            Task::Contested(item) => {
+                let detail = "the payer objects; use 'payers uphold', 'payers write-off' or 'bills refund'";
+                ("contested", item.name(payer), detail.to_owned())
+            }
+            Task::Step(step, false) => {
+                ("step", (*step).to_owned(), format!("the step is due; take it with 'payers set --step {step}'"))
+            }
+            Task::Step(step, true) => {
+                ("step", (*step).to_owned(), "the payer is given up; use 'payers write-off' or a hold".to_owned())
+            }
+            Task::Terms(name) => {
+                ("terms", (*name).to_owned(), "its catalogue no longer has them; use 'payers set --terms'".to_owned())
+            }
+            Task::Payback => {
+                let detail = "free money could not go back; check the payer's account, then use 'payments pay-back'";
+                ("payback", String::new(), detail.to_owned())
+            }
+        }
+    }
+}
+
+impl Payer {
+    /// What needs a person, each with the day from which on it does if nothing else happens.
+    pub fn tasks<'p>(&'p self, terms: &'p PaymentTerms, today: Day) -> Vec<(Day, Task<'p>)> {
+        let of_payment = |own: &'p Payment| match own.state {
+            _ if matches!(own.dispute, Some(Dispute::Asked | Dispute::Taken)) => Some((own.day, Task::Dispute(own))),
+            PaymentState::Planned if own.route == Route::Provider => Some((own.day.plus(2), Task::Provider(own))),
+            PaymentState::Unclear => Some((own.day, Task::UnclearPayment(own))),
+            PaymentState::Pending => Some((own.day.plus(PENDING_DAYS_MAX), Task::UnclearPayment(own))),
+            _ => None,
+        };
+        let mut tasks: Vec<(Day, Task<'p>)> = self.payments.iter().filter_map(of_payment).collect();
+
+        tasks.extend(self.for_lost_items().map(|(own, item)| (own.day, Task::LostItem(own, item))));
+
+        // While its dispute lasts, an item waits for that.
+        let disputed = self.payments.iter().filter(|own| own.dispute == Some(Dispute::Taken));
+        let disputed: Vec<&ItemKey> = disputed.flat_map(|own| &own.covers).collect();
+        let contested = self.ledger.items().iter().filter(|own| own.is_contested && !disputed.contains(&&own.key));
+        tasks.extend(contested.map(|item| (item.booked, Task::Contested(&item.key))));
+
+        tasks.extend(self.terms.as_deref().filter(|name| *name != terms.name).map(|name| (Day(0), Task::Terms(name))));
+        let by_hand = self.next_step(terms, today).filter(|(step, _)| step.by_hand);
+        tasks.extend(by_hand.map(|(step, day)| (day, Task::Step(&step.id, false))));
+        let given_up = self.steps.last().filter(|_| self.steps.len() == terms.steps.len());
+        let given_up = given_up.filter(|_| terms.steps.last().is_some_and(|step| step.by_hand));
+        let given_up = given_up.filter(|_| self.ledger.items().iter().any(|item| item.is_overdue(today)));
+        tasks.extend(given_up.map(|(step, day)| (self.held_until(today).unwrap_or(*day), Task::Step(step, true))));
+
+        let is_stuck = |currency| {
+            let has_no_way = || terms.credit == FreeMoney::PayBack && self.returnable(currency).is_empty();
+            !self.spare(currency).is_zero() && (self.has_failed_payback(currency) || has_no_way())
+        };
+        tasks.extend(self.ledger.currencies().into_iter().any(is_stuck).then_some((Day(0), Task::Payback)));
+        tasks
+    }
+
+    /// From when on it stands in each queue.
+    pub(super) fn queues(&self, terms: &PaymentTerms, clock: PayerClock) -> [Option<Timestamp>; 4] {
+        let today = clock.today();
+        let of_currency = |currency| {
+            let collection = self.collections(terms, currency, today).iter().map(|own| own.plan_on).min();
+            let payback = (!self.payback_due(terms, currency, today).is_zero()).then_some(today);
+            collection.into_iter().chain(payback)
+        };
+        let payments =
+            self.ledger.currencies().into_iter().flat_map(of_currency).filter(|_| self.room_for_payments() > 0);
+        let step = self.next_step(terms, today).filter(|(step, _)| !step.by_hand).map(|(_, day)| day);
+
+        // A payer that nothing else comes to still forgets, all at once.
+        let changes = self.payments.iter().map(|own| Day::of(own.changed_at));
+        let last = changes.chain(self.ledger.items().iter().map(|item| item.booked)).max();
+        let forgets = last.map(|day| day.plus(MEMORY_DAYS + 1)).filter(|day| *day > today);
+
+        let advance = self.advance_until().filter(|day| *day > today && terms.credit == FreeMoney::PayBack);
+        let days = payments.chain(step).chain(forgets).chain(advance).chain(self.holds.iter().map(|hold| hold.until));
+        let look = days.map(|day| clock.start_of(day)).chain(self.purchase.as_ref().map(|own| own.until)).min();
+        let errand = self.payments.iter().filter_map(Payment::errand_at).min();
+        let file = self.payments.iter().filter(|own| own.waits_for_file()).map(|own| own.changed_at).min();
+        let work = self.tasks(terms, today).iter().map(|(day, _)| *day).min();
+        [look, errand, file, work.map(|day| clock.start_of(day))]
+    }
+}

@@ -1,0 +1,227 @@
+//! One payer under a clock that a test turns, with the journal of its events. The invariants of the books are checked
+//! after every change.
+
+use std::collections::BTreeMap;
+
+use super::action::PayerAction;
+use super::day::Day;
+use super::event::{Event, EventKind};
+use super::instrument::{BankAccount, Means};
+use super::journal::RECEIVABLE;
+use super::ledger::{ItemKey, total};
+use super::payer::{Payer, Queue};
+use super::payment::{Direction, Notice, NoticeKind, Payment, PaymentState, Route};
+use super::session::{BookedBill, PayerClock, Session, Surroundings};
+use crate::base::id::{AccountId, Currency, Slot};
+use crate::base::money::Money;
+use crate::base::payment_terms::PaymentTerms;
+use crate::base::refusal::Refusal;
+use crate::base::time::Timestamp;
+
+pub const STANDARD: &str = r#"{"name": "standard", "retry": ["3d", "15d", "29d", "44d"], "ignore_below": "5", "short_by": "1",
+    "steps": [{"id": "reminded", "after": "4d"}, {"id": "warned", "after": "16d", "least": "7d"},
+        {"id": "restricted", "after": "30d", "least": "7d"}, {"id": "suspended", "after": "45d", "least": "14d"},
+        {"id": "given_up", "after": "120d", "least": "30d", "by_hand": true}]}"#;
+
+pub struct TestPayer {
+    name: AccountId,
+    pub terms: Vec<PaymentTerms>,
+    pub payer: Payer,
+    pub now: Timestamp,
+    pub bills: u64,
+    pub events: Vec<Event>,
+    /// By account and currency.
+    pub journal: BTreeMap<(&'static str, Currency), i128>,
+}
+
+pub fn day(text: &str) -> Day {
+    text.parse().unwrap()
+}
+
+pub fn money(text: &str) -> Money {
+    text.parse().unwrap()
+}
+
+pub fn euro() -> Currency {
+    "EUR".parse().unwrap()
+}
+
+pub fn card(token: &str) -> PayerAction {
+    PayerAction::PutInstrument { name: token.into(), means: Means::Card { token: token.into() } }
+}
+
+pub fn debit() -> PayerAction {
+    let mandate = Some(("M-1".into(), day("2020-01-01")));
+    let account = BankAccount { iban: "DE89370400440532013000".into(), holder: "Acme".into(), mandate };
+    PayerAction::PutInstrument { name: "giro".into(), means: Means::Account(Box::new(account)) }
+}
+
+pub fn names(items: &[&str]) -> Vec<String> {
+    items.iter().map(|name| name.to_string()).collect()
+}
+
+impl TestPayer {
+    pub fn on(today: &str) -> TestPayer {
+        let (name, terms) = ("acme".parse().unwrap(), vec![serde_json::from_str(STANDARD).unwrap()]);
+        let (payer, bills, events, journal) = Default::default();
+        TestPayer { name, terms, payer, now: day(today).start(), bills, events, journal }
+    }
+
+    pub fn today(&self) -> Day {
+        Day::of(self.now)
+    }
+
+    pub fn change(&mut self, work: impl FnOnce(&mut Session<'_>) -> Result<(), Refusal>) -> Result<(), Refusal> {
+        let (name, clock) = (&self.name, PayerClock { now: self.now, shift: 0 });
+        let around = Surroundings { name, home: (Slot(7), 3), terms: &self.terms, currency: euro(), clock, cluster: 1 };
+        let mut session = Session::new(self.payer.clone(), around);
+        work(&mut session)?;
+        let (payer, events) = session.finish();
+        self.payer = payer;
+        for kind in events {
+            let event = Event { at: self.now, customer: Some(name.clone()), payer: Some(name.clone()), kind };
+            if let Some(entry) = event.journal_entry() {
+                *self.journal.entry((entry.debit, entry.currency)).or_default() += entry.amount.0;
+                *self.journal.entry((entry.credit, entry.currency)).or_default() -= entry.amount.0;
+            }
+            self.events.push(event);
+        }
+        self.check();
+        Ok(())
+    }
+
+    pub fn act(&mut self, action: &PayerAction) -> Result<(), Refusal> {
+        self.change(|session| session.act(action))
+    }
+
+    pub fn book(&mut self, (payable, currency): (Money, Currency), due: Day, refunds: Option<u64>) {
+        self.bills += 1;
+        let (number, day, cycle) = (self.bills, self.today(), self.now.cycle());
+        let book = |session: &mut Session<'_>| {
+            session.events.push(EventKind::BillIssued {
+                number,
+                cycle,
+                kind: "".into(),
+                payable,
+                currency,
+                due: Some(due),
+            });
+            session.book(BookedBill { number, payable, currency, day, due, refunds });
+            Ok(())
+        };
+        self.change(book).unwrap();
+    }
+
+    pub fn bill(&mut self, payable: &str, due: &str) {
+        self.book((money(payable), euro()), day(due), None);
+    }
+
+    pub fn refund(&mut self, amount: &str, of: u64) {
+        self.book((-money(amount), euro()), self.today(), Some(of));
+    }
+
+    pub fn transfer(&mut self, amount: &str, items: &[&str]) {
+        let (reference, amount) = (format!("r{}", self.events.len()).into(), (money(amount), None));
+        self.act(&PayerAction::Receive { reference, route: Route::Bank, amount, items: names(items) }).unwrap();
+    }
+
+    pub fn pay_back(&mut self, reference: &str, amount: Option<&str>) -> Result<(), Refusal> {
+        let (reference, amount) = (reference.into(), amount.map(money));
+        self.act(&PayerAction::PayBack { reference, amount, currency: None, by_hand: false })
+    }
+
+    /// Lets time pass as a leader does: it looks only when the payer says that it should.
+    pub fn until(&mut self, last: Day) {
+        while let Some(at) = self.payer.queued[Queue::Look as usize].filter(|at| *at <= last.start()) {
+            self.now = self.now.max(at);
+            self.look();
+            assert!(self.payer.queued[Queue::Look as usize].is_none_or(|next| next > self.now), "{:#?}", self.payer);
+        }
+        self.now = self.now.max(last.start());
+    }
+
+    pub fn go(&mut self, last: &str) {
+        self.until(day(last));
+    }
+
+    pub fn look(&mut self) {
+        let look = |session: &mut Session<'_>| {
+            session.look();
+            Ok(())
+        };
+        self.change(look).unwrap();
+    }
+
+    /// Lets all that is planned leave, by provider or bank.
+    pub fn send(&mut self) {
+        let is_ready = |own: &&Payment| (own.state, own.route) == (PaymentState::Planned, Route::Provider);
+        for id in self.payer.payments.iter().filter(is_ready).map(|own| own.id).collect::<Vec<_>>() {
+            self.act(&PayerAction::Begin { id }).unwrap();
+        }
+        for direction in [Direction::In, Direction::Out] {
+            self.change(|session| Ok(_ = session.file("f", direction, Timestamp::END, 100))).unwrap();
+        }
+    }
+
+    pub fn tell(&mut self, payment: usize, outcome: NoticeKind, fee: &str) {
+        let (id, notice) = (self.payer.payments[payment].id, Notice { fee: money(fee), ..Notice::of(outcome) });
+        self.act(&PayerAction::Report { id, notice, by_hand: false }).unwrap();
+    }
+
+    pub fn last(&self) -> usize {
+        self.payer.payments.len() - 1
+    }
+
+    /// What is open and free, as `0001 120, free 30`.
+    pub fn open(&self) -> String {
+        let open = self.payer.ledger.open(euro()).map(|item| {
+            let name = item.key.name(&self.name).replace("acme-", "");
+            format!("{name} {}{}", item.rest, if item.is_contested { " contested" } else { "" })
+        });
+        let free =
+            Some(self.payer.ledger.free(euro())).filter(|free| !free.is_zero()).map(|free| format!("free {free}"));
+        open.chain(free).collect::<Vec<_>>().join(", ")
+    }
+
+    pub fn account(&self, name: &'static str) -> String {
+        Money(self.journal.get(&(name, euro())).copied().unwrap_or(0)).to_string()
+    }
+
+    /// The steps that were told, as `10-05 reminded`.
+    pub fn steps(&self) -> Vec<String> {
+        let step = |event: &Event| match &event.kind {
+            EventKind::Step { step, .. } => Some(format!("{} {step}", &Day::of(event.at).to_string()[5..])),
+            _ => None,
+        };
+        self.events.iter().filter_map(step).collect()
+    }
+
+    fn check(&self) {
+        let Payer { ledger, payments, .. } = &self.payer;
+        let all = || format!("{:#?}", self.payer);
+        for item in ledger.items() {
+            let is_within =
+                item.rest.0 >= 0 && item.written_off.0 >= 0 && item.rest.0 + item.written_off.0 <= item.amount.0;
+            assert!(is_within, "a rest lies outside its item: {}", all());
+            if let ItemKey::Payment(_) = item.key {
+                assert_eq!(total(item.matches.iter().map(|own| own.1)).0 + item.rest.0, item.amount.0, "{}", all());
+            }
+        }
+        for ((_, currency), sum) in self.journal.iter().filter(|((account, _), _)| *account == RECEIVABLE) {
+            assert_eq!(ledger.balance(*currency).0, *sum, "the balance is not that of the journal: {}", all());
+            let mut items = ledger.items().iter().filter(|item| item.currency == *currency);
+            let owes = items.any(|item| (item.is_open() && !item.is_contested) || !item.written_off.is_zero());
+            assert!(!owes || self.payer.spare(*currency).is_zero(), "it owes and has spare money: {}", all());
+        }
+        for source in payments {
+            let has_gone = |own: &&Payment| own.state.is_under_way() || own.state == PaymentState::Received;
+            let back: Vec<&Payment> =
+                payments.iter().filter(|own| own.of == Some(source.id)).filter(has_gone).collect();
+            assert!(total(back.iter().map(|own| own.amount)) <= source.amount, "more goes back than came: {}", all());
+            let may_go =
+                source.state == PaymentState::Received || back.iter().all(|own| own.state != PaymentState::Planned);
+            assert!(may_go, "money goes back of a payment that has not come: {}", all());
+        }
+        assert!(self.payer.under_way().windows(2).all(|two| two[0] != two[1]), "an item is in two payments: {}", all());
+    }
+}

@@ -1,0 +1,147 @@
+//! Direct debits leave in a file that can be asked for again, and statements book each entry once, however they come.
+
+use reckoner_client::proto::{ImportStatementRequest, PutBankFileRequest};
+use reckoner_node::bank::pain;
+use reckoner_tests::shop::{Shop, eventually};
+use serde_json::json;
+
+/// A statement from a balance, with entries of a reference, a signed amount and details. It is off by some cents.
+fn statement((day, opening): (&str, i64), entries: &[(&str, i64, &str)], off: i64) -> ImportStatementRequest {
+    let amount = |cents: i64| {
+        let side = if cents < 0 { "DBIT" } else { "CRDT" };
+        format!(r#"<Amt Ccy="EUR">{}.{:02}</Amt><CdtDbtInd>{side}</CdtDbtInd>"#, cents.abs() / 100, cents.abs() % 100)
+    };
+    let balance = |code, cents| format!("<Bal><Tp><CdOrPrtry><Cd>{code}</Cd></CdOrPrtry></Tp>{}</Bal>", amount(cents));
+    let entry = |(reference, cents, details): &(&str, i64, &str)| {
+        let booked = format!("<Sts>BOOK</Sts><BookgDt><Dt>2026-10-{day}</Dt></BookgDt>");
+        format!(
+            "<Ntry>{}{booked}<AcctSvcrRef>{reference}</AcctSvcrRef><NtryDtls>{details}</NtryDtls></Ntry>",
+            amount(*cents)
+        )
+    };
+    let xml = format!(
+        r#"<Document xmlns="urn:iso:std:iso:20022:tech:xsd:camt.053.001.02"><BkToCstmrStmt><Stmt><Id>1</Id>
+        <Acct><Id><IBAN>DE02120300000000202051</IBAN></Id></Acct>{}{}{}</Stmt></BkToCstmrStmt></Document>"#,
+        balance("OPBD", opening),
+        balance("CLBD", entries.iter().map(|own| own.1).sum::<i64>() + opening + off),
+        entries.iter().map(entry).collect::<String>(),
+    );
+    ImportStatementRequest { xml }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn debits_go_out_and_statements_come_in() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 5, json!({})).await?;
+    shop.bill(5).await?;
+    for at in 0..3 {
+        let account = "--debit DE89370400440532013000 --holder Müller --signed 2026-01-05";
+        shop.run(&format!("instruments add giro --customer c{at} {account} --mandate M-{at}")).await?;
+    }
+
+    // The bills are due on Saturday the 17th, so the debits are for Monday and are planned on Thursday.
+    shop.clock.go("2026-10-15");
+    eventually("plans", async || Ok((shop.events("payment.planned").await?.len() == 3).then_some(()))).await?;
+    assert_eq!(shop.work().await?, ["bank_file"]);
+    let [name, creditor, iban, creditor_id] =
+        ["oct", "Shop", "DE02120300000000202051", "DE98ZZZ09999999999"].map(String::from);
+    let request = PutBankFileRequest { name, creditor, iban, creditor_id, ..Default::default() };
+    let file = shop.client.put_bank_file(request.clone()).await?;
+    assert_eq!((file.payments, file.sum.as_str(), file.again), (3, "33.00", false));
+    let orders = pain::read(&file.xml).map_err(anyhow::Error::msg)?.2;
+    assert!(orders.iter().all(|own| own.day.to_string() == "2026-10-19"));
+    let other = shop.client.put_bank_file(PutBankFileRequest { name: "oct-2".into(), ..Default::default() }).await?;
+    assert_eq!((other.payments, shop.work().await?.len()), (0, 0));
+
+    // One sum for the file, c1's debit back with a charge of 3.00, a transfer that names its bill, one that does not.
+    shop.clock.go("2026-10-20");
+    let debit = shop.payer("c1").await?.payments.remove(0).id;
+    let back = format!(
+        r#"<TxDtls><Refs><EndToEndId>{debit}</EndToEndId></Refs>
+        <RtrInf><Rsn><Cd>AC04</Cd></Rsn></RtrInf></TxDtls>"#
+    );
+    let entries = [
+        ("A", 3_300, "<Btch><PmtInfId>oct-20261019</PmtInfId></Btch>"),
+        ("B", -1_400, &back),
+        ("C", 1_300, "<TxDtls><RmtInf><Ustrd>RECHNUNG C3-0001, DANKE</Ustrd></RmtInf></TxDtls>"),
+        ("D", 1_400, "<TxDtls><RmtInf><Ustrd>September</Ustrd></RmtInf></TxDtls>"),
+    ];
+    assert!(
+        shop.client.import_statement(statement(("19", 0), &entries, 1)).await.is_err(),
+        "its balances do not add up"
+    );
+    let mut unplaced = Vec::new();
+    for (some, known, new) in
+        [(&entries[..2], 0, 2), (&entries[..2], 2, 0), (&entries[1..], 1, 2), (&entries[..], 4, 0)]
+    {
+        let reply = shop.client.import_statement(statement(("19", 0), some, 0)).await?;
+        assert_eq!((reply.known, reply.entries.len()), (known, new));
+        unplaced.extend(reply.entries.into_iter().filter(|own| own.state == "unplaced").map(|own| own.id));
+    }
+    assert_eq!(
+        (shop.work().await?, shop.account("Assets:Clearing:Bank").await?.as_str()),
+        (vec!["unplaced".into()], "-14")
+    );
+    shop.run(&format!("bank place {} --customer c4", unplaced[0])).await?;
+    assert!(shop.run(&format!("bank place {} --customer c1", unplaced[0])).await.is_err());
+
+    let mut balances = Vec::new();
+    for at in 0..5 {
+        balances.push(shop.payer(&format!("c{at}")).await?.balances.remove(0).balance);
+    }
+    assert_eq!(balances, ["0.00", "11.00", "0.00", "0.00", "0.00"]);
+    assert_eq!(shop.payer("c1").await?.instruments[0].state, "dead");
+    for (account, balance) in [
+        ("Assets:Bank", "46"),
+        ("Assets:Clearing:Bank", "0"),
+        ("Assets:Receivable", "11"),
+        ("Expenses:PaymentCharges", "3"),
+    ] {
+        assert_eq!(shop.account(account).await?, balance, "{account}");
+    }
+    let again = shop.client.put_bank_file(request).await?;
+    assert_eq!((again.again, again.xml), (true, file.xml));
+
+    // The journal is the same each time, and others' programs accept it where they are installed.
+    for (dialect, checker) in [("hledger", &["hledger", "check", "-f"][..]), ("beancount", &["bean-check"])] {
+        let paths = [1, 2].map(|turn| shop.folder.path().join(format!("{turn}.{dialect}.journal")));
+        for path in &paths {
+            shop.run(&format!(
+                "journal export --from 2026-10-01 --until 2026-11-01 --as {dialect} --out {}",
+                path.display()
+            ))
+            .await?;
+        }
+        assert_eq!(std::fs::read_to_string(&paths[0])?, std::fs::read_to_string(&paths[1])?);
+        match std::process::Command::new(checker[0]).args(&checker[1..]).arg(&paths[0]).output() {
+            Ok(checked) => assert!(checked.status.success(), "{checked:?}"),
+            Err(_) => eprintln!("{} is not installed, and has not read the journal", checker[0]),
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn twins_count_twice_a_gap_is_work_and_an_entry_can_be_split() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 2, json!({})).await?;
+    shop.bill(2).await?;
+    shop.clock.go("2026-10-06");
+    let import = async |from, cents| {
+        let entries = [("NONREF", cents, "<TxDtls><RmtInf><Ustrd>c0-0001 c1-0001</Ustrd></RmtInf></TxDtls>")];
+        anyhow::Ok(shop.client.import_statement(statement(from, &entries, 0)).await?.entries)
+    };
+    let twins = [import(("04", 0), 1_050).await?, import(("04", 1_050), 1_050).await?].concat();
+    assert_eq!((twins.len(), import(("04", 0), 1_050).await?.len()), (2, 0));
+    for (customer, amount) in [("c0", 10), ("c1", 11)] {
+        shop.run(&format!("payments receive --customer {customer} --amount {amount} --reference part --bank")).await?;
+    }
+    for entry in twins {
+        shop.run(&format!("bank place {} --booked", entry.id)).await?;
+    }
+    assert_eq!([shop.account("Assets:Clearing:Bank").await?, shop.account("Assets:Receivable").await?], ["0", "0"]);
+
+    import(("06", 2_200), 100).await?;
+    assert_eq!(shop.work().await?, ["statement", "unplaced"]);
+    import(("05", 2_100), 100).await?;
+    assert_eq!(shop.work().await?, ["unplaced", "unplaced"]);
+    Ok(())
+}

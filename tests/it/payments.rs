@@ -1,0 +1,215 @@
+//! The provider's book against ours: no payment happens twice and none is forgotten, whoever dies and whatever is lost,
+//! and a restored backup moves no money before it is reconciled. `RECKONER_PAYERS` and `RECKONER_KILLS` make it long.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use reckoner_client::backup::take::{BackupEvent, take};
+use reckoner_client::client::Client;
+use reckoner_client::proto::{ListPaymentsRequest, PayRequest, ReconcileRequest};
+use reckoner_node::base::config::Config;
+use reckoner_node::base::datadir::DataDir;
+use reckoner_node::local;
+use reckoner_node::node::{Node, listen};
+use reckoner_node::offline::restore::restore;
+use reckoner_node::outside::provider::{Answer, Outcome};
+use reckoner_node::outside::sandbox::{Faults, Sandbox};
+use reckoner_node::start::environment::Environment;
+use reckoner_shard::base::id::ShardId;
+use reckoner_shard::base::time::{DAY, HOUR, MINUTE};
+use reckoner_tests::shop::{Shop, eventually};
+use serde_json::json;
+
+fn setting(name: &str, default: usize) -> usize {
+    std::env::var(name).map_or(default, |count| count.parse().expect("a number"))
+}
+
+async fn count(client: &Client, state: &str) -> anyhow::Result<usize> {
+    Ok(client.all_payments(ListPaymentsRequest { state: state.to_owned(), ..Default::default() }).await?.len())
+}
+
+/// Waits until each of so many customers has paid its one bill, and compares both books.
+async fn check_paid_once(client: &Client, sandbox: &Sandbox, payers: usize) -> anyhow::Result<()> {
+    eventually("every payment", async || Ok((count(client, "received").await? >= payers).then_some(()))).await?;
+    let ours = client.all_payments(ListPaymentsRequest::default()).await?;
+    let received = ours.iter().filter(|own| own.state == "received");
+    let received: BTreeMap<_, _> =
+        received.map(|own| (own.id.clone(), (own.customer.clone(), own.amount.clone()))).collect();
+    let theirs = sandbox.payments();
+    assert!(theirs.iter().all(|own| own.sends == 1 && own.paid <= 1), "an id was sent twice");
+    let paid = theirs
+        .into_iter()
+        .filter(|own| own.paid == 1)
+        .map(|own| (own.order.id, (own.order.customer, own.order.amount)));
+    assert_eq!(paid.collect::<BTreeMap<_, _>>(), received);
+
+    let mut bills: Vec<_> = (0..payers).map(|at| (format!("c{at}"), format!("{}.00", 10 + at))).collect();
+    let mut payments: Vec<_> = received.into_values().collect();
+    bills.sort();
+    payments.sort();
+    assert_eq!(payments, bills);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_bill_is_paid_once_while_leaders_die() -> anyhow::Result<()> {
+    let (payers, kills) = (setting("RECKONER_PAYERS", 120), setting("RECKONER_KILLS", 4));
+    let mut shop = Shop::open(3, payers, json!({})).await?;
+    shop.bill(payers).await?;
+    shop.add_cards(0..payers, "tok").await?;
+    shop.sandbox.set_faults(Faults { delay_answers: 30, delay_ms: 40, ..Faults::default() });
+
+    // Each death comes a little later after some payments were asked for, so it meets them at all their steps.
+    for (turn, some) in (0..payers).collect::<Vec<_>>().chunks(payers.div_ceil(kills)).enumerate() {
+        let leader =
+            shop.cluster.wait_leader(ShardId(1 + turn as u32 % 2), Duration::from_secs(30)).await.expect("a leader");
+        let pay = |at: &usize| PayRequest { customer: format!("c{at}"), reference: "now".into(), ..Default::default() };
+        let (client, requests) = (shop.client.clone(), some.iter().map(pay).collect::<Vec<_>>());
+        let asking = tokio::spawn(async move { try_join_all(requests.into_iter().map(|own| client.pay(own))).await });
+        tokio::time::sleep(Duration::from_millis(20 + turn as u64 * 17 % 80)).await;
+        shop.cluster.kill(leader).await;
+        asking.await??;
+        shop.cluster.restart(leader).await?;
+    }
+
+    // What was lost on its way is collected on the due day.
+    shop.clock.go("2026-10-17");
+    check_paid_once(&shop.client, &shop.sandbox, payers).await?;
+    eprintln!("{} payments were begun by a leader that never sent them", count(&shop.client, "refused").await?);
+    assert_eq!((shop.account("Assets:Receivable").await?.as_str(), shop.work().await?), ("0", Vec::new()));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_bill_is_paid_once_while_answers_are_lost_doubled_and_shuffled() -> anyhow::Result<()> {
+    let payers = setting("RECKONER_PAYERS", 120);
+    let shop = Shop::open(1, payers, json!({})).await?;
+    shop.bill(payers).await?;
+    shop.add_cards(0..payers, "tok").await?;
+    let faults = Faults { lose_requests: 10, lose_answers: 20, double_notices: 10, shuffle: 30, ..Faults::default() };
+    shop.sandbox.set_faults(Faults { forget_keys_seconds: Some(0), ..faults });
+    shop.clock.go("2026-10-17");
+    eventually("an end of all doubts", async || {
+        shop.clock.pass(20 * MINUTE);
+        Ok((count(&shop.client, "received").await? >= payers).then_some(()))
+    })
+    .await?;
+    check_paid_once(&shop.client, &shop.sandbox, payers).await?;
+    assert!(count(&shop.client, "refused").await? > 0, "no request was lost");
+
+    // A dispute comes by the book alone, and costs its fee once.
+    let id = shop.payer("c0").await?.payments.pop().expect("a payment").id;
+    for (outcome, fee, state, work) in
+        [(Outcome::DisputeTaken, Some("15"), "contested", 1), (Outcome::DisputeWon, None, "settled", 0)]
+    {
+        shop.sandbox
+            .add_event(&id, Answer { fee: fee.map(Into::into), ..Answer::of(outcome) })
+            .map_err(anyhow::Error::msg)?;
+        eventually(state, async || {
+            Ok(shop.payer("c0").await?.items.iter().any(|own| own.kind == "bill" && own.state == state).then_some(()))
+        })
+        .await?;
+        assert_eq!(shop.work().await?.len(), work);
+    }
+    assert_eq!(shop.account("Expenses:PaymentCharges").await?, "15");
+
+    // A refund goes back to the card that paid.
+    shop.sandbox.set_faults(Faults::default());
+    shop.run("bills refund --customer c1 --bill c1-0001 --amount 4 --reason outage --reference r").await?;
+    shop.run("payments pay-back --customer c1 --reference r").await?;
+    eventually("the payback", async || Ok(shop.events("payback.paid").await?.pop())).await?;
+    assert_eq!(
+        shop.sandbox.payments().iter().filter(|own| own.order.of.is_some() && own.order.amount == "4.00").count(),
+        1
+    );
+    assert_eq!(shop.account("Assets:Receivable").await?, "0");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_provider_that_is_away_is_asked_and_then_left_to_a_person() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 3, json!({})).await?;
+    shop.bill(3).await?;
+    shop.add_cards(0..2, "tok").await?;
+    let away = Faults { down: true, forget_keys_seconds: Some(3_600), ..Faults::default() };
+    shop.sandbox.set_faults(away.clone());
+    shop.clock.go("2026-10-17");
+    eventually("doubt", async || Ok((count(&shop.client, "unknown").await? == 2).then_some(()))).await?;
+    shop.clock.pass(13 * HOUR);
+    shop.sandbox.set_faults(Faults { down: false, ..away.clone() });
+    eventually("an answer", async || {
+        shop.clock.pass(MINUTE);
+        Ok((count(&shop.client, "received").await? == 2).then_some(()))
+    })
+    .await?;
+
+    shop.sandbox.set_faults(away);
+    shop.add_cards(2..3, "tok").await?;
+    eventually("work", async || {
+        shop.clock.pass(DAY / 4);
+        Ok((shop.work().await? == ["unclear_payment"]).then_some(()))
+    })
+    .await?;
+    let payer = shop.payer("c2").await?;
+    assert_eq!((payer.payments.len(), payer.step.as_str()), (1, "clear"));
+    shop.sandbox.set_faults(Faults::default());
+    shop.run(&format!("payments report {} --customer c2 --outcome lost", payer.payments[0].id)).await?;
+    check_paid_once(&shop.client, &shop.sandbox, 3).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_backup_moves_no_money_before_it_is_reconciled() -> anyhow::Result<()> {
+    let mut shop = Shop::open(1, 101, json!({})).await?;
+    shop.bill(101).await?;
+    shop.add_cards(0..100, "tok").await?;
+    let (backup, data_dir) = (shop.folder.path().join("backup"), shop.folder.path().join("restored"));
+    take(&shop.client, &backup, Duration::from_secs(60), &mut |_: BackupEvent| ()).await?;
+    shop.clock.go("2026-10-17");
+    check_paid_once(&shop.client, &shop.sandbox, 100).await?;
+    shop.cluster.kill(1).await;
+
+    let listener = listen(&Config { listen: "127.0.0.1:0".into(), ..Config::default() }, &local::secret()).await?;
+    restore(&backup, &data_dir, &listener.address.to_string(), &mut |_| ())?;
+    let (data, clock) = (DataDir::open(&data_dir)?, shop.clock.clone());
+    let config = Config { data_dir, listen: listener.address.to_string(), ..shop.settings.clone() };
+    let node = Node::open_in(config, local::secret(), data, listener, |own| Environment { clock, ..own }).await?;
+    node.ready(Duration::from_secs(60)).await?;
+    shop.client = Client::connect(&[node.address().to_owned()], local::administrator()).await?;
+
+    // It believes that all 100 are due, and one more customer brings a card.
+    shop.add_cards(100..101, "tok").await?;
+    eventually("plans", async || Ok((count(&shop.client, "planned").await? == 101).then_some(()))).await?;
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    assert_eq!((shop.sandbox.payments().len(), shop.work().await?), (100, vec!["reconcile".to_owned()]));
+    let looked = shop.client.reconcile(ReconcileRequest::default()).await?;
+    assert_eq!((looked.taken_in, looked.held, looked.problems.len()), (100, true, 0));
+    let resumed = shop.client.reconcile(ReconcileRequest { resume: true, ..Default::default() }).await?;
+    assert_eq!((resumed.taken_in, resumed.held), (0, false));
+    check_paid_once(&shop.client, &shop.sandbox, 101).await?;
+    assert!(shop.work().await?.is_empty() && !shop.events("feed.restored").await?.is_empty());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_purchase_waits_for_its_payment() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 2, json!({ "credit": "pay_back" })).await?;
+    shop.add_cards(0..1, "tok").await?;
+    shop.add_cards(1..2, "tok_no_funds").await?;
+    for customer in ["c0", "c1"] {
+        shop.run(&format!("subscriptions start --customer {customer} pro --at-once --after-payment")).await?;
+    }
+
+    // From the 20th on, 11 of 30 days of 30.00 are left.
+    eventually("the bill", async || Ok(shop.events("bill.settled").await?.pop())).await?;
+    let told =
+        eventually("both ends", async || Ok(Some(shop.events("subscription.*").await?).filter(|all| all.len() == 2)))
+            .await?;
+    let told: BTreeMap<_, _> = told.iter().map(|own| (own.customer.as_str(), own.text.contains("dropped"))).collect();
+    assert_eq!(told, [("c0", false), ("c1", true)].into());
+    let paid: Vec<_> =
+        shop.sandbox.payments().into_iter().filter(|own| own.paid > 0).map(|own| own.order.amount).collect();
+    assert_eq!((paid, shop.events("bill.issued").await?.len()), (vec!["11.00".to_owned()], 1));
+    assert_eq!(shop.account("Assets:Receivable").await?, "0");
+    Ok(())
+}

@@ -129,7 +129,7 @@ pub fn batch_of(id: &str) -> Option<(String, Date)> {
     Some((name.into(), day.parse().ok()?))
 }
 
-/// Reads back the name, kind and orders of a file that [`write`] wrote. Names and texts stay transliterated.
+/// Reads back the name, kind and orders of a file that [`write()`] wrote. Names and texts stay transliterated.
 ///
 /// # Errors
 /// Why the file is not one of ours.

@@ -1,5 +1,5 @@
 //! Clocks that are wrong: a leader's own moves no stamp and cuts no cycle, and health names it; with two of three
-//! wrong in different directions closing waits and says why, until they are set.
+//! wrong in different directions closing waits and says why, until they are set. A leap of days shuts no producer out.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::id::{AccountId, ShardId};
 use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::cycle::Status;
-use reckoner_tests::push::{CYCLE, Producer, ROOT, document};
+use reckoner_tests::push::{self, CYCLE, Producer, ROOT, document};
 use serde_json::json;
 
 const SHARD: ShardId = ShardId(1);
@@ -126,6 +126,25 @@ async fn a_wrong_clock_cuts_nothing_and_is_named() -> anyhow::Result<()> {
     }
     set(leader, "2024-10-01T00:10:00Z");
     reasons(&client, "healthy again", |status| status.health == "healthy").await?;
+    cluster.stop().await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_producer_goes_on_after_days_of_silence() -> anyhow::Result<()> {
+    let clock = Arc::new(ManualClock::at(at("2024-09-30T12:00:00Z")));
+    let config = LocalConfig { nodes: 1, shards: 1, clock: Some(clock.clone()), ..LocalConfig::default() };
+    let cluster = LocalCluster::start(config).await?;
+    let client = cluster.client();
+    push::set_up(&client).await?;
+    let producer = Producer::begin(&client).await?;
+    for (day, numbers) in [("2024-09-30", 1..=100), ("2024-10-03", 101..=200), ("2024-10-09", 201..=300)] {
+        clock.set(at(&format!("{day}T12:00:00Z")));
+        producer.push(numbers).await?;
+        producer.flush().await?;
+    }
+    assert_eq!(producer.heard.lock().refused, [""; 0]);
+    assert_eq!(push::counted(&client).await?, (300, push::units_through(300)));
     cluster.stop().await;
     Ok(())
 }

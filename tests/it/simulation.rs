@@ -51,14 +51,7 @@ fn check_crash_points(layer: &str) {
 
 #[test]
 fn whole_nodes_keep_their_promises_under_faults() {
-    check_good(1..3, "--layer nodes");
-    check_good(4..7, "--layer nodes");
-}
-
-#[test]
-#[ignore = "an open defect: a producer of seed 3 is refused with UNKNOWN_EPOCH"]
-fn an_epoch_that_was_opened_is_never_called_unknown() {
-    check_good(3..4, "--layer nodes");
+    check_good(1..7, "--layer nodes");
 }
 
 #[test]
@@ -93,7 +86,7 @@ fn what_was_found_stays_mended() {
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    for (seed, words) in [(4, "--layer nodes"), (11, "--layer nodes"), (7, "--layer groups")] {
+    for (seed, words) in [(3, "--layer nodes"), (11, "--layer nodes"), (7, "--layer groups")] {
         let (good, first) = soak::seed(program(), seed, &extra(words));
         let (_, second) = soak::seed(program(), seed, &extra(words));
         assert!(good && first.contains("trace"), "{first}");

@@ -16,7 +16,9 @@ use reckoner_raft::error::Error;
 use reckoner_raft::machine::Position;
 use reckoner_shard::base::id::{ProducerId, ShardId, Slot};
 use reckoner_shard::machine::codec::decode_outcome;
-use reckoner_shard::machine::command::{Command, CommandOutcome, Done, FileProgress, Outcome, Verdict, VerdictRange};
+use reckoner_shard::machine::command::{
+    BatchVerdict, Command, CommandOutcome, Done, FileProgress, Outcome, Verdict, VerdictRange,
+};
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::record::UsageRecord;
 use reckoner_shard::usage::segment::Batch;
@@ -106,14 +108,16 @@ async fn push(
 
     context.counts.answered.observe(begun.elapsed().as_secs_f64());
     context.counts.batches.inc();
-    count_verdicts(&context, &read, &applied.outcome);
+    if let Ok(Outcome::Usage(verdict)) = decode_outcome(&applied.outcome) {
+        epochs::check_verdict(&context, &replica, &read, &verdict).await?;
+        count_verdicts(&context, &read, verdict);
+    }
     context.counts.records.inc_by(records.into());
     Ok((applied.outcome, applied.position))
 }
 
 /// An outcome lists only the segments of which not all was accepted on time.
-fn count_verdicts(context: &Context, batch: &Batch<'_>, outcome: &[u8]) {
-    let Ok(Outcome::Usage(verdict)) = decode_outcome(outcome) else { return };
+fn count_verdicts(context: &Context, batch: &Batch<'_>, verdict: BatchVerdict) {
     let (mut rest, mut noted) = (batch.records as u64, 0);
     for segment in &verdict.segments {
         let sent = batch.segments.get(segment.at as usize);

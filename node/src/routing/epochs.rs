@@ -8,7 +8,7 @@ use std::sync::Arc;
 use futures::future::{BoxFuture, try_join_all};
 use reckoner_shard::base::id::{ProducerId, Slot};
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::machine::command::{COMMANDS_MAX, Command, CommandOutcome};
+use reckoner_shard::machine::command::{BatchVerdict, COMMANDS_MAX, Command, CommandOutcome, SegmentVerdict};
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::segment::Batch;
 
@@ -41,19 +41,45 @@ pub async fn tell(context: &Arc<Context>, shard: &Shard, batch: &Batch<'_>) -> R
     let Some((first, _)) = unknown_writers(shard, batch).first().copied() else { return Ok(()) };
     let _turn = shard.telling(first).lock().await;
     let unknown = unknown_writers(shard, batch);
-    let writers = unknown.iter().filter_map(|(name, epoch)| Some((ProducerId::new(name).ok()?, *epoch)));
-    let confirmed = match confirmed(context, &writers.collect::<Vec<_>>()).await {
-        Ok(confirmed) => confirmed,
+    match tell_of(context, shard, &unknown).await {
         // Their homes cannot be asked now, and need not be yet.
-        Err(_) if unknown.iter().all(|(name, epoch)| shard.counts_writer(name, *epoch)) => return Ok(()),
-        Err(error) => return Err(error),
-    };
+        Err(_) if unknown.iter().all(|(name, epoch)| shard.counts_writer(name, *epoch)) => Ok(()),
+        told => told.map(drop),
+    }
+}
+
+/// Lets a verdict call an epoch unknown only where its home agrees. The machine forgets a writer by the stamp of the
+/// entry, which [`tell`] cannot know: a shard that was silent for days, or a clock that leaps, comes between the two.
+///
+/// # Errors
+/// The shard had forgotten a writer and knows it again, so the batch is to be sent again.
+pub async fn check_verdict(
+    context: &Arc<Context>,
+    shard: &Shard,
+    batch: &Batch<'_>,
+    verdict: &BatchVerdict,
+) -> Result<(), ApiError> {
+    let is_unknown = |own: &&SegmentVerdict| own.whole.as_ref().is_some_and(|why| why.reason == Reason::UnknownEpoch);
+    let refused = verdict.segments.iter().filter(is_unknown).filter_map(|own| batch.segments.get(own.at as usize));
+    let mut writers: Vec<(&str, u64)> = refused.filter_map(|own| Some((own.producer, own.mode.epoch()?))).collect();
+    writers.sort_unstable();
+    writers.dedup();
+    match tell_of(context, shard, &writers).await? {
+        0 => Ok(()),
+        _ => Err(ApiError::unavailable("the shard had to be reminded of a producer; send the batch again")),
+    }
+}
+
+/// Tells the shard of those writers that their homes confirm, and answers how many these are.
+async fn tell_of(context: &Arc<Context>, shard: &Shard, writers: &[(&str, u64)]) -> Result<usize, ApiError> {
+    let writers = writers.iter().filter_map(|(name, epoch)| Some((ProducerId::new(name).ok()?, *epoch)));
+    let confirmed = confirmed(context, &writers.collect::<Vec<_>>()).await?;
     let told: Vec<Command> =
         confirmed.into_iter().map(|(producer, epoch)| Command::FenceProducer { producer, epoch }).collect();
     for commands in told.chunks(COMMANDS_MAX) {
         shard_client::execute(context, shard.id(), commands).await?;
     }
-    Ok(())
+    Ok(told.len())
 }
 
 /// Refuses commands of another node that tell of an epoch that nobody opened: it would shut its producer out.

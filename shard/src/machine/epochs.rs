@@ -80,7 +80,7 @@ impl Epochs {
             }
             _ => {
                 let detail = format!(
-                    "epoch {epoch} of producer '{producer}' was never opened; open the producer and use what it answers"
+                    "epoch {epoch} of producer '{producer}' is not its latest; open the producer and use what it answers"
                 );
                 Err(Refusal::new(Reason::UnknownEpoch, detail))
             }

@@ -9,8 +9,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use reckoner_tests::customer::injected_bugs;
 use reckoner_tests::customer::life::live;
 
-/// How many in the quick suite.
-const YEARS: u64 = 2_000;
+/// How many in the quick suite, which has eight minutes for everything. They still meet each case below.
+const YEARS: u64 = 700;
 
 /// What the customers of one run must come across.
 const MEETS: &[&str] = &[

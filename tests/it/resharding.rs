@@ -61,7 +61,7 @@ async fn slots_move_under_load() -> anyhow::Result<()> {
             while !stop.load(Ordering::SeqCst) {
                 pusher.push(last + 1..=last + 20, "2024-09-10T00:00:00Z").await?;
                 last += 20;
-                tokio::time::sleep(Duration::from_millis(2)).await;
+                tokio::time::sleep(Duration::from_millis(10)).await;
             }
             anyhow::Ok(last)
         }

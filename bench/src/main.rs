@@ -11,6 +11,7 @@ use reckoner_bench::scenario::{
 };
 use reckoner_bench::workload::Shape;
 use reckoner_bench::{nodes, report, server};
+use reckoner_shard::base::time::Timestamp;
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
@@ -54,6 +55,9 @@ enum Scenario {
         /// Producers send their token without TLS
         #[arg(long)]
         plain: bool,
+        /// So many further customers have books, terms raise signals, and a tenth of those who push are watched
+        #[arg(long, value_name = "PAYERS")]
+        books: Option<u32>,
         #[arg(long, default_value_t = 1)]
         seed: u64,
         #[arg(short = 'o', long, value_enum, default_value = "table")]
@@ -150,7 +154,7 @@ enum Scenario {
         #[arg(short = 'o', long, value_enum, default_value = "table")]
         output: Form,
     },
-    /// Very many payers with cards are due on one day, and their node is killed half way
+    /// Very many payers with cards are due on one day, and one of three nodes is killed half way
     Collect {
         #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(2..))]
         payers: u32,
@@ -215,6 +219,8 @@ enum Scenario {
         shards: u32,
         #[arg(long)]
         folder: PathBuf,
+        #[arg(long)]
+        now: Option<Timestamp>,
     },
 }
 
@@ -225,7 +231,7 @@ fn main() -> Result<()> {
 async fn start() -> Result<()> {
     match Arguments::parse().scenario {
         // The scenarios start these two as child processes.
-        Scenario::Server { nodes, shards, folder } => server::serve(nodes, shards, &folder).await,
+        Scenario::Server { nodes, shards, folder, now } => server::serve(nodes, shards, &folder, now).await,
         Scenario::Node { folder, listen, join, provider } => nodes::serve(&folder, &listen, join, provider).await,
 
         // Each other verb runs one scenario and prints a table or JSON lines.
@@ -319,12 +325,13 @@ async fn start() -> Result<()> {
                 shape: Shape::w(),
                 seed: 1,
                 plain: true,
+                books: None,
             };
             roofline::run(&options, &nodes).await
         }
         Scenario::Family { accounts } => family::run(accounts).await,
         Scenario::Rows { rows, batch } => rows::run(rows, batch.into()).await,
-        Scenario::Ingest { nodes, seconds, repeat, producers, shards, batch, small, plain, seed, output } => {
+        Scenario::Ingest { nodes, seconds, repeat, producers, shards, batch, small, plain, books, seed, output } => {
             let shape = if small { Shape::small() } else { Shape::w() };
             let age_max = Duration::from_millis(5);
             let options = ingest::Options {
@@ -337,6 +344,7 @@ async fn start() -> Result<()> {
                 shape,
                 seed,
                 plain,
+                books,
             };
             let runs = ingest::run_all(&options, &nodes, repeat).await?;
             match output {

@@ -67,9 +67,9 @@ impl Process {
         Process::launch(command, folder, listen, join, None)
     }
 
-    /// The same for a node alone that charges cards at a sandbox.
-    pub fn start_paying(folder: PathBuf, listen: &str, sandbox: SocketAddr) -> Result<Process> {
-        Process::launch(Command::new(std::env::current_exe()?), folder, listen, &[], Some(sandbox))
+    /// The same for a node that charges cards at a sandbox.
+    pub fn start_paying(folder: PathBuf, listen: &str, join: &[String], sandbox: SocketAddr) -> Result<Process> {
+        Process::launch(Command::new(std::env::current_exe()?), folder, listen, join, Some(sandbox))
     }
 
     fn launch(

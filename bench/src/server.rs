@@ -4,16 +4,20 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Child, ChildStdin, Command, Stdio};
+use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
+use reckoner_node::base::clock::{Clock, RuntimeClock};
 use reckoner_node::local::{self, LocalCluster, LocalConfig};
+use reckoner_shard::base::time::Timestamp;
 
 /// The word that starts a server instead of a scenario.
 pub const SERVER: &str = "server";
 
 /// Runs a cluster until standard input ends. The first line on standard output names the endpoints.
-pub async fn serve(nodes: u64, shards: u32, folder: &Path) -> Result<()> {
-    let config = LocalConfig { nodes, shards, folder: Some(folder.to_owned()), ..LocalConfig::default() };
+pub async fn serve(nodes: u64, shards: u32, folder: &Path, now: Option<Timestamp>) -> Result<()> {
+    let clock = now.map(|now| Arc::new(RuntimeClock::starting_at(now)) as Arc<dyn Clock>);
+    let config = LocalConfig { nodes, shards, clock, folder: Some(folder.to_owned()), ..LocalConfig::default() };
     let cluster = LocalCluster::start(config).await?;
     println!("{}", cluster.endpoints().join(","));
     std::io::stdout().flush()?;
@@ -31,9 +35,15 @@ pub struct Server {
 
 impl Server {
     pub fn start(nodes: u64, shards: u32, folder: &Path) -> Result<Server> {
+        Server::start_at(nodes, shards, folder, None)
+    }
+
+    /// The same with clocks that begin at another time.
+    pub fn start_at(nodes: u64, shards: u32, folder: &Path, now: Option<&str>) -> Result<Server> {
         let mut child = Command::new(std::env::current_exe()?)
             .args([SERVER, "--nodes", &nodes.to_string(), "--shards", &shards.to_string(), "--folder"])
             .arg(folder)
+            .args(now.map(|now| format!("--now={now}")))
             .env(local::SECRET_VARIABLE, local::secret_text())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

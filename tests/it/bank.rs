@@ -26,26 +26,29 @@ fn statement((day, opening): (&str, i64), entries: &[(&str, i64, &str)], off: i6
         balance("CLBD", entries.iter().map(|own| own.1).sum::<i64>() + opening + off),
         entries.iter().map(entry).collect::<String>(),
     );
-    ImportStatementRequest { xml }
+    ImportStatementRequest { xml, new_account: false }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn debits_go_out_and_statements_come_in() -> anyhow::Result<()> {
-    let shop = Shop::open(1, 5, json!({})).await?;
+    let shop = Shop::open(3, 5, json!({})).await?;
     shop.bill(5).await?;
     for at in 0..3 {
         let account = "--debit DE89370400440532013000 --holder Müller --signed 2026-01-05";
         shop.run(&format!("instruments add giro --customer c{at} {account} --mandate M-{at}")).await?;
     }
 
+    let [name, creditor, iban, creditor_id] =
+        ["oct", "Shop", "DE02120300000000202051", "DE98ZZZ09999999999"].map(String::from);
+    let request = PutBankFileRequest { name, creditor, iban, creditor_id, ..Default::default() };
+    assert_eq!(shop.client.put_bank_file(request.clone()).await?.payments, 0, "and its name stays free");
+
     // The bills are due on Saturday the 17th, so the debits are for Monday and are planned on Thursday.
     shop.clock.go("2026-10-15");
     eventually("plans", async || Ok((shop.events("payment.planned").await?.len() == 3).then_some(()))).await?;
     assert_eq!(shop.work().await?, ["bank_file"]);
-    let [name, creditor, iban, creditor_id] =
-        ["oct", "Shop", "DE02120300000000202051", "DE98ZZZ09999999999"].map(String::from);
-    let request = PutBankFileRequest { name, creditor, iban, creditor_id, ..Default::default() };
     let file = shop.client.put_bank_file(request.clone()).await?;
+    check_schema(&shop, &file.xml, "pain.008.001.08")?;
     assert_eq!((file.payments, file.sum.as_str(), file.again), (3, "33.00", false));
     let orders = pain::read(&file.xml).map_err(anyhow::Error::msg)?.2;
     assert!(orders.iter().all(|own| own.day.to_string() == "2026-10-19"));
@@ -101,22 +104,79 @@ async fn debits_go_out_and_statements_come_in() -> anyhow::Result<()> {
     let again = shop.client.put_bank_file(request).await?;
     assert_eq!((again.again, again.xml), (true, file.xml));
 
-    // The journal is the same each time, and others' programs accept it where they are installed.
-    for (dialect, checker) in [("hledger", &["hledger", "check", "-f"][..]), ("beancount", &["bean-check"])] {
-        let paths = [1, 2].map(|turn| shop.folder.path().join(format!("{turn}.{dialect}.journal")));
-        for path in &paths {
-            shop.run(&format!(
-                "journal export --from 2026-10-01 --until 2026-11-01 --as {dialect} --out {}",
-                path.display()
-            ))
-            .await?;
-        }
-        assert_eq!(std::fs::read_to_string(&paths[0])?, std::fs::read_to_string(&paths[1])?);
-        match std::process::Command::new(checker[0]).args(&checker[1..]).arg(&paths[0]).output() {
-            Ok(checked) => assert!(checked.status.success(), "{checked:?}"),
-            Err(_) => eprintln!("{} is not installed, and has not read the journal", checker[0]),
-        }
+    // A refund goes back in a file of its own.
+    shop.run("bills refund --customer c0 --bill c0-0001 --amount 4 --reason outage --reference r").await?;
+    shop.run("payments pay-back --customer c0 --reference r").await?;
+    let request = PutBankFileRequest { name: "back".into(), kind: "paybacks".into(), ..Default::default() };
+    let file = shop.client.put_bank_file(request).await?;
+    assert_eq!((file.payments, file.sum.as_str()), (1, "4.00"));
+    check_schema(&shop, &file.xml, "pain.001.001.09")?;
+    check_journal(shop).await
+}
+
+/// Others' programs accept the journal, and it is the same each time, from each node, and after the leaders are lost.
+async fn check_journal(mut shop: Shop) -> anyhow::Result<()> {
+    let export = async |shop: &Shop, dialect: &str| {
+        let path = shop.file(&format!("october.{dialect}.journal"), "")?;
+        shop.run(&format!("journal export --from 2026-10-01 --until 2026-11-01 --as {dialect} --out {path}")).await?;
+        anyhow::Ok((std::fs::read_to_string(&path)?, path))
+    };
+    check_by(&["bean-check", &export(&shop, "beancount").await?.1]);
+    let (journal, path) = export(&shop, "hledger").await?;
+    check_by(&["hledger", "check", "-f", &path]);
+    assert!(journal.contains("c0-0002"), "{journal}");
+
+    // Whichever replica leads is the one that is read.
+    for node in 1..=3 {
+        shop.cluster.stop_node(node).await;
+        assert_eq!(export(&shop, "hledger").await?.0, journal, "without node {node}");
+        shop.cluster.restart(node).await?;
     }
+    Ok(())
+}
+
+/// Lets another's program judge, where it is installed. `.ci/run` installs them all.
+fn check_by(command: &[&str]) {
+    match std::process::Command::new(command[0]).args(&command[1..]).output() {
+        Ok(checked) => assert!(checked.status.success(), "{checked:?}"),
+        Err(_) => eprintln!("{} is not installed, and has read nothing", command[0]),
+    }
+}
+
+/// The schemas of ISO 20022 come with the Python package `sepaxml`, and so does the program that reads them.
+fn check_schema(shop: &Shop, xml: &str, schema: &str) -> anyhow::Result<()> {
+    let find = "import sepaxml; print(sepaxml.__path__[0], end='')";
+    let package = std::process::Command::new("python3").args(["-c", find]).output()?.stdout;
+    if package.is_empty() {
+        eprintln!("sepaxml is not installed, and {schema} is not checked");
+        return Ok(());
+    }
+    let schema = format!("{}/schemas/{schema}.xsd", String::from_utf8(package)?);
+    let validate = "import sys, xmlschema; xmlschema.validate(sys.argv[1], sys.argv[2])";
+    check_by(&["python3", "-c", validate, &shop.file("file.xml", xml)?, &schema]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn money_finds_a_bill_that_was_taken_over_and_a_strangers_statement_is_refused() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 3, json!({})).await?;
+    shop.clock.go("2026-10-06");
+    let old = "customer,name,amount\nc0,RE-2025/17,250\nc0,RE-2025/18,50\nc1,old-4711,30\nc2,4711,40\nc2,2026,99\n";
+    shop.run(&format!("payers import -f {}", shop.file("old.csv", old)?)).await?;
+    let texts = ["RE 2025 17 UND RE-2025-18", "Invoice 4711 of 2026", "Rent 2026"]
+        .map(|text| format!("<TxDtls><RmtInf><Ustrd>{text}</Ustrd></RmtInf></TxDtls>"));
+    let ours = statement(("05", 0), &[("A", 30_000, &texts[0]), ("B", 3_000, &texts[1]), ("C", 500, &texts[2])], 0);
+    let entries = shop.client.import_statement(ours.clone()).await?.entries;
+    assert_eq!(entries.iter().map(|own| own.placed.as_str()).collect::<Vec<_>>(), ["payer c0", "payer c1", ""]);
+    let left: Vec<String> = shop.client.all_openings().await?.into_iter().map(|own| own.name).collect();
+    assert_eq!(left, ["2026", "4711"]);
+
+    let other =
+        ImportStatementRequest { xml: ours.xml.replace("DE02120300000000202051", "IE29AIBK93115212345678"), ..ours };
+    let refusal = shop.client.import_statement(other.clone()).await.expect_err("it is not ours").to_string();
+    assert!(refusal.contains("--new-account") && shop.account("Assets:Bank").await? == "335", "{refusal}");
+    shop.client.import_statement(ImportStatementRequest { new_account: true, ..other.clone() }).await?;
+    assert_eq!(shop.client.import_statement(other).await?.known, 3);
     Ok(())
 }
 

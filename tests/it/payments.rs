@@ -114,6 +114,14 @@ async fn each_bill_is_paid_once_while_answers_are_lost_doubled_and_shuffled() ->
     }
     assert_eq!(shop.account("Expenses:PaymentCharges").await?, "15");
 
+    // A fee that cannot be one is a person's work, and the return is booked without it.
+    let id = shop.payer("c2").await?.payments.pop().expect("a payment").id;
+    let answer = Answer { fee: Some("999999999".into()), ..Answer::of(Outcome::Returned) };
+    shop.sandbox.add_event(&id, answer).map_err(anyhow::Error::msg)?;
+    eventually("work", async || Ok((shop.work().await? == ["reconcile"]).then_some(()))).await?;
+    assert_eq!(shop.account("Expenses:PaymentCharges").await?, "15");
+    shop.run("payments receive --customer c2 --amount 12 --reference cash").await?;
+
     // A refund goes back to the card that paid.
     shop.sandbox.set_faults(Faults::default());
     shop.run("bills refund --customer c1 --bill c1-0001 --amount 4 --reason outage --reference r").await?;

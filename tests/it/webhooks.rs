@@ -165,3 +165,18 @@ async fn signals_are_told_once_and_refuse_nothing() -> anyhow::Result<()> {
     );
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn endpoints_that_hang_keep_nothing_from_one_that_answers() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 15, json!({})).await?;
+    let silent = TcpListener::bind("127.0.0.1:0").await?;
+    for at in 0..20 {
+        let (name, url) = (format!("a{at}"), format!("http://{}/", silent.local_addr()?));
+        shop.client.put_endpoint(PutEndpointRequest { name, url, ..Default::default() }).await?;
+    }
+    let (inbox, begun) = (receiver(&shop, |_| 200).await?, Instant::now());
+    shop.add_cards(0..15, "tok").await?;
+    eventually("all webhooks", async || Ok((inbox.lock().taken.len() == 15).then_some(()))).await?;
+    assert!(begun.elapsed() < Duration::from_secs(14), "it has waited for a call that times out after 15 s");
+    Ok(())
+}

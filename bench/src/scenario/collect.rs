@@ -1,10 +1,10 @@
 //! Claim: when very many payers are due on one day, all are charged within the hour, and each exactly once, although
-//! the node is killed half way. The provider is the sandbox, in this process and on the same processors.
+//! a leader is killed half way and stays away. The provider is the sandbox, in this process and on the same processors.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use reckoner_client::client::Client;
 use reckoner_client::proto::{ListPaymentsRequest, PutInstrumentRequest};
@@ -17,11 +17,13 @@ use super::bill_run::import;
 use super::closes::close_all;
 use super::ingest::apply;
 use super::subscribers::{FIRST, catalogue, name};
-use crate::nodes::{Process, in_place};
+use crate::nodes::{Process, until_stable};
 use crate::process;
 
 /// Cards that are added at once.
 const CALLERS: usize = 512;
+
+const NODES: usize = 3;
 
 const PATIENCE: Duration = Duration::from_secs(3_600);
 
@@ -32,9 +34,14 @@ pub async fn run(payers: u32) -> Result<()> {
     let arguments = SandboxArguments { listen: "127.0.0.1:0".parse()?, book, faults: Faults::default() };
     let sandbox =
         sandbox::start(arguments, Arc::new(|| SystemClock.now().0 / SECOND)).await.map_err(anyhow::Error::msg)?;
-    let start = |listen: &str| Process::start_paying(folder.path().join("node"), listen, sandbox.address());
-    let mut node = start("127.0.0.1:0")?;
-    let client = Client::connect(std::slice::from_ref(&node.address), local::administrator()).await?;
+    let mut nodes: Vec<Process> = Vec::new();
+    let addresses = |nodes: &[Process]| nodes.iter().map(|node| node.address.clone()).collect::<Vec<_>>();
+    for at in 0..NODES {
+        let (folder, join) = (folder.path().join(format!("node-{at}")), addresses(&nodes));
+        nodes.push(Process::start_paying(folder, "127.0.0.1:0", &join, sandbox.address())?);
+    }
+    let client = Client::connect(&addresses(&nodes), local::administrator()).await?;
+    until_stable(&client, NODES).await?;
     let client = client.with_deadline(Duration::from_secs(120));
     apply(&client, "catalogue", catalogue().replacen("meters:", "issuer: {name: Bench, payment_days: 0}\nmeters:", 1))
         .await?;
@@ -42,7 +49,7 @@ pub async fn run(payers: u32) -> Result<()> {
     println!("{payers} payers · {}", process::machine());
 
     let memory = async |node: &Process| anyhow::Ok(node.metrics(["reckoner_memory_allocated_bytes"]).await?[0]);
-    let (before, begun) = (memory(&node).await?, Instant::now());
+    let (before, begun) = (memory(&nodes[0]).await?, Instant::now());
     let card = |account: u32| {
         let [name, kind, token] = ["card", "card", &format!("tok_{account:020}")].map(String::from);
         client.put_instrument(PutInstrumentRequest {
@@ -60,17 +67,19 @@ pub async fn run(payers: u32) -> Result<()> {
     let begun = Instant::now();
     close_all(&client, FIRST.parse()?, payers).await?;
     println!("bills issued                 {:>8.1} s", begun.elapsed().as_secs_f64());
-    for (share, step) in [(payers / 2, "half paid, node killed"), (payers, "all paid")] {
+    for (share, step) in [(payers / 2, "half paid, a leader killed"), (payers, "all paid")] {
         while sandbox.paid() < u64::from(share) {
             ensure!(begun.elapsed() < PATIENCE, "{} of {payers} are paid after an hour", sandbox.paid());
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
         println!("{step:<29}{:>8.1} s", begun.elapsed().as_secs_f64());
         if share < payers {
-            node.tell(9)?;
-            node.wait()?;
-            node = start(&node.address.clone())?;
-            in_place(&client, 1).await?;
+            let status = client.status().await?;
+            let leads = |id: u64| status.shards.iter().any(|shard| shard.leader_node == id);
+            let leaders: Vec<_> = status.nodes.iter().filter(|node| leads(node.id)).map(|node| &node.address).collect();
+            let at =
+                (1..NODES).find(|at| leaders.contains(&&nodes[*at].address)).context("the first node leads all")?;
+            drop(nodes.remove(at));
         }
     }
 
@@ -83,7 +92,7 @@ pub async fn run(payers: u32) -> Result<()> {
     while count("sending").await? + count("unknown").await? > 0 {
         ensure!(begun.elapsed() < PATIENCE, "payments stay without an answer");
     }
-    let bytes = (memory(&node).await? - before) / f64::from(payers);
+    let bytes = (memory(&nodes[0]).await? - before) / f64::from(payers);
     let theirs = sandbox.payments();
     let mut paid: Vec<&str> = theirs.iter().filter(|own| own.paid == 1).map(|own| own.order.payer.as_str()).collect();
     paid.sort_unstable();

@@ -25,6 +25,7 @@ use reckoner_shard::base::time::{CycleId, SECOND, Timestamp};
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::usage::series::SeriesKey;
 
+use super::books;
 use crate::process;
 use crate::report::{self, IngestRun};
 use crate::server::Server;
@@ -44,6 +45,8 @@ pub struct Options {
     pub seed: u64,
     /// Producers speak no TLS; nodes always do.
     pub plain: bool,
+    /// So many further customers have books, and usage is watched.
+    pub books: Option<u32>,
 }
 
 /// Records that a producer draws once and then repeats: enough that its pattern does not fit a cache.
@@ -58,7 +61,7 @@ const HIERARCHIES_A_JOB: u32 = 100;
 /// Runs once: sets a fresh cluster up, pushes for the wanted time, checks, stops.
 pub async fn run(options: &Options) -> Result<IngestRun> {
     let folder = tempfile::tempdir()?;
-    let server = Server::start(options.nodes, options.shards, folder.path())?;
+    let server = Server::start_at(options.nodes, options.shards, folder.path(), options.books.map(|_| books::NOW))?;
     let result = measure(options, &server).await;
     server.stop()?;
     result
@@ -69,7 +72,15 @@ async fn measure(options: &Options, server: &Server) -> Result<IngestRun> {
     let client = Client::connect(&server.endpoints, config).await?;
     let progress = Progress::start(options.nodes);
     progress.say(&format!("{} hierarchies are applied", options.shape.roots));
-    set_up(&client, &options.shape).await?;
+    match options.books {
+        None => set_up(&client, &options.shape).await?,
+        Some(payers) => {
+            apply(&client, "bench-catalogue", options.shape.catalogue() + books::TERMS).await?;
+            apply_hierarchies(&client, &options.shape).await?;
+            progress.say(&format!("{payers} further customers get books"));
+            books::add(&client, &options.shape, payers).await?;
+        }
+    }
 
     progress.say(&format!("{} producers define {} series", options.producers, options.shape.counters()));
     let scheme = if options.plain { "http" } else { "https" };
@@ -172,6 +183,10 @@ pub(super) async fn producer_token(client: &Client) -> Result<String> {
 /// Applies the catalogue and all hierarchies.
 pub(super) async fn set_up(client: &Client, shape: &Shape) -> Result<()> {
     apply(client, "bench-catalogue", shape.catalogue()).await?;
+    apply_hierarchies(client, shape).await
+}
+
+async fn apply_hierarchies(client: &Client, shape: &Shape) -> Result<()> {
     let mut root = 0;
     while root < shape.roots {
         let until = (root + HIERARCHIES_A_JOB).min(shape.roots);

@@ -1,6 +1,7 @@
 //! One scenario a file; the claim that it measures stands on top.
 
 pub mod bill_run;
+mod books;
 pub mod closes;
 pub mod collect;
 pub mod failover;

@@ -57,6 +57,7 @@ async fn measure(options: &Options, server: &Server) -> Result<OverloadRun> {
     let quiet = Quiet::begin(&client, &shape).await?;
     let own = ingest::Options {
         plain: false,
+        books: None,
         nodes: options.nodes,
         shards: 8,
         seconds: options.seconds,

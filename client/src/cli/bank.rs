@@ -27,6 +27,9 @@ pub enum BankCommand {
         /// Statements as camt.053, oldest first
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
+        /// They are of an account of ours that no statement or bank file has named so far
+        #[arg(long)]
+        new_account: bool,
     },
     /// Say whose money an entry of a statement is
     Place {
@@ -89,7 +92,7 @@ pub async fn run(command: BankCommand, globals: &Globals, out: &Out) -> Result<E
     let client = globals.connect().await?;
     match command {
         BankCommand::File(arguments) => file(&client, arguments, out).await?,
-        BankCommand::Import { files } => import(&client, &files, out).await?,
+        BankCommand::Import { files, new_account } => import(&client, &files, new_account, out).await?,
         BankCommand::Place { entry, items, customer, payer, other, provider, payment, file, booked } => {
             let [customer, payer] = [customer, payer].map(|own| own.map(|id| id.to_string()).unwrap_or_default());
             let [payment, file] = [payment, file].map(Option::unwrap_or_default);
@@ -184,11 +187,11 @@ fn show_file(file: &BankFile, path: &Path, out: &Out) {
     }
 }
 
-async fn import(client: &Client, files: &[PathBuf], out: &Out) -> Result<(), Error> {
+async fn import(client: &Client, files: &[PathBuf], new_account: bool, out: &Out) -> Result<(), Error> {
     let texts = files.iter().map(|file| read_xml(file)).collect::<Result<Vec<_>, _>>()?;
     let (mut all, mut sent) = (ImportStatementReply::default(), Ok(()));
     for (file, xml) in files.iter().zip(texts) {
-        match client.import_statement(ImportStatementRequest { xml }).await {
+        match client.import_statement(ImportStatementRequest { xml, new_account }).await {
             Ok(reply) => {
                 all.known += reply.known;
                 all.entries.extend(reply.entries);

@@ -44,7 +44,7 @@ pub async fn run(command: JournalCommand, globals: &Globals, out: &Out) -> Resul
 
     // The day is read before the events, since midnight may pass while they are.
     let today = jiff::Timestamp::now().to_zoned(TimeZone::UTC).date();
-    let request = JournalRequest { from, until, dialect, by };
+    let request = JournalRequest { from, until, dialect, by, is_bounded: false };
     let text = journal(globals.connect().await?, Offload::in_place(), request).await?;
     if until > today {
         out.warn(&format!("{today} has not ended in UTC, so the journal is not final"));

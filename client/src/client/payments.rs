@@ -35,6 +35,8 @@ calls! {
     put_opening(PutOpeningRequest) -> PayerReply at customer;
     /// The payments of all customers.
     list_payments(ListPaymentsRequest) -> ListPaymentsReply;
+    /// The bills of all customers that were taken over and are not paid.
+    list_openings(ListOpeningsRequest) -> ListOpeningsReply;
     /// Everything that needs a person.
     list_work(ListWorkRequest) -> ListWorkReply;
     /// After a restore or a recovery: takes in what was paid since, and on request lets money move again.
@@ -52,6 +54,12 @@ impl Client {
     pub async fn all_payments(&self, request: proto::ListPaymentsRequest) -> Result<Vec<proto::Payment>, Error> {
         let page = |page_token| self.list_payments(proto::ListPaymentsRequest { page_token, ..request.clone() });
         all_pages(request.page_token.clone(), page, |reply| (reply.payments, reply.next_page_token)).await
+    }
+
+    /// The bills that were taken over, of all pages.
+    pub async fn all_openings(&self) -> Result<Vec<proto::Opening>, Error> {
+        let page = |page_token| self.list_openings(proto::ListOpeningsRequest { page_token });
+        all_pages(String::new(), page, |reply| (reply.openings, reply.next_page_token)).await
     }
 
     /// The tasks of all pages.

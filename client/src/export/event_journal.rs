@@ -2,6 +2,7 @@
 //! same bytes. How a bill's income is divided over accounts is `journal`'s.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::str::FromStr;
 
 use clap::ValueEnum;
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -17,11 +18,14 @@ use super::table::defused;
 use crate::client::Client;
 use crate::error::Error;
 use crate::invoice::fetch::InvoiceReader;
-use crate::proto::{Event, JournalPosting, ListEventsRequest, ShowBillsRequest};
+use crate::proto::{Event, JournalPosting, ListEventsReply, ListEventsRequest, ShowBillsRequest};
 use crate::task::Offload;
 
 /// Bills that are read at once.
 const BILLS_AT_ONCE: usize = 32;
+
+/// Transactions of one journal by payer, which is sorted in memory: some 100 MB.
+const TRANSACTIONS_MAX: usize = 100_000;
 
 /// The one posting in which the feed has all income of a bill.
 const SALES: &str = "Income:Sales";
@@ -35,6 +39,8 @@ pub struct JournalRequest {
     pub until: Date,
     pub dialect: Dialect,
     pub by: JournalDetail,
+    /// The memory is a node's, so a journal by payer that grows too long is refused.
+    pub is_bounded: bool,
 }
 
 /// The program that reads the journal.
@@ -55,6 +61,8 @@ pub enum JournalDetail {
 }
 
 struct Transaction {
+    /// That of [`Event::order`].
+    order: (i64, Option<u32>, u64),
     day: Date,
     text: String,
     /// The values of [`JournalDetail::tags`]; empty where it has none.
@@ -68,8 +76,13 @@ struct Posting {
     currency: Currency,
 }
 
-/// The count of events, and their sums by account.
-type DayTotal<'a> = (u64, BTreeMap<&'a str, Money>);
+/// The transactions that have been read. Totals keep no more than their sums, however many events there are.
+#[derive(Default)]
+struct Journal {
+    by_payer: Vec<Transaction>,
+    /// The count of events, and their sums by account.
+    totals: BTreeMap<(Date, Currency), (u64, BTreeMap<String, Money>)>,
+}
 
 /// What the journal reads of an event's `data`.
 #[derive(Default, Deserialize)]
@@ -82,20 +95,80 @@ struct EventData {
 
 /// The text of the journal. A day that has not ended gives what it has so far.
 pub async fn journal(client: Client, offload: Offload, request: JournalRequest) -> Result<String, Error> {
-    let JournalRequest { from, until, dialect, by } = request;
+    let JournalRequest { from, until, dialect, by, is_bounded } = request;
     if until <= from {
         return Err(Error::invalid(format!("no day lies from {from} until {until}; until is the first day left out")));
     }
 
-    let days = ListEventsRequest { from: from.to_string(), until: until.to_string(), ..Default::default() };
-    let mut events = client.all_events(days).await?;
-    events.retain(|event| !event.postings.is_empty());
-    events.sort_by_cached_key(Event::order);
+    let mut days = ListEventsRequest { from: from.to_string(), until: until.to_string(), ..Default::default() };
+    let (reader, mut journal) = (InvoiceReader::new(client.clone(), offload), Journal::default());
+    loop {
+        let ListEventsReply { mut events, next_page_token } = client.list_all_events(days.clone()).await?;
+        events.retain(|event| !event.postings.is_empty());
+        if is_bounded && journal.by_payer.len() + events.len() > TRANSACTIONS_MAX && by == JournalDetail::Payer {
+            let next = "ask for fewer days or for totals, or use 'reckoner journal export'";
+            return Err(Error::invalid(format!("these days have more than {TRANSACTIONS_MAX} transactions; {next}")));
+        }
+        let mut reads = futures::stream::iter(events).map(|event| read(&reader, event)).buffered(BILLS_AT_ONCE);
+        while let Some(transaction) = reads.try_next().await? {
+            journal.add(transaction, by)?;
+        }
+        if next_page_token.is_empty() {
+            break;
+        }
+        days.page_token = next_page_token;
+    }
+    reader.offload.run(move || Ok(journal.render(dialect, by))).await
+}
 
-    let reader = InvoiceReader::new(client, offload);
-    let reads = futures::stream::iter(events).map(|event| read(&reader, event));
-    let transactions = reads.buffered(BILLS_AT_ONCE).try_collect().await?;
-    reader.offload.run(move || render(transactions, dialect, by)).await
+impl Journal {
+    /// Each event is checked by itself, since two mistakes could cancel each other in a total.
+    fn add(&mut self, own: Transaction, by: JournalDetail) -> Result<(), Error> {
+        check_balance(&own)?;
+        if by == JournalDetail::Payer {
+            self.by_payer.push(own);
+            return Ok(());
+        }
+        currencies(&own).into_iter().for_each(|currency| self.totals.entry((own.day, currency)).or_default().0 += 1);
+        for Posting { account, amount, currency } in own.postings {
+            let sum = self.totals.entry((own.day, currency)).or_default().1.entry(account).or_default();
+            *sum = sum.checked_add(amount).ok_or_else(too_large)?;
+        }
+        Ok(())
+    }
+
+    fn render(self, dialect: Dialect, by: JournalDetail) -> String {
+        let mut transactions = self.by_payer;
+        transactions.sort_unstable_by_key(|own| own.order);
+        transactions.extend(self.totals.into_iter().map(|((day, currency), (events, sums))| Transaction {
+            order: Default::default(),
+            day,
+            text: format!("total of the day in {currency}"),
+            tags: vec![events.to_string()],
+            postings: sums.into_iter().map(|(account, amount)| Posting { account, amount, currency }).collect(),
+        }));
+        match dialect {
+            Dialect::Beancount => ledger(&transactions, by, Dataset::Beancount),
+            Dialect::Hledger => ledger(&transactions, by, Dataset::Hledger),
+            Dialect::Csv => csv(&transactions, by),
+        }
+    }
+}
+
+impl FromStr for Dialect {
+    type Err = String;
+
+    fn from_str(word: &str) -> Result<Dialect, String> {
+        ValueEnum::from_str(word, false).map_err(|_| "it is beancount, hledger or csv".to_owned())
+    }
+}
+
+impl FromStr for JournalDetail {
+    type Err = String;
+
+    fn from_str(word: &str) -> Result<JournalDetail, String> {
+        ValueEnum::from_str(word, false).map_err(|_| "it is payer or total".to_owned())
+    }
 }
 
 impl JournalDetail {
@@ -137,6 +210,7 @@ fn transaction(event: &Event) -> Result<Transaction, Error> {
         Ok(Posting { account: own.account.clone(), amount, currency })
     };
     Ok(Transaction {
+        order: event.order(),
         day: Timestamp(event.at_ns).date(),
         // A line break in a stranger's text would begin a posting of its own.
         text: event.text.replace(|own: char| own.is_control() || own.is_whitespace(), " "),
@@ -151,19 +225,6 @@ fn data_of(event: &Event) -> Result<EventData, Error> {
 
 fn unreadable(event: &Event, why: impl std::fmt::Display) -> Error {
     Error::invalid(format!("event {} cannot be read: {why}; use a newer client", event.id))
-}
-
-fn render(mut transactions: Vec<Transaction>, dialect: Dialect, by: JournalDetail) -> Result<String, Error> {
-    // Each event is checked by itself, since two mistakes could cancel each other in a total.
-    transactions.iter().try_for_each(check_balance)?;
-    if by == JournalDetail::Total {
-        transactions = totals(&transactions)?;
-    }
-    Ok(match dialect {
-        Dialect::Beancount => ledger(&transactions, by, Dataset::Beancount),
-        Dialect::Hledger => ledger(&transactions, by, Dataset::Hledger),
-        Dialect::Csv => csv(&transactions, by),
-    })
 }
 
 fn check_balance(transaction: &Transaction) -> Result<(), Error> {
@@ -188,29 +249,10 @@ fn too_large() -> Error {
     Error::invalid("the postings of a day are too large to be summed; report this defect")
 }
 
-/// One transaction for each day and currency.
-fn totals(transactions: &[Transaction]) -> Result<Vec<Transaction>, Error> {
-    let mut days: BTreeMap<(Date, Currency), DayTotal<'_>> = BTreeMap::new();
-    for own in transactions {
-        currencies(own).into_iter().for_each(|currency| days.entry((own.day, currency)).or_default().0 += 1);
-        for posting in &own.postings {
-            let sum = days.entry((own.day, posting.currency)).or_default().1.entry(&posting.account).or_default();
-            *sum = sum.checked_add(posting.amount).ok_or_else(too_large)?;
-        }
-    }
-
-    let totals = days.into_iter().map(|((day, currency), (events, sums))| {
-        let postings = sums.into_iter().map(|(account, amount)| Posting { account: account.into(), amount, currency });
-        let text = format!("total of the day in {currency}");
-        Transaction { day, text, tags: vec![events.to_string()], postings: postings.collect() }
-    });
-    Ok(totals.collect())
-}
-
 /// The text for beancount or hledger.
 fn ledger(transactions: &[Transaction], by: JournalDetail, dialect: Dataset) -> String {
     let (mut journal, mut accounts) = (String::new(), BTreeSet::new());
-    for Transaction { day, text, tags, postings } in transactions {
+    for Transaction { day, text, tags, postings, .. } in transactions {
         journal += &match dialect {
             Dataset::Beancount => format!("{day} * {}\n", quoted(text)),
             // A semicolon would begin a comment, a bar ends the payee, and a bracket first begins a code.
@@ -237,7 +279,7 @@ fn csv(transactions: &[Transaction], by: JournalDetail) -> String {
     let mut writer = csv::Writer::from_writer(Vec::new());
     let header = [&["day"], by.tags(), &["account", "amount", "currency", "text"]].concat();
     writer.write_record(header).expect("memory takes what is written");
-    for Transaction { day, text, tags, postings } in transactions {
+    for Transaction { day, text, tags, postings, .. } in transactions {
         for Posting { account, amount, currency } in postings {
             let own = [account.clone(), amount.digits(*currency), currency.to_string(), text.trim().to_owned()];
             let row = [&[day.to_string()][..], tags, &own].concat();
@@ -272,7 +314,9 @@ mod tests {
 
     /// The journal's lines that are not empty, with single spaces.
     fn lines(events: &[Event], dialect: Dialect, by: JournalDetail) -> Result<Vec<String>, Error> {
-        let text = render(events.iter().map(transaction).collect::<Result<_, _>>()?, dialect, by)?;
+        let mut journal = Journal::default();
+        events.iter().try_for_each(|event| journal.add(transaction(event)?, by))?;
+        let text = journal.render(dialect, by);
         let lines = text.lines().filter(|line| !line.is_empty());
         Ok(lines.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect())
     }
@@ -317,11 +361,6 @@ mod tests {
         let events = [event(0, "a", "5.01", "-5"), event(0, "b", "5", "-5.01")];
         let error = lines(&events, Dialect::Csv, JournalDetail::Total).unwrap_err().to_string();
         assert!(error.contains("evt_17_1_5 sum to 0.01 EUR"), "{error}");
-    }
-
-    #[test]
-    fn a_node_can_run_it_as_a_task() {
-        let _ = |client, request| crate::task::spawn(journal(client, Offload::in_place(), request));
     }
 
     #[test]

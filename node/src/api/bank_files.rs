@@ -51,12 +51,16 @@ pub async fn put(context: &Arc<Context>, request: PutBankFileRequest) -> Result<
     }
     let mut more = false;
     if !row.is_complete {
-        more = fill(context, &name, &row, direction).await?;
-        change_tables(
-            context,
-            &CommerceChange::PutFile(name.clone(), BankFileRow { is_complete: true, ..row.clone() }),
-        )
-        .await?;
+        let marked;
+        (marked, more) = fill(context, &name, &row, direction).await?;
+
+        // An earlier call that broke off may have marked some. Without any, the name is free for a later file.
+        if marked == 0 && payments_of(context, &name).await?.is_empty() {
+            change_tables(context, &CommerceChange::DropFile(name.clone())).await?;
+            return Ok(BankFile { name, kind: word, sum: "0.00".to_owned(), ..BankFile::default() });
+        }
+        let complete = BankFileRow { is_complete: true, ..row.clone() };
+        change_tables(context, &CommerceChange::PutFile(name.clone(), complete)).await?;
     }
 
     let payments = payments_of(context, &name).await?;
@@ -116,8 +120,13 @@ async fn register(
     row.ok_or_else(|| ApiError::unavailable("this node does not know the file yet; try again"))
 }
 
-/// Marks what waits for a file; answers whether it became full.
-async fn fill(context: &Arc<Context>, name: &str, row: &BankFileRow, direction: Direction) -> Result<bool, ApiError> {
+/// Marks what waits for a file; answers how many these are, and whether it became full.
+async fn fill(
+    context: &Arc<Context>,
+    name: &str,
+    row: &BankFileRow,
+    direction: Direction,
+) -> Result<(u32, bool), ApiError> {
     let (mut room, mut slots) = (PAYMENTS_MAX, (0..SLOTS).map(Slot).collect::<Vec<Slot>>());
     while !slots.is_empty() && room >= ROUND_SLOTS {
         // A slot that has used its share may have more, and comes again.
@@ -131,7 +140,7 @@ async fn fill(context: &Arc<Context>, name: &str, row: &BankFileRow, direction: 
             slots.extend((count == most).then_some(slot));
         }
     }
-    Ok(!slots.is_empty())
+    Ok((PAYMENTS_MAX - room, !slots.is_empty()))
 }
 
 fn order_of(payment: &proto::Payment) -> Option<BankOrder> {

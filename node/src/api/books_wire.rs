@@ -111,6 +111,14 @@ pub fn payer_out(books: &PayerBooks) -> proto::Payer {
     }
 }
 
+/// The books for the customer itself. Holds and write-offs are notes among colleagues.
+pub fn own_books_out(books: PayerBooks) -> proto::Payer {
+    let ours = payer_out(&books);
+    let proto::Payer { balances, items, .. } =
+        payer_out(&PayerBooks { payer: books.payer.without_write_offs(), ..books });
+    proto::Payer { balances, items, holds: Vec::new(), ..ours }
+}
+
 pub fn payment_out(customer: &AccountId, payer: &AccountId, payment: &Payment) -> proto::Payment {
     proto::Payment {
         id: payment.id.to_string(),

@@ -16,10 +16,11 @@ use reckoner_shard::books::event;
 use reckoner_shard::books::event_text::EVENT_TYPES;
 use reckoner_shard::books::watch::{Watch, WatchRule};
 use reckoner_shard::placement::{SLOTS, slot_of};
+use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status, async_trait};
 
 use super::books_wire::{PAGE_ROWS, needed, optional, slots_from, token_after};
-use super::wire;
+use super::{papers, wire};
 use crate::base::error::ApiError;
 use crate::drive::provider_book::change_tables;
 use crate::drive::webhooks;
@@ -77,6 +78,10 @@ impl Events for EventsService {
 
     async fn list_all_events(&self, request: Request<ListEventsRequest>) -> Reply<ListEventsReply> {
         Ok(Response::new(list(&self.0, request.into_inner()).await?))
+    }
+
+    async fn export_journal(&self, request: Request<ExportJournalRequest>) -> Reply<BoxStream<FilePart>> {
+        Ok(Response::new(papers::journal(&self.0, request.into_inner()).await?))
     }
 
     async fn put_endpoint(&self, request: Request<PutEndpointRequest>) -> Reply<Endpoint> {

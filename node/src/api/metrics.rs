@@ -20,6 +20,7 @@ use crate::peers::clock_sync;
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
 use crate::tables::access::TOKENS_MAX;
+use crate::tables::commerce::{ENDPOINTS_MAX, FILES_MAX};
 use crate::tables::state::REPLICAS_MAX;
 
 /// The page.
@@ -97,6 +98,18 @@ fn cluster(page: &mut Page, context: &Context) {
     set("reckoner_shards_moving", "shards whose replicas are on their way", moving.count() as f64);
     set("reckoner_slots_to_move", "slots that are not in the shard where they should be", state.slots_to_move().into());
     set("reckoner_moves_halted", "1 while moves of slots wait for an operator", number(!state.halted().is_empty()));
+
+    let commerce = state.commerce();
+    set("reckoner_payments_held", "1 while no money leaves after a restore", number(commerce.is_held));
+    set(
+        "reckoner_provider_problems",
+        "entries of the provider's book that need a person",
+        commerce.problems.len() as f64,
+    );
+    set("reckoner_endpoints", "endpoints of webhooks", commerce.endpoints.len() as f64);
+    set("reckoner_endpoints_max", "how many may be", ENDPOINTS_MAX as f64);
+    set("reckoner_bank_files", "bank files whose names are kept", commerce.files.len() as f64);
+    set("reckoner_bank_files_max", "how many may be", FILES_MAX as f64);
 
     let Some(reading) = clock_sync::read(context, &context.voters()) else { return };
     set("reckoner_clocks_trusted", "1 while a majority of clocks agrees", number(reading.is_trusted));

@@ -6,16 +6,18 @@ use std::sync::Arc;
 use futures::{StreamExt as _, stream};
 use reckoner_client::error::Error;
 use reckoner_client::export::dataset::Dataset;
+use reckoner_client::export::event_journal::{self, Dialect, JournalDetail, JournalRequest};
 use reckoner_client::export::run::{self, Selection, Totals};
 use reckoner_client::export::table::csv_header;
 use reckoner_client::invoice::fetch::InvoiceReader;
 use reckoner_client::invoice::html;
-use reckoner_client::proto::{ExportRequest, FilePart, PartiesReply, PrintRequest};
+use reckoner_client::proto::{ExportJournalRequest, ExportRequest, FilePart, PartiesReply, PrintRequest};
 use reckoner_client::task::Offload;
 use reckoner_shard::base::party::BillToDocument;
 use reckoner_shard::contract::document::ContractDocument;
 use tonic::codegen::BoxStream;
 
+use super::books_wire::{needed, optional};
 use super::wire;
 use crate::base::error::ApiError;
 use crate::gate::caller::Caller;
@@ -83,6 +85,22 @@ pub async fn export(
     let (content_type, name) =
         (if dataset.columns().is_some() { CSV } else { TEXT }, format!("{cycle}-{}", dataset.file_name()));
     Ok(caller.while_valid(context, file(content_type, name, stream::iter([Ok(header_of(dataset))]).chain(pieces))))
+}
+
+/// The journal of some days.
+pub async fn journal(context: &Context, request: ExportJournalRequest) -> Result<BoxStream<FilePart>, ApiError> {
+    let (from, until) = (needed("from", &request.from)?, needed("until", &request.until)?);
+    let dialect = optional("format", &request.format)?.unwrap_or(Dialect::Csv);
+    let by = optional("by", &request.by)?.unwrap_or(JournalDetail::Payer);
+    let request = JournalRequest { from, until, dialect, by, is_bounded: true };
+    let text = event_journal::journal(context.client.clone(), offload(context), request).await;
+    let (content_type, ending) = match dialect {
+        Dialect::Beancount => (TEXT, "beancount"),
+        Dialect::Hledger => (TEXT, "journal"),
+        Dialect::Csv => (CSV, "csv"),
+    };
+    let bytes = text.map_err(ApiError::of_client)?.into_bytes();
+    Ok(file(content_type, format!("{from}-{until}.{ending}"), stream::iter([Ok(bytes)])))
 }
 
 /// Who stands on a customer's next bill.

@@ -14,7 +14,7 @@ use reckoner_shard::machine::command::Done;
 use reckoner_shard::machine::query::View;
 use tonic::{Request, Response, Status, async_trait};
 
-use super::books_wire::{needed, optional, payer_in, payer_out};
+use super::books_wire::{needed, optional, own_books_out, payer_in, payer_out};
 use super::{bank_files, reconcile, statements, wire, work};
 use crate::base::error::ApiError;
 use crate::gate::caller::{self, Caller};
@@ -53,13 +53,8 @@ impl PaymentsService {
         payer: Option<&AccountId>,
     ) -> Result<Vec<Payer>, ApiError> {
         let all = view.payers(root, payer, (self.0.catalogues.as_ref(), caller::now(&self.0)))?;
-        let mut payers: Vec<Payer> = all.iter().map(payer_out).collect();
-
-        // Why collection rests, and who said so, is a note among colleagues.
-        if caller.grant().roles.contains(&Role::Customer.into()) {
-            payers.iter_mut().for_each(|own| own.holds.clear());
-        }
-        Ok(payers)
+        let is_customer = caller.grant().roles.contains(&Role::Customer.into());
+        Ok(all.into_iter().map(|own| if is_customer { own_books_out(own) } else { payer_out(&own) }).collect())
     }
 }
 
@@ -173,6 +168,10 @@ impl Payments for PaymentsService {
         Ok(Response::new(work::payments(&self.0, &caller, request).await?))
     }
 
+    async fn list_openings(&self, request: Request<ListOpeningsRequest>) -> Reply<ListOpeningsReply> {
+        Ok(Response::new(work::openings(&self.0, &request.into_inner().page_token).await?))
+    }
+
     async fn list_work(&self, request: Request<ListWorkRequest>) -> Reply<ListWorkReply> {
         Ok(Response::new(work::tasks(&self.0, &request.into_inner().page_token).await?))
     }
@@ -186,7 +185,7 @@ impl Payments for PaymentsService {
     }
 
     async fn import_statement(&self, request: Request<ImportStatementRequest>) -> Reply<ImportStatementReply> {
-        Ok(Response::new(statements::import(&self.0, request.into_inner().xml).await?))
+        Ok(Response::new(statements::import(&self.0, request.into_inner()).await?))
     }
 
     async fn place_entry(&self, request: Request<PlaceEntryRequest>) -> Reply<BankEntry> {

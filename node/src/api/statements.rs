@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use reckoner_client::proto::{self, ImportStatementReply, PlaceEntryRequest};
+use reckoner_client::proto::{self, ImportStatementReply, ImportStatementRequest, Opening, PlaceEntryRequest};
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Refusal;
@@ -13,7 +13,7 @@ use reckoner_shard::billing::bill::bill_number;
 use reckoner_shard::books::action::{PayerAction, SlotAction};
 use reckoner_shard::books::bank_entry::{BankEntry, Placement};
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::ledger::{MEMORY_DAYS, PaymentId};
+use reckoner_shard::books::ledger::{MEMORY_DAYS, PaymentId, total};
 use reckoner_shard::books::payment::Route;
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::placement::slot_of;
@@ -26,6 +26,7 @@ use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::drive::provider_book::change_tables;
 use crate::gate::caller;
+use crate::peers::calls;
 use crate::routing::books::{self, BooksChange};
 use crate::routing::context::Context;
 use crate::routing::shard_client::{self, Freshness};
@@ -34,42 +35,62 @@ use crate::tables::commerce::CommerceChange;
 /// Accounts that are looked up in one call.
 const RESOLVED_MAX: usize = 500;
 
+/// Parts of another system's number of a bill, such as `RE-2025-09-0017-A`.
+const NUMBER_PARTS_MAX: usize = 6;
+
 /// An entry with where it goes, and the changes that book it there.
-struct Posting {
+struct PlacedEntry {
     entry: BankEntry,
     changes: Vec<BooksChange>,
 }
 
-pub async fn import(context: &Arc<Context>, xml: String) -> Result<ImportStatementReply, ApiError> {
+pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> Result<ImportStatementReply, ApiError> {
+    let ImportStatementRequest { xml, new_account } = request;
     let read = workers::run(context.workers.as_ref(), move || camt::read(&xml)).await;
     let StatementFile { entries: mut read, spans } =
         read.map_err(|lost| ApiError::unavailable(lost.to_string()))?.map_err(ApiError::invalid)?;
+    if !new_account {
+        calls::latest_map(context).await?;
+        context.meta.state().commerce().check_accounts(&spans)?;
+    }
     let (mut keys, count, today) = (BTreeSet::new(), read.len(), Day::of(caller::now(context)));
     read.retain(|own| keys.insert(own.key.clone()));
     let entries: Vec<BankEntry> = read.iter().map(|own| entry_in(own, today)).collect::<Result<_, _>>()?;
 
     let payers = payers_named(context, &read).await?;
-    let mut postings = Vec::with_capacity(read.len());
+    let mut bookings = Vec::with_capacity(read.len());
     for (own, entry) in read.iter().zip(entries) {
         let batch = match own.batch.as_deref().and_then(pain::batch_of) {
             Some((file, day)) => to_batch(context, &entry, &file, Some(day.to_string())).await?,
             None => None,
         };
-        postings.push(match (own.end_to_end.as_deref().and_then(|id| id.parse().ok()), batch) {
+        bookings.push(match (own.end_to_end.as_deref().and_then(|id| id.parse().ok()), batch) {
             (Some(id), _) => to_payment(entry, id),
-            (None, Some(posting)) => posting,
-            (None, None) if own.return_code.is_some() => Posting { entry, changes: Vec::new() },
+            (None, Some(booking)) => booking,
+            (None, None) if own.return_code.is_some() => PlacedEntry { entry, changes: Vec::new() },
             (None, None) => to_named_payer(entry, &own.text, &payers),
         });
     }
 
-    let record = |own: &Posting| (slot_of(&own.entry.id), SlotAction::RecordEntry(own.entry.clone()));
-    let recorded = books::change_all(context, postings.iter().map(record).collect()).await?;
+    // Only money that is left costs a walk over all payers.
+    let is_left = |own: &PlacedEntry| own.entry.placement.is_none() && own.entry.amount > Money::ZERO;
+    if bookings.iter().any(is_left) {
+        let openings = by_number(context.client.all_openings().await.map_err(ApiError::of_client)?);
+        for (booking, own) in bookings.iter_mut().zip(&read).filter(|(booking, _)| is_left(booking)) {
+            if let Some(found) = to_openings(&booking.entry, &own.text, &openings).filter(|_| own.return_code.is_none())
+            {
+                *booking = found;
+            }
+        }
+    }
+
+    let record = |own: &PlacedEntry| (slot_of(&own.entry.id), SlotAction::RecordEntry(own.entry.clone()));
+    let recorded = books::change_all(context, bookings.iter().map(record).collect()).await?;
     let recorded: Vec<Done> = recorded.into_iter().collect::<Result<_, Refusal>>()?;
-    let results = book(context, &postings).await?;
+    let results = book(context, &bookings).await?;
     change_tables(context, &CommerceChange::Statements(spans)).await?;
 
-    let new = postings.into_iter().zip(results).zip(recorded).filter(|(_, done)| *done == Done::Changed);
+    let new = bookings.into_iter().zip(results).zip(recorded).filter(|(_, done)| *done == Done::Changed);
     let entries: Vec<_> = new.map(|((own, result), _)| entry_out(own.entry, result.is_ok())).collect();
     Ok(ImportStatementReply { known: (count - entries.len()) as u32, entries })
 }
@@ -81,11 +102,13 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
     let books = read.await?.view.slot(slot).map(|data| data.books.clone()).unwrap_or_default();
     let entry = books.entry(&id)?.clone();
 
-    let without_money =
-        |placement| Posting { entry: BankEntry { placement: Some(placement), ..entry.clone() }, changes: Vec::new() };
+    let without_money = |placement| PlacedEntry {
+        entry: BankEntry { placement: Some(placement), ..entry.clone() },
+        changes: Vec::new(),
+    };
     let PlaceEntryRequest { customer, payer, items, other, provider, payment, file, booked, .. } = request;
     let named = [!customer.is_empty(), !payment.is_empty(), !file.is_empty(), provider, other, booked];
-    let posting = match named.iter().position(|is_named| *is_named).filter(|at| !named[at + 1..].contains(&true)) {
+    let booking = match named.iter().position(|is_named| *is_named).filter(|at| !named[at + 1..].contains(&true)) {
         Some(0) if entry.amount <= Money::ZERO => {
             return Err(ApiError::invalid("that money has left the account; name its payment, or place it as other"));
         }
@@ -101,53 +124,53 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
         Some(_) => without_money(Placement::Booked),
         None => return Err(ApiError::invalid("name one of customer, payment, file, provider, other and booked")),
     };
-    book(context, std::slice::from_ref(&posting)).await?.remove(0)?;
-    Ok(entry_out(posting.entry, true))
+    book(context, std::slice::from_ref(&booking)).await?.remove(0)?;
+    Ok(entry_out(booking.entry, true))
 }
 
 /// Takes recorded entries to their placements. A placement that the books refuse is taken back.
-async fn book(context: &Arc<Context>, postings: &[Posting]) -> Result<Vec<Result<(), Refusal>>, ApiError> {
-    let of_entry = |own: &Posting, action| (slot_of(&own.entry.id), action);
+async fn book(context: &Arc<Context>, bookings: &[PlacedEntry]) -> Result<Vec<Result<(), Refusal>>, ApiError> {
+    let of_entry = |own: &PlacedEntry, action| (slot_of(&own.entry.id), action);
     let place =
-        |own: &Posting, placement| of_entry(own, SlotAction::PlaceEntry { id: own.entry.id.clone(), placement });
-    let placed: Vec<usize> = (0..postings.len()).filter(|at| postings[*at].entry.placement.is_some()).collect();
-    let decisions = placed.iter().map(|at| place(&postings[*at], postings[*at].entry.placement.clone()));
-    let mut results = vec![Ok(()); postings.len()];
+        |own: &PlacedEntry, placement| of_entry(own, SlotAction::PlaceEntry { id: own.entry.id.clone(), placement });
+    let placed: Vec<usize> = (0..bookings.len()).filter(|at| bookings[*at].entry.placement.is_some()).collect();
+    let decisions = placed.iter().map(|at| place(&bookings[*at], bookings[*at].entry.placement.clone()));
+    let mut results = vec![Ok(()); bookings.len()];
     for (at, decided) in placed.iter().zip(books::change_all(context, decisions.collect()).await?) {
         results[*at] = decided.map(drop);
     }
 
     let decided: Vec<usize> = placed.into_iter().filter(|at| results[*at].is_ok()).collect();
-    let changes = decided.iter().flat_map(|at| postings[*at].changes.iter().cloned()).collect();
+    let changes = decided.iter().flat_map(|at| bookings[*at].changes.iter().cloned()).collect();
     let mut booked = books::change_all(context, changes).await?.into_iter();
     let mut ends = Vec::with_capacity(decided.len());
     for at in decided {
-        let own: Vec<_> = booked.by_ref().take(postings[at].changes.len()).collect();
+        let own: Vec<_> = booked.by_ref().take(bookings[at].changes.len()).collect();
         results[at] = own.into_iter().try_for_each(|result| result.map(drop));
         ends.push(match results[at] {
-            Ok(()) => of_entry(&postings[at], SlotAction::FinishEntry { id: postings[at].entry.id.clone() }),
-            Err(_) => place(&postings[at], None),
+            Ok(()) => of_entry(&bookings[at], SlotAction::FinishEntry { id: bookings[at].entry.id.clone() }),
+            Err(_) => place(&bookings[at], None),
         });
     }
     books::change_all(context, ends).await?;
     Ok(results)
 }
 
-fn to_payment(entry: BankEntry, id: PaymentId) -> Posting {
+fn to_payment(entry: BankEntry, id: PaymentId) -> PlacedEntry {
     let (amount, code, fee) = ((entry.amount, entry.currency), entry.code.clone(), entry.fee);
     let changes = vec![of_payment(id, PayerAction::BankNotice { id, entry: entry.id.clone(), amount, code, fee })];
-    Posting { entry: BankEntry { placement: Some(Placement::Payment(id)), ..entry }, changes }
+    PlacedEntry { entry: BankEntry { placement: Some(Placement::Payment(id)), ..entry }, changes }
 }
 
 fn of_payment(id: PaymentId, action: PayerAction) -> (Slot, SlotAction) {
     (id.home().0, SlotAction::OfPayment { id, action })
 }
 
-fn to_payer(entry: BankEntry, (root, payer): (AccountId, AccountId), items: Vec<String>) -> Posting {
+fn to_payer(entry: BankEntry, (root, payer): (AccountId, AccountId), items: Vec<String>) -> PlacedEntry {
     let (reference, amount) = (format!("bank:{}", entry.id).into(), (entry.amount, Some(entry.currency)));
     let receive = PayerAction::Receive { reference, route: Route::Bank, amount, items };
     let changes = vec![books::of_payer(&root, &payer, receive)];
-    Posting { entry: BankEntry { placement: Some(Placement::Payer { root, payer }), ..entry }, changes }
+    PlacedEntry { entry: BankEntry { placement: Some(Placement::Payer { root, payer }), ..entry }, changes }
 }
 
 /// Where the bank has booked one sum for a file and a day, and that is the sum of their payments. Without a day it is
@@ -157,7 +180,7 @@ async fn to_batch(
     entry: &BankEntry,
     file: &str,
     day: Option<String>,
-) -> Result<Option<Posting>, ApiError> {
+) -> Result<Option<PlacedEntry>, ApiError> {
     if !context.meta.state().commerce().files.contains_key(file) || entry.currency.as_str() != "EUR" {
         return Ok(None);
     }
@@ -185,11 +208,11 @@ async fn to_batch(
     };
     let changes = payments.iter().filter_map(part).collect();
     let placement = Some(Placement::Batch(file.into(), needed("day", &date)?));
-    Ok(Some(Posting { entry: BankEntry { placement, ..entry.clone() }, changes }))
+    Ok(Some(PlacedEntry { entry: BankEntry { placement, ..entry.clone() }, changes }))
 }
 
 /// Money that has come goes to the payer whose bills its text names, where that is one payer.
-fn to_named_payer(entry: BankEntry, text: &str, payers: &BTreeMap<String, AccountId>) -> Posting {
+fn to_named_payer(entry: BankEntry, text: &str, payers: &BTreeMap<String, AccountId>) -> PlacedEntry {
     let bills: Vec<(String, u64)> = bills_named(text).filter(|(payer, _)| payers.contains_key(payer)).collect();
     let is_clear = entry.amount > Money::ZERO && bills.windows(2).all(|two| two[0].0 == two[1].0);
     match bills.first().filter(|_| is_clear).and_then(|(name, _)| Some((payers[name].clone(), name.parse().ok()?))) {
@@ -197,8 +220,40 @@ fn to_named_payer(entry: BankEntry, text: &str, payers: &BTreeMap<String, Accoun
             let items = bills.iter().map(|(_, number)| bill_number(&payer, *number)).collect();
             to_payer(entry, (root, payer), items)
         }
-        None => Posting { entry, changes: Vec::new() },
+        None => PlacedEntry { entry, changes: Vec::new() },
     }
+}
+
+/// Bills that were taken over, by what their payers know them as: the name without `old-`, in its parts.
+fn by_number(openings: Vec<Opening>) -> BTreeMap<Vec<String>, Vec<Opening>> {
+    let mut all: BTreeMap<_, Vec<Opening>> = BTreeMap::new();
+    for own in openings {
+        all.entry(number_parts(own.name.strip_prefix("old-").unwrap_or(&own.name))).or_default().push(own);
+    }
+    all
+}
+
+/// Banks change case and punctuation, so `RE-2025/17` is `re`, `2025` and `17`.
+fn number_parts(text: &str) -> Vec<String> {
+    text.split(|own: char| !own.is_alphanumeric()).filter(|part| !part.is_empty()).map(str::to_lowercase).collect()
+}
+
+/// Another system's number may be any word, so money goes to a payer only where it is exactly what is unpaid of the
+/// named bills of that one payer.
+fn to_openings(entry: &BankEntry, text: &str, openings: &BTreeMap<Vec<String>, Vec<Opening>>) -> Option<PlacedEntry> {
+    let parts = number_parts(text);
+    let numbers: BTreeSet<&[String]> = (1..=NUMBER_PARTS_MAX).flat_map(|size| parts.windows(size)).collect();
+    let mut named: BTreeMap<(&str, &str), Vec<&Opening>> = BTreeMap::new();
+    for own in numbers.into_iter().filter_map(|number| openings.get(number)).flatten() {
+        if own.currency == entry.currency.as_str() {
+            named.entry((&own.customer, &own.payer)).or_default().push(own);
+        }
+    }
+
+    let unpaid = |all: &[&Opening]| total(all.iter().filter_map(|own| own.unpaid.parse().ok()));
+    named.retain(|_, all| unpaid(all) == entry.amount);
+    let ((customer, payer), items) = named.pop_first().filter(|_| named.is_empty())?;
+    Some(to_payer(entry.clone(), payer_in(customer, payer).ok()?, items.iter().map(|own| own.name.clone()).collect()))
 }
 
 /// Whatever in a text has the form of a bill's number, as it is written and in lower case.

@@ -1,10 +1,15 @@
-//! Lists over all customers: payments, and what needs a person. A page has slots of one shard.
+//! Lists over all customers: payments, bills that were taken over, and what needs a person. A page has slots of one
+//! shard.
 
 use std::sync::Arc;
 
-use reckoner_client::proto::{ListPaymentsReply, ListPaymentsRequest, ListWorkReply, Role, Task};
+use reckoner_client::proto::{
+    ListOpeningsReply, ListPaymentsReply, ListPaymentsRequest, ListWorkReply, Opening, Payment, Role, Task,
+};
+use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{HOUR, Timestamp};
-use reckoner_shard::books::payer::Queue;
+use reckoner_shard::books::ledger::ItemKey;
+use reckoner_shard::books::payer::{Payer, Queue};
 use reckoner_shard::books::payment::PaymentState;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::SlotData;
@@ -22,6 +27,9 @@ use crate::tables::commerce::{CommerceState, EndpointStatus};
 /// An endpoint that has failed for so long is no longer being restarted or deployed.
 const LATE_AFTER: i64 = HOUR;
 
+/// A page ends with the slot that takes it past so many payers, so that a rare row does not make a call long.
+const PAGE_PAYERS: usize = 100_000;
+
 pub async fn payments(
     context: &Arc<Context>,
     caller: &Caller,
@@ -31,28 +39,59 @@ pub async fn payments(
     if !state.is_empty() && !PaymentState::WORDS.contains(&state.as_str()) {
         return Err(ApiError::invalid(format!("state is one of {}", PaymentState::WORDS.join(", "))));
     }
-    let (view, slots) = slots_from(context, first_slot(&page_token)?).await?;
     let shows_accounts =
         !file.is_empty() && caller.grant().roles.contains(&Role::Billing.into()) && caller.grant().documents.is_empty();
+    let rows_of = move |customer: &AccountId, name: &AccountId, payer: Payer| {
+        let payments =
+            payer.payments.iter().filter(|own| state.is_empty() || own.state.word_of(own.direction) == state);
+        let payments = payments.filter(|own| file.is_empty() || own.file.as_deref() == Some(&file));
+        let rows = payments.map(|own| {
+            let account = own.instrument.as_ref().filter(|_| shows_accounts).map(|own| means_out(&own.1));
+            Payment { account, ..payment_out(customer, name, own) }
+        });
+        rows.collect()
+    };
+    let (payments, next_page_token) = page_of_payers(context, &page_token, rows_of).await?;
+    Ok(ListPaymentsReply { payments, next_page_token })
+}
+
+pub async fn openings(context: &Arc<Context>, token: &str) -> Result<ListOpeningsReply, ApiError> {
+    let rows_of = |customer: &AccountId, name: &AccountId, payer: Payer| {
+        let items = payer.ledger.items().iter().filter(|item| matches!(item.key, ItemKey::Opening(_)));
+        let rows = items.filter(|item| !item.unpaid().is_zero()).map(|item| Opening {
+            customer: customer.to_string(),
+            payer: name.to_string(),
+            name: item.key.name(name),
+            unpaid: item.unpaid().digits(item.currency),
+            currency: item.currency.to_string(),
+        });
+        rows.collect()
+    };
+    let (openings, next_page_token) = page_of_payers(context, token, rows_of).await?;
+    Ok(ListOpeningsReply { openings, next_page_token })
+}
+
+/// The rows that the payers of some slots give, and the token of the next page.
+async fn page_of_payers<Row: Send + 'static>(
+    context: &Arc<Context>,
+    token: &str,
+    rows_of: impl Fn(&AccountId, &AccountId, Payer) -> Vec<Row> + Send + 'static,
+) -> Result<(Vec<Row>, String), ApiError> {
+    let (view, slots) = slots_from(context, first_slot(token)?).await?;
     let list = move || {
-        let mut reply = ListPaymentsReply::default();
+        let (mut rows, mut token, mut payers) = (Vec::new(), String::new(), 0);
         for slot in slots {
-            reply.next_page_token = token_after(slot);
+            token = token_after(slot);
             let Some(data) = view.slot(slot) else { continue };
             for ((root, name), payer) in data.books.payers(None) {
-                let payments =
-                    payer.payments.iter().filter(|own| state.is_empty() || own.state.word_of(own.direction) == state);
-                for own in payments.filter(|own| file.is_empty() || own.file.as_deref() == Some(&file)) {
-                    let mut payment = payment_out(data.roots[*root].name(), name, own);
-                    payment.account = own.instrument.as_ref().filter(|_| shows_accounts).map(|own| means_out(&own.1));
-                    reply.payments.push(payment);
-                }
+                rows.extend(rows_of(data.roots[*root].name(), name, payer.unpack()));
+                payers += 1;
             }
-            if reply.payments.len() >= PAGE_ROWS {
+            if rows.len() >= PAGE_ROWS || payers >= PAGE_PAYERS {
                 break;
             }
         }
-        reply
+        (rows, token)
     };
     workers::run(context.workers.as_ref(), list).await.map_err(|lost| ApiError::unavailable(lost.to_string()))
 }
@@ -141,9 +180,10 @@ fn of_payers(context: &Context, view: &View, data: &SlotData, now: Timestamp) ->
 fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Option<String>, Task)> {
     let mut tasks = Vec::new();
     let waiting = data.books.queued(Queue::BankFile, now).filter_map(|key| data.books.payer(key));
-    let waiting: Vec<_> = waiting.flat_map(|payer| &payer.payments).filter(|own| own.waits_for_file()).collect();
+    let waiting = waiting.flat_map(|payer| payer.unpack().payments).filter(|own| own.waits_for_file());
+    let waiting: Vec<_> = waiting.map(|own| own.direction).collect();
     for (direction, kind, flag) in [("in", "debits", ""), ("out", "paybacks", " --paybacks")] {
-        if waiting.iter().any(|own| own.direction.word() == direction) {
+        if waiting.iter().any(|own| own.word() == direction) {
             let detail = format!("{kind} wait for a file; use 'bank file NAME{flag}' and give it to the bank");
             tasks.push((Some(direction.to_owned()), task("bank_file", kind, detail)));
         }

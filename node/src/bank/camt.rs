@@ -64,6 +64,13 @@ pub struct StatementSpan {
     pub closing: String,
 }
 
+impl StatementSpan {
+    /// The account without its currency.
+    pub fn iban(&self) -> &str {
+        self.account.rsplit_once(' ').map_or(&self.account, |(iban, _)| iban)
+    }
+}
+
 /// The statements before which another is missing: none of the others ends where they begin, or reaches into them.
 pub fn gaps(spans: &[StatementSpan]) -> impl Iterator<Item = &StatementSpan> {
     spans.iter().filter(|own| {

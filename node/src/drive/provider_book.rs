@@ -10,7 +10,7 @@ use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::instrument::Means;
 use reckoner_shard::books::ledger::MEMORY_DAYS;
-use reckoner_shard::books::payment::{Direction, Payment, Route};
+use reckoner_shard::books::payment::{Direction, Payment, Route, check_fee};
 use reckoner_shard::machine::command::Done;
 
 use super::{errands, rebalancer};
@@ -78,7 +78,11 @@ pub async fn read_page(context: &Arc<Context>, after: u64) -> Result<BookProgres
     for ((entry, [_, report]), known) in entries.into_iter().zip(known) {
         progress.taken_in += u64::from(known == Ok(Done::Changed));
         match known {
-            Ok(_) => reports.push((entry, report)),
+            Ok(_) => {
+                check_fee_of(entry)
+                    .unwrap_or_else(|why| problem(entry, &format!("it is booked without its fee: {why}")));
+                reports.push((entry, report));
+            }
             Err(refusal) => problem(entry, &refusal.detail),
         }
     }
@@ -88,6 +92,12 @@ pub async fn read_page(context: &Arc<Context>, after: u64) -> Result<BookProgres
     }
     change_tables(context, &CommerceChange::BookRead { after, until, problems }).await?;
     Ok(progress)
+}
+
+/// The books pass over a fee that cannot be one, and a person has to hear of that.
+fn check_fee_of(BookEntry { order, answer, .. }: &BookEntry) -> anyhow::Result<()> {
+    let Some(fee) = &answer.fee else { return Ok(()) };
+    check_fee(fee.parse()?, (order.amount.parse()?, order.currency.parse()?)).map_err(anyhow::Error::msg)
 }
 
 /// The payment, for books that may not know it, and what became of it.

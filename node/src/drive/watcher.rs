@@ -1,5 +1,5 @@
 //! Measures what is watched, outside the path of a record and only in slots that were written to. Counters are summed
-//! five times a second; what needs a fold is looked at twice a minute. The machine decides what is a signal.
+//! twice a second; what needs a fold is looked at twice a minute. The machine decides what is a signal.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use reckoner_shard::base::id::{AccountId, Slot};
-use reckoner_shard::base::money::{Money, Quantity, SCALE};
+use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::base::wide::{Rounding, power_of_ten};
+use reckoner_shard::base::wide::Rounding;
 use reckoner_shard::billing::bill::Source;
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::books::action::SlotAction;
-use reckoner_shard::books::watch::{BURST_SERIES_MAX, MeasuredValue, Measurement, WatchRule};
+use reckoner_shard::books::watch::{BURST_SERIES_MAX, MeasuredValue, Measurement, Watch, WatchRule};
 use reckoner_shard::machine::books_query::{WatchedCustomer, WatchedSlot};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::Blobs;
@@ -27,6 +27,9 @@ use crate::routing::context::Context;
 
 /// A slot's customers rest for so many turns of the cycle clock between folds: a budget is told within a minute.
 const MONEY_TURNS: u32 = 30;
+
+/// A slot whose usage never pauses rests so long between two sums of its limits: one is still told within a second.
+const COUNTERS_REST: Duration = Duration::from_millis(400);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WatchKind {
@@ -47,7 +50,8 @@ impl WatchMemory {
     /// The slots that are to be looked at now.
     pub fn changed(&self, kind: WatchKind, watched: &[WatchedSlot], turn: Duration) -> Vec<WatchedSlot> {
         let is_due = |own: &&WatchedSlot| {
-            let is_rested = |at: &Instant| kind == WatchKind::Counters || at.elapsed() >= turn * MONEY_TURNS;
+            let rest = if kind == WatchKind::Counters { COUNTERS_REST } else { turn * MONEY_TURNS };
+            let is_rested = |at: &Instant| at.elapsed() >= rest;
             (kind == WatchKind::Money || own.has_limits)
                 && self.slots.get(&own.slot).is_none_or(|(writes, at)| *writes != own.writes && is_rested(at))
         };
@@ -103,25 +107,23 @@ async fn measure(
         return Ok((0, Vec::new()));
     }
     let (of, name) = (view.clone(), root.clone());
-    let usage = workers::run(context.workers.as_ref(), move || of.usage(&name, cycle)).await;
-    let usage = usage.map_err(|lost| lost.to_string())?.map_err(|why| why.detail)?;
-    let records = usage.iter().map(|line| line.records).sum();
+    if kind == WatchKind::Counters {
+        let passed = workers::run(context.workers.as_ref(), move || limits_passed(&of, &name, watches, (cycle, now)));
+        return Ok((0, passed.await.map_err(|lost| lost.to_string())??));
+    }
+    let count = move || of.usage(&name, cycle).map(|lines| lines.iter().map(|line| line.records).sum());
+    let records = workers::run(context.workers.as_ref(), count).await;
+    let records: u64 = records.map_err(|lost| lost.to_string())?.map_err(|why| why.detail)?;
 
     // A budget also sees fees, which come without a record.
     let has_budget = watches.iter().any(|own| matches!(own.rule, WatchRule::Budget { .. }));
     let has_news = known != Some(records);
-    let needs_fold = kind == WatchKind::Money && (has_budget || has_news);
+    let needs_fold = has_budget || has_news;
     let money = if needs_fold { Some(money_of(context, view, &root, cycle, may_owe).await?) } else { None };
 
     let mut actions = Vec::new();
     for mut watch in watches {
         let value = match (&watch.rule, &money) {
-            (WatchRule::Limit { meter, .. }, _) => {
-                let lines = usage.iter().filter(|line| line.meter == *meter);
-                let values =
-                    lines.map(|line| line.value.saturating_mul(power_of_ten(SCALE.saturating_sub(line.scale))));
-                MeasuredValue::Counter(Quantity(values.fold(0, i128::saturating_add)))
-            }
             (WatchRule::Burst { .. }, Some([_, values])) if has_news => values.clone(),
             (WatchRule::Budget { .. } | WatchRule::Newcomer, Some([estimate, _])) => estimate.clone(),
             _ => continue,
@@ -132,6 +134,25 @@ async fn measure(
         }
     }
     Ok((records, actions))
+}
+
+/// The readings of those limits that are passed and not told yet.
+fn limits_passed(
+    view: &View,
+    root: &AccountId,
+    watches: Vec<Watch>,
+    (cycle, now): (CycleId, Timestamp),
+) -> Result<Vec<SlotAction>, String> {
+    let mut actions = Vec::new();
+    for mut watch in watches {
+        let WatchRule::Limit { meter, .. } = &watch.rule else { continue };
+        let total = view.meter_total(root, cycle, meter).map_err(|why| why.detail)?;
+        let reading = Measurement { cycle, value: MeasuredValue::Counter(total) };
+        if !watch.observe(root, &reading, now).is_empty() {
+            actions.push(SlotAction::Observe { root: root.clone(), name: watch.name, reading });
+        }
+    }
+    Ok(actions)
 }
 
 /// What a cycle costs so far, and what each account's services are worth at list prices.

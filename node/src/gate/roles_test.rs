@@ -61,11 +61,11 @@ const TABLE: [(&str, Confinement, &str); 33] = [
     ("B", ByCustomer, "Payments.SetPayer Payments.PutInstrument Payments.RemoveInstrument Payments.PutHold"),
     ("B", ByCustomer, "Payments.RemoveHold Payments.Receive Payments.PayBack Payments.ReportPayment"),
     ("B", ByCustomer, "Payments.WriteOff Payments.Uphold Payments.PutOpening Events.PutWatch Events.RemoveWatch"),
-    ("RBA", Closed, "Payments.ListPayments Payments.ListWork Events.ListEndpoints"),
+    ("RBA", Closed, "Payments.ListPayments Payments.ListOpenings Payments.ListWork Events.ListEndpoints"),
     ("B", Closed, "Payments.Reconcile Payments.PutBankFile Payments.ImportStatement Payments.PlaceEntry"),
     ("B", Closed, "Events.PutEndpoint Events.RemoveEndpoint Events.Replay"),
     ("RBA", ByCustomer, "Events.ListWatches Events.ListEvents"),
-    ("RBA", Closed, "Events.ListAllEvents"),
+    ("RBA", Closed, "Events.ListAllEvents Events.ExportJournal"),
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

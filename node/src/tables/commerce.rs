@@ -1,7 +1,7 @@
 //! What payments and events keep for the whole cluster: endpoints, bank files, how far the provider's book is read, and
 //! whether money waits after a restore. Pure. It is JSON in the meta group's log and state, and in a backup.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{DAY, Timestamp};
@@ -14,7 +14,7 @@ pub const ENDPOINTS_MAX: usize = 100;
 
 /// A file's name is kept for as long as any of its payments may be, so that it never names two files.
 const FILE_DAYS: i64 = 830;
-const FILES_MAX: usize = 10_000;
+pub const FILES_MAX: usize = 10_000;
 
 /// A year of two accounts. They are compared in pairs.
 const STATEMENTS_MAX: usize = 500;
@@ -89,6 +89,8 @@ pub enum CommerceChange {
     },
     /// Of a file that exists, nothing but its completion changes.
     PutFile(String, BankFileRow),
+    /// Frees the name of a file that has found no payment, unless somebody has completed it meanwhile.
+    DropFile(String),
     /// The book is read from `after` up to a number, unless somebody has begun it anew meanwhile.
     BookRead {
         after: u64,
@@ -127,6 +129,18 @@ impl CommerceState {
         self.restores.iter().rfind(|restore| **restore <= at).map_or(1, |restore| restore.0 / 1_000_000_000)
     }
 
+    /// Refuses statements of an account that is not ours, as far as earlier statements and bank files tell which are.
+    pub fn check_accounts(&self, spans: &[StatementSpan]) -> Result<(), Refusal> {
+        let of_files = self.files.values().filter_map(|own| Some(own.creditor.as_ref()?[1].as_str()));
+        let ours: BTreeSet<&str> = self.statements.iter().map(StatementSpan::iban).chain(of_files).collect();
+        let (Some(other), Some(own)) = (spans.iter().find(|span| !ours.contains(span.iban())), ours.first()) else {
+            return Ok(());
+        };
+        let next = "if that is ours too, import it with --new-account";
+        let detail = format!("the statement is of account {}, and ours is {own}; {next}", other.iban());
+        Err(Refusal::new(Reason::InvalidValue, detail))
+    }
+
     /// Applies a change; false where it changes nothing.
     pub fn apply(&mut self, change: CommerceChange) -> Result<bool, Refusal> {
         match change {
@@ -137,6 +151,7 @@ impl CommerceState {
                 gone.for_each(|own| own.status = EndpointStatus::Gone);
             }
             CommerceChange::PutFile(name, row) => return self.put_file(name, row),
+            CommerceChange::DropFile(name) => self.files.retain(|own, row| *own != name || row.is_complete),
             CommerceChange::BookRead { after, .. } if after != self.book_read => return Ok(false),
             CommerceChange::BookRead { until, problems, .. } => {
                 self.book_read = until;

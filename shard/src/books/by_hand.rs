@@ -165,8 +165,11 @@ impl Session<'_> {
         }
 
         let under_way = self.payer.under_way();
-        let is_wanted = |item: &&Item| if named.is_empty() { !item.is_contested } else { named.contains(&item.key) };
-        let items = self.payer.ledger.items().iter().filter(|item| item.is_open()).filter(is_wanted);
+        let is_wanted = |item: &&Item| match named.is_empty() {
+            true => item.is_open() && !item.is_contested,
+            false => named.contains(&item.key) && !item.unpaid().is_zero(),
+        };
+        let items = self.payer.ledger.items().iter().filter(is_wanted);
         let items: Vec<Item> = items.filter(|item| under_way.binary_search(&item.key).is_err()).cloned().collect();
         if items.is_empty() {
             return Err(invalid(format!("nothing of that is open and not under way; see 'payers show' for '{payer}'")));
@@ -298,6 +301,12 @@ impl Session<'_> {
             let item = self.payer.ledger.get_mut(&key).expect("it was found just before");
             item.written_off.0 += std::mem::take(&mut item.rest).0;
             item.is_contested = false;
+
+            // A payment on request would go on, since it also takes what is written off.
+            let is_planned = |own: &Payment| own.state == PaymentState::Planned && own.covers.contains(&key);
+            if let Some(at) = self.payer.payments.iter().position(is_planned) {
+                self.set_state(at, PaymentState::Dropped);
+            }
         }
         Ok(())
     }

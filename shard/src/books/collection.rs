@@ -161,6 +161,11 @@ pub(super) fn collection_day(item: &Item, wanted: Day, means: &Means, terms: &Pa
     }
 }
 
+/// What a payment asks of an item. Only one on request, which has a reference, takes what was written off.
+fn asked_for(reference: Option<&str>) -> fn(&Item) -> Money {
+    if reference.is_some() { Item::unpaid } else { |item| item.rest }
+}
+
 impl Session<'_> {
     /// Does what has come due.
     pub fn look(&mut self) {
@@ -188,7 +193,7 @@ impl Session<'_> {
     pub(super) fn plan_collection(&mut self, currency: Currency, day: Day, covers: Vec<ItemKey>, by: Option<&str>) {
         let Some(instrument) = self.payer.collector(currency, self.today) else { return };
         let (route, instrument) = (Route::of(&instrument.means), (instrument.name.clone(), instrument.means.clone()));
-        let amount = total(covers.iter().filter_map(|key| self.payer.ledger.get(key)).map(|item| item.rest));
+        let amount = total(covers.iter().filter_map(|key| self.payer.ledger.get(key)).map(asked_for(by)));
         let at = self.add_payment(Direction::In, (amount, currency), day);
         let payment = &mut self.payer.payments[at];
         (payment.route, payment.instrument) = (route, Some(instrument));
@@ -247,7 +252,7 @@ impl Session<'_> {
         let items = items.filter_map(|key| payer.ledger.get(key)).filter(|item| !item.is_contested);
         let is_usable = |own: &Instrument| payment.uses(&own.name, &own.means) && own.can_collect(currency, self.today);
         let is_purchase = payer.purchase.as_ref().is_some_and(|own| own.payment == payment.id);
-        (is_purchase || total(items.map(|item| item.rest)) == payment.amount)
+        (is_purchase || total(items.map(asked_for(payment.reference.as_deref()))) == payment.amount)
             && payer.instruments.iter().any(is_usable)
             && (self.terms().collect || !is_automatic)
     }

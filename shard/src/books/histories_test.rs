@@ -32,12 +32,12 @@ impl Dice {
 
 /// What has really happened: what the payer owes with all write-offs, and what was told of each payment.
 #[derive(Default)]
-struct World {
+struct Model {
     owed: BTreeMap<Currency, i128>,
     told: BTreeMap<PaymentId, Vec<NoticeKind>>,
 }
 
-impl World {
+impl Model {
     /// Lets a payment take its next step, and answers the notice of it.
     fn step(&mut self, payment: &Payment, dice: &mut Dice) -> Option<NoticeKind> {
         use {Dispute::*, NoticeKind as Kind};
@@ -69,7 +69,7 @@ impl World {
 }
 
 fn live(seed: u64) {
-    let (mut dice, mut world, mut own) = (Dice(seed << 20), World::default(), TestPayer::on("2026-01-01"));
+    let (mut dice, mut world, mut own) = (Dice(seed << 20), Model::default(), TestPayer::on("2026-01-01"));
     own.terms[0].credit = dice.of(&[FreeMoney::NextBill, FreeMoney::PayBack]);
     (own.terms[0].bundle, own.terms[0].short_by) = (dice.below(3) > 0, Money::ZERO);
     for step in 0..40 {

@@ -74,6 +74,10 @@ impl PaymentId {
         PaymentId((home << 92 | u128::from_be_bytes(hash) >> 36).to_be_bytes())
     }
 
+    pub(super) fn bytes(&self) -> &[u8; 16] {
+        &self.0
+    }
+
     /// Its slot, and the number of its customer there.
     pub fn home(self) -> (Slot, u32) {
         let home = u128::from_be_bytes(self.0) >> 92;
@@ -165,6 +169,11 @@ impl Item {
     /// Whether the payer still owes of it.
     pub fn is_open(&self) -> bool {
         self.key.is_owed() && !self.rest.is_zero()
+    }
+
+    /// What is open of it or written off.
+    pub fn unpaid(&self) -> Money {
+        Money(self.rest.0 + self.written_off.0)
     }
 
     pub fn is_overdue(&self, today: Day) -> bool {
@@ -272,11 +281,6 @@ impl Ledger {
         self.0.retain(|item| {
             !is_over(item) || matches!(item.key, ItemKey::Payment(_)) || named.binary_search(&item.key).is_ok()
         });
-    }
-
-    pub(super) fn shrink(&mut self) {
-        self.0.iter_mut().for_each(|item| item.matches.shrink_to_fit());
-        self.0.shrink_to_fit();
     }
 
     fn position(&self, key: &ItemKey) -> Result<usize, usize> {

@@ -5,7 +5,7 @@ use super::day::Day;
 use super::event::{EventKind, PaymentSummary};
 use super::instrument::{InstrumentState, Means};
 use super::ledger::{Item, ItemKey, PaymentId};
-use super::payment::{Direction, Dispute, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route};
+use super::payment::{Direction, Dispute, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route, check_fee};
 use super::session::{Session, invalid};
 use crate::base::id::Currency;
 use crate::base::money::Money;
@@ -44,12 +44,13 @@ impl Session<'_> {
 
     pub(super) fn report(&mut self, id: PaymentId, notice: &Notice, by_hand: bool) -> Result<(), Refusal> {
         let at = self.position(id)?;
-        let Payment { state, route, currency, .. } = self.payer.payments[at];
+        let Payment { state, route, amount, currency, .. } = self.payer.payments[at];
 
         // A fee that is no amount must not keep a provider's answer out.
-        let fee = match self.amount_in((notice.fee, Some(currency))) {
-            Err(refusal) if by_hand && !notice.fee.is_zero() => return Err(refusal),
-            fee => fee.ok(),
+        let fee = match check_fee(notice.fee, (amount, currency)) {
+            Ok(()) => notice.fee,
+            Err(why) if by_hand => return Err(invalid(why)),
+            Err(_) => Money::ZERO,
         };
 
         // A person's word must not race a call that is still open, and a person is told where it changes nothing.
@@ -64,8 +65,8 @@ impl Session<'_> {
             let next = "only one that has left can be received or refused, and only one that has come can be returned";
             return Err(Refusal::new(Reason::VersionConflict, format!("payment {id} is {}; {next}", state.word())));
         }
-        if let Some((amount, currency)) = fee.filter(|_| is_news) {
-            self.events.push(EventKind::Fee { payment: id, route, amount, currency });
+        if is_news && !fee.is_zero() {
+            self.events.push(EventKind::Fee { payment: id, route, amount: fee, currency });
         }
         Ok(())
     }

@@ -1,5 +1,7 @@
 //! One payer's books, and what can be read off them. Only a [`super::session::Session`] changes them.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use super::day::Day;
@@ -20,6 +22,8 @@ pub const HOLD_DAYS_MAX: i32 = 90;
 /// One payer's books.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Payer {
+    /// From when on it stands in each [`Queue`]. It comes first, so that it is read without unpacking the rest.
+    pub queued: QueueTimes,
     /// `None`: the first of its catalogue.
     pub terms: Option<Box<str>>,
     pub ledger: Ledger,
@@ -35,9 +39,14 @@ pub struct Payer {
     pub payment_count: u32,
     /// When instruments were last added, five at most. Removing one leaves its time here.
     pub additions: Vec<Timestamp>,
-    /// From when on it stands in each [`Queue`].
-    pub queued: [Option<Timestamp>; 4],
 }
+
+/// A payer's books between two changes: one allocation, a quarter of the bytes. Equal books have equal bytes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PackedPayer(Arc<[u8]>);
+
+/// A time for each of [`Queue::ALL`].
+pub type QueueTimes = [Option<Timestamp>; 4];
 
 /// Who has to come to a payer. A slot keeps its payers in order of these times, so that nobody walks all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,7 +96,42 @@ impl Queue {
     pub const ALL: [Queue; 4] = [Queue::Look, Queue::Errand, Queue::BankFile, Queue::Work];
 }
 
+impl PackedPayer {
+    pub fn unpack(&self) -> Payer {
+        self.check().expect("bytes were packed here, or checked when their snapshot was read")
+    }
+
+    pub(super) fn check(&self) -> Result<Payer, postcard::Error> {
+        postcard::from_bytes(&self.0)
+    }
+
+    pub(super) fn queued(&self) -> QueueTimes {
+        postcard::from_bytes(&self.0).expect("a payer begins with these times")
+    }
+
+    /// Whether it has a payment. The bytes of the id are looked for first, since a hierarchy may have many payers.
+    pub fn has_payment(&self, id: PaymentId) -> bool {
+        self.0.windows(id.bytes().len()).any(|bytes| bytes == id.bytes()) && self.unpack().payment(id).is_some()
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.0.len()
+    }
+}
+
 impl Payer {
+    pub fn pack(&self) -> PackedPayer {
+        PackedPayer(postcard::to_allocvec(self).expect("a vector takes any number of bytes").into())
+    }
+
+    /// The books as the payer is shown them. A write-off is our own note and forgives nothing, so its bill is open.
+    pub fn without_write_offs(mut self) -> Payer {
+        for item in self.ledger.items_mut().iter_mut().filter(|item| !item.written_off.is_zero()) {
+            (item.rest, item.written_off, item.next_try) = (item.unpaid(), Money::ZERO, None);
+        }
+        self
+    }
+
     /// Its terms among those of its catalogue. Where they are gone, nothing happens by itself: others might charge it.
     pub fn terms_of<'t>(&self, all: &'t [PaymentTerms]) -> &'t PaymentTerms {
         all.iter().find(|own| self.terms.as_deref().is_none_or(|name| own.name == name)).unwrap_or(PaymentTerms::NONE)
@@ -144,13 +188,5 @@ impl Payer {
             () if item.is_overdue(today) => "overdue",
             () => "open",
         }
-    }
-
-    /// A million payers keep no room that they do not use.
-    pub(super) fn shrink(&mut self) {
-        self.ledger.shrink();
-        self.payments.shrink_to_fit();
-        self.instruments.shrink_to_fit();
-        self.additions.shrink_to_fit();
     }
 }

@@ -6,8 +6,9 @@ use super::day::Day;
 use super::instrument::Means;
 use super::ledger::{ItemKey, PaymentId};
 use crate::base::id::Currency;
-use crate::base::money::Money;
+use crate::base::money::{Money, SCALE};
 use crate::base::time::{DAY, HOUR, MINUTE, Timestamp};
+use crate::base::wide::power_of_ten;
 
 /// Payments of one payer that are planned or have no final answer.
 pub const UNDER_WAY_MAX: usize = 100;
@@ -123,6 +124,17 @@ pub enum NoticeKind {
     Refused(RefusalClass),
     Returned(RefusalClass),
     Dispute(Dispute),
+}
+
+/// Says why nobody can have charged that fee for a payment. A dispute may cost more than a small payment was, so the
+/// limit is ten times the payment, or 10,000 of the currency's minor unit where that is more.
+pub fn check_fee(fee: Money, (amount, currency): (Money, Currency)) -> Result<(), String> {
+    let minor = power_of_ten(SCALE - currency.minor_unit());
+    let most = Money(amount.0.saturating_mul(10).max(10_000 * minor));
+    if (Money::ZERO..=most).contains(&fee) && fee.0 % minor == 0 {
+        return Ok(());
+    }
+    Err(format!("{fee} is no fee of this payment; a fee is an amount of up to {}", most.in_currency(currency)))
 }
 
 impl Notice {

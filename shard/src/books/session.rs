@@ -124,7 +124,6 @@ impl<'a> Session<'a> {
         self.forget();
 
         self.payer.queued = self.payer.queues(self.terms(), self.around.clock);
-        self.payer.shrink();
         (self.payer, self.events)
     }
 

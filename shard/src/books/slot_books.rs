@@ -10,7 +10,7 @@ use super::day::Day;
 use super::event::{Event, EventKind};
 use super::feed::{Feed, FeedEntry};
 use super::ledger::MEMORY_DAYS;
-use super::payer::{Payer, Queue};
+use super::payer::{PackedPayer, Queue};
 use super::session::{AMOUNT_LIMIT, BookedBill, invalid};
 use super::watch::{Watch, WatchRule};
 use crate::base::id::{AccountId, Currency};
@@ -29,7 +29,7 @@ const PART_ROWS: usize = 1_024;
 /// The books of one slot.
 #[derive(Clone, Debug, Default)]
 pub struct SlotBooks {
-    payers: SortedMap<PayerKey, Arc<Payer>>,
+    payers: SortedMap<PayerKey, PackedPayer>,
     /// Follows from what each payer says of its queues.
     queues: SortedMap<(Queue, Timestamp, PayerKey), ()>,
     /// Oldest first.
@@ -63,7 +63,7 @@ pub struct PlainItems {
 #[derive(Serialize, Deserialize)]
 enum BooksPart {
     Head { feed: Feed, terms_mark: u64, reviewed: Option<PayerKey> },
-    Payers(Vec<(PayerKey, Arc<Payer>)>),
+    Payers(Vec<(PayerKey, PackedPayer)>),
     Plain(PlainItems),
     Watches(Vec<(u32, Arc<Vec<Watch>>)>),
     Entries(Vec<BankEntry>),
@@ -85,17 +85,17 @@ impl PlainItems {
 }
 
 impl SlotBooks {
-    pub fn payer(&self, key: &PayerKey) -> Option<&Arc<Payer>> {
+    pub fn payer(&self, key: &PayerKey) -> Option<&PackedPayer> {
         self.payers.get(key)
     }
 
     /// Those behind a key, or all; in order.
-    pub fn payers(&self, after: Option<&PayerKey>) -> impl Iterator<Item = (&PayerKey, &Arc<Payer>)> {
+    pub fn payers(&self, after: Option<&PayerKey>) -> impl Iterator<Item = (&PayerKey, &PackedPayer)> {
         self.payers.from(move |key| after.is_some_and(|after| key <= after))
     }
 
     /// Those of one customer, by name.
-    pub fn payers_of(&self, root: u32) -> impl Iterator<Item = (&PayerKey, &Arc<Payer>)> {
+    pub fn payers_of(&self, root: u32) -> impl Iterator<Item = (&PayerKey, &PackedPayer)> {
         self.payers.from(move |key| key.0 < root).take_while(move |(key, _)| key.0 == root)
     }
 
@@ -110,11 +110,10 @@ impl SlotBooks {
         from.take_while(move |key| key.0 == queue && key.1 <= now).map(|key| &key.2)
     }
 
-    pub fn put_payer(&mut self, key: PayerKey, payer: Arc<Payer>) {
-        let before = self.payers.get(&key).map(|own| own.queued).unwrap_or_default();
-        for ((queue, before), now) in
-            Queue::ALL.into_iter().zip(before).zip(payer.queued).filter(|own| own.0.1 != own.1)
-        {
+    pub fn put_payer(&mut self, key: PayerKey, payer: PackedPayer) {
+        let before = self.payers.get(&key).map(PackedPayer::queued).unwrap_or_default();
+        let times = Queue::ALL.into_iter().zip(before).zip(payer.queued());
+        for ((queue, before), now) in times.filter(|((_, before), now)| before != now) {
             before.into_iter().for_each(|at| self.queues.remove(&(queue, at, key.clone())));
             now.into_iter().for_each(|at| self.queues.insert((queue, at, key.clone()), ()));
         }
@@ -227,7 +226,12 @@ impl SlotBooks {
                 BooksPart::Head { feed, terms_mark, reviewed } => {
                     (books.feed, books.terms_mark, books.reviewed) = (feed, terms_mark, reviewed);
                 }
-                BooksPart::Payers(payers) => payers.into_iter().for_each(|(key, payer)| books.put_payer(key, payer)),
+                BooksPart::Payers(payers) => {
+                    for (key, payer) in payers {
+                        payer.check().map_err(|error| format!("the books of '{}': {error}", key.1))?;
+                        books.put_payer(key, payer);
+                    }
+                }
                 BooksPart::Plain(items) => Arc::make_mut(&mut books.plain).push(items),
                 BooksPart::Watches(all) => {
                     all.into_iter().for_each(|(root, own)| books.put_watches(root, own.to_vec()))

@@ -4,7 +4,7 @@ use super::action::PayerAction;
 use super::ledger::PaymentId;
 use super::payer::Hold;
 use super::payment::{Dispute, NoticeKind, Payment, PaymentState, RefusalClass};
-use super::test_payer::{TestPayer, card, day, debit, money, names};
+use super::test_payer::{TestPayer, card, day, debit, euro, money, names};
 use crate::base::payment_terms::{FreeMoney, PaymentTerms};
 use crate::base::refusal::Reason;
 use NoticeKind::{Received, Refused, Returned, Silent};
@@ -376,5 +376,77 @@ fn a_debit_is_one_entry_of_the_bank_and_a_provider_cannot_change_an_order() {
     let other = PaymentId::new(payment.id.home(), 9, &"acme".parse().unwrap(), 1);
     for told in [Payment { amount: money("1"), ..payment.clone() }, Payment { id: other, ..payment }] {
         assert!(own.act(&PayerAction::TakeIn { payment: Box::new(told), covers: Vec::new() }).is_err());
+    }
+}
+
+#[test]
+fn a_fee_that_nobody_can_have_charged_keeps_no_payment_out_and_is_not_booked() {
+    for (bill, fee, booked) in
+        [("1", "100", "100"), ("1", "100.01", "0"), ("80", "800", "800"), ("80", "-1", "0"), ("80", "0.295", "0")]
+    {
+        let mut own = TestPayer::on("2026-10-01");
+        own.act(&card("tok")).unwrap();
+        own.bill(bill, "2026-10-01");
+        own.go("2026-10-01");
+        own.send();
+        own.tell(0, Received, fee);
+        assert_eq!((own.open().as_str(), own.account("Expenses:PaymentCharges").as_str()), ("", booked), "{fee}");
+    }
+}
+
+#[test]
+fn a_bill_that_was_written_off_is_open_for_its_payer_and_is_paid_on_request() {
+    let mut own = TestPayer::on("2026-10-01");
+    own.act(&card("tok")).unwrap();
+    own.bill("80", "2026-12-01");
+    let pay = |reference: &str| PayerAction::Pay { reference: reference.into(), items: names(&["acme-0001"]) };
+    own.act(&pay("before")).unwrap();
+    own.act(&PayerAction::WriteOff { items: names(&["acme-0001"]) }).unwrap();
+    own.go("2027-01-01");
+    assert_eq!(own.payer.payments.iter().map(|own| own.state).collect::<Vec<_>>(), [PaymentState::Dropped]);
+    assert_eq!(own.payer.clone().without_write_offs().ledger.balance(euro()), money("80"));
+
+    // Only money undoes the write-off, a try does not.
+    for (reference, outcome, bad_debt) in [("first", Refused(Soft), "80"), ("second", Received, "0")] {
+        own.act(&pay(reference)).unwrap();
+        own.send();
+        own.tell(own.last(), outcome, "0");
+        assert_eq!((own.open().as_str(), own.account("Expenses:BadDebt").as_str()), ("", bad_debt));
+    }
+    assert_eq!(own.account("Assets:Clearing:Provider"), "80");
+}
+
+#[test]
+fn a_bill_without_another_try_or_a_step_is_work() {
+    for (last, back) in [(Returned(Soft), "2026-12-01"), (Returned(Hard), "2026-10-02")] {
+        let mut own = TestPayer::on("2026-10-01");
+        own.terms[0].steps.clear();
+        own.act(&card("tok")).unwrap();
+        own.bill("80", "2026-10-01");
+        own.go("2026-10-01");
+        own.send();
+        own.tell(0, Refused(Soft), "0");
+        assert!(tasks(&own).is_empty(), "a retry follows");
+        own.act(&PayerAction::Pay { reference: "r".into(), items: Vec::new() }).unwrap();
+        own.send();
+        own.go(back);
+        own.tell(1, last, "0");
+        assert_eq!(tasks(&own), ["uncollected"]);
+        own.act(&card("new")).unwrap();
+        assert!(tasks(&own).is_empty());
+    }
+}
+
+#[test]
+fn a_payer_at_rest_takes_few_bytes() {
+    let mut own = TestPayer::on("2026-01-01");
+    own.act(&card("tok_00000000000000000001")).unwrap();
+    for month in 1..=12 {
+        own.bill("80", &format!("2026-{month:02}-15"));
+        own.go(&format!("2026-{month:02}-15"));
+        own.send();
+        own.tell(own.last(), Received, "0");
+        let bytes = own.payer.pack().bytes();
+        assert!(bytes <= 100 + 190 * month, "{bytes} bytes after {month} months");
     }
 }

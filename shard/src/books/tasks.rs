@@ -1,13 +1,12 @@
 //! Who has to come to a payer next, and when: the machine, the provider's runner, a bank file or a person.
 
 use super::day::Day;
-use super::ledger::{ItemKey, MEMORY_DAYS};
-use super::payer::Payer;
+use super::ledger::{Item, ItemKey, MEMORY_DAYS};
+use super::payer::{Payer, QueueTimes};
 use super::payment::{Dispute, Payment, PaymentState, Route};
 use super::session::PayerClock;
 use crate::base::id::AccountId;
 use crate::base::payment_terms::{FreeMoney, PaymentTerms};
-use crate::base::time::Timestamp;
 
 /// Banks return a debit within five banking days, so after twice as many days a statement must have shown it.
 const PENDING_DAYS_MAX: i32 = 10;
@@ -20,6 +19,8 @@ pub enum Task<'p> {
     UnclearPayment(&'p Payment),
     Dispute(&'p Payment),
     Contested(&'p ItemKey),
+    /// Its payment has failed, and the terms have neither another try nor a step for it.
+    Uncollected(&'p ItemKey),
     /// A payment is for an item that a restore has lost.
     LostItem(&'p Payment, &'p ItemKey),
     /// The step is due and is taken by hand, or the payer stands at it and it is the last.
@@ -52,6 +53,10 @@ impl Task<'_> {
             Task::Contested(item) => {
                 let detail = "the payer objects; use 'payers uphold', 'payers write-off' or 'bills refund'";
                 ("contested", item.name(payer), detail.to_owned())
+            }
+            Task::Uncollected(item) => {
+                let detail = "its payment failed and no try is left; use 'payments pay' or 'payers write-off'";
+                ("uncollected", item.name(payer), detail.to_owned())
             }
             Task::Step(step, false) => {
                 ("step", (*step).to_owned(), format!("the step is due; take it with 'payers set --step {step}'"))
@@ -90,6 +95,10 @@ impl Payer {
         let contested = self.ledger.items().iter().filter(|own| own.is_contested && !disputed.contains(&&own.key));
         tasks.extend(contested.map(|item| (item.booked, Task::Contested(&item.key))));
 
+        let uncollected = self.uncollected(terms, today).into_iter();
+        tasks
+            .extend(uncollected.map(|item| (self.held_until(today).unwrap_or(item.due), Task::Uncollected(&item.key))));
+
         tasks.extend(self.terms.as_deref().filter(|name| *name != terms.name).map(|name| (Day(0), Task::Terms(name))));
         let by_hand = self.next_step(terms, today).filter(|(step, _)| step.by_hand);
         tasks.extend(by_hand.map(|(step, day)| (day, Task::Step(&step.id, false))));
@@ -106,8 +115,22 @@ impl Payer {
         tasks
     }
 
+    /// Open items whose payment has failed, and to which nothing will come by itself.
+    fn uncollected(&self, terms: &PaymentTerms, today: Day) -> Vec<&Item> {
+        if !terms.steps.is_empty() {
+            return Vec::new();
+        }
+        let failed = self.covered_by(|state| matches!(state, PaymentState::Refused | PaymentState::Returned));
+        let planned = self.ledger.currencies().into_iter().flat_map(|own| self.collections(terms, own, today));
+        let mut coming: Vec<ItemKey> = planned.map(|own| own.item.key.clone()).chain(self.under_way()).collect();
+        coming.sort();
+        let open = self.ledger.items().iter().filter(|item| item.is_open() && !item.is_contested);
+        open.filter(|item| failed.binary_search(&item.key).is_ok() && coming.binary_search(&item.key).is_err())
+            .collect()
+    }
+
     /// From when on it stands in each queue.
-    pub(super) fn queues(&self, terms: &PaymentTerms, clock: PayerClock) -> [Option<Timestamp>; 4] {
+    pub(super) fn queues(&self, terms: &PaymentTerms, clock: PayerClock) -> QueueTimes {
         let today = clock.today();
         let of_currency = |currency| {
             let collection = self.collections(terms, currency, today).iter().map(|own| own.plan_on).min();

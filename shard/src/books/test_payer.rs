@@ -78,6 +78,8 @@ impl TestPayer {
         work(&mut session)?;
         let (payer, events) = session.finish();
         self.payer = payer;
+        let packed = self.payer.pack();
+        assert_eq!((&packed.unpack(), packed.queued()), (&self.payer, self.payer.queued));
         for kind in events {
             let event = Event { at: self.now, customer: Some(name.clone()), payer: Some(name.clone()), kind };
             if let Some(entry) = event.journal_entry() {

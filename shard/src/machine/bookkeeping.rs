@@ -27,7 +27,7 @@ use crate::books::day::Day;
 use crate::books::event::EventKind;
 use crate::books::feed::FeedEntry;
 use crate::books::ledger::PaymentId;
-use crate::books::payer::{Payer, Purchase, Queue};
+use crate::books::payer::{PackedPayer, Payer, Purchase, Queue};
 use crate::books::session::{AMOUNT_LIMIT, BookedBill, PayerClock, Session, Surroundings};
 use crate::books::slot_books::{PayerKey, PlainItems, SlotBooks};
 use crate::books::watch::{Measurement, NEWCOMER, WATCHES_MAX, Watch, WatchRule};
@@ -92,6 +92,11 @@ impl Bookkeeper<'_> {
         self.blobs.catalogue(&governing(versions, root.name(), self.now.cycle()).or(versions.first())?.hash)
     }
 
+    /// The same within the machine, which has every version.
+    fn own_catalogue(&self, data: &SlotData, root: u32) -> Arc<Catalogue> {
+        self.catalogue(data, root).expect("every version in use was loaded")
+    }
+
     /// Another whenever the terms of any customer of the slot may be.
     pub fn terms_mark(&self, data: &SlotData) -> u64 {
         let versions = data.catalogues.iter().filter_map(|name| self.catalogues.get(name)).flatten();
@@ -109,26 +114,19 @@ impl Bookkeeper<'_> {
         let (home, clock) = ((data.slot, key.0), self.clock(root));
         let around = Surroundings { name: &key.1, home, terms, currency, clock, cluster: self.cluster };
         let known = data.books.payer(key);
-        let mut session = Session::new(known.map(|own| Payer::clone(own)).unwrap_or_default(), around);
+        let mut session = Session::new(known.map(PackedPayer::unpack).unwrap_or_default(), around);
         if known.is_none() && key.1 == *root.name() {
             data.books.plain_bills_of(key.0).for_each(|bill| session.book(bill));
         }
         session
     }
 
-    /// Changes a payer and tells the feed, or leaves all as it is. Answers whether the payer is different.
-    fn change(
-        &self,
-        data: &mut SlotData,
-        key: &PayerKey,
-        work: impl FnOnce(&mut Session<'_>) -> Result<(), Refusal>,
-    ) -> Result<bool, Refusal> {
-        let catalogue = self.catalogue(data, key.0).expect("every version in use was loaded");
-        let mut session = self.session(data, key, &catalogue);
-        work(&mut session)?;
+    /// Ends a change of a payer and tells the feed. Answers whether the payer is different.
+    fn commit(&self, data: &mut SlotData, key: &PayerKey, session: Session<'_>) -> bool {
         let (payer, events) = session.finish();
-        if events.is_empty() && data.books.payer(key).map_or(payer == Payer::default(), |known| **known == payer) {
-            return Ok(false);
+        let packed = payer.pack();
+        if events.is_empty() && data.books.payer(key).map_or(payer == Payer::default(), |known| *known == packed) {
+            return false;
         }
 
         let (customer, mark) = (data.roots[key.0].name().clone(), self.terms_mark(data));
@@ -137,17 +135,16 @@ impl Bookkeeper<'_> {
             books.terms_mark = mark;
         }
         events.into_iter().for_each(|kind| books.tell(self.now, Some(&customer), Some(&key.1), kind));
-        books.put_payer(key.clone(), Arc::new(payer));
-        Ok(true)
+        books.put_payer(key.clone(), packed);
+        true
     }
 
-    /// The same for a change that cannot be refused.
+    /// Makes a change of a payer that cannot be refused.
     fn update(&self, data: &mut SlotData, key: &PayerKey, work: impl FnOnce(&mut Session<'_>)) {
-        let work = |session: &mut Session<'_>| {
-            work(session);
-            Ok(())
-        };
-        self.change(data, key, work).expect("nothing refuses it");
+        let catalogue = self.own_catalogue(data, key.0);
+        let mut session = self.session(data, key, &catalogue);
+        work(&mut session);
+        self.commit(data, key, session);
     }
 
     /// Whether a payer's bills are booked: it has books, or terms that give it some.
@@ -308,12 +305,11 @@ impl Bookkeeper<'_> {
             return Err(Refusal::new(Reason::VersionConflict, "the contract has changed since this was priced"));
         }
 
-        let customer = root.name().clone();
-        self.change(data, key, |session| {
-            session.act(action)?;
-            *paid = session.take_paid_purchase().map(|purchase| (customer, purchase));
-            Ok(())
-        })
+        let catalogue = self.own_catalogue(data, key.0);
+        let mut session = self.session(data, key, &catalogue);
+        session.act(action)?;
+        *paid = session.take_paid_purchase().map(|purchase| (root.name().clone(), purchase));
+        Ok(self.commit(data, key, session))
     }
 
     fn watch(&self, data: &mut SlotData, root: u32, name: &str, rule: Option<&WatchRule>) -> Result<bool, Refusal> {
@@ -324,7 +320,7 @@ impl Bookkeeper<'_> {
         watches.retain(|own| *own.name != *name);
         if let Some(rule) = rule {
             let invalid = |detail: String| Err(Refusal::new(Reason::InvalidValue, detail));
-            let catalogue = self.catalogue(data, root).expect("every version in use was loaded");
+            let catalogue = self.own_catalogue(data, root);
             match rule {
                 _ if !is_word(name) => return invalid("a watch is named by 1 to 64 letters, digits, - and _".into()),
                 WatchRule::Limit { meter, .. } if catalogue.meter_by_id(meter.as_str()).is_none() => {
@@ -377,15 +373,15 @@ fn parties_of(data: &SlotData, root: u32, inputs: &Inputs) -> Vec<BillToDocument
 
 /// The payer that has a payment, or else the one with the account that a bank file names for it.
 fn payer_of(data: &SlotData, id: PaymentId, action: &PayerAction) -> Result<PayerKey, Refusal> {
-    let has_account = |payer: &Payer| {
+    let has_account = |payer: &PackedPayer| {
         let PayerAction::TakeIn { payment, .. } = action else { return false };
-        let named = payment.instrument.iter().map(|(_, means)| means);
-        named.into_iter().any(|means| payer.instruments.iter().any(|own| own.means.is_of_same_account(means)))
+        let mut named = payment.instrument.iter().map(|(_, means)| means);
+        named.any(|means| payer.unpack().instruments.iter().any(|own| own.means.is_of_same_account(means)))
     };
     let payers = || data.books.payers_of(id.home().1);
     let mut by_account = payers().filter(|(_, payer)| has_account(payer));
-    let found = payers().find(|(_, payer)| payer.payment(id).is_some());
-    let found = found.or(by_account.next().filter(|_| by_account.next().is_none()));
+    let found = payers().find(|(_, payer)| payer.has_payment(id));
+    let found = found.or_else(|| by_account.next().filter(|_| by_account.next().is_none()));
     let missing = || Refusal::new(Reason::NotFound, format!("no payer here has payment {id} or its account"));
     found.map(|(key, _)| key.clone()).ok_or_else(missing)
 }

@@ -12,7 +12,7 @@ use crate::base::time::{DAY, Timestamp};
 use crate::books::day::Day;
 use crate::books::feed::Feed;
 use crate::books::ledger::total;
-use crate::books::payer::{Payer, Queue};
+use crate::books::payer::{PackedPayer, Payer, Queue};
 use crate::books::payment::{Direction, Payment, PaymentState};
 use crate::books::slot_books::PayerKey;
 use crate::books::watch::{NEWCOMER, Watch, WatchRule};
@@ -64,7 +64,7 @@ pub struct BooksQuestion {
 pub struct PayerBooks {
     pub customer: AccountId,
     pub name: AccountId,
-    pub payer: Arc<Payer>,
+    pub payer: Payer,
     /// The version whose terms hold.
     pub catalogue: Arc<Catalogue>,
     pub today: Day,
@@ -95,13 +95,13 @@ impl State {
 
             let payers = books.queued(Queue::Errand, now).filter(|key| data.roots[key.0].check_not_halted().is_ok());
             let errands = payers.flat_map(|key| {
-                let payments = books.payer(key).into_iter().flat_map(|payer| &payer.payments);
+                let payments = books.payer(key).into_iter().flat_map(|payer| payer.unpack().payments);
                 payments.filter(|own| own.errand_at().is_some_and(|at| at <= now)).map(move |own| (key, own))
             });
             due.errands.extend(errands.take(asked.errands - due.errands.len()).map(|(key, payment)| Errand {
                 customer: data.roots[key.0].name().clone(),
                 payer: key.1.clone(),
-                payment: payment.clone(),
+                payment,
             }));
 
             for (id, changed_at, room) in &mut endpoints {
@@ -153,8 +153,8 @@ impl View {
         let keeper = Bookkeeper { catalogues: &self.catalogues, blobs, now: now.max(self.stamp), cluster: 0 };
         let missing = || Refusal::new(Reason::ResourceExhausted, "the catalogue is not at this node yet; ask again");
         let (root, catalogue) = (&data.roots[key.0], keeper.catalogue(data, key.0).ok_or_else(missing)?);
-        let known = data.books.payer(key).cloned();
-        let payer = known.unwrap_or_else(|| Arc::new(keeper.session(data, key, &catalogue).finish().0));
+        let known = data.books.payer(key).map(PackedPayer::unpack);
+        let payer = known.unwrap_or_else(|| keeper.session(data, key, &catalogue).finish().0);
         let (customer, today) = (root.name().clone(), keeper.clock(root).today());
         Ok(PayerBooks { customer, name: key.1.clone(), payer, catalogue, today })
     }
@@ -172,7 +172,7 @@ impl View {
             let keeper = Bookkeeper { catalogues: &self.catalogues, blobs: blobs?, now, cluster: 0 };
             let rule = keeper.catalogue(data, number)?.terms.first()?.newcomer?;
             let is_young = now.0.saturating_sub(data.roots[number].since().0) < i64::from(rule.within.0) * DAY;
-            let payments = data.books.payers_of(number).flat_map(|(_, payer)| &payer.payments);
+            let payments = data.books.payers_of(number).flat_map(|(_, payer)| payer.unpack().payments);
             let paid = payments.filter(|own| (own.direction, own.state) == (Direction::In, PaymentState::Received));
             is_young.then(|| Money(rule.may_owe.0.saturating_add(total(paid.map(|own| own.amount)).0)))
         };

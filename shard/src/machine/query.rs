@@ -16,9 +16,10 @@ use super::state::{
 use crate::account::tree::{Account, Hierarchy};
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, MeterId, ProducerId, ShardId, Slot};
-use crate::base::money::Money;
+use crate::base::money::{Money, Quantity, SCALE};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
+use crate::base::wide::power_of_ten;
 use crate::billing::cycle::{BillingRun, Cycles, Inputs, Status};
 use crate::billing::kind::Kind;
 use crate::billing::year_terms::{BilledTerms, YearTerms};
@@ -306,12 +307,49 @@ impl View {
     /// What a hierarchy counted in a cycle, sorted by account, dimensions and bucket. Counters of a closed cycle are
     /// in its archive; what came late is here until the cycle is stored.
     pub fn usage(&self, root: &AccountId, cycle: CycleId) -> Result<Vec<UsageLine>, Refusal> {
+        let mut lines = Vec::new();
+        self.visit_usage(root, cycle, None, &mut |slot, series, bucket, (on_time, late)| {
+            let meter = slot.meter_of(series);
+            lines.push(UsageLine {
+                series: slot.series.key_of(series),
+                meter: meter.id.clone(),
+                scale: meter.scale,
+                bucket,
+                value: on_time.value,
+                records: on_time.records,
+                late_value: late.value,
+                late_records: late.records,
+            });
+        })?;
+        Ok(lines)
+    }
+
+    /// The sum of those lines of one meter that came in time. No line is made for it.
+    pub fn meter_total(&self, root: &AccountId, cycle: CycleId, meter: &MeterId) -> Result<Quantity, Refusal> {
+        let mut total = 0_i128;
+        self.visit_usage(root, cycle, Some(meter), &mut |slot, series, _, (on_time, _)| {
+            let unit = power_of_ten(SCALE.saturating_sub(slot.meter_of(series).scale));
+            total = total.saturating_add(on_time.value.saturating_mul(unit));
+        })?;
+        Ok(Quantity(total))
+    }
+
+    fn visit_usage(
+        &self,
+        root: &AccountId,
+        cycle: CycleId,
+        only: Option<&MeterId>,
+        visit: &mut impl FnMut(&SlotData, u32, Option<u16>, (SideCell, SideCell)),
+    ) -> Result<(), Refusal> {
         let slot = self.slot_of_root(root)?;
         let row = &*self.root_row(root)?;
         let ordinal = cycle.ordinal();
         let in_memory = !matches!(row.cycles.status(cycle, self.stamp), Status::Never | Status::Ahead | Status::Issued);
-        let mut lines = Vec::new();
         for series in slot.series_of(row) {
+            let meter = slot.meter_of(series);
+            if only.is_some_and(|id| *id != meter.id) {
+                continue;
+            }
             let mut buckets: BTreeMap<Option<u16>, (SideCell, SideCell)> = BTreeMap::new();
             for (bucket, cell) in slot.counted(series, ordinal).into_iter().filter(|_| in_memory) {
                 buckets.entry(bucket).or_default().0 = cell;
@@ -319,7 +357,6 @@ impl View {
             for (SideKey { bucket, .. }, cell) in slot.counters.late.of(series, ordinal) {
                 buckets.entry(bucket).or_default().1 = cell;
             }
-            let meter = slot.meter_of(series);
             let mut observations = if in_memory { slot.observations(series, ordinal) } else { Vec::new() };
             if meter.is_carried() {
                 let entry = row.hierarchy.account(&slot.series.key_of(series).account);
@@ -330,18 +367,9 @@ impl View {
             if let Some(value) = shown(meter, &observations) {
                 buckets.entry(None).or_default().0.value = value;
             }
-            lines.extend(buckets.into_iter().map(|(bucket, (on_time, late))| UsageLine {
-                series: slot.series.key_of(series),
-                meter: meter.id.clone(),
-                scale: meter.scale,
-                bucket,
-                value: on_time.value,
-                records: on_time.records,
-                late_value: late.value,
-                late_records: late.records,
-            }));
+            buckets.into_iter().for_each(|(bucket, cells)| visit(slot, series, bucket, cells));
         }
-        Ok(lines)
+        Ok(())
     }
 
     /// The input of a fold: of a cut cycle the versions that the cut fixed, else those that govern now. Usage that came

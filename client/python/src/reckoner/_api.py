@@ -993,6 +993,25 @@ class ListPaymentsReply:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Opening:
+    """A bill that was taken over from another system."""
+
+    customer: str
+    payer: str
+    name: str
+    unpaid: Decimal
+    currency: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListOpeningsReply:
+    """A page of bills that were taken over."""
+
+    openings: list[Opening]
+    next_page_token: str
+
+
+@dataclass(frozen=True, kw_only=True)
 class Task:
     """Something that only a person can do."""
 
@@ -1393,6 +1412,11 @@ class Api:
         """The payments of all customers. A page may be empty before the last. Roles: reader, billing, auditor."""
         return decode(ListPaymentsReply, self._call("GET", "/v1/payments", {}, {"state": state, "file": file, "page_token": page_token}))
 
+    def payments_list_openings(self, *, page_token: str | None = None) -> ListOpeningsReply:
+        """The bills of all customers that were taken over from another system and are not paid. A page may be empty
+        before the last. Roles: reader, billing, auditor."""
+        return decode(ListOpeningsReply, self._call("GET", "/v1/openings", {}, {"page_token": page_token}))
+
     def payments_list_work(self, *, page_token: str | None = None) -> ListWorkReply:
         """Everything that needs a person. A page may be empty before the last. Roles: reader, billing, auditor."""
         return decode(ListWorkReply, self._call("GET", "/v1/work", {}, {"page_token": page_token}))
@@ -1407,9 +1431,9 @@ class Api:
         file. Roles: billing."""
         return decode(BankFile, self._call("PUT", "/v1/bank/files/{name}", {"name": name}, {}, {"kind": kind, "creditor": creditor, "iban": iban, "bic": bic, "creditor_id": creditor_id}))
 
-    def payments_import_statement(self, *, xml: str | None = None) -> ImportStatementReply:
+    def payments_import_statement(self, *, xml: str | None = None, new_account: bool | None = None) -> ImportStatementReply:
         """Books a bank statement, camt.053. Entries that were booked before are passed over. Roles: billing."""
-        return decode(ImportStatementReply, self._call("POST", "/v1/bank/statements", {}, {}, {"xml": xml}))
+        return decode(ImportStatementReply, self._call("POST", "/v1/bank/statements", {}, {}, {"xml": xml, "new_account": new_account}))
 
     def payments_place_entry(self, entry: str | int, *, customer: str | None = None, payer: str | None = None, items: list[str] | None = None, other: bool | None = None, provider: bool | None = None, payment: str | None = None, file: str | None = None, booked: bool | None = None) -> BankEntry:
         """Says whose money an entry of a statement is, or that it is no payer's. Roles: billing."""

@@ -165,16 +165,24 @@ async fn money_finds_a_bill_that_was_taken_over_and_a_strangers_statement_is_ref
     shop.run(&format!("payers import -f {}", shop.file("old.csv", old)?)).await?;
     let texts = ["RE 2025 17 UND RE-2025-18", "Invoice 4711 of 2026", "Rent 2026"]
         .map(|text| format!("<TxDtls><RmtInf><Ustrd>{text}</Ustrd></RmtInf></TxDtls>"));
-    let ours = statement(("05", 0), &[("A", 30_000, &texts[0]), ("B", 3_000, &texts[1]), ("C", 500, &texts[2])], 0);
+    let ours = statement(("05", 0), &[("A", 30_000, &texts[0]), ("B", 3_000, &texts[1]), ("C", 9_900, &texts[2])], 0);
     let entries = shop.client.import_statement(ours.clone()).await?.entries;
     assert_eq!(entries.iter().map(|own| own.placed.as_str()).collect::<Vec<_>>(), ["payer c0", "payer c1", ""]);
     let left: Vec<String> = shop.client.all_openings().await?.into_iter().map(|own| own.name).collect();
     assert_eq!(left, ["2026", "4711"]);
 
+    // That was not c1's money after all.
+    let elsewhere = format!("bank place {} --other", entries[1].id);
+    assert!(shop.run(&elsewhere).await.is_err());
+    let payment = shop.payer("c1").await?.payments.remove(0).id;
+    shop.run(&format!("payments report {payment} --customer c1 --outcome returned")).await?;
+    shop.run(&elsewhere).await?;
+    assert_eq!([shop.account("Assets:Clearing:Bank").await?, shop.account("Equity:Other").await?], ["-99", "-30"]);
+
     let other =
         ImportStatementRequest { xml: ours.xml.replace("DE02120300000000202051", "IE29AIBK93115212345678"), ..ours };
     let refusal = shop.client.import_statement(other.clone()).await.expect_err("it is not ours").to_string();
-    assert!(refusal.contains("--new-account") && shop.account("Assets:Bank").await? == "335", "{refusal}");
+    assert!(refusal.contains("--new-account") && shop.account("Assets:Bank").await? == "429", "{refusal}");
     shop.client.import_statement(ImportStatementRequest { new_account: true, ..other.clone() }).await?;
     assert_eq!(shop.client.import_statement(other).await?.known, 3);
     Ok(())

@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use reckoner_client::proto::{self, ImportStatementReply, ImportStatementRequest, Opening, PlaceEntryRequest};
+use reckoner_client::proto::{
+    self, ImportStatementReply, ImportStatementRequest, ListPayersRequest, Opening, PlaceEntryRequest,
+};
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::Refusal;
@@ -102,6 +104,7 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
     let books = read.await?.view.slot(slot).map(|data| data.books.clone()).unwrap_or_default();
     let entry = books.entry(&id)?.clone();
 
+    let before = entry.placement.clone();
     let without_money = |placement| PlacedEntry {
         entry: BankEntry { placement: Some(placement), ..entry.clone() },
         changes: Vec::new(),
@@ -124,8 +127,28 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
         Some(_) => without_money(Placement::Booked),
         None => return Err(ApiError::invalid("name one of customer, payment, file, provider, other and booked")),
     };
+    if let Some(before) = before.filter(|own| Some(own) != booking.entry.placement.as_ref()) {
+        reopen_if_returned(context, &id, before).await?;
+    }
     book(context, std::slice::from_ref(&booking)).await?.remove(0)?;
     Ok(entry_out(booking.entry, true))
+}
+
+/// Money that went to the wrong payer can be placed anew once a person has reported its payment as returned.
+async fn reopen_if_returned(context: &Arc<Context>, id: &str, placement: Placement) -> Result<(), ApiError> {
+    let Placement::Payer { root, payer } = &placement else { return Ok(()) };
+    let request = ListPayersRequest { customer: root.to_string(), payer: payer.to_string(), ..Default::default() };
+    let payers = context.client.list_payers(request).await.map_err(ApiError::of_client)?.payers;
+    let mut payments = payers.iter().flat_map(|own| &own.payments);
+    if payments.any(|own| own.reference == reference_of(id) && own.state == "returned") {
+        books::change(context, (slot_of(id), SlotAction::ReopenEntry { id: id.into(), placement })).await?;
+    }
+    Ok(())
+}
+
+/// What the payment that an entry becomes is named.
+fn reference_of(entry: &str) -> String {
+    format!("bank:{entry}")
 }
 
 /// Takes recorded entries to their placements. A placement that the books refuse is taken back.
@@ -167,7 +190,7 @@ fn of_payment(id: PaymentId, action: PayerAction) -> (Slot, SlotAction) {
 }
 
 fn to_payer(entry: BankEntry, (root, payer): (AccountId, AccountId), items: Vec<String>) -> PlacedEntry {
-    let (reference, amount) = (format!("bank:{}", entry.id).into(), (entry.amount, Some(entry.currency)));
+    let (reference, amount) = (reference_of(&entry.id).into(), (entry.amount, Some(entry.currency)));
     let receive = PayerAction::Receive { reference, route: Route::Bank, amount, items };
     let changes = vec![books::of_payer(&root, &payer, receive)];
     PlacedEntry { entry: BankEntry { placement: Some(Placement::Payer { root, payer }), ..entry }, changes }
@@ -230,6 +253,10 @@ fn by_number(openings: Vec<Opening>) -> BTreeMap<Vec<String>, Vec<Opening>> {
     for own in openings {
         all.entry(number_parts(own.name.strip_prefix("old-").unwrap_or(&own.name))).or_default().push(own);
     }
+
+    // Texts are full of days, months and years.
+    let is_date = |part: &str| part.parse().is_ok_and(|own: u32| own <= 31 || (2000..2100).contains(&own));
+    all.retain(|parts, _| !parts.iter().all(|part| is_date(part)));
     all
 }
 

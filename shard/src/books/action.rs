@@ -83,6 +83,11 @@ pub enum SlotAction {
         name: Box<str>,
         reading: Measurement,
     },
+    /// An entry is unplaced again, where it has this placement and what was booked of it has been taken back.
+    ReopenEntry {
+        id: Box<str>,
+        placement: Placement,
+    },
 }
 
 /// An amount above zero; without a currency it is in the payer's.

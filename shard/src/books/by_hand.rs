@@ -241,7 +241,7 @@ impl Session<'_> {
         self.settle(amount.1);
         let last = self.payer.ledger.get(&ItemKey::Payment(id)).and_then(|own| own.matches.last().cloned());
         let short_by = self.terms().short_by;
-        if let Some((key, part)) = last.filter(|_| route == Route::Bank)
+        if let Some((key, part, _)) = last.filter(|_| route == Route::Bank)
             && let Some(item) = self.payer.ledger.get_mut(&key)
             && item.is_open()
             && item.rest <= short_by.min(part)

@@ -53,8 +53,8 @@ pub struct Item {
     pub is_contested: bool,
     /// Of a credit document: the number of the bill that it pays back of.
     pub refunds: Option<u64>,
-    /// Of a payment, which may come back: what it settles.
-    pub matches: Vec<(ItemKey, Money)>,
+    /// Of a payment, which may come back: what it settles, and whether that was written off before.
+    pub matches: Vec<(ItemKey, Money, bool)>,
 }
 
 /// A payer's items of all currencies, by key.
@@ -246,7 +246,7 @@ impl Ledger {
             item.is_contested &= !item.rest.is_zero();
             left -= part;
             if part > 0 && matches!(has, ItemKey::Payment(_)) {
-                self.0[source].matches.push((key.clone(), Money(part)));
+                self.0[source].matches.push((key.clone(), Money(part), undoes));
             }
             if left == 0 {
                 break;
@@ -256,12 +256,14 @@ impl Ledger {
         Money(offered - left)
     }
 
-    /// Takes a payment out, and opens what it settled. Answers these items.
+    /// Takes a payment out: what it settled is open or written off as it was before. Answers these items.
     pub(super) fn take_back(&mut self, payment: PaymentId) -> Vec<ItemKey> {
         let Ok(at) = self.position(&ItemKey::Payment(payment)) else { return Vec::new() };
         let mut opened = Vec::new();
-        for (key, part) in self.0.remove(at).matches {
-            self.get_mut(&key).expect("an item stays while a payment names it").rest.0 += part.0;
+        for (key, part, was_written_off) in self.0.remove(at).matches {
+            let item = self.get_mut(&key).expect("an item stays while a payment names it");
+            let taken_of = if was_written_off { &mut item.written_off } else { &mut item.rest };
+            taken_of.0 += part.0;
             opened.push(key);
         }
         opened.sort();

@@ -175,13 +175,22 @@ impl SlotBooks {
         match &entry.placement {
             known if known.as_ref() == placement => return Ok(false),
             Some(known) if placement.is_some() || entry.is_finished => {
-                let next =
-                    "if that is wrong, report that payment as returned, and receive it with --bank where it belongs";
+                let next = "if that is wrong, report its payment as returned, and place it again";
                 return Err(Refusal::new(Reason::InUse, format!("entry {id} has gone to {known}; {next}")));
             }
             _ => self.entries.insert(id.into(), BankEntry { placement: placement.cloned(), ..entry.clone() }),
         }
         Ok(true)
+    }
+
+    /// Takes an entry's placement back; false where it has another by now.
+    pub fn reopen_entry(&mut self, id: &str, placement: &Placement) -> Result<bool, Refusal> {
+        let entry = self.entry(id)?.clone();
+        let is_meant = entry.placement.as_ref() == Some(placement);
+        if is_meant {
+            self.entries.insert(id.into(), BankEntry { placement: None, is_finished: false, ..entry });
+        }
+        Ok(is_meant)
     }
 
     /// Notes that an entry's money is booked; false where it was.

@@ -450,3 +450,19 @@ fn a_payer_at_rest_takes_few_bytes() {
         assert!(bytes <= 100 + 190 * month, "{bytes} bytes after {month} months");
     }
 }
+
+#[test]
+fn money_that_undid_a_write_off_and_comes_back_leaves_it_written_off() {
+    let mut own = TestPayer::on("2026-10-01");
+    own.act(&card("tok")).unwrap();
+    own.bill("120", "2026-10-01");
+    own.go("2026-10-01");
+    own.send();
+    own.tell(0, Returned(Objected), "0");
+    own.act(&PayerAction::WriteOff { items: names(&["acme-0001"]) }).unwrap();
+    own.transfer("45", &[]);
+    assert_eq!(own.account("Expenses:BadDebt"), "75");
+    own.tell(1, Returned(Soft), "0");
+    own.go("2027-01-01");
+    assert_eq!((own.open().as_str(), own.account("Expenses:BadDebt").as_str(), own.last()), ("", "120", 1));
+}

@@ -432,6 +432,7 @@ impl State {
             SlotAction::RecordEntry(entry) => data.books_mut().record_entry(entry, now)?,
             SlotAction::PlaceEntry { id, placement } => data.books_mut().place_entry(id, placement.as_ref())?,
             SlotAction::FinishEntry { id } => data.books_mut().finish_entry(id, now)?,
+            SlotAction::ReopenEntry { id, placement } => data.books_mut().reopen_entry(id, placement)?,
             SlotAction::Deliver { endpoint, after, progress, endpoints } => {
                 data.books_mut().feed.advance(*endpoint, *after, progress, endpoints)
             }

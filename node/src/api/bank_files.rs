@@ -49,7 +49,7 @@ pub async fn put(context: &Arc<Context>, request: PutBankFileRequest) -> Result<
     if row.is_paybacks != (direction == Direction::Out) {
         return conflict(&format!("has no {word}; choose another name"));
     }
-    let mut more = false;
+    let (mut more, mut again) = (false, true);
     if !row.is_complete {
         let marked;
         (marked, more) = fill(context, &name, &row, direction).await?;
@@ -60,7 +60,7 @@ pub async fn put(context: &Arc<Context>, request: PutBankFileRequest) -> Result<
             return Ok(BankFile { name, kind: word, sum: "0.00".to_owned(), ..BankFile::default() });
         }
         let complete = BankFileRow { is_complete: true, ..row.clone() };
-        change_tables(context, &CommerceChange::PutFile(name.clone(), complete)).await?;
+        again = !change_tables(context, &CommerceChange::PutFile(name.clone(), complete)).await?;
     }
 
     let payments = payments_of(context, &name).await?;
@@ -70,7 +70,7 @@ pub async fn put(context: &Arc<Context>, request: PutBankFileRequest) -> Result<
         let made_at = jiff::Timestamp::from_nanosecond(made_at).ok()?;
         let xml = if orders.is_empty() { String::new() } else { pain::write(&name, kind, made_at, &creditor, &orders) };
         let sum = Money(orders.iter().map(|own| own.amount).sum()).digits(Currency::new("EUR").ok()?);
-        Some(BankFile { name, kind: word, payments: orders.len() as u32, sum, xml, again: row.is_complete, more })
+        Some(BankFile { name, kind: word, payments: orders.len() as u32, sum, xml, again, more })
     };
     let file = workers::run(context.workers.as_ref(), write).await.ok().flatten();
     file.ok_or_else(|| ApiError::unavailable("the file could not be written; ask for the same name again"))

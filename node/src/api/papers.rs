@@ -14,6 +14,7 @@ use reckoner_client::invoice::html;
 use reckoner_client::proto::{ExportJournalRequest, ExportRequest, FilePart, PartiesReply, PrintRequest};
 use reckoner_client::task::Offload;
 use reckoner_shard::base::party::BillToDocument;
+use reckoner_shard::books::day::Day;
 use reckoner_shard::contract::document::ContractDocument;
 use tonic::codegen::BoxStream;
 
@@ -89,7 +90,8 @@ pub async fn export(
 
 /// The journal of some days.
 pub async fn journal(context: &Context, request: ExportJournalRequest) -> Result<BoxStream<FilePart>, ApiError> {
-    let (from, until) = (needed("from", &request.from)?, needed("until", &request.until)?);
+    let day = |name, text| needed::<Day>(name, text).map(|day| day.start().date());
+    let (from, until) = (day("from", &request.from)?, day("until", &request.until)?);
     let dialect = optional("format", &request.format)?.unwrap_or(Dialect::Csv);
     let by = optional("by", &request.by)?.unwrap_or(JournalDetail::Payer);
     let request = JournalRequest { from, until, dialect, by, is_bounded: true };

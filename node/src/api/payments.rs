@@ -109,13 +109,13 @@ impl Payments for PaymentsService {
 
     async fn pay(&self, request: Request<PayRequest>) -> Reply<PayerReply> {
         let (caller, own) = caller::split(request)?;
-        let action = PayerAction::Pay { reference: name_in("reference", &own.reference)?, items: items_in(own.items)? };
+        let action = PayerAction::Pay { reference: reference_in(&own.reference)?, items: items_in(own.items)? };
         self.change(&caller, (&own.customer, &own.payer), action).await
     }
 
     async fn receive(&self, request: Request<ReceiveRequest>) -> Reply<PayerReply> {
         let (caller, own) = caller::split(request)?;
-        let (reference, items) = (name_in("reference", &own.reference)?, items_in(own.items)?);
+        let (reference, items) = (reference_in(&own.reference)?, items_in(own.items)?);
         let amount = (needed("amount", &own.amount)?, optional("currency", &own.currency)?);
         let route = if own.bank { Route::Bank } else { Route::Hand };
         let action = PayerAction::Receive { reference, route, amount, items };
@@ -124,7 +124,7 @@ impl Payments for PaymentsService {
 
     async fn pay_back(&self, request: Request<PayBackRequest>) -> Reply<PayerReply> {
         let (caller, own) = caller::split(request)?;
-        let (reference, by_hand) = (name_in("reference", &own.reference)?, own.by_hand);
+        let (reference, by_hand) = (reference_in(&own.reference)?, own.by_hand);
         let (amount, currency) = (optional("amount", &own.amount)?, optional("currency", &own.currency)?);
         let action = PayerAction::PayBack { reference, amount, currency, by_hand };
         self.change(&caller, (&own.customer, &own.payer), action).await
@@ -201,6 +201,16 @@ fn word(field: &str, text: &str) -> Result<Option<Box<str>>, ApiError> {
 
 fn name_in(field: &str, text: &str) -> Result<Box<str>, ApiError> {
     Ok(needed::<String>(field, text)?.into())
+}
+
+/// Entries of statements and purchases name their own payments, and must find those names free.
+fn reference_in(text: &str) -> Result<Box<str>, ApiError> {
+    match ["bank:", "subscription:"].into_iter().find(|prefix| text.starts_with(prefix)) {
+        Some(prefix) => {
+            Err(ApiError::invalid(format!("references that begin with '{prefix}' are taken; choose another")))
+        }
+        None => name_in("reference", text),
+    }
 }
 
 fn items_in(items: Vec<String>) -> Result<Vec<String>, ApiError> {

@@ -205,7 +205,8 @@ impl Session<'_> {
 
     fn receive(&mut self, reference: &str, route: Route, amount: Amount, names: &[String]) -> Result<(), Refusal> {
         if let Some(known) = self.with_reference(reference)?.first() {
-            let is_same = (known.direction, known.amount) == (Direction::In, amount.0) && known.instrument.is_none();
+            let is_same = (known.direction, known.route, known.amount) == (Direction::In, route, amount.0)
+                && known.instrument.is_none();
             return same_or_conflict(
                 is_same && amount.1.is_none_or(|own| own == known.currency),
                 taken(reference, known),

@@ -32,7 +32,16 @@ impl Session<'_> {
         let is_meant =
             |own: &Payment| own.waits_for_file() && own.direction == direction && own.changed_at < planned_before;
         let meant = (0..self.payer.payments.len()).filter(|at| is_meant(&self.payer.payments[*at]));
-        let meant: Vec<usize> = meant.take(most as usize).collect();
+        let (too_large, mut meant): (Vec<usize>, Vec<usize>) =
+            meant.partition(|at| self.payer.payments[*at].amount > SEPA_AMOUNT_MAX);
+        meant.truncate(most as usize);
+
+        // A bank would reject the whole file for one of these, so they get its code for an amount that is too large.
+        for at in too_large {
+            let notice = Notice { code: "AM02".into(), ..Notice::of(NoticeKind::Refused(RefusalClass::Soft)) };
+            self.fail(at, PaymentState::Refused, RefusalClass::Soft, &notice);
+        }
+
         let earliest = self.today.banking().plus(i32::from(direction == Direction::In)).banking();
         for at in &meant {
             let payment = &mut self.payer.payments[*at];
@@ -285,6 +294,9 @@ impl Session<'_> {
         }
     }
 }
+
+/// The most that one SEPA payment may be, by the scheme's rulebooks: 999,999,999.99 euros.
+const SEPA_AMOUNT_MAX: Money = Money(99_999_999_999 * (Money::ONE.0 / 100));
 
 /// No bank charges more for a return, in euros.
 const RETURN_FEE_MAX: Money = Money(100 * Money::ONE.0);

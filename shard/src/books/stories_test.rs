@@ -466,3 +466,15 @@ fn money_that_undid_a_write_off_and_comes_back_leaves_it_written_off() {
     own.go("2027-01-01");
     assert_eq!((own.open().as_str(), own.account("Expenses:BadDebt").as_str(), own.last()), ("", "120", 1));
 }
+
+#[test]
+fn a_debit_that_no_bank_takes_is_in_no_file() {
+    for (amount, state) in [("999999999.99", PaymentState::Pending), ("1000000000", PaymentState::Refused)] {
+        let mut own = TestPayer::on("2026-10-01");
+        own.act(&debit()).unwrap();
+        own.bill(amount, "2026-10-01");
+        own.go("2026-10-15");
+        own.send();
+        assert_eq!(own.payer.payments[0].state, state);
+    }
+}

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use reckoner_client::client::Client;
 use reckoner_client::proto::{ListPaymentsRequest, PutInstrumentRequest};
@@ -49,7 +50,8 @@ pub async fn run(payers: u32) -> Result<()> {
     println!("{payers} payers · {}", process::machine());
 
     let memory = async |node: &Process| anyhow::Ok(node.metrics(["reckoner_memory_allocated_bytes"]).await?[0]);
-    let (before, begun) = (memory(&nodes[0]).await?, Instant::now());
+    let mut before = try_join_all(nodes.iter().map(memory)).await?;
+    let begun = Instant::now();
     let card = |account: u32| {
         let [name, kind, token] = ["card", "card", &format!("tok_{account:020}")].map(String::from);
         client.put_instrument(PutInstrumentRequest {
@@ -75,10 +77,10 @@ pub async fn run(payers: u32) -> Result<()> {
         println!("{step:<29}{:>8.1} s", begun.elapsed().as_secs_f64());
         if share < payers {
             let status = client.status().await?;
-            let leads = |id: u64| status.shards.iter().any(|shard| shard.leader_node == id);
-            let leaders: Vec<_> = status.nodes.iter().filter(|node| leads(node.id)).map(|node| &node.address).collect();
-            let at =
-                (1..NODES).find(|at| leaders.contains(&&nodes[*at].address)).context("the first node leads all")?;
+            let id = status.shards.last().context("the cluster has no shard")?.leader_node;
+            let leader = status.nodes.iter().find(|node| node.id == id).context("a shard has no leader")?;
+            let at = nodes.iter().position(|node| node.address == leader.address).context("the leader is unknown")?;
+            before.remove(at);
             drop(nodes.remove(at));
         }
     }
@@ -92,7 +94,7 @@ pub async fn run(payers: u32) -> Result<()> {
     while count("sending").await? + count("unknown").await? > 0 {
         ensure!(begun.elapsed() < PATIENCE, "payments stay without an answer");
     }
-    let bytes = (memory(&nodes[0]).await? - before) / f64::from(payers);
+    let bytes = (memory(&nodes[0]).await? - before[0]) / f64::from(payers);
     let theirs = sandbox.payments();
     let mut paid: Vec<&str> = theirs.iter().filter(|own| own.paid == 1).map(|own| own.order.payer.as_str()).collect();
     paid.sort_unstable();

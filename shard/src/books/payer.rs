@@ -41,7 +41,7 @@ pub struct Payer {
     pub additions: Vec<Timestamp>,
 }
 
-/// A payer's books between two changes: one allocation, a quarter of the bytes. Equal books have equal bytes.
+/// A payer's books between two changes: one allocation without padding. Equal books have equal bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PackedPayer(Arc<[u8]>);
 

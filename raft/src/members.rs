@@ -1,27 +1,31 @@
 //! Who belongs to a group and who leads it: members with and without a vote, who answers, and leadership transfers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::raft::VoteRequest;
 use openraft::{ChangeMembers, Instant as _};
 use tokio::time::{Instant, sleep, timeout as within, timeout_at};
 
 use crate::applier::position;
 use crate::error::Error;
-use crate::group::{Group, Role, Status};
+use crate::group::{Group, Inner, Role, Status};
 use crate::machine::Position;
-use crate::types::{NodeId, Peer};
+use crate::types::{NodeId, Peer, Vote};
 
 /// How often it is looked whether the next leader has answered.
 const ANSWER_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Group {
     /// Asks `to` to take over; returns when it leads. Until it has everything that is here now, this node goes on
-    /// leading: from the asking on it takes nothing more, and a peer that is behind would not win.
+    /// leading: from the asking on it takes nothing more, and a peer that is behind would not win. Where nobody
+    /// has taken over after an election timeout, this node stands for election again.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] when `to` does not lead within `timeout`: where it is too far behind nothing has changed.
+    /// [`Error::Unavailable`] when `to` does not lead within `timeout`: where it is too far behind or has no vote,
+    /// nothing has changed.
     pub async fn transfer_leader(&self, to: NodeId, timeout: Duration) -> Result<(), Error> {
         let begun = self.status();
         if begun.role != Role::Leader {
@@ -60,7 +64,13 @@ impl Group {
             sleep(ANSWER_INTERVAL).await;
         }
 
+        let current = self.status();
+        if !current.voters.contains(&to) {
+            return Err(Error::unavailable(format!("node {to} has no vote, so it cannot take over")));
+        }
+
         // The transfer ends when any other node leads, and succeeds only if that node is `to`.
+        tokio::spawn(abandon_transfer(Arc::downgrade(&self.inner), current.term));
         let transfer = async move { raft.trigger().transfer_leader(to).await };
         self.inner.seeds.scope(transfer).await.map_err(|fatal| self.fatal(&fatal))?;
         let is_over = |status: &Status| status.leader.as_ref().is_some_and(|(node, _)| Some(*node) != own);
@@ -149,4 +159,28 @@ impl Group {
         let result = within(timeout, self.inner.seeds.scope(change)).await;
         Ok(position(&self.written(result, timeout)?.log_id))
     }
+}
+
+/// Ends a transfer of that term to which nobody has answered within an election timeout (Ongaro's dissertation, 3.10).
+/// openraft would wait for ever, and where this node is the only voter by then, no other could ever take over.
+async fn abandon_transfer(group: Weak<Inner>, term: u64) {
+    let Some(patience) = group.upgrade().map(|inner| inner.raft.config().election_timeout_max) else { return };
+    sleep(Duration::from_millis(patience)).await;
+    let Some(group) = group.upgrade().map(|inner| Group { inner }) else { return };
+    let status = group.status();
+    if (status.role, status.term) != (Role::Leader, term) {
+        return;
+    }
+
+    // A leader steps down only for a later term, so it gives the vote of the next one to nobody.
+    tracing::warn!(group = %group.id(), term, "nobody has taken the leadership over, so this node stands again");
+    let (raft, last_log_id) = (&group.inner.raft, group.inner.log.last());
+    let request = VoteRequest { vote: Vote::new(term + 1, NodeId(0)), last_log_id, leadership_transfer: true };
+    let stand = async move {
+        if raft.vote(request).await.is_ok() {
+            // A group that has stopped says so in its status.
+            let _ = raft.trigger().elect(true).await;
+        }
+    };
+    group.inner.seeds.scope(stand).await;
 }

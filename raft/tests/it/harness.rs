@@ -110,6 +110,7 @@ struct WiresState {
     cut: BTreeSet<NodeId>,
     snapshots_begun: usize,
     loses_leader_transfers: bool,
+    only_candidate: Option<NodeId>,
 }
 
 impl Wires {
@@ -128,6 +129,10 @@ impl Wires {
     /// From now on nobody hears that it should take over.
     pub fn lose_leader_transfers(&self) {
         self.state.lock().loses_leader_transfers = true;
+    }
+    /// From now on nobody hears another node ask for votes.
+    pub fn lose_votes_but_of(&self, node: NodeId) {
+        self.state.lock().only_candidate = Some(node);
     }
     pub fn snapshots_begun(&self) -> usize {
         self.state.lock().snapshots_begun
@@ -150,6 +155,8 @@ impl Transport for Wires {
             }
             let from = NodeId(request.from);
             let is_lost = state.loses_leader_transfers && matches!(request.call, Some(Call::Transfer(_)));
+            let is_vote = matches!(request.call, Some(Call::Vote(_) | Call::PreVote(_)));
+            let is_lost = is_lost || (is_vote && state.only_candidate.is_some_and(|node| node != from));
             let cut = is_lost || state.cut.contains(&to) || state.cut.contains(&from);
             state.hosts.get(&to).filter(|_| !cut).cloned()
         };

@@ -168,10 +168,29 @@ async fn whoever_writes_during_a_leadership_transfer_is_told_that_nobody_leads_y
     })
     .await;
     wires.lose_leader_transfers();
-    let handed = groups[at].transfer_leader(nodes[to].id, Duration::from_millis(600)).await;
+    let handed = groups[at].transfer_leader(nodes[to].id, Duration::from_millis(150)).await;
     assert!(matches!(&handed, Err(Error::Unavailable { .. })), "{handed:?}");
     let refused = groups[at].propose(Bytes::from_static(b"between"), SOON).await;
     assert_eq!(refused, Err(Error::NotLeader { leader: None }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_whose_transfer_nobody_takes_up_leads_again() {
+    let (wires, nodes, groups) = three().await;
+    let at = leader(&groups).await;
+    let (own, to) = (nodes[at].id, nodes[(at + 1) % 3].id);
+    propose(&groups, b"before").await;
+
+    // The others never stand, as when they lose their votes at the moment of the transfer.
+    wires.lose_leader_transfers();
+    wires.lose_votes_but_of(own);
+    assert!(groups[at].transfer_leader(to, Duration::from_millis(600)).await.is_err());
+    propose(&groups[at..=at], b"after").await;
+
+    groups[at].change_membership(BTreeSet::from([own]), true, SOON).await.expect("it is the only voter");
+    let refused = groups[at].transfer_leader(to, SOON).await;
+    assert!(matches!(&refused, Err(Error::Unavailable { reason }) if reason.contains("no vote")), "{refused:?}");
+    groups[at].propose(Bytes::from_static(b"goes on"), SOON).await.expect("it leads as before");
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,9 +2,10 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::StreamExt as _;
-use reckoner_client::proto::{Grant, Token};
+use reckoner_client::proto::{Grant, Role, Token};
 use reckoner_shard::account::directory::hide_owners;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
@@ -23,6 +24,10 @@ pub const ON_BEHALF_KEY: &str = "reckoner-caller-bin";
 
 /// Topics that one token watches on a node: a quarter of all.
 pub const CALLER_WATCHES_MAX: usize = 128;
+
+/// Changes that a customer's link asks for in an hour and on one node. Each is written to the audit log, whose older
+/// entries a customer must not push out.
+const CUSTOMER_CHANGES_MAX: u32 = 20;
 
 /// How a caller proved who it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +55,7 @@ pub(super) struct CallerAccount {
     pub grant: Grant,
     pub calls: Rate,
     pub records: Rate,
+    changes: Rate,
     watches: Arc<Semaphore>,
 }
 
@@ -57,7 +63,16 @@ impl CallerAccount {
     pub fn new(token: Token) -> Arc<CallerAccount> {
         let grant = token.grant.clone().unwrap_or_default();
         let (calls, records) = (Rate::new(grant.calls_per_second), Rate::new(grant.records_per_second));
-        Arc::new(CallerAccount { token, grant, calls, records, watches: Arc::new(Semaphore::new(CALLER_WATCHES_MAX)) })
+        let is_customer = grant.roles.contains(&Role::Customer.into());
+        let changes = Rate::within(Duration::from_secs(3_600), if is_customer { CUSTOMER_CHANGES_MAX } else { 0 });
+        Arc::new(CallerAccount {
+            token,
+            grant,
+            calls,
+            records,
+            changes,
+            watches: Arc::new(Semaphore::new(CALLER_WATCHES_MAX)),
+        })
     }
 
     /// Of whoever holds the secret.
@@ -140,9 +155,15 @@ impl Caller {
     /// Counts records against the caller's rate.
     pub fn take_records(&self, records: u32) -> Result<(), ApiError> {
         self.account.records.take(records).map_err(|wait| {
-            let (name, rate) = (self.name(), self.account.records.per_second);
+            let (name, rate) = (self.name(), self.account.records.most);
             ApiError::rate_limited(format!("{name} may send {rate} records a second; send these again later"), wait)
         })
+    }
+
+    /// Counts a call that goes into the audit log.
+    pub(super) fn take_change(&self) -> Result<(), ApiError> {
+        let why = || format!("a customer may ask for {CUSTOMER_CHANGES_MAX} changes an hour; ask for this one later");
+        self.account.changes.take(1).map_err(|wait| ApiError::rate_limited(why(), wait))
     }
 
     /// Whether its token has not ended and is not revoked, as far as this node knows.

@@ -72,7 +72,7 @@ impl Gate {
         peer.end_probation();
 
         caller.account.calls.take(1).map_err(|wait| {
-            let (name, rate) = (caller.name(), caller.account.calls.per_second);
+            let (name, rate) = (caller.name(), caller.account.calls.most);
             ApiError::rate_limited(format!("{name} may make {rate} calls a second; make this one again later"), wait)
         })?;
         Ok(caller)
@@ -104,6 +104,8 @@ impl Gate {
         if !rule.audited || is_plan {
             return Ok(None);
         }
+
+        caller.take_change()?;
 
         // A node that does not hear the cluster may not know of a revocation. It takes usage and reads, and no change.
         if caller.kind == CallerKind::Token {

@@ -5,10 +5,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// Lets so much pass a second, and saves up one second's worth.
+/// Lets so much pass in a period, and saves up one period's worth.
 #[derive(Debug)]
 pub struct Rate {
-    pub per_second: u32,
+    pub most: u32,
+    period: Duration,
     /// Until when what has passed is being paid off.
     busy_until: Mutex<Option<Instant>>,
 }
@@ -16,21 +17,25 @@ pub struct Rate {
 impl Rate {
     /// 0 lets everything pass.
     pub fn new(per_second: u32) -> Rate {
-        Rate { per_second, busy_until: Mutex::new(None) }
+        Rate::within(Duration::from_secs(1), per_second)
     }
 
-    /// Takes an amount, or says how long to wait. A batch that is larger than a second's worth passes and is paid off
+    pub fn within(period: Duration, most: u32) -> Rate {
+        Rate { most, period, busy_until: Mutex::new(None) }
+    }
+
+    /// Takes an amount, or says how long to wait. A batch that is larger than a period's worth passes and is paid off
     /// afterwards: it would never pass otherwise.
     pub fn take(&self, amount: u32) -> Result<(), Duration> {
-        if self.per_second == 0 {
+        if self.most == 0 {
             return Ok(());
         }
         let (now, mut busy_until) = (Instant::now(), self.busy_until.lock());
         let debt = busy_until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now));
-        if let Some(wait) = debt.checked_sub(Duration::from_secs(1)) {
+        if let Some(wait) = debt.checked_sub(self.period) {
             return Err(wait + Duration::from_millis(1));
         }
-        *busy_until = Some(now + debt + Duration::from_secs(amount.into()) / self.per_second);
+        *busy_until = Some(now + debt + self.period * amount / self.most);
         Ok(())
     }
 }

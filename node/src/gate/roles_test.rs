@@ -122,6 +122,18 @@ async fn each_role_gets_its_calls_and_no_other() {
         cluster.client().revoke_token(&token.unwrap().name).await.unwrap();
     }
 
+    // A customer cannot push the audit log's entries out.
+    let Link { path, token } = cluster.client().create_link("acme".into(), 1).await.unwrap();
+    let link = Client::lazy(&cluster.endpoints(), Credentials::Token(path.replace("/c/#", "")).into()).unwrap();
+    let (pay, mut answers) = (CALLS.iter().find(|call| call.name == "Payments.Pay").unwrap(), Vec::new());
+    for _ in 0..25 {
+        answers.push(gate_says(&link, pay, "acme").await);
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    // The hour's allowance is still open for one when the twentieth is made.
+    assert_eq!(answers, [&["passes"; 21][..], &["too many changes"; 4]].concat());
+    cluster.client().revoke_token(&token.unwrap().name).await.unwrap();
+
     // One customer cannot use up the links of all.
     for count in 1..=21 {
         assert_eq!(cluster.client().create_link("acme".into(), 1).await.is_ok(), count <= 20);
@@ -150,6 +162,7 @@ async fn gate_says(client: &Client, call: &'static Call, customer: &str) -> &'st
         Err(Error::Refused { code, .. }) if code == "UNAUTHENTICATED" => "UNAUTHENTICATED",
         Err(Error::Refused { code, .. }) if code == "FORBIDDEN" => "FORBIDDEN",
         Err(Error::Refused { detail, .. }) if detail.ends_with("for this token") => "not its customer",
+        Err(error) if error.to_string().contains("changes an hour") => "too many changes",
         _ => "passes",
     }
 }

@@ -58,6 +58,9 @@ enum Scenario {
         /// So many further customers have books, terms raise signals, and a tenth of those who push are watched
         #[arg(long, value_name = "PAYERS")]
         books: Option<u32>,
+        /// So many further customers have neither usage nor books: what --books is to be compared with
+        #[arg(long, value_name = "CUSTOMERS", default_value_t = 0, conflicts_with = "books")]
+        idle: u32,
         #[arg(long, default_value_t = 1)]
         seed: u64,
         #[arg(short = 'o', long, value_enum, default_value = "table")]
@@ -326,12 +329,26 @@ async fn start() -> Result<()> {
                 seed: 1,
                 plain: true,
                 books: None,
+                idle: 0,
             };
             roofline::run(&options, &nodes).await
         }
         Scenario::Family { accounts } => family::run(accounts).await,
         Scenario::Rows { rows, batch } => rows::run(rows, batch.into()).await,
-        Scenario::Ingest { nodes, seconds, repeat, producers, shards, batch, small, plain, books, seed, output } => {
+        Scenario::Ingest {
+            nodes,
+            seconds,
+            repeat,
+            producers,
+            shards,
+            batch,
+            small,
+            plain,
+            books,
+            idle,
+            seed,
+            output,
+        } => {
             let shape = if small { Shape::small() } else { Shape::w() };
             let age_max = Duration::from_millis(5);
             let options = ingest::Options {
@@ -345,6 +362,7 @@ async fn start() -> Result<()> {
                 seed,
                 plain,
                 books,
+                idle,
             };
             let runs = ingest::run_all(&options, &nodes, repeat).await?;
             match output {

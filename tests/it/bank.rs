@@ -173,9 +173,19 @@ async fn money_finds_a_bill_that_was_taken_over_and_a_strangers_statement_is_ref
 
     // That was not c1's money after all.
     let elsewhere = format!("bank place {} --other", entries[1].id);
-    assert!(shop.run(&elsewhere).await.is_err());
-    let payment = shop.payer("c1").await?.payments.remove(0).id;
-    shop.run(&format!("payments report {payment} --customer c1 --outcome returned")).await?;
+    let take_back = async || {
+        assert!(shop.run(&elsewhere).await.is_err());
+        let payment = shop.payer("c1").await?.payments.pop().expect("a payment").id;
+        shop.run(&format!("payments report {payment} --customer c1 --outcome returned")).await?;
+        shop.client.import_statement(ours.clone()).await?;
+        anyhow::Ok(shop.payer("c1").await?.balances.remove(0).balance)
+    };
+    assert_eq!(take_back().await?, "30.00", "the statement does not book it again");
+
+    // Or was it?
+    shop.run(&format!("bank place {} --customer c1", entries[1].id)).await?;
+    assert_eq!(shop.payer("c1").await?.balances[0].balance, "0.00");
+    take_back().await?;
     shop.run(&elsewhere).await?;
     assert_eq!([shop.account("Assets:Clearing:Bank").await?, shop.account("Equity:Other").await?], ["-99", "-30"]);
 
@@ -199,17 +209,55 @@ async fn twins_count_twice_a_gap_is_work_and_an_entry_can_be_split() -> anyhow::
     };
     let twins = [import(("04", 0), 1_050).await?, import(("04", 1_050), 1_050).await?].concat();
     assert_eq!((twins.len(), import(("04", 0), 1_050).await?.len()), (2, 0));
-    for (customer, amount) in [("c0", 10), ("c1", 11)] {
-        shop.run(&format!("payments receive --customer {customer} --amount {amount} --reference part --bank")).await?;
+    let mut parts = Vec::new();
+    for (at, (customer, amount)) in [("c0", "10"), ("c1", "0.50"), ("c1", "10.50")].into_iter().enumerate() {
+        shop.run(&format!("payments receive --customer {customer} --amount {amount} --reference r{at} --bank")).await?;
+        parts.push(format!("--payment {}", shop.payer(customer).await?.payments.pop().expect("a payment").id));
     }
-    for entry in twins {
-        shop.run(&format!("bank place {} --booked", entry.id)).await?;
-    }
+    let place =
+        async |at: usize, parts: &[String]| shop.run(&format!("bank place {} {}", twins[at].id, parts.join(" "))).await;
+    assert!(place(0, &parts).await.is_err(), "they come to 21.00");
+    place(0, &parts[..2]).await?;
+    place(0, &parts[..2]).await?;
+    assert!(place(1, &parts[..2]).await.is_err(), "they are the other entry");
+    place(1, &parts[2..]).await?;
     assert_eq!([shop.account("Assets:Clearing:Bank").await?, shop.account("Assets:Receivable").await?], ["0", "0"]);
 
     import(("06", 2_200), 100).await?;
     assert_eq!(shop.work().await?, ["statement", "unplaced"]);
     import(("05", 2_100), 100).await?;
     assert_eq!(shop.work().await?, ["unplaced", "unplaced"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn statements_of_one_day_may_use_a_reference_again() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 1, json!({})).await?;
+    shop.bill(1).await?;
+    let transfer = ("1", 500, "<TxDtls><RmtInf><Ustrd>c0-0001</Ustrd></RmtInf></TxDtls>");
+
+    // Three statements follow each other, and a fourth has the whole day.
+    for (opening, count, new) in [(0, 1, 1), (500, 2, 2), (1_500, 1, 1), (500, 2, 0), (0, 4, 0), (1_500, 1, 0)] {
+        let reply = shop.client.import_statement(statement(("02", opening), &vec![transfer; count], 0)).await?;
+        assert_eq!((reply.entries.len(), reply.known as usize), (new, count - new), "from {opening}");
+    }
+    assert_eq!(shop.payer("c0").await?.balances[0].free, "10.00");
+
+    // An entry is its sum or its transactions, whichever came first.
+    let parts = ["1", "2"].map(|own| format!(r#"<TxDtls><Amt Ccy="EUR">{own}</Amt></TxDtls>"#)).concat();
+    for (day, opening, forms) in [("01", -300, ["", &parts]), ("01", -600, [&parts, ""])] {
+        let import = async |form| shop.client.import_statement(statement((day, opening), &[("2", 300, form)], 0)).await;
+        assert!(!import(forms[0]).await?.entries.is_empty() && import(forms[1]).await?.entries.is_empty());
+    }
+
+    // What is too much goes back by a transfer of our own.
+    shop.run("payments pay-back --customer c0 --reference r --bank").await?;
+    let payback = shop.payer("c0").await?.payments.pop().expect("a payback").id;
+    let entry =
+        shop.client.import_statement(statement(("03", 2_000), &[("1", -1_000, "")], 0)).await?.entries.remove(0);
+    shop.run(&format!("bank place {} --payment {payback}", entry.id)).await?;
+    for (account, balance) in [("Assets:Bank", "16"), ("Assets:Clearing:Bank", "-6"), ("Assets:Receivable", "0")] {
+        assert_eq!(shop.account(account).await?, balance, "{account}");
+    }
     Ok(())
 }

@@ -200,6 +200,49 @@ async fn a_restored_backup_moves_no_money_before_it_is_reconciled() -> anyhow::R
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn payments_that_have_left_memory_are_listed_returned_and_paid_back() -> anyhow::Result<()> {
+    let mut shop = Shop::open(3, 4, json!({ "credit": "pay_back" })).await?;
+    shop.bill(4).await?;
+    shop.add_cards(0..3, "tok").await?;
+    shop.run("payments receive --customer c3 --amount 13 --reference cash").await?;
+    shop.clock.go("2026-10-17");
+    eventually("the payments", async || Ok((count(&shop.client, "received").await? == 4).then_some(()))).await?;
+    let before = shop.payer("c0").await?;
+
+    // After 55 days, and on a node that was started since.
+    shop.clock.go("2026-12-11");
+    for customer in ["c0", "c1", "c2", "c3"] {
+        eventually("a page", async || Ok((shop.payments_in_memory(customer).await? == 0).then_some(()))).await?;
+    }
+    for node in 1..=3 {
+        shop.cluster.stop_node(node).await;
+        shop.cluster.restart(node).await?;
+    }
+    assert_eq!((shop.payer("c0").await?, count(&shop.client, "received").await?), (before.clone(), 4));
+    let open = async |customer: &str| {
+        let items = async || Ok(shop.payer(customer).await?.items.into_iter().find(|own| own.state == "contested"));
+        eventually("an open bill", items).await.map(|own| (own.name, own.open))
+    };
+    shop.sandbox.add_event(&before.payments[0].id, Answer::of(Outcome::DisputeTaken)).map_err(anyhow::Error::msg)?;
+    assert_eq!(open("c0").await?, ("c0-0001".to_owned(), "10.00".to_owned()));
+
+    // A reference is still known, and a refund finds the card that paid.
+    shop.run("payments receive --customer c3 --amount 13 --reference cash").await?;
+    assert_eq!(shop.payer("c3").await?.payments.len(), 1);
+    shop.run("bills refund --customer c1 --bill c1-0001 --amount 4 --reason outage --reference r").await?;
+    eventually("the payback", async || Ok(shop.events("payback.paid").await?.pop())).await?;
+
+    // After twelve months.
+    shop.clock.go("2027-10-17");
+    eventually("a page", async || Ok((shop.payments_in_memory("c2").await? == 0).then_some(()))).await?;
+    let id = shop.payer("c2").await?.payments.remove(0).id;
+    shop.sandbox.add_event(&id, Answer::of(Outcome::DisputeTaken)).map_err(anyhow::Error::msg)?;
+    assert_eq!(open("c2").await?, ("c2-0001".to_owned(), "12.00".to_owned()));
+    assert_eq!(shop.account("Assets:Receivable").await?, "22");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_purchase_waits_for_its_payment() -> anyhow::Result<()> {
     let shop = Shop::open(1, 2, json!({ "credit": "pay_back" })).await?;
     shop.add_cards(0..1, "tok").await?;

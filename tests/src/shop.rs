@@ -15,6 +15,7 @@ use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_node::outside::sandbox::{self, Faults, Sandbox, SandboxArguments};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{SECOND, Timestamp};
+use reckoner_shard::placement::slot_of;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -166,6 +167,15 @@ impl Shop {
     pub async fn payer(&self, customer: &str) -> anyhow::Result<Payer> {
         let request = ListPayersRequest { customer: customer.to_owned(), ..ListPayersRequest::default() };
         self.client.list_payers(request).await?.payers.pop().context("a payer")
+    }
+
+    /// How many payments of a customer some running node has in memory.
+    pub async fn payments_in_memory(&self, customer: &str) -> anyhow::Result<usize> {
+        let (root, context) = (customer.parse()?, self.cluster.running().next().context("a node")?.context());
+        let shard = context.meta.map().and_then(|map| context.shards.get(map.shard_of(slot_of(customer))));
+        let view = shard.context("a replica")?.view(None).await?.view;
+        let payers = view.payers(&root, None, (context.catalogues.as_ref(), self.clock.now()))?;
+        Ok(payers.iter().map(|own| own.payer.payments.len()).sum())
     }
 
     /// The kinds of all that needs a person.

@@ -21,14 +21,20 @@ const CALLERS: usize = 512;
 /// One customer in so many of those who push has a limit and a budget.
 const WATCH_EVERY: usize = 10;
 
-/// Adds so many customers with an open item each, and watches some of the shape's.
-pub async fn add(client: &Client, shape: &Shape, payers: u32) -> Result<()> {
-    for first in (0..payers).step_by(IMPORT_ROWS_MAX) {
-        let some = (first..payers).take(IMPORT_ROWS_MAX);
+/// Adds so many customers who use nothing.
+pub async fn add_customers(client: &Client, count: u32) -> Result<()> {
+    for first in (0..count).step_by(IMPORT_ROWS_MAX) {
+        let some = (first..count).take(IMPORT_ROWS_MAX);
         let row = |at: u32| CustomerRow { customer: name(at), since: "2024-09-01".into(), ..Default::default() };
         let (catalogue, close, rows) = ("bench".to_owned(), "manual".to_owned(), some.map(row).collect());
         ensure!(client.import(ImportRequest { catalogue, close, rows, ..Default::default() }).await?.refused == 0);
     }
+    Ok(())
+}
+
+/// Adds so many customers with an open item each, and watches some of the shape's.
+pub async fn add(client: &Client, shape: &Shape, payers: u32) -> Result<()> {
+    add_customers(client, payers).await?;
     let open = |at: u32| {
         let (customer, name, amount) = (name(at), "old".to_owned(), "10".to_owned());
         client.put_opening(PutOpeningRequest { customer, name, amount, ..Default::default() })

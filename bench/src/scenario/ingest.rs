@@ -47,6 +47,8 @@ pub struct Options {
     pub plain: bool,
     /// So many further customers have books, and usage is watched.
     pub books: Option<u32>,
+    /// So many further customers have neither usage nor books.
+    pub idle: u32,
 }
 
 /// Records that a producer draws once and then repeats: enough that its pattern does not fit a cache.
@@ -73,7 +75,10 @@ async fn measure(options: &Options, server: &Server) -> Result<IngestRun> {
     let progress = Progress::start(options.nodes);
     progress.say(&format!("{} hierarchies are applied", options.shape.roots));
     match options.books {
-        None => set_up(&client, &options.shape).await?,
+        None => {
+            set_up(&client, &options.shape).await?;
+            books::add_customers(&client, options.idle).await?;
+        }
         Some(payers) => {
             apply(&client, "bench-catalogue", options.shape.catalogue() + books::TERMS).await?;
             apply_hierarchies(&client, &options.shape).await?;

@@ -58,6 +58,7 @@ async fn measure(options: &Options, server: &Server) -> Result<OverloadRun> {
     let own = ingest::Options {
         plain: false,
         books: None,
+        idle: 0,
         nodes: options.nodes,
         shards: 8,
         seconds: options.seconds,

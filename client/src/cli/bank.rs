@@ -39,7 +39,7 @@ pub enum BankCommand {
         #[arg(value_name = "ITEM")]
         items: Vec<String>,
         /// The customer: the root account of its hierarchy
-        #[arg(long, value_name = "ACCOUNT", required_unless_present_any = ["other", "provider", "payment", "file", "booked"])]
+        #[arg(long, value_name = "ACCOUNT", required_unless_present_any = ["other", "provider", "payment", "file"])]
         customer: Option<AccountId>,
         /// The payer; by default the customer itself
         #[arg(long, value_name = "ACCOUNT")]
@@ -50,15 +50,12 @@ pub enum BankCommand {
         /// It is what the payment provider pays out
         #[arg(long, conflicts_with_all = ["customer", "payer", "items", "other"])]
         provider: bool,
-        /// It is this payment, or its return
+        /// It is this payment or its return; give it again for each part of a sum
         #[arg(long, value_name = "ID", conflicts_with_all = ["customer", "payer", "items", "other", "provider"])]
-        payment: Option<String>,
+        payment: Vec<String>,
         /// It is the sum of one day of this bank file
         #[arg(long, value_name = "NAME")]
         file: Option<String>,
-        /// Its parts were booked by 'payments receive --bank' or 'payments report'
-        #[arg(long)]
-        booked: bool,
     },
 }
 
@@ -93,10 +90,10 @@ pub async fn run(command: BankCommand, globals: &Globals, out: &Out) -> Result<E
     match command {
         BankCommand::File(arguments) => file(&client, arguments, out).await?,
         BankCommand::Import { files, new_account } => import(&client, &files, new_account, out).await?,
-        BankCommand::Place { entry, items, customer, payer, other, provider, payment, file, booked } => {
+        BankCommand::Place { entry, items, customer, payer, other, provider, payment, file } => {
             let [customer, payer] = [customer, payer].map(|own| own.map(|id| id.to_string()).unwrap_or_default());
-            let [payment, file] = [payment, file].map(Option::unwrap_or_default);
-            let request = PlaceEntryRequest { entry, customer, payer, items, other, provider, payment, file, booked };
+            let (payments, file) = (payment, file.unwrap_or_default());
+            let request = PlaceEntryRequest { entry, customer, payer, items, other, provider, payments, file };
             let entry = client.place_entry(request).await?;
             if out.is_json() {
                 out.json(&entry);
@@ -213,7 +210,8 @@ async fn import(client: &Client, files: &[PathBuf], new_account: bool, out: &Out
         table(&all.entries, out);
     }
     if let Some(entry) = all.entries.iter().find(|entry| entry.state == "unplaced") {
-        out.next(&format!("reckoner bank place {} --customer ACCOUNT, or --other", entry.id));
+        let owner = if entry.amount.starts_with('-') { "--payment ID" } else { "--customer ACCOUNT" };
+        out.next(&format!("reckoner bank place {} {owner}, or --other", entry.id));
     }
     sent
 }

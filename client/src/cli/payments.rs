@@ -77,6 +77,9 @@ pub enum PaymentsCommand {
         /// It was paid outside, and is only booked
         #[arg(long)]
         by_hand: bool,
+        /// The same, from our bank account; place its entry of the statement with 'bank place --payment'
+        #[arg(long)]
+        bank: bool,
     },
     /// Say what became of a payment, where no provider or bank tells it
     Report {
@@ -114,7 +117,7 @@ pub async fn run(command: PaymentsCommand, globals: &Globals, out: &Out) -> Resu
     let (client, text) = (globals.connect().await?, Option::<String>::unwrap_or_default);
     let reply = match command {
         PaymentsCommand::List { state, file } => {
-            let request = ListPaymentsRequest { state: text(state), file: text(file), page_token: String::new() };
+            let request = ListPaymentsRequest { state: text(state), file: text(file), ..Default::default() };
             return list(&client, request, out).await;
         }
         PaymentsCommand::Reconcile { bank_file, resume, despite } => {
@@ -129,9 +132,9 @@ pub async fn run(command: PaymentsCommand, globals: &Globals, out: &Out) -> Resu
             let ((customer, payer), currency) = (whose.names(), text(currency));
             client.receive(ReceiveRequest { customer, payer, reference, amount, currency, items, bank }).await?
         }
-        PaymentsCommand::PayBack { whose, reference, amount, currency, by_hand } => {
+        PaymentsCommand::PayBack { whose, reference, amount, currency, by_hand, bank } => {
             let ((customer, payer), amount, currency) = (whose.names(), text(amount), text(currency));
-            client.pay_back(PayBackRequest { customer, payer, reference, amount, currency, by_hand }).await?
+            client.pay_back(PayBackRequest { customer, payer, reference, amount, currency, by_hand, bank }).await?
         }
         PaymentsCommand::Report { payment, whose, outcome, code, fee } => {
             let ((customer, payer), code, fee) = (whose.names(), text(code), text(fee));

@@ -26,7 +26,7 @@ as_json! {
     Balance: currency balance overdue free next_payment_on;
     Item: name kind currency amount open day due state;
     Payment: id customer payer direction route amount currency state day instrument covers class code dispute
-        reference file of account;
+        reference file of account entries;
     Instrument: name kind state iban holder mandate signed;
     Hold: name by reason until;
     Task: kind customer payer subject detail;

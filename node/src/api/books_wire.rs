@@ -111,9 +111,10 @@ pub fn payer_out(books: &PayerBooks) -> proto::Payer {
     }
 }
 
-/// The books for the customer itself. Holds and write-offs are notes among colleagues.
+/// The books for the customer itself. Holds, write-offs, references and bank files are notes among colleagues.
 pub fn own_books_out(books: PayerBooks) -> proto::Payer {
-    let ours = payer_out(&books);
+    let mut ours = payer_out(&books);
+    ours.payments.iter_mut().for_each(|own| (own.reference, own.file, own.entries) = Default::default());
     let proto::Payer { balances, items, .. } =
         payer_out(&PayerBooks { payer: books.payer.without_write_offs(), ..books });
     proto::Payer { balances, items, holds: Vec::new(), ..ours }
@@ -138,6 +139,7 @@ pub fn payment_out(customer: &AccountId, payer: &AccountId, payment: &Payment) -
         reference: text(payment.reference.as_ref()),
         file: text(payment.file.as_ref()),
         of: text(payment.of),
+        entries: payment.entries.iter().map(|(_, entry)| entry.to_string()).collect(),
         account: None,
     }
 }

@@ -15,6 +15,7 @@ use reckoner_shard::base::id::{AccountId, ShardId, Slot};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::admissible::Proposer;
 use reckoner_shard::machine::codec::{self, Entry};
+use reckoner_shard::machine::command::Outcome;
 use tonic::{Request, Response, Status, async_trait};
 
 use super::health::Finding;
@@ -32,7 +33,8 @@ use crate::base::internal::{
 use crate::drive::rebalancer;
 use crate::peers::{blobs, calls, contents};
 use crate::replica::folds::FoldTask;
-use crate::replica::plain_folds;
+use crate::replica::shard::outcomes_of;
+use crate::replica::{payment_recall, plain_folds};
 use crate::routing::context::Context;
 use crate::routing::roster::{self, Page, RosterQuery};
 use crate::routing::shard_client::{self, Freshness};
@@ -299,8 +301,12 @@ impl Internal for InternalService {
         epochs::check(&self.0, &commands).await?;
         let shard = shard_client::replica(&self.0, ShardId(id))?;
         let epoch = self.0.meta.state().epoch();
-        let applied = shard.propose(&commands, Proposer::Caller).await;
-        let AppliedProposal { outcome, position } = applied.map_err(|error| ApiError::of_group(error, id, epoch))?;
+        let done = async {
+            let AppliedProposal { outcome, position } = shard.propose(&commands, Proposer::Caller).await?;
+            payment_recall::repeat_refused(&self.0, &shard, &commands, (outcomes_of(&outcome)?, position)).await
+        };
+        let (outcomes, position) = done.await.map_err(|error| ApiError::of_group(error, id, epoch))?;
+        let outcome = codec::encode_outcome(&Outcome::Commands(outcomes)).into();
         Ok(Response::new(ExecuteReply { outcome, index: position.index, term: position.term }))
     }
 

@@ -12,12 +12,14 @@ use reckoner_shard::books::payer;
 use reckoner_shard::books::payment::{Notice, NoticeKind, RefusalClass, Route};
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::machine::query::View;
+use reckoner_shard::placement::slot_of;
 use tonic::{Request, Response, Status, async_trait};
 
 use super::books_wire::{needed, optional, own_books_out, payer_in, payer_out};
 use super::{bank_files, reconcile, statements, wire, work};
 use crate::base::error::ApiError;
 use crate::gate::caller::{self, Caller};
+use crate::peers::payment_pages;
 use crate::routing::books;
 use crate::routing::context::Context;
 use crate::routing::shard_client::{self, Freshness};
@@ -42,17 +44,27 @@ impl PaymentsService {
             shard_client::execute_in(context, slot, &[books::command(context, change)]).await?;
         let verdict = if books::done_of(outcomes)? == Done::Changed { "changed" } else { "same" }.to_owned();
         let read = shard_client::read(context, shard, Some(slot), Freshness::AtLeast(position.index)).await?;
-        Ok(Response::new(PayerReply { verdict, payer: self.payers(caller, &read.view, &root, Some(&payer))?.pop() }))
+        let payer = self.payers(caller, &read.view, &root, Some(&payer)).await?.pop();
+        Ok(Response::new(PayerReply { verdict, payer }))
     }
 
-    fn payers(
+    /// With the payments that have left memory.
+    async fn payers(
         &self,
         caller: &Caller,
         view: &View,
         root: &AccountId,
         payer: Option<&AccountId>,
     ) -> Result<Vec<Payer>, ApiError> {
-        let all = view.payers(root, payer, (self.0.catalogues.as_ref(), caller::now(&self.0)))?;
+        let mut all = view.payers(root, payer, (self.0.catalogues.as_ref(), caller::now(&self.0)))?;
+        if let Some(data) = view.slot(slot_of(root.as_str())) {
+            let number = data.root_number(root)?;
+            let pages: Vec<_> = all.iter().map(|own| ((number, own.name.clone()), own.payer.pages.clone())).collect();
+            let mut stored = payment_pages::read(&self.0, data, &pages).await?;
+            for (own, (key, _)) in all.iter_mut().zip(&pages) {
+                own.payer.recall(stored.remove(key).unwrap_or_default());
+            }
+        }
         let is_customer = caller.grant().roles.contains(&Role::Customer.into());
         Ok(all.into_iter().map(|own| if is_customer { own_books_out(own) } else { payer_out(&own) }).collect())
     }
@@ -64,7 +76,7 @@ impl Payments for PaymentsService {
         let (caller, request) = caller::split(request)?;
         let (root, payer) = (wire::account_in(&request.customer)?, optional("payer", &request.payer)?);
         let (_, read) = wire::read_of(&self.0, &root, request.freshness).await?;
-        Ok(Response::new(PayersReply { payers: self.payers(&caller, &read.view, &root, payer.as_ref())? }))
+        Ok(Response::new(PayersReply { payers: self.payers(&caller, &read.view, &root, payer.as_ref()).await? }))
     }
 
     async fn set_payer(&self, request: Request<SetPayerRequest>) -> Reply<PayerReply> {
@@ -124,7 +136,8 @@ impl Payments for PaymentsService {
 
     async fn pay_back(&self, request: Request<PayBackRequest>) -> Reply<PayerReply> {
         let (caller, own) = caller::split(request)?;
-        let (reference, by_hand) = (reference_in(&own.reference)?, own.by_hand);
+        let reference = reference_in(&own.reference)?;
+        let by_hand = if own.bank { Some(Route::Bank) } else { own.by_hand.then_some(Route::Hand) };
         let (amount, currency) = (optional("amount", &own.amount)?, optional("currency", &own.currency)?);
         let action = PayerAction::PayBack { reference, amount, currency, by_hand };
         self.change(&caller, (&own.customer, &own.payer), action).await
@@ -190,7 +203,7 @@ impl Payments for PaymentsService {
 
     async fn place_entry(&self, request: Request<PlaceEntryRequest>) -> Reply<BankEntry> {
         let mut request = request.into_inner();
-        request.items = items_in(request.items)?;
+        (request.items, request.payments) = (items_in(request.items)?, items_in(request.payments)?);
         Ok(Response::new(statements::place(&self.0, request).await?))
     }
 }

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use reckoner_client::proto::{
-    self, ImportStatementReply, ImportStatementRequest, ListPayersRequest, Opening, PlaceEntryRequest,
+    self, ImportStatementReply, ImportStatementRequest, ListPayersRequest, ListPaymentsRequest, Opening,
+    PlaceEntryRequest,
 };
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::money::Money;
-use reckoner_shard::base::refusal::Refusal;
+use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::billing::bill::bill_number;
 use reckoner_shard::books::action::{PayerAction, SlotAction};
@@ -22,7 +23,7 @@ use reckoner_shard::placement::slot_of;
 
 use super::bank_files;
 use super::books_wire::{needed, payer_in};
-use crate::bank::camt::{self, StatementEntry, StatementFile};
+use crate::bank::camt::{self, StatementEntry, StatementFile, StatementSpan};
 use crate::bank::pain;
 use crate::base::error::ApiError;
 use crate::base::workers;
@@ -49,15 +50,15 @@ struct PlacedEntry {
 pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> Result<ImportStatementReply, ApiError> {
     let ImportStatementRequest { xml, new_account } = request;
     let read = workers::run(context.workers.as_ref(), move || camt::read(&xml)).await;
-    let StatementFile { entries: mut read, spans } =
+    let StatementFile { entries: read, spans } =
         read.map_err(|lost| ApiError::unavailable(lost.to_string()))?.map_err(ApiError::invalid)?;
+    calls::latest_map(context).await?;
     if !new_account {
-        calls::latest_map(context).await?;
         context.meta.state().commerce().check_accounts(&spans)?;
     }
-    let (mut keys, count, today) = (BTreeSet::new(), read.len(), Day::of(caller::now(context)));
-    read.retain(|own| keys.insert(own.key.clone()));
-    let entries: Vec<BankEntry> = read.iter().map(|own| entry_in(own, today)).collect::<Result<_, _>>()?;
+    let count = read.len();
+    let (recorded, new) = record(context, read, spans).await?;
+    let (read, entries): (Vec<StatementEntry>, Vec<BankEntry>) = recorded.into_iter().unzip();
 
     let payers = payers_named(context, &read).await?;
     let mut bookings = Vec::with_capacity(read.len());
@@ -86,15 +87,59 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
         }
     }
 
-    let record = |own: &PlacedEntry| (slot_of(&own.entry.id), SlotAction::RecordEntry(own.entry.clone()));
-    let recorded = books::change_all(context, bookings.iter().map(record).collect()).await?;
-    let recorded: Vec<Done> = recorded.into_iter().collect::<Result<_, Refusal>>()?;
     let results = book(context, &bookings).await?;
+    let new = bookings.into_iter().zip(results).filter(|(own, _)| new.contains(&own.entry.id));
+    let entries: Vec<_> = new.map(|(own, result)| entry_out(own.entry, result.is_ok())).collect();
+    Ok(ImportStatementReply { known: (count - entries.len()) as u32, entries })
+}
+
+/// Records statements and their entries. Answers each entry once, and the ids of those that are new.
+async fn record(
+    context: &Arc<Context>,
+    mut read: Vec<StatementEntry>,
+    spans: Vec<StatementSpan>,
+) -> Result<(Vec<(StatementEntry, BankEntry)>, BTreeSet<Box<str>>), ApiError> {
+    let today = Day::of(caller::now(context));
+    let mut entries: Vec<BankEntry> = read.iter().map(|own| entry_in(own, today)).collect::<Result<_, _>>()?;
+    let all = [&context.meta.state().commerce().statements[..], &spans].concat();
+    let apart: BTreeMap<u64, Vec<u64>> = spans.iter().map(|own| (own.mark(), own.apart(&all))).collect();
+
+    // An entry's first transaction finds its place, and the others follow.
+    let mut open: Vec<usize> = (0..read.len()).filter(|at| read[*at].key.is_first()).collect();
+    let (mut recorded, mut new) = (BTreeMap::new(), BTreeSet::new());
+    while !open.is_empty() {
+        let record = |at: &usize| {
+            let (entry, apart) = (entries[*at].clone(), apart[&read[*at].statement].clone());
+            (slot_of(&entry.id), SlotAction::RecordEntry { entry, apart })
+        };
+        let results = books::change_all(context, open.iter().map(record).collect()).await?;
+        for (at, result) in std::mem::take(&mut open).into_iter().zip(results) {
+            let is_first = read[at].key.is_first();
+            let others = read[at + 1..].iter().take_while(|own| is_first && !own.key.is_first()).count();
+            match result {
+                // It only looks like an entry of another statement.
+                Err(refusal) if refusal.reason == Reason::InUse => {
+                    for at in at..=at + others {
+                        read[at].key.move_on();
+                        entries[at].id = read[at].key.id().into();
+                    }
+                    open.push(at);
+                }
+
+                // One statement has shown its sum, the other its transactions. The first stands.
+                Err(refusal) if refusal.reason == Reason::VersionConflict => (),
+                result => {
+                    new.extend((result? == Done::Changed).then(|| entries[at].id.clone()));
+                    recorded.entry(entries[at].id.clone()).or_insert(at);
+                    open.extend(at + 1..=at + others);
+                }
+            }
+        }
+    }
     change_tables(context, &CommerceChange::Statements(spans)).await?;
 
-    let new = bookings.into_iter().zip(results).zip(recorded).filter(|(_, done)| *done == Done::Changed);
-    let entries: Vec<_> = new.map(|((own, result), _)| entry_out(own.entry, result.is_ok())).collect();
-    Ok(ImportStatementReply { known: (count - entries.len()) as u32, entries })
+    let all = read.into_iter().zip(entries).enumerate();
+    Ok((all.filter(|(at, (_, entry))| recorded.get(&entry.id) == Some(at)).map(|(_, own)| own).collect(), new))
 }
 
 pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result<proto::BankEntry, ApiError> {
@@ -109,25 +154,25 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
         entry: BankEntry { placement: Some(placement), ..entry.clone() },
         changes: Vec::new(),
     };
-    let PlaceEntryRequest { customer, payer, items, other, provider, payment, file, booked, .. } = request;
-    let named = [!customer.is_empty(), !payment.is_empty(), !file.is_empty(), provider, other, booked];
+    let PlaceEntryRequest { customer, payer, items, other, provider, payments, file, .. } = request;
+    let named = [!customer.is_empty(), !payments.is_empty(), !file.is_empty(), provider, other];
     let booking = match named.iter().position(|is_named| *is_named).filter(|at| !named[at + 1..].contains(&true)) {
         Some(0) if entry.amount <= Money::ZERO => {
             return Err(ApiError::invalid("that money has left the account; name its payment, or place it as other"));
         }
         Some(0) => to_payer(entry, payer_in(&customer, &payer)?, items),
-        Some(1) => to_payment(entry, needed("payment", &payment)?),
+        Some(1) if payments.len() == 1 => to_payment(entry, needed("payment", &payments[0])?),
+        Some(1) => to_payments(context, entry, &payments).await?,
         Some(2) => {
             let no_sum =
                 || ApiError::invalid(format!("no day of file {file:.20} comes to that sum; list its payments"));
             to_batch(context, &entry, &file, None).await?.ok_or_else(no_sum)?
         }
         Some(3) => without_money(Placement::Provider),
-        Some(4) => without_money(Placement::Other),
-        Some(_) => without_money(Placement::Booked),
-        None => return Err(ApiError::invalid("name one of customer, payment, file, provider, other and booked")),
+        Some(_) => without_money(Placement::Other),
+        None => return Err(ApiError::invalid("name one of customer, payments, file, provider and other")),
     };
-    if let Some(before) = before.filter(|own| Some(own) != booking.entry.placement.as_ref()) {
+    if let Some(before) = before {
         reopen_if_returned(context, &id, before).await?;
     }
     book(context, std::slice::from_ref(&booking)).await?.remove(0)?;
@@ -139,16 +184,14 @@ async fn reopen_if_returned(context: &Arc<Context>, id: &str, placement: Placeme
     let Placement::Payer { root, payer } = &placement else { return Ok(()) };
     let request = ListPayersRequest { customer: root.to_string(), payer: payer.to_string(), ..Default::default() };
     let payers = context.client.list_payers(request).await.map_err(ApiError::of_client)?.payers;
-    let mut payments = payers.iter().flat_map(|own| &own.payments);
-    if payments.any(|own| own.reference == reference_of(id) && own.state == "returned") {
+    let payments = payers.iter().flat_map(|own| &own.payments).filter(|own| own.entries.iter().any(|own| own == id));
+
+    // A return that a statement shows has really left, so that money is not there to be placed.
+    let is_taken_back = |own: &proto::Payment| own.state == "returned" && own.entries.len() == 1;
+    if payments.clone().next().is_some() && payments.clone().all(is_taken_back) {
         books::change(context, (slot_of(id), SlotAction::ReopenEntry { id: id.into(), placement })).await?;
     }
     Ok(())
-}
-
-/// What the payment that an entry becomes is named.
-fn reference_of(entry: &str) -> String {
-    format!("bank:{entry}")
 }
 
 /// Takes recorded entries to their placements. A placement that the books refuse is taken back.
@@ -158,12 +201,12 @@ async fn book(context: &Arc<Context>, bookings: &[PlacedEntry]) -> Result<Vec<Re
         |own: &PlacedEntry, placement| of_entry(own, SlotAction::PlaceEntry { id: own.entry.id.clone(), placement });
     let placed: Vec<usize> = (0..bookings.len()).filter(|at| bookings[*at].entry.placement.is_some()).collect();
     let decisions = placed.iter().map(|at| place(&bookings[*at], bookings[*at].entry.placement.clone()));
-    let mut results = vec![Ok(()); bookings.len()];
-    for (at, decided) in placed.iter().zip(books::change_all(context, decisions.collect()).await?) {
-        results[*at] = decided.map(drop);
+    let (mut results, mut decided) = (vec![Ok(()); bookings.len()], Vec::new());
+    for (at, decision) in placed.iter().zip(books::change_all(context, decisions.collect()).await?) {
+        decided.extend((decision == Ok(Done::Changed)).then_some(*at));
+        results[*at] = decision.map(drop);
     }
 
-    let decided: Vec<usize> = placed.into_iter().filter(|at| results[*at].is_ok()).collect();
     let changes = decided.iter().flat_map(|at| bookings[*at].changes.iter().cloned()).collect();
     let mut booked = books::change_all(context, changes).await?.into_iter();
     let mut ends = Vec::with_capacity(decided.len());
@@ -182,7 +225,58 @@ async fn book(context: &Arc<Context>, bookings: &[PlacedEntry]) -> Result<Vec<Re
 fn to_payment(entry: BankEntry, id: PaymentId) -> PlacedEntry {
     let (amount, code, fee) = ((entry.amount, entry.currency), entry.code.clone(), entry.fee);
     let changes = vec![of_payment(id, PayerAction::BankNotice { id, entry: entry.id.clone(), amount, code, fee })];
-    PlacedEntry { entry: BankEntry { placement: Some(Placement::Payment(id)), ..entry }, changes }
+    PlacedEntry { entry: BankEntry { placement: Some(Placement::Payments(vec![id])), ..entry }, changes }
+}
+
+/// Where an entry is the sum of several payments through the bank, or of their returns.
+async fn to_payments(context: &Context, entry: BankEntry, ids: &[String]) -> Result<PlacedEntry, ApiError> {
+    let ids = ids.iter().map(|id| needed("payment", id)).collect::<Result<BTreeSet<PaymentId>, _>>()?;
+    let mut payments = Vec::new();
+    for id in &ids {
+        let request = ListPaymentsRequest { id: id.to_string(), ..Default::default() };
+        let found = context.client.all_payments(request).await.map_err(ApiError::of_client)?.pop();
+        let found = found.filter(|own| own.route == Route::Bank.word() && own.currency == entry.currency.as_str());
+        let next = "book each part with 'payments receive --bank'";
+        let other = || ApiError::invalid(format!("{id} is no payment of {} through the bank; {next}", entry.currency));
+        payments.push(found.ok_or_else(other)?);
+    }
+
+    let sum: i128 = payments.iter().map(signed).sum();
+    if sum.abs() != entry.amount.0.abs() {
+        let [sum, own] = [Money(sum), entry.amount].map(|amount| amount.in_currency(entry.currency));
+        return Err(ApiError::invalid(format!("these payments come to {sum}, the entry to {own}; name all its parts")));
+    }
+
+    // A refusal must come before any part is booked.
+    let is_return = sum != entry.amount.0;
+    for own in payments.iter().filter(|own| !own.entries.iter().any(|known| *known == *entry.id)) {
+        let has_moved = ["pending", "received", "paid", "returned"].contains(&own.state.as_str());
+        let is_shown = if is_return { own.entries.len() > 1 } else { !own.entries.is_empty() };
+        if !has_moved || is_shown {
+            let why = if is_shown { format!("entry {} already", own.entries.join(" and ")) } else { own.state.clone() };
+            return Err(Refusal::new(Reason::InUse, format!("payment {} is {why}; name another", own.id)).into());
+        }
+    }
+    let changes = parts(&entry, &payments, if is_return { -1 } else { 1 });
+    Ok(PlacedEntry {
+        entry: BankEntry { placement: Some(Placement::Payments(ids.into_iter().collect())), ..entry },
+        changes,
+    })
+}
+
+/// What a payment does to our account.
+fn signed(payment: &proto::Payment) -> i128 {
+    payment.amount.parse::<Money>().map_or(0, |sum| if payment.direction == "in" { sum.0 } else { -sum.0 })
+}
+
+/// The notices that each of some payments is a part of an entry; with a sign below zero, that its return is.
+fn parts(entry: &BankEntry, payments: &[proto::Payment], sign: i128) -> Vec<BooksChange> {
+    let part = |own: &proto::Payment| {
+        let (id, amount, code) =
+            (own.id.parse().ok()?, (Money(sign * signed(own)), entry.currency), entry.code.clone());
+        Some(of_payment(id, PayerAction::BankNotice { id, entry: entry.id.clone(), amount, code, fee: Money::ZERO }))
+    };
+    payments.iter().filter_map(part).collect()
 }
 
 fn of_payment(id: PaymentId, action: PayerAction) -> (Slot, SlotAction) {
@@ -190,9 +284,8 @@ fn of_payment(id: PaymentId, action: PayerAction) -> (Slot, SlotAction) {
 }
 
 fn to_payer(entry: BankEntry, (root, payer): (AccountId, AccountId), items: Vec<String>) -> PlacedEntry {
-    let (reference, amount) = (reference_of(&entry.id).into(), (entry.amount, Some(entry.currency)));
-    let receive = PayerAction::Receive { reference, route: Route::Bank, amount, items };
-    let changes = vec![books::of_payer(&root, &payer, receive)];
+    let transfer = PayerAction::Transfer { entry: entry.id.clone(), amount: (entry.amount, entry.currency), items };
+    let changes = vec![books::of_payer(&root, &payer, transfer)];
     PlacedEntry { entry: BankEntry { placement: Some(Placement::Payer { root, payer }), ..entry }, changes }
 }
 
@@ -213,9 +306,6 @@ async fn to_batch(
     }
 
     // Banks differ in whether the sum has the payments that they have refused; then these come back by themselves.
-    let signed = |own: &proto::Payment| {
-        own.amount.parse::<Money>().map_or(0, |sum| if own.direction == "in" { sum.0 } else { -sum.0 })
-    };
     let has_sum = |payments: &[proto::Payment]| payments.iter().map(signed).sum::<i128>() == entry.amount.0;
     by_day.retain(|own, payments| {
         if !has_sum(payments) {
@@ -225,11 +315,7 @@ async fn to_batch(
     });
     let Some((date, payments)) = by_day.pop_first().filter(|_| by_day.is_empty()) else { return Ok(None) };
 
-    let part = |own: &proto::Payment| {
-        let (id, amount, code) = (own.id.parse().ok()?, (Money(signed(own)), entry.currency), Box::default());
-        Some(of_payment(id, PayerAction::BankNotice { id, entry: entry.id.clone(), amount, code, fee: Money::ZERO }))
-    };
-    let changes = payments.iter().filter_map(part).collect();
+    let changes = parts(entry, &payments, 1);
     let placement = Some(Placement::Batch(file.into(), needed("day", &date)?));
     Ok(Some(PlacedEntry { entry: BankEntry { placement, ..entry.clone() }, changes }))
 }
@@ -326,9 +412,13 @@ fn entry_in(own: &StatementEntry, today: Day) -> Result<BankEntry, ApiError> {
     if amount.digits(currency).split('.').nth(1).map_or(0, str::len) > currency.minor_unit() as usize {
         return Err(ApiError::invalid(format!("an entry of {amount} has more decimals than {currency}; ask the bank")));
     }
-    let text = [own.party.as_str(), own.text.as_str()].join(" ").trim().replace(char::is_control, " ").into();
-    let (id, code, fee) = (own.key.as_str().into(), own.return_code.clone().unwrap_or_default().into(), Money(own.fee));
-    Ok(BankEntry { id, day, amount, currency, text, code, fee, placement: None, is_finished: false })
+
+    // Whoever pays writes the text, and must not turn what a person reads beside it round.
+    let is_unseen = |own: char| own.is_control() || matches!(own, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let text = [own.party.as_str(), own.text.as_str()].join(" ").trim().replace(is_unseen, " ").into();
+    let (id, code, fee) = (own.key.id().into(), own.return_code.clone().unwrap_or_default().into(), Money(own.fee));
+    let statement = own.statement;
+    Ok(BankEntry { id, statement, day, amount, currency, text, code, fee, placement: None, is_finished: false })
 }
 
 fn entry_out(entry: BankEntry, is_booked: bool) -> proto::BankEntry {

@@ -1,26 +1,30 @@
 //! Lists over all customers: payments, bills that were taken over, and what needs a person. A page has slots of one
 //! shard.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use reckoner_client::proto::{
     ListOpeningsReply, ListPaymentsReply, ListPaymentsRequest, ListWorkReply, Opening, Payment, Role, Task,
 };
-use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::time::{HOUR, Timestamp};
-use reckoner_shard::books::ledger::ItemKey;
-use reckoner_shard::books::payer::{Payer, Queue};
+use reckoner_shard::books::day::Day;
+use reckoner_shard::books::ledger::{ItemKey, PaymentId};
+use reckoner_shard::books::page::{PageId, RECENT_DAYS};
+use reckoner_shard::books::payer::{PackedPayer, Payer, Queue};
 use reckoner_shard::books::payment::PaymentState;
+use reckoner_shard::books::slot_books::PayerKey;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::SlotData;
 
-use super::books_wire::{PAGE_ROWS, means_out, payment_out, slots_from, token_after};
+use super::books_wire::{PAGE_ROWS, means_out, optional, payment_out, slots_from, token_after};
 use super::wire;
 use crate::bank::camt;
 use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::gate::caller::{self, Caller};
-use crate::peers::calls;
+use crate::peers::{calls, payment_pages};
 use crate::routing::context::Context;
 use crate::tables::commerce::{CommerceState, EndpointStatus};
 
@@ -30,28 +34,51 @@ const LATE_AFTER: i64 = HOUR;
 /// A page ends with the slot that takes it past so many payers, so that a rare row does not make a call long.
 const PAGE_PAYERS: usize = 100_000;
 
+/// Which payers a list is of, and how much of their past.
+#[derive(Clone, Copy, Default)]
+struct PayerScope {
+    /// Only those of the customer with this slot and number.
+    home: Option<(Slot, u32)>,
+    /// With the payments that have left memory since this day.
+    pages_from: Option<Day>,
+}
+
 pub async fn payments(
     context: &Arc<Context>,
     caller: &Caller,
     request: ListPaymentsRequest,
 ) -> Result<ListPaymentsReply, ApiError> {
-    let ListPaymentsRequest { state, file, page_token } = request;
+    let ListPaymentsRequest { state, file, page_token, id } = request;
+    let id: Option<PaymentId> = optional("id", &id)?;
     if !state.is_empty() && !PaymentState::WORDS.contains(&state.as_str()) {
         return Err(ApiError::invalid(format!("state is one of {}", PaymentState::WORDS.join(", "))));
     }
     let shows_accounts =
         !file.is_empty() && caller.grant().roles.contains(&Role::Billing.into()) && caller.grant().documents.is_empty();
+
+    // Only payments that have ended leave memory, and those of a file no sooner than some weeks after it.
+    if !file.is_empty() {
+        calls::latest_map(context).await?;
+    }
+    let made_at = context.meta.state().commerce().files.get(&file).map(|row| row.made_at);
+    let pages_from = match () {
+        () if ["planned", "sending", "unknown", "unclear", "pending"].contains(&state.as_str()) => None,
+        () if file.is_empty() => Some(Day(0)),
+        () => made_at.map(|at| Day::of(at).plus(RECENT_DAYS - 2)),
+    };
+    let scope = PayerScope { home: id.map(PaymentId::home), pages_from };
+
     let rows_of = move |customer: &AccountId, name: &AccountId, payer: Payer| {
         let payments =
             payer.payments.iter().filter(|own| state.is_empty() || own.state.word_of(own.direction) == state);
         let payments = payments.filter(|own| file.is_empty() || own.file.as_deref() == Some(&file));
-        let rows = payments.map(|own| {
+        let rows = payments.filter(|own| id.is_none_or(|id| own.id == id)).map(|own| {
             let account = own.instrument.as_ref().filter(|_| shows_accounts).map(|own| means_out(&own.1));
             Payment { account, ..payment_out(customer, name, own) }
         });
         rows.collect()
     };
-    let (payments, next_page_token) = page_of_payers(context, &page_token, rows_of).await?;
+    let (payments, next_page_token) = page_of_payers(context, &page_token, scope, rows_of).await?;
     Ok(ListPaymentsReply { payments, next_page_token })
 }
 
@@ -67,7 +94,7 @@ pub async fn openings(context: &Arc<Context>, token: &str) -> Result<ListOpening
         });
         rows.collect()
     };
-    let (openings, next_page_token) = page_of_payers(context, token, rows_of).await?;
+    let (openings, next_page_token) = page_of_payers(context, token, PayerScope::default(), rows_of).await?;
     Ok(ListOpeningsReply { openings, next_page_token })
 }
 
@@ -75,25 +102,45 @@ pub async fn openings(context: &Arc<Context>, token: &str) -> Result<ListOpening
 async fn page_of_payers<Row: Send + 'static>(
     context: &Arc<Context>,
     token: &str,
-    rows_of: impl Fn(&AccountId, &AccountId, Payer) -> Vec<Row> + Send + 'static,
+    PayerScope { home, pages_from }: PayerScope,
+    rows_of: impl Fn(&AccountId, &AccountId, Payer) -> Vec<Row> + Send + Sync + 'static,
 ) -> Result<(Vec<Row>, String), ApiError> {
-    let (view, slots) = slots_from(context, first_slot(token)?).await?;
-    let list = move || {
-        let (mut rows, mut token, mut payers) = (Vec::new(), String::new(), 0);
-        for slot in slots {
-            token = token_after(slot);
-            let Some(data) = view.slot(slot) else { continue };
-            for ((root, name), payer) in data.books.payers(None) {
-                rows.extend(rows_of(data.roots[*root].name(), name, payer.unpack()));
-                payers += 1;
-            }
-            if rows.len() >= PAGE_ROWS || payers >= PAGE_PAYERS {
-                break;
-            }
+    let (view, slots) = slots_from(context, home.map_or(first_slot(token), |(slot, _)| Ok(slot.0))?).await?;
+    let (mut rows, mut token, mut count, rows_of) = (Vec::new(), String::new(), 0, Arc::new(rows_of));
+    for slot in slots.into_iter().take(if home.is_some() { 1 } else { usize::MAX }) {
+        token = if home.is_some() { token } else { token_after(slot) };
+        let Some(data) = view.slot(slot).filter(|data| data.books.has_payers()) else { continue };
+        let is_meant = move |key: &PayerKey| home.is_none_or(|(_, root)| key.0 == root);
+
+        // Most lists need no page.
+        let is_wanted = |page: &PageId| pages_from.is_some_and(|day| page.0 >= day);
+        let mut stored = BTreeMap::new();
+        if data.books.pages.iter().any(|(page, _)| is_wanted(page)) {
+            let payers = data.books.payers(None).filter(|(key, _)| is_meant(key));
+            let pages = payers.map(|(key, own)| (key.clone(), own.pages().into_iter().filter(is_wanted).collect()));
+            let pages: Vec<_> = pages.collect();
+            stored = payment_pages::read(context, data, &pages).await?;
         }
-        (rows, token)
-    };
-    workers::run(context.workers.as_ref(), list).await.map_err(|lost| ApiError::unavailable(lost.to_string()))
+
+        let (view, rows_of) = (view.clone(), rows_of.clone());
+        let list = move || -> Vec<Vec<Row>> {
+            let Some(data) = view.slot(slot) else { return Vec::new() };
+            let of_payer = |(key, payer): (&PayerKey, &PackedPayer)| {
+                let mut payer = payer.unpack();
+                payer.recall(stored.remove(key).unwrap_or_default());
+                rows_of(data.roots[key.0].name(), &key.1, payer)
+            };
+            data.books.payers(None).filter(|(key, _)| is_meant(key)).map(of_payer).collect()
+        };
+        let listed = workers::run(context.workers.as_ref(), list).await;
+        let listed = listed.map_err(|lost| ApiError::unavailable(lost.to_string()))?;
+        count += listed.len();
+        rows.extend(listed.into_iter().flatten());
+        if rows.len() >= PAGE_ROWS || count >= PAGE_PAYERS {
+            break;
+        }
+    }
+    Ok((rows, token))
 }
 
 /// A page of work. What concerns many slots alike is told once, so the token lists what has been.

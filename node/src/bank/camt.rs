@@ -25,8 +25,9 @@ const RETURN_FAMILIES: [&str; 5] = ["UPDD", "RRTN", "PRDD", "RCDD", "UPCQ"];
 /// Money that was booked on our account: a whole entry, or one transaction of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StatementEntry {
-    /// 20 hexadecimal digits, the same in every statement that shows this booking.
-    pub key: String,
+    pub key: EntryKey,
+    /// The [`StatementSpan::mark`] of its statement.
+    pub statement: u64,
     /// The day of booking.
     pub day: Date,
     /// Above zero, money came in.
@@ -43,6 +44,37 @@ pub struct StatementEntry {
     pub party: String,
     /// The remittance texts and structured references, at most 500 bytes.
     pub text: String,
+}
+
+/// Is the same in every statement that shows a booking.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct EntryKey {
+    /// Of what the bank says of the entry.
+    hash: [u8; 32],
+    /// Its place among the entries of that hash, and how many of them its statement has.
+    place: u64,
+    equals: u64,
+    /// Its place among the transactions of the entry.
+    part: u64,
+}
+
+impl EntryKey {
+    /// 20 hexadecimal digits.
+    pub fn id(&self) -> String {
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(&self.hash).update(&self.place.to_le_bytes()).update(&self.part.to_le_bytes());
+        hasher.finalize().to_hex()[..20].into()
+    }
+
+    /// Whether it is of a whole entry, or of the first transaction of one.
+    pub fn is_first(&self) -> bool {
+        self.part == 0
+    }
+
+    /// Moves on to the next place that no entry of its own statement takes, where another statement has this one.
+    pub fn move_on(&mut self) {
+        self.place += self.equals;
+    }
 }
 
 /// What a file has.
@@ -68,6 +100,38 @@ impl StatementSpan {
     /// The account without its currency.
     pub fn iban(&self) -> &str {
         self.account.rsplit_once(' ').map_or(&self.account, |(iban, _)| iban)
+    }
+
+    /// A number that stands for it.
+    pub fn mark(&self) -> u64 {
+        let StatementSpan { account, days: (first, last), opening, closing } = self;
+        let hash = blake3::hash(format!("{account} {first} {last} {opening} {closing}").as_bytes());
+        u64::from_le_bytes(std::array::from_fn(|at| hash.as_bytes()[at]))
+    }
+
+    /// The marks of the statements that lead up to this one within its first day, or go on from it within its last.
+    /// The balances prove that these have none of its entries, however alike they look.
+    pub fn apart(&self, all: &[StatementSpan]) -> Vec<u64> {
+        // Statements that begin or end at the same balance overlap. One that ends where it began may be a whole day
+        // of an account that is emptied each evening, so its balances prove nothing.
+        let is_circle = |own: &StatementSpan| own.opening == own.closing;
+        let may_be_apart = |other: &&StatementSpan| {
+            let is_distinct = other.opening != self.opening && other.closing != self.closing;
+            other.account == self.account && is_distinct && !is_circle(other) && !is_circle(self)
+        };
+        let chain = |is_next: &dyn Fn(&StatementSpan, &StatementSpan) -> bool| {
+            let (mut chain, mut at) = (vec![self], 0);
+            while let Some(own) = chain.get(at).copied() {
+                let next =
+                    all.iter().filter(may_be_apart).filter(|other| is_next(own, other) && !chain.contains(other));
+                chain.extend(next.collect::<Vec<_>>());
+                at += 1;
+            }
+            chain.into_iter().skip(1).map(StatementSpan::mark).collect::<Vec<u64>>()
+        };
+        let before = chain(&|own, other| other.closing == own.opening && other.days.1 == self.days.0);
+        let after = chain(&|own, other| other.opening == own.closing && other.days.0 == self.days.1);
+        [before, after].concat()
     }
 }
 
@@ -135,13 +199,10 @@ impl KeyMaker<'_> {
         for field in fields {
             hasher.update(&(field.len() as u64).to_le_bytes()).update(field.as_bytes());
         }
-        let place = self.equals.entry(hasher.finalize().into()).or_default();
-        hasher.update(&place.to_le_bytes());
+        let hash = hasher.finalize().into();
+        let place = self.equals.entry(hash).or_default();
+        (0..).zip(parts).for_each(|(part, own)| own.key = EntryKey { hash, place: *place, equals: 0, part });
         *place += 1;
-
-        for (index, part) in (0u64..).zip(parts) {
-            part.key = hasher.clone().update(&index.to_le_bytes()).finalize().to_hex()[..20].into();
-        }
     }
 }
 
@@ -180,9 +241,14 @@ fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), S
              {closing}"
         ));
     }
+
+    let Some(days) = days else { return Ok(()) };
     let (account, opening, closing) =
         (format!("{} {currency}", cut(account, 40)), amount_text(opening), amount_text(closing));
-    file.spans.extend(days.map(|days| StatementSpan { account, days, opening, closing }));
+    let span = StatementSpan { account, days, opening, closing };
+    let mark = span.mark();
+    entries.iter_mut().for_each(|own| (own.statement, own.key.equals) = (mark, keys.equals[&own.key.hash]));
+    file.spans.push(span);
     file.entries.extend(entries);
     Ok(())
 }
@@ -245,7 +311,8 @@ fn read_sum(entry: &Element, currency: &str) -> Result<StatementEntry, String> {
     let amount = signed_amount(entry, currency)?;
     let day = ["BookgDt/Dt", "BookgDt/DtTm", "ValDt/Dt", "ValDt/DtTm"].iter().find_map(|path| entry.text(path));
     let mut sum = StatementEntry {
-        key: String::new(),
+        key: EntryKey::default(),
+        statement: 0,
         day: read_day(day.ok_or_else(|| format!("the entry of {} has no day", amount_text(amount)))?)?,
         amount,
         currency: currency.into(),
@@ -461,13 +528,33 @@ mod tests {
     #[test]
     fn keys_differ_within_a_statement_and_survive_overlap() {
         let keys = |sum, entries: &[String]| -> Vec<String> {
-            read(&file(sum, &entries.concat())).unwrap().into_iter().map(|entry| entry.key).collect()
+            read(&file(sum, &entries.concat())).unwrap().into_iter().map(|entry| entry.key.id()).collect()
         };
         let entries = [("1", "r"), ("2", "r"), ("2", "r"), ("3", "NONREF"), ("3", "")].map(|(a, r)| entry(a, r, ""));
         let all = keys("11", &entries);
         assert_eq!(all.iter().collect::<std::collections::BTreeSet<_>>().len(), 5);
         assert_eq!(keys("10", &entries[1..]), all[1..]);
         assert_eq!(keys("6", &entries[3..]), all[3..]);
+    }
+
+    #[test]
+    fn statements_are_apart_where_one_leads_to_the_other_within_a_day() {
+        let span = |day, opening: &str, closing: &str| {
+            let day = jiff::civil::date(2026, 10, day);
+            StatementSpan {
+                account: "DE89 EUR".into(),
+                days: (day, day),
+                opening: opening.into(),
+                closing: closing.into(),
+            }
+        };
+        let all = [span(19, "0", "5"), span(19, "5", "7"), span(19, "7", "0"), span(19, "0", "0"), span(20, "0", "5")];
+        let apart = |at: usize| {
+            let marks = all[at].apart(&all);
+            (0..all.len()).filter(|other| marks.contains(&all[*other].mark())).collect::<Vec<_>>()
+        };
+        assert_eq!([apart(0), apart(2), apart(4)], [vec![1, 2], vec![0, 1], vec![]]);
+        assert_eq!((apart(1), apart(3)), (vec![0, 2], vec![]), "the whole day has the entries of all its parts");
     }
 
     #[test]

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep};
 use super::reconciler::{Reconcile, Wake};
 use super::watcher::{self, WatchKind, WatchMemory};
 use super::{errands, provider_book, webhooks};
+use crate::replica::payment_recall;
 use crate::replica::shard::Shard;
 use crate::routing::books;
 use crate::routing::context::Context;
@@ -49,6 +50,7 @@ pub struct Bookkeeper {
 struct ShardWork {
     looks: Job,
     errands: Job,
+    recalls: Job,
     lanes: BTreeMap<(Slot, u64), Job>,
     watches: [(Job, Arc<Mutex<WatchMemory>>); 2],
     broken: Arc<Mutex<BTreeMap<Slot, Instant>>>,
@@ -151,6 +153,11 @@ impl ShardWork {
         }
         if !due.errands.is_empty() {
             self.errands.start(context, "payments", errands::run(context.clone(), shard.clone(), due.errands));
+        }
+        if !due.recalls.is_empty() && self.recalls.is_idle() {
+            let (own, shard) = (context.clone(), shard.clone());
+            self.recalls
+                .start(context, "paybacks", async move { payment_recall::of_payers(&own, &shard, due.recalls).await });
         }
         for (slot, endpoint, feed) in due.lanes {
             let turn = webhooks::turn(context.clone(), shard.clone(), (slot, feed), endpoint);

@@ -111,8 +111,7 @@ async fn measure(
         let passed = workers::run(context.workers.as_ref(), move || limits_passed(&of, &name, watches, (cycle, now)));
         return Ok((0, passed.await.map_err(|lost| lost.to_string())??));
     }
-    let count = move || of.usage(&name, cycle).map(|lines| lines.iter().map(|line| line.records).sum());
-    let records = workers::run(context.workers.as_ref(), count).await;
+    let records = workers::run(context.workers.as_ref(), move || of.record_count(&name, cycle)).await;
     let records: u64 = records.map_err(|lost| lost.to_string())?.map_err(|why| why.detail)?;
 
     // A budget also sees fees, which come without a record.

@@ -9,5 +9,6 @@ pub mod cluster_time;
 pub mod contents;
 pub mod feed;
 pub mod history;
+pub mod payment_pages;
 pub mod rebuild_queue;
 pub mod resources;

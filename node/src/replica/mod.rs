@@ -6,6 +6,7 @@ pub mod bills_due;
 pub mod completeness;
 pub mod consistency_check;
 pub mod folds;
+pub mod payment_recall;
 pub mod plain_folds;
 pub mod registry;
 pub mod shard;

@@ -118,6 +118,11 @@ pub fn hash_bytes(hash: &Option<Hash>) -> &[u8] {
     hash.as_ref().map_or(&[], |hash| hash)
 }
 
+/// Lets postcard copy bytes at once. It writes the same as for a list of them, which it would take one by one.
+pub fn in_one_piece<S: serde::Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bytes(bytes)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,6 +7,7 @@ use super::day::Day;
 use super::feed::LaneProgress;
 use super::instrument::Means;
 use super::ledger::PaymentId;
+use super::page::{PageId, StoredPayments};
 use super::payer::{Hold, Purchase};
 use super::payment::{Direction, Notice, Payment, Route};
 use super::watch::{Measurement, WatchRule};
@@ -44,9 +45,14 @@ pub enum SlotAction {
         planned_before: Timestamp,
         most: u32,
     },
-    /// Records an entry of a statement, in the slot of its id.
-    RecordEntry(BankEntry),
-    /// Decides where an entry goes; `None` takes back a decision that could not be carried out.
+    /// Records an entry of a statement, in the slot of its id. It is refused where that id is of a statement that has
+    /// no entry in common with its own, as those of `apart`.
+    RecordEntry {
+        entry: BankEntry,
+        apart: Vec<u64>,
+    },
+    /// Decides where an entry goes, and is `Changed` while its money is still to be booked there. `None` takes back a
+    /// decision that could not be carried out.
     PlaceEntry {
         id: Box<str>,
         placement: Option<Placement>,
@@ -121,12 +127,12 @@ pub enum PayerAction {
         amount: Amount,
         items: Vec<String>,
     },
-    /// Without an amount, all that can go back.
+    /// Without an amount, all that can go back. With a route it has gone that way already, and is only booked.
     PayBack {
         reference: Box<str>,
         amount: Option<Money>,
         currency: Option<Currency>,
-        by_hand: bool,
+        by_hand: Option<Route>,
     },
     WriteOff {
         items: Vec<String>,
@@ -165,6 +171,17 @@ pub enum PayerAction {
     },
     /// Charges the card, and changes a subscription once that has worked.
     Buy(Box<Purchase>),
+    /// An entry of a statement is the payer's money.
+    Transfer {
+        entry: Box<str>,
+        amount: (Money, Currency),
+        items: Vec<String>,
+    },
+    /// Brings back what these pages have of the payer, where they are still its pages.
+    Recall {
+        pages: Vec<PageId>,
+        stored: StoredPayments,
+    },
 }
 
 impl BooksCommand {

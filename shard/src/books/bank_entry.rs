@@ -12,6 +12,8 @@ use crate::base::money::Money;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BankEntry {
     pub id: Box<str>,
+    /// Stands for the statement that has shown it first.
+    pub statement: u64,
     pub day: Day,
     /// Below zero it left the account.
     pub amount: Money,
@@ -33,24 +35,23 @@ pub enum Placement {
         root: AccountId,
         payer: AccountId,
     },
-    Payment(PaymentId),
+    /// In order.
+    Payments(Vec<PaymentId>),
     /// All payments of a bank file and a day.
     Batch(Box<str>, Day),
     /// The provider pays out what it has collected.
     Provider,
     Other,
-    /// A person has booked its parts as payments through the bank.
-    Booked,
 }
 
 impl std::fmt::Display for Placement {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Placement::Payer { payer, .. } => write!(f, "payer {payer}"),
-            Placement::Payment(id) => write!(f, "payment {id}"),
+            Placement::Payments(ids) if ids.len() == 1 => write!(f, "payment {}", ids[0]),
+            Placement::Payments(ids) => write!(f, "{} payments", ids.len()),
             Placement::Batch(file, day) => write!(f, "file {file}, {day}"),
             Placement::Provider => f.write_str("the provider"),
-            Placement::Booked => f.write_str("payments by hand"),
             Placement::Other => f.write_str("no payer"),
         }
     }

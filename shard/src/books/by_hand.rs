@@ -24,6 +24,9 @@ const REASON_BYTES_MAX: usize = 500;
 impl Session<'_> {
     /// Carries out an action.
     pub fn act(&mut self, action: &PayerAction) -> Result<(), Refusal> {
+        if self.payer.needs_pages(action) {
+            return Err(Refusal::new(Reason::ResourceExhausted, "older payments are not in memory; try again"));
+        }
         match action {
             PayerAction::Set { terms, step } => self.set(terms.as_deref(), step.as_deref()),
             PayerAction::PutInstrument { name, means } => self.put_instrument(name, means),
@@ -41,6 +44,7 @@ impl Session<'_> {
             // These move money or change what is owed.
             PayerAction::Pay { reference, items } => self.pay(reference, items),
             PayerAction::Receive { reference, route, amount, items } => self.receive(reference, *route, *amount, items),
+            PayerAction::Transfer { entry, amount, items } => self.transfer(entry, *amount, items),
             PayerAction::PayBack { reference, amount, currency, by_hand } => {
                 self.pay_back(reference, *amount, *currency, *by_hand)
             }
@@ -56,6 +60,10 @@ impl Session<'_> {
                 self.bank_notice((*id, entry), *amount, code, *fee)
             }
             PayerAction::TakeIn { payment, covers } => self.take_in(payment, covers),
+            PayerAction::Recall { pages, stored } => {
+                self.recall(pages, stored);
+                Ok(())
+            }
         }
     }
 
@@ -212,6 +220,33 @@ impl Session<'_> {
                 taken(reference, known),
             );
         }
+        self.book_receipt(reference, route, amount, names).map(drop)
+    }
+
+    /// An entry is booked once, and again after its payment was taken back.
+    fn transfer(
+        &mut self,
+        entry: &str,
+        (amount, currency): (Money, Currency),
+        names: &[String],
+    ) -> Result<(), Refusal> {
+        let has_it =
+            |own: &Payment| own.state != PaymentState::Returned && own.entries.iter().any(|own| *own.1 == *entry);
+        if !self.payer.payments.iter().any(has_it) {
+            let at = self.book_receipt(&format!("bank:{entry}"), Route::Bank, (amount, Some(currency)), names)?;
+            self.payer.payments[at].entries.push((false, entry.into()));
+        }
+        Ok(())
+    }
+
+    /// Books money that has come unasked, and answers the position of its payment.
+    fn book_receipt(
+        &mut self,
+        reference: &str,
+        route: Route,
+        amount: Amount,
+        names: &[String],
+    ) -> Result<usize, Refusal> {
         let (amount, named) = (self.amount_in(amount)?, self.items_in(names)?);
         if let Some(other) =
             named.iter().filter_map(|key| self.payer.ledger.get(key)).find(|own| own.currency != amount.1)
@@ -251,7 +286,7 @@ impl Session<'_> {
             item.is_contested = false;
             self.events.push(EventKind::WriteOff { item: key, amount, currency, is_charge: true });
         }
-        Ok(())
+        Ok(at)
     }
 
     fn pay_back(
@@ -259,11 +294,12 @@ impl Session<'_> {
         reference: &str,
         wanted: Option<Money>,
         currency: Option<Currency>,
-        by_hand: bool,
+        by_hand: Option<Route>,
     ) -> Result<(), Refusal> {
         let known = self.with_reference(reference)?;
         if let Some(first) = known.first() {
-            let is_same = first.direction == Direction::Out && (first.route == Route::Hand) == by_hand;
+            let is_same =
+                first.direction == Direction::Out && first.instrument.is_none().then_some(first.route) == by_hand;
             let has_amount = wanted.is_none_or(|own| own == total(known.iter().map(|own| own.amount)));
             return same_or_conflict(is_same && has_amount, taken(reference, first));
         }
@@ -271,7 +307,7 @@ impl Session<'_> {
         let currency = self.currency_in(currency)?;
         let spare = self.payer.spare(currency);
         let sources = self.payer.returnable(currency).into_iter().take(self.payer.room_for_payments());
-        let most = if by_hand { spare } else { spare.min(total(sources.map(|own| own.1))) };
+        let most = if by_hand.is_some() { spare } else { spare.min(total(sources.map(|own| own.1))) };
         let amount = wanted.map_or(Ok((most, currency)), |own| self.amount_in((own, Some(currency))))?;
         if amount.0.is_zero() || amount.0 > most {
             let (spare, most) = (spare.in_currency(currency), most.in_currency(currency));
@@ -281,13 +317,14 @@ impl Session<'_> {
                 false => format!("{spare} are free, but only {most} can go back the way they came; {next}"),
             }));
         }
-        if !by_hand {
+        let Some(route) = by_hand else {
             self.plan_paybacks(amount, Some(reference));
             return Ok(());
-        }
+        };
         room(self.payer.payments.len(), ITEMS_MAX, "payments of 400 days", "book several as one")?;
         let at = self.add_payment(Direction::Out, amount, self.today);
-        self.payer.payments[at].reference = Some(reference.into());
+        let payment = &mut self.payer.payments[at];
+        (payment.route, payment.reference) = (route, Some(reference.into()));
         self.arrive(at);
         Ok(())
     }

@@ -124,6 +124,7 @@ impl Payer {
     /// What the terms pay back now by themselves. After a failure that is left to a person.
     pub(super) fn payback_due(&self, terms: &PaymentTerms, currency: Currency, today: Day) -> Money {
         let is_due = terms.credit == FreeMoney::PayBack
+            && self.pages.is_empty()
             && self.held_until(today).is_none()
             && self.for_lost_items().next().is_none();
         match is_due && !self.has_failed_payback(currency) && self.advance_until().is_none_or(|day| day <= today) {

@@ -114,6 +114,9 @@ impl Event {
                 format!("{what} {} of {amount} is {state}{}", own.id, why.unwrap_or_default())
             }
             EventKind::Dispute(own, dispute) => format!("the dispute of payment {} is {}", own.id, dispute.word()),
+            EventKind::Fee { payment, amount, currency, .. } if amount.0 < 0 => {
+                format!("payment {payment} costs {} less", (-*amount).in_currency(*currency))
+            }
             EventKind::Fee { payment, amount, currency, .. } => {
                 format!("payment {payment} costs {}", amount.in_currency(*currency))
             }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::day::Day;
 use super::event::Event;
 use crate::base::hash::Hash;
+use crate::base::packed::in_one_piece;
 use crate::base::time::{CycleId, Timestamp};
 
 /// The tail becomes a page at this size: 4,096 slots then hold 64 MB at most, and a page is some 150 events.
@@ -81,6 +82,7 @@ pub struct Feed {
     /// Oldest first.
     pub pages: Arc<Vec<FeedPage>>,
     /// The entries behind the pages, encoded one after the other.
+    #[serde(serialize_with = "in_one_piece")]
     tail: Arc<Vec<u8>>,
     /// By the endpoint's id; one that is not here has had nothing yet.
     pub lanes: Arc<BTreeMap<u64, Lane>>,

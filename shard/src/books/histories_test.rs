@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::action::PayerAction;
-use super::ledger::{PaymentId, total};
+use super::day::Day;
+use super::ledger::{MEMORY_DAYS, PaymentId, total};
 use super::payer::Hold;
 use super::payment::{Direction, Dispute, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route};
 use super::test_payer::{TestPayer, card, day, debit, euro};
@@ -97,7 +98,7 @@ fn live(seed: u64) {
                     reference: name,
                     amount: None,
                     currency: Some(amount.1),
-                    by_hand: false,
+                    by_hand: None,
                 })
             }
             8 => {
@@ -126,10 +127,11 @@ fn live(seed: u64) {
                 let new = world.step(payment, &mut dice);
                 for outcome in [NoticeKind::Silent].into_iter().chain(new).chain([dice.of(&world.told[&payment.id])]) {
                     let report = PayerAction::Report { id: payment.id, notice: Notice::of(outcome), by_hand: false };
-                    if own.payer.payment(payment.id).is_some() {
-                        own.act(&report).unwrap();
-                    } else if Some(outcome) == new {
-                        return;
+                    if own.act(&report).is_err() {
+                        assert!(Day::of(payment.changed_at).plus(MEMORY_DAYS) < own.today(), "seed {seed}");
+                        if Some(outcome) == new {
+                            return;
+                        }
                     }
                 }
             }
@@ -157,12 +159,10 @@ fn the_books_say_what_the_world_did() {
 fn after_a_quarter_every_bill_is_paid_restricted_or_work() {
     let (mut dice, mut ends) = (Dice(25), BTreeMap::<&str, u32>::new());
     for _ in 0..10_000 {
-        let mut own = TestPayer::on("2026-01-01");
+        let mut own = TestPayer::on("2026-01-01").without_pages();
         own.act(&card("tok")).unwrap();
         let mut bills = ["2026-04-03", "2026-03-03", "2026-02-03"].map(day).to_vec();
-        while let Some(next) =
-            own.payer.queued[0].map(super::day::Day::of).into_iter().chain(bills.last().copied()).min()
-        {
+        while let Some(next) = own.payer.queued[0].map(Day::of).into_iter().chain(bills.last().copied()).min() {
             if next > day("2026-06-01") {
                 break;
             }

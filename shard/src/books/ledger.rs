@@ -171,6 +171,11 @@ impl Item {
         self.key.is_owed() && !self.rest.is_zero()
     }
 
+    /// Whether nothing is open, free or written off of it.
+    pub fn is_settled(&self) -> bool {
+        self.rest.is_zero() && self.written_off.is_zero()
+    }
+
     /// What is open of it or written off.
     pub fn unpaid(&self) -> Money {
         Money(self.rest.0 + self.written_off.0)
@@ -208,6 +213,11 @@ impl Ledger {
         if let Err(at) = self.position(&item.key) {
             self.0.insert(at, item);
         }
+    }
+
+    /// Takes out the items of some keys, which are in order.
+    pub(super) fn remove(&mut self, keys: &[ItemKey]) -> Vec<Item> {
+        self.0.extract_if(.., |item| keys.binary_search(&item.key).is_ok()).collect()
     }
 
     /// In order, each once.
@@ -273,7 +283,7 @@ impl Ledger {
 
     /// Forgets settled items that are older than a day, but for those that a payment of `is_known` may open again.
     pub(super) fn forget(&mut self, before: Day, is_known: impl Fn(PaymentId) -> bool) {
-        let is_over = |item: &Item| item.booked < before && item.rest.is_zero() && item.written_off.is_zero();
+        let is_over = |item: &Item| item.booked < before && item.is_settled();
         if !self.0.iter().any(is_over) {
             return;
         }

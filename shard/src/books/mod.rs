@@ -14,11 +14,13 @@ pub mod instrument;
 pub mod journal;
 pub mod ledger;
 mod notices;
+pub mod page;
 pub mod payer;
 pub mod payment;
 mod purchase;
 pub mod session;
 pub mod slot_books;
+mod stored_payments;
 pub mod tasks;
 pub mod watch;
 

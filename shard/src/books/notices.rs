@@ -74,8 +74,12 @@ impl Session<'_> {
             let next = "only one that has left can be received or refused, and only one that has come can be returned";
             return Err(Refusal::new(Reason::VersionConflict, format!("payment {id} is {}; {next}", state.word())));
         }
-        if is_news && !fee.is_zero() {
-            self.events.push(EventKind::Fee { payment: id, route, amount: fee, currency });
+
+        // A person or a bank that states another fee for the same outcome corrects it.
+        if is_news || (by_hand && !fee.is_zero()) {
+            let before = std::mem::replace(&mut self.payer.payments[at].fee, fee);
+            let amount = if is_news { fee } else { Money(fee.0 - before.0) };
+            self.events.extend((!amount.is_zero()).then_some(EventKind::Fee { payment: id, route, amount, currency }));
         }
         Ok(())
     }

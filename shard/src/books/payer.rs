@@ -7,10 +7,12 @@ use serde::{Deserialize, Serialize};
 use super::day::Day;
 use super::instrument::Instrument;
 use super::ledger::{Item, ItemKey, Ledger, PaymentId, total};
+use super::page::PageId;
 use super::payment::{Direction, Payment, PaymentState};
 use crate::base::hash::Hash;
 use crate::base::id::Currency;
 use crate::base::money::Money;
+use crate::base::packed::in_one_piece;
 use crate::base::payment_terms::{CLEAR, PaymentTerms};
 use crate::base::time::Timestamp;
 
@@ -22,8 +24,12 @@ pub const HOLD_DAYS_MAX: i32 = 90;
 /// One payer's books.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Payer {
-    /// From when on it stands in each [`Queue`]. It comes first, so that it is read without unpacking the rest.
+    /// From when on it stands in each [`Queue`]. This and the pages are read without unpacking the rest.
     pub queued: QueueTimes,
+    /// Those that have its payments which have left memory, oldest first.
+    pub pages: Vec<PageId>,
+    /// When those last came back.
+    pub recalled_on: Option<Day>,
     /// `None`: the first of its catalogue.
     pub terms: Option<Box<str>>,
     pub ledger: Ledger,
@@ -43,10 +49,10 @@ pub struct Payer {
 
 /// A payer's books between two changes: one allocation without padding. Equal books have equal bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PackedPayer(Arc<[u8]>);
+pub struct PackedPayer(#[serde(serialize_with = "in_one_piece")] Arc<[u8]>);
 
 /// A time for each of [`Queue::ALL`].
-pub type QueueTimes = [Option<Timestamp>; 4];
+pub type QueueTimes = [Option<Timestamp>; 5];
 
 /// Who has to come to a payer. A slot keeps its payers in order of these times, so that nobody walks all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,6 +65,8 @@ pub enum Queue {
     BankFile,
     /// A person.
     Work,
+    /// The leader, who brings its stored payments back.
+    Recall,
 }
 
 /// A pause of collection and steps.
@@ -93,7 +101,7 @@ pub struct WaitingPurchase {
 }
 
 impl Queue {
-    pub const ALL: [Queue; 4] = [Queue::Look, Queue::Errand, Queue::BankFile, Queue::Work];
+    pub const ALL: [Queue; 5] = [Queue::Look, Queue::Errand, Queue::BankFile, Queue::Work, Queue::Recall];
 }
 
 impl PackedPayer {
@@ -109,13 +117,13 @@ impl PackedPayer {
         postcard::from_bytes(&self.0).expect("a payer begins with these times")
     }
 
-    /// Whether it has a payment. The bytes of the id are looked for first, since a hierarchy may have many payers.
-    pub fn has_payment(&self, id: PaymentId) -> bool {
-        self.0.windows(id.bytes().len()).any(|bytes| bytes == id.bytes()) && self.unpack().payment(id).is_some()
+    pub fn pages(&self) -> Vec<PageId> {
+        postcard::from_bytes::<(QueueTimes, _)>(&self.0).expect("a payer's pages follow its times").1
     }
 
-    pub fn bytes(&self) -> usize {
-        self.0.len()
+    /// Whether it has a payment in memory. The id's bytes are looked for first, since a customer may have many payers.
+    pub fn has_payment(&self, id: PaymentId) -> bool {
+        self.0.windows(id.bytes().len()).any(|bytes| bytes == id.bytes()) && self.unpack().payment(id).is_some()
     }
 }
 

@@ -46,6 +46,8 @@ pub struct Payment {
     /// Why it was refused or returned, with the provider's or the bank's code.
     pub failure: Option<(RefusalClass, Box<str>)>,
     pub dispute: Option<Dispute>,
+    /// What was booked with the latest notice, so that a person can correct it.
+    pub fee: Money,
     /// It was made by the cluster that this one was restored from.
     pub is_taken_in: bool,
 }
@@ -249,6 +251,7 @@ impl Payment {
             entries,
             failure,
             dispute,
+            fee: Money::ZERO,
             is_taken_in,
         }
     }

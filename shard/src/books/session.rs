@@ -5,6 +5,7 @@
 use super::day::Day;
 use super::event::{EventKind, PaymentSummary};
 use super::ledger::{Item, ItemKey, MEMORY_DAYS, PaymentId, total};
+use super::page::{PageId, StoredPayments};
 use super::payer::Payer;
 use super::payment::{Direction, Payment, PaymentState};
 use crate::base::id::{AccountId, Currency, Slot};
@@ -123,8 +124,26 @@ impl<'a> Session<'a> {
         self.fall();
         self.forget();
 
-        self.payer.queued = self.payer.queues(self.terms(), self.around.clock);
+        self.payer.queued = self.payer.queues(self.around.terms, self.around.clock);
         (self.payer, self.events)
+    }
+
+    /// The same, and then what is old leaves for a page.
+    pub fn finish_storing(self, page: PageId) -> ((Payer, Vec<EventKind>), Option<StoredPayments>) {
+        let (Surroundings { terms, clock, .. }, (mut payer, events)) = (self.around, self.finish());
+        let stored = payer.store(page, terms, clock.today());
+        if stored.is_some() {
+            payer.queued = payer.queues(terms, clock);
+        }
+        ((payer, events), stored)
+    }
+
+    /// Takes stored payments back in. They stay for some days, since whatever needed them may come again.
+    pub(super) fn recall(&mut self, pages: &[PageId], stored: &StoredPayments) {
+        if !pages.is_empty() && self.payer.pages == pages {
+            self.payer.recall(stored.clone());
+            self.payer.recalled_on = Some(self.today);
+        }
     }
 
     /// Adds a payment with the next id of the payer, and answers its position.
@@ -228,7 +247,8 @@ impl<'a> Session<'a> {
         let ended = self.payer.holds.extract_if(.., |hold| hold.until <= today);
         self.events.extend(ended.map(|hold| EventKind::Hold { name: hold.name, until: None }));
 
-        let Payer { ledger, payments, .. } = &mut self.payer;
+        let Payer { ledger, payments, pages, .. } = &mut self.payer;
+        pages.retain(|page| page.ends_on() > today);
         let is_free = |own: &Payment| ledger.get(&ItemKey::Payment(own.id)).is_some_and(|item| !item.rest.is_zero());
         let paid_back: Vec<PaymentId> = payments.iter().filter(|own| is_free(own)).map(|own| own.id).collect();
         payments.retain(|own| {

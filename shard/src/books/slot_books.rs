@@ -10,14 +10,16 @@ use super::day::Day;
 use super::event::{Event, EventKind};
 use super::feed::{Feed, FeedEntry};
 use super::ledger::MEMORY_DAYS;
-use super::payer::{PackedPayer, Queue};
+use super::page::PageId;
+use super::payer::{PackedPayer, Queue, QueueTimes};
 use super::session::{AMOUNT_LIMIT, BookedBill, invalid};
 use super::watch::{Watch, WatchRule};
+use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::{Money, SCALE};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::sorted_map::SortedMap;
-use crate::base::time::Timestamp;
+use crate::base::time::{CycleId, Timestamp};
 use crate::base::wide::power_of_ten;
 
 /// A payer within its slot: the number of its customer, and its name.
@@ -32,8 +34,12 @@ pub struct SlotBooks {
     payers: SortedMap<PayerKey, PackedPayer>,
     /// Follows from what each payer says of its queues.
     queues: SortedMap<(Queue, Timestamp, PayerKey), ()>,
+    /// The earliest time in each queue. A leader asks every slot several times a second, and mostly reads no further.
+    earliest: QueueTimes,
     /// Oldest first.
     pub plain: Arc<Vec<PlainItems>>,
+    /// The pages that have the payments which have left memory.
+    pub pages: SortedMap<PageId, Hash>,
     pub feed: Feed,
     /// By the number of their customer.
     pub watches: SortedMap<u32, Arc<Vec<Watch>>>,
@@ -67,6 +73,7 @@ enum BooksPart {
     Plain(PlainItems),
     Watches(Vec<(u32, Arc<Vec<Watch>>)>),
     Entries(Vec<BankEntry>),
+    Pages(Vec<(PageId, Hash)>),
 }
 
 impl PlainItems {
@@ -106,8 +113,14 @@ impl SlotBooks {
 
     /// The payers that stand in a queue by an instant, those that have waited longest first.
     pub fn queued(&self, queue: Queue, now: Timestamp) -> impl Iterator<Item = &PayerKey> {
+        let has_any = self.earliest[queue as usize].is_some_and(|at| at <= now);
+        let all = has_any.then(|| self.queue(queue)).into_iter().flatten();
+        all.take_while(move |(at, _)| *at <= now).map(|(_, key)| key)
+    }
+
+    fn queue(&self, queue: Queue) -> impl Iterator<Item = (Timestamp, &PayerKey)> {
         let from = self.queues.from(move |key| key.0 < queue).map(|(key, ())| key);
-        from.take_while(move |key| key.0 == queue && key.1 <= now).map(|key| &key.2)
+        from.take_while(move |key| key.0 == queue).map(|key| (key.1, &key.2))
     }
 
     pub fn put_payer(&mut self, key: PayerKey, payer: PackedPayer) {
@@ -116,8 +129,28 @@ impl SlotBooks {
         for ((queue, before), now) in times.filter(|((_, before), now)| before != now) {
             before.into_iter().for_each(|at| self.queues.remove(&(queue, at, key.clone())));
             now.into_iter().for_each(|at| self.queues.insert((queue, at, key.clone()), ()));
+            let earliest = self.queue(queue).next().map(|(at, _)| at);
+            self.earliest[queue as usize] = earliest;
         }
         self.payers.insert(key, payer);
+    }
+
+    /// The pages of its feed and of its payments, each with the cycle under which it is kept.
+    pub fn contents(&self) -> impl Iterator<Item = (CycleId, Hash)> {
+        let of_payments = self.pages.iter().map(|(page, hash)| (page.0.start().cycle(), *hash));
+        self.feed.pages.iter().map(|page| (page.at.cycle(), page.hash)).chain(of_payments)
+    }
+
+    /// The id that the next page of a day gets.
+    pub fn next_page(&self, day: Day) -> PageId {
+        PageId(day, self.pages.from(|page| page.0 < day).count() as u32)
+    }
+
+    /// Names a new page, and forgets those that have ended in the calendar of every payer.
+    pub fn add_page(&mut self, id: PageId, hash: Hash) {
+        let ended = self.pages.iter().map(|(page, _)| *page).take_while(|page| page.ends_on().plus(1) < id.0);
+        ended.collect::<Vec<PageId>>().iter().for_each(|page| self.pages.remove(page));
+        self.pages.insert(id, hash);
     }
 
     /// Gives a customer these watches in place of its own.
@@ -147,12 +180,17 @@ impl SlotBooks {
         self.entries.iter().map(|(_, entry)| entry).filter(|entry| !entry.is_finished)
     }
 
-    /// Records an entry; false where it is known. One that is too old to be known again is refused.
-    pub fn record_entry(&mut self, entry: &BankEntry, now: Timestamp) -> Result<bool, Refusal> {
+    /// Records an entry; false where it is known. One that is too old to be known again is refused, and so is one whose
+    /// id an entry of the statements `apart` has, or one of another amount.
+    pub fn record_entry(&mut self, entry: &BankEntry, apart: &[u64], now: Timestamp) -> Result<bool, Refusal> {
         let (BankEntry { id, day, amount, currency, text, .. }, today) = (entry.clone(), Day::of(now));
         let oldest = today.plus(-MEMORY_DAYS);
-        if self.entries.get(&id).is_some() {
-            return Ok(false);
+        if let Some(known) = self.entries.get(&id) {
+            return match (apart.contains(&known.statement), known.amount == amount) {
+                (true, _) => Err(Refusal::new(Reason::InUse, format!("entry {id} is of another statement"))),
+                (_, false) => Err(Refusal::new(Reason::VersionConflict, format!("entry {id} has another amount"))),
+                _ => Ok(false),
+            };
         }
         if day < oldest || day > today.plus(1) || amount.0.saturating_abs() >= AMOUNT_LIMIT.0 {
             return Err(invalid(format!(
@@ -169,11 +207,11 @@ impl SlotBooks {
         Ok(true)
     }
 
-    /// Decides where an entry goes; false where that was decided before.
+    /// Decides where an entry goes; false where there is nothing to book after that.
     pub fn place_entry(&mut self, id: &str, placement: Option<&Placement>) -> Result<bool, Refusal> {
         let entry = self.entry(id)?;
         match &entry.placement {
-            known if known.as_ref() == placement => return Ok(false),
+            known if known.as_ref() == placement => return Ok(placement.is_some() && !entry.is_finished),
             Some(known) if placement.is_some() || entry.is_finished => {
                 let next = "if that is wrong, report its payment as returned, and place it again";
                 return Err(Refusal::new(Reason::InUse, format!("entry {id} has gone to {known}; {next}")));
@@ -225,6 +263,7 @@ impl SlotBooks {
         self.plain.iter().for_each(|items| put(BooksPart::Plain(items.clone())));
         in_parts(self.watches.iter().map(|(root, own)| (*root, own.clone())), |own| put(BooksPart::Watches(own)));
         in_parts(self.entries.iter().map(|(_, own)| own.clone()), |own| put(BooksPart::Entries(own)));
+        in_parts(self.pages.iter().map(|(id, hash)| (*id, *hash)), |own| put(BooksPart::Pages(own)));
     }
 
     /// Reads such parts, of a slot with so many customers.
@@ -246,6 +285,7 @@ impl SlotBooks {
                     all.into_iter().for_each(|(root, own)| books.put_watches(root, own.to_vec()))
                 }
                 BooksPart::Entries(all) => all.into_iter().for_each(|own| books.entries.insert(own.id.clone(), own)),
+                BooksPart::Pages(all) => all.into_iter().for_each(|(id, hash)| books.pages.insert(id, hash)),
             }
         }
         let plain = books.plain.iter().flat_map(|items| items.bills.iter().map(|bill| bill.0));

@@ -1,9 +1,9 @@
 //! The worked examples of docs/payments/rules.md. Every expected amount and day was worked out by hand.
 
 use super::action::PayerAction;
-use super::ledger::PaymentId;
+use super::ledger::{ItemKey, PaymentId};
 use super::payer::Hold;
-use super::payment::{Dispute, NoticeKind, Payment, PaymentState, RefusalClass};
+use super::payment::{Dispute, Notice, NoticeKind, Payment, PaymentState, RefusalClass};
 use super::test_payer::{TestPayer, card, day, debit, euro, money, names};
 use crate::base::payment_terms::{FreeMoney, PaymentTerms};
 use crate::base::refusal::Reason;
@@ -446,8 +446,54 @@ fn a_payer_at_rest_takes_few_bytes() {
         own.go(&format!("2026-{month:02}-15"));
         own.send();
         own.tell(own.last(), Received, "0");
-        let bytes = own.payer.pack().bytes();
-        assert!(bytes <= 100 + 190 * month, "{bytes} bytes after {month} months");
+
+        // Two months' bills and payments of 190 bytes, and the ids of the pages.
+        let bytes = postcard::to_allocvec(&own.in_memory).unwrap().len();
+        assert!(bytes <= 100 + 2 * 190 + 5 * month, "{bytes} bytes after {month} months");
+    }
+}
+
+/// Check 9 of the specification.
+#[test]
+fn a_debit_that_has_left_memory_opens_its_own_bill_when_it_comes_back() {
+    let mut own = TestPayer::on("2026-01-01");
+    own.act(&debit()).unwrap();
+    for month in 1..=12 {
+        own.go(&format!("2026-{month:02}-01"));
+        own.bill(&format!("{}", 100 + month), &format!("2026-{month:02}-15"));
+        own.go(&format!("2026-{month:02}-16"));
+        own.send();
+        own.tell(own.last(), Received, "0");
+    }
+
+    // November's debit is 55 days old, January's nearly a year; each finds the other out of memory again.
+    for (today, month, open) in
+        [("2027-01-10", 11, "0011 111 contested"), ("2027-01-20", 1, "0001 101 contested, 0011 111 contested")]
+    {
+        own.go(today);
+        own.look();
+        let id = own.payer.payments[month - 1].id;
+        assert!(
+            own.in_memory.payment(id).is_none() && own.in_memory.ledger.get(&ItemKey::Bill(month as u64)).is_none()
+        );
+        own.tell(month - 1, Returned(Objected), "0");
+        assert_eq!(own.open(), open);
+    }
+}
+
+#[test]
+fn a_fee_is_corrected_by_hand_and_a_provider_may_repeat_itself() {
+    let mut own = TestPayer::on("2026-10-01");
+    own.act(&card("tok")).unwrap();
+    own.bill("80", "2026-10-01");
+    own.go("2026-10-01");
+    own.send();
+    own.tell(0, Received, "3");
+    own.tell(0, Received, "9");
+    for (fee, charges) in [("0", "3"), ("2", "2"), ("2", "2"), ("5", "5")] {
+        let notice = Notice { fee: money(fee), ..Notice::of(Received) };
+        own.act(&PayerAction::Report { id: own.payer.payments[0].id, notice, by_hand: true }).unwrap();
+        assert_eq!(own.account("Expenses:PaymentCharges"), charges);
     }
 }
 

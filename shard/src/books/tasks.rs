@@ -111,7 +111,8 @@ impl Payer {
             let has_no_way = || terms.credit == FreeMoney::PayBack && self.returnable(currency).is_empty();
             !self.spare(currency).is_zero() && (self.has_failed_payback(currency) || has_no_way())
         };
-        tasks.extend(self.ledger.currencies().into_iter().any(is_stuck).then_some((Day(0), Task::Payback)));
+        let is_stuck = self.pages.is_empty() && self.ledger.currencies().into_iter().any(is_stuck);
+        tasks.extend(is_stuck.then_some((Day(0), Task::Payback)));
         tasks
     }
 
@@ -129,9 +130,9 @@ impl Payer {
             .collect()
     }
 
-    /// From when on it stands in each queue.
-    pub(super) fn queues(&self, terms: &PaymentTerms, clock: PayerClock) -> QueueTimes {
-        let today = clock.today();
+    /// From when on it stands in each queue, under all terms of its catalogue.
+    pub(super) fn queues(&self, all_terms: &[PaymentTerms], clock: PayerClock) -> QueueTimes {
+        let (terms, today) = (self.terms_of(all_terms), clock.today());
         let of_currency = |currency| {
             let collection = self.collections(terms, currency, today).iter().map(|own| own.plan_on).min();
             let payback = (!self.payback_due(terms, currency, today).is_zero()).then_some(today);
@@ -145,6 +146,8 @@ impl Payer {
         let changes = self.payments.iter().map(|own| Day::of(own.changed_at));
         let last = changes.chain(self.ledger.items().iter().map(|item| item.booked)).max();
         let forgets = last.map(|day| day.plus(MEMORY_DAYS + 1)).filter(|day| *day > today);
+        let forgets = forgets.into_iter().chain(self.pages.last().map(|page| page.ends_on()));
+        let forgets = forgets.chain(self.stores_on(all_terms, today));
 
         let advance = self.advance_until().filter(|day| *day > today && terms.credit == FreeMoney::PayBack);
         let days = payments.chain(step).chain(forgets).chain(advance).chain(self.holds.iter().map(|hold| hold.until));
@@ -152,6 +155,7 @@ impl Payer {
         let errand = self.payments.iter().filter_map(Payment::errand_at).min();
         let file = self.payments.iter().filter(|own| own.waits_for_file()).map(|own| own.changed_at).min();
         let work = self.tasks(terms, today).iter().map(|(day, _)| *day).min();
-        [look, errand, file, work.map(|day| clock.start_of(day))]
+        let recall = (!self.pages.is_empty() && self.has_free_money()).then_some(Day(0).start());
+        [look, errand, file, work.map(|day| clock.start_of(day)), recall]
     }
 }

@@ -1,5 +1,5 @@
 //! One payer under a clock that a test turns, with the journal of its events. The invariants of the books are checked
-//! after every change.
+//! after every change. Its own payments never leave memory; a second payer, whose do, has to decide and tell the same.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,14 @@ use super::event::{Event, EventKind};
 use super::instrument::{BankAccount, Means};
 use super::journal::RECEIVABLE;
 use super::ledger::{ItemKey, total};
+use super::page::{PageId, StoredPayments};
 use super::payer::{Payer, Queue};
 use super::payment::{Direction, Notice, NoticeKind, Payment, PaymentState, Route};
 use super::session::{BookedBill, PayerClock, Session, Surroundings};
 use crate::base::id::{AccountId, Currency, Slot};
 use crate::base::money::Money;
-use crate::base::payment_terms::PaymentTerms;
-use crate::base::refusal::Refusal;
+use crate::base::payment_terms::{Days, NewcomerRule, PaymentTerms};
+use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
 
 pub const STANDARD: &str = r#"{"name": "standard", "retry": ["3d", "15d", "29d", "44d"], "ignore_below": "5", "short_by": "1",
@@ -27,6 +28,10 @@ pub struct TestPayer {
     name: AccountId,
     pub terms: Vec<PaymentTerms>,
     pub payer: Payer,
+    /// The same payer as a node has it, and the pages of its payments.
+    pub in_memory: Payer,
+    pages: Vec<(PageId, StoredPayments)>,
+    has_pages: bool,
     pub now: Timestamp,
     pub bills: u64,
     pub events: Vec<Event>,
@@ -63,21 +68,82 @@ pub fn names(items: &[&str]) -> Vec<String> {
 impl TestPayer {
     pub fn on(today: &str) -> TestPayer {
         let (name, terms) = ("acme".parse().unwrap(), vec![serde_json::from_str(STANDARD).unwrap()]);
-        let (payer, bills, events, journal) = Default::default();
-        TestPayer { name, terms, payer, now: day(today).start(), bills, events, journal }
+        let (payer, in_memory, pages, bills, events, journal) = Default::default();
+        TestPayer {
+            name,
+            terms,
+            payer,
+            in_memory,
+            pages,
+            has_pages: true,
+            now: day(today).start(),
+            bills,
+            events,
+            journal,
+        }
+    }
+
+    /// Leaves the second payer out, which takes most of the time.
+    pub fn without_pages(self) -> TestPayer {
+        TestPayer { has_pages: false, ..self }
     }
 
     pub fn today(&self) -> Day {
         Day::of(self.now)
     }
 
-    pub fn change(&mut self, work: impl FnOnce(&mut Session<'_>) -> Result<(), Refusal>) -> Result<(), Refusal> {
+    pub fn change(&mut self, work: impl Fn(&mut Session<'_>) -> Result<(), Refusal>) -> Result<(), Refusal> {
+        let is_wanted = |own: &TestPayer| {
+            let mut session = Session::new(own.in_memory.clone(), own.around(&own.terms));
+            work(&mut session).is_err_and(|refusal| refusal.reason == Reason::ResourceExhausted)
+        };
+        if !self.in_memory.pages.is_empty() && is_wanted(self) {
+            self.recall();
+        }
+        self.change_both(&work)?;
+        if self.in_memory.queued[Queue::Recall as usize].is_some() {
+            self.recall();
+        }
+        Ok(())
+    }
+
+    fn around<'a>(&'a self, terms: &'a [PaymentTerms]) -> Surroundings<'a> {
         let (name, clock) = (&self.name, PayerClock { now: self.now, shift: 0 });
-        let around = Surroundings { name, home: (Slot(7), 3), terms: &self.terms, currency: euro(), clock, cluster: 1 };
-        let mut session = Session::new(self.payer.clone(), around);
-        work(&mut session)?;
-        let (payer, events) = session.finish();
+        Surroundings { name, home: (Slot(7), 3), terms, currency: euro(), clock, cluster: 1 }
+    }
+
+    fn recall(&mut self) {
+        let (pages, mut stored) = (self.in_memory.pages.clone(), StoredPayments::default());
+        self.pages.iter().filter(|own| pages.contains(&own.0)).for_each(|own| stored.append(own.1.clone()));
+        let recall = PayerAction::Recall { pages, stored };
+        self.change_both(&|session| session.act(&recall)).unwrap();
+        assert_eq!(self.in_memory.payments, self.payer.payments);
+        assert_eq!(self.in_memory.ledger, self.payer.ledger);
+    }
+
+    fn change_both(&mut self, work: &dyn Fn(&mut Session<'_>) -> Result<(), Refusal>) -> Result<(), Refusal> {
+        // Nothing of a newcomer leaves memory.
+        let mut for_ever = self.terms.clone();
+        for_ever[0].newcomer = Some(NewcomerRule { within: Days(u16::MAX), may_owe: Money::ZERO });
+        let mut whole = Session::new(self.payer.clone(), self.around(&for_ever));
+        let result = work(&mut whole);
+        let (payer, events) = if result.is_ok() { whole.finish() } else { Default::default() };
+        if self.has_pages {
+            let mut paged = Session::new(self.in_memory.clone(), self.around(&self.terms));
+            assert_eq!(work(&mut paged), result);
+            result.clone()?;
+            let page = PageId(self.today(), self.pages.len() as u32);
+            let ((in_memory, told), stored) = paged.finish_storing(page);
+            assert_eq!(told, events, "{payer:#?}");
+            assert!(in_memory.stores_on(&self.terms, self.today()).is_none_or(|day| day > self.today()));
+            assert_eq!(in_memory.pack().pages(), in_memory.pages);
+            self.pages.extend(stored.map(|stored| (page, stored)));
+            self.in_memory = in_memory;
+        }
+        result?;
         self.payer = payer;
+
+        let name = &self.name;
         let packed = self.payer.pack();
         assert_eq!((&packed.unpack(), packed.queued()), (&self.payer, self.payer.queued));
         for kind in events {
@@ -129,7 +195,7 @@ impl TestPayer {
 
     pub fn pay_back(&mut self, reference: &str, amount: Option<&str>) -> Result<(), Refusal> {
         let (reference, amount) = (reference.into(), amount.map(money));
-        self.act(&PayerAction::PayBack { reference, amount, currency: None, by_hand: false })
+        self.act(&PayerAction::PayBack { reference, amount, currency: None, by_hand: None })
     }
 
     /// Lets time pass as a leader does: it looks only when the payer says that it should.

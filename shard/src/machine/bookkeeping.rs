@@ -9,10 +9,10 @@ use serde::Deserialize;
 
 use super::amendment::NO_CONTRACT;
 use super::command::{Done, Effect};
-use super::history::emit;
+use super::history::{emit, payments_page};
 use super::roots::Root;
 use super::state::{Blobs, CatalogueVersion, SlotData, State, governing, unknown_root};
-use super::wire_state::HistoryPage;
+use super::wire_pages::HistoryPage;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, Currency};
 use crate::base::money::Money;
@@ -122,8 +122,7 @@ impl Bookkeeper<'_> {
     }
 
     /// Ends a change of a payer and tells the feed. Answers whether the payer is different.
-    fn commit(&self, data: &mut SlotData, key: &PayerKey, session: Session<'_>) -> bool {
-        let (payer, events) = session.finish();
+    fn commit(&self, data: &mut SlotData, key: &PayerKey, (payer, events): (Payer, Vec<EventKind>)) -> bool {
         let packed = payer.pack();
         if events.is_empty() && data.books.payer(key).map_or(payer == Payer::default(), |known| *known == packed) {
             return false;
@@ -144,7 +143,7 @@ impl Bookkeeper<'_> {
         let catalogue = self.own_catalogue(data, key.0);
         let mut session = self.session(data, key, &catalogue);
         work(&mut session);
-        self.commit(data, key, session);
+        self.commit(data, key, session.finish());
     }
 
     /// Whether a payer's bills are booked: it has books, or terms that give it some.
@@ -251,10 +250,22 @@ impl Bookkeeper<'_> {
         }
 
         let due: Vec<PayerKey> = data.books.queued(Queue::Look, self.now).take(LOOK_PAYERS_MAX).cloned().collect();
-        due.iter().for_each(|key| self.update(data, key, |session| session.look()));
+        let (page, mut leaving) = (data.books.next_page(Day::of(self.now)), Vec::new());
+        for key in due {
+            let catalogue = self.own_catalogue(data, key.0);
+            let mut session = self.session(data, &key, &catalogue);
+            session.look();
+            let (end, stored) = session.finish_storing(page);
+            self.commit(data, &key, end);
+            leaving.extend(stored.map(|stored| (key, stored)));
+        }
 
+        // Old payments and a full tail of the feed leave memory.
+        let (slot, cycle) = (data.slot, self.now.cycle());
+        if !leaving.is_empty() {
+            data.books_mut().add_page(page, emit(slot, cycle, payments_page(&leaving), effects));
+        }
         if data.books.feed.is_full() {
-            let (slot, cycle) = (data.slot, self.now.cycle());
             let store =
                 |events| emit(slot, cycle, HistoryPage { events, ..Default::default() }.encode_to_vec(), effects);
             data.books_mut().feed.turn_page(self.now, store);
@@ -309,7 +320,7 @@ impl Bookkeeper<'_> {
         let mut session = self.session(data, key, &catalogue);
         session.act(action)?;
         *paid = session.take_paid_purchase().map(|purchase| (root.name().clone(), purchase));
-        Ok(self.commit(data, key, session))
+        Ok(self.commit(data, key, session.finish()))
     }
 
     fn watch(&self, data: &mut SlotData, root: u32, name: &str, rule: Option<&WatchRule>) -> Result<bool, Refusal> {
@@ -381,6 +392,9 @@ fn payer_of(data: &SlotData, id: PaymentId, action: &PayerAction) -> Result<Paye
     let payers = || data.books.payers_of(id.home().1);
     let mut by_account = payers().filter(|(_, payer)| has_account(payer));
     let found = payers().find(|(_, payer)| payer.has_payment(id));
+    if found.is_none() && payers().any(|(_, payer)| !payer.pages().is_empty()) {
+        return Err(Refusal::new(Reason::ResourceExhausted, format!("payment {id} is not in memory; try again")));
+    }
     let found = found.or_else(|| by_account.next().filter(|_| by_account.next().is_none()));
     let missing = || Refusal::new(Reason::NotFound, format!("no payer here has payment {id} or its account"));
     found.map(|(key, _)| key.clone()).ok_or_else(missing)
@@ -394,7 +408,7 @@ impl State {
         effects: &mut Vec<Effect>,
     ) -> Result<Done, Refusal> {
         self.check_owned(command.slot)?;
-        if matches!(command.action, SlotAction::RecordEntry(_)) {
+        if matches!(command.action, SlotAction::RecordEntry { .. }) {
             self.slot_mut(command.slot, generation)?;
         }
         let (catalogues, blobs, now) = (&*self.catalogues, &self.compiled, self.stamp);
@@ -429,7 +443,7 @@ impl State {
             }
 
             // These concern the bank, the feed and live usage.
-            SlotAction::RecordEntry(entry) => data.books_mut().record_entry(entry, now)?,
+            SlotAction::RecordEntry { entry, apart } => data.books_mut().record_entry(entry, apart, now)?,
             SlotAction::PlaceEntry { id, placement } => data.books_mut().place_entry(id, placement.as_ref())?,
             SlotAction::FinishEntry { id } => data.books_mut().finish_entry(id, now)?,
             SlotAction::ReopenEntry { id, placement } => data.books_mut().reopen_entry(id, placement)?,

@@ -1,5 +1,6 @@
 //! What the books of a shard need from its leader now, and what readers ask of them. Nothing here changes anything.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::bookkeeping::{Bookkeeper, check_payer};
@@ -18,12 +19,17 @@ use crate::books::slot_books::PayerKey;
 use crate::books::watch::{NEWCOMER, Watch, WatchRule};
 use crate::pricing::catalogue::Catalogue;
 
+/// Payers that a leader is told to recall at once.
+const RECALLS_MAX: usize = 256;
+
 /// What a leader has to do for the books.
 #[derive(Debug, Default)]
 pub struct BooksDue {
     /// Slots for which a look has something to do.
     pub looks: Vec<Slot>,
     pub errands: Vec<Errand>,
+    /// Payers whose stored payments are to come back, those of one slot together.
+    pub recalls: Vec<(Slot, PayerKey)>,
     /// Lanes with events to deliver: the slot, the endpoint, and the feed as it is now.
     pub lanes: Vec<(Slot, u64, Feed)>,
     pub watched: Vec<WatchedSlot>,
@@ -92,6 +98,9 @@ impl State {
                 continue;
             }
             due.looks.extend(keeper.is_look_due(data).then_some(slot));
+
+            let recalls = books.queued(Queue::Recall, now).filter(|key| data.roots[key.0].check_not_halted().is_ok());
+            due.recalls.extend(recalls.take(RECALLS_MAX - due.recalls.len()).map(|key| (slot, key.clone())));
 
             let payers = books.queued(Queue::Errand, now).filter(|key| data.roots[key.0].check_not_halted().is_ok());
             let errands = payers.flat_map(|key| {
@@ -176,10 +185,17 @@ impl View {
             let paid = payments.filter(|own| (own.direction, own.state) == (Direction::In, PaymentState::Received));
             is_young.then(|| Money(rule.may_owe.0.saturating_add(total(paid.map(|own| own.amount)).0)))
         };
-        let numbers: Vec<u32> = match blobs {
-            Some(_) => (0..data.roots.len() as u32).collect(),
-            None => data.books.watches.iter().map(|(number, _)| *number).collect(),
+
+        // Most customers are too old for any version of the terms.
+        let versions = data.catalogues.iter().filter_map(|name| self.catalogues.get(name)).flatten();
+        let longest =
+            versions.filter_map(|own| Some(blobs?.catalogue(&own.hash)?.terms.first()?.newcomer?.within.0)).max();
+        let may_be_young = |days: u16| {
+            let since = Timestamp(now.0.saturating_sub(i64::from(days) * DAY));
+            (0..data.roots.len() as u32).filter(move |number| data.roots[*number].since() > since)
         };
+        let with_watches = data.books.watches.iter().map(|(number, _)| *number);
+        let numbers: BTreeSet<u32> = with_watches.chain(longest.into_iter().flat_map(may_be_young)).collect();
         let watched = |number: u32| {
             let mut watches = data.books.watches.get(&number).map(|own| own.to_vec()).unwrap_or_default();
             let may_owe = may_owe(number);

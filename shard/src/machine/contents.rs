@@ -52,7 +52,7 @@ impl View {
             closed.chain(row.cycles.off_cycle.iter().map(|own_run| own_run.run.cycle))
         })
         .chain(self.slots.values().flat_map(|slot| slot.pages.iter().map(|(cycle, _)| *cycle)))
-        .chain(self.slots.values().flat_map(|slot| slot.books.feed.pages.iter().map(|page| page.at.cycle())))
+        .chain(self.slots.values().flat_map(|slot| slot.books.contents().map(|(cycle, _)| cycle)))
         .collect()
     }
 
@@ -67,8 +67,8 @@ impl View {
         let mut contents = self.pages_of(cycle);
         for slot in self.slots.values() {
             let named = slot.roots.exceptions().flat_map(|(_, row)| row.cycles.contents_of(cycle));
-            let of_feed = slot.books.feed.pages.iter().filter(|page| page.at.cycle() == cycle).map(|page| page.hash);
-            contents.extend(named.chain(of_feed).map(|hash| ContentId { cycle, slot: slot.slot, hash }));
+            let of_books = slot.books.contents().filter(|own| own.0 == cycle).map(|(_, hash)| hash);
+            contents.extend(named.chain(of_books).map(|hash| ContentId { cycle, slot: slot.slot, hash }));
         }
         contents.sort_unstable();
         contents.dedup();

@@ -477,7 +477,12 @@ fn books(draw: &mut Draw, now: Timestamp) -> BooksCommand {
         1 => PayerAction::PutHold(Hold { name, by: reference.clone(), reason: reference, until: day }),
         2 => PayerAction::Pay { reference, items },
         3 => PayerAction::Receive { reference, route: Route::Bank, amount, items },
-        4 => PayerAction::PayBack { reference, amount: None, currency: amount.1, by_hand: draw.one_in(2) },
+        4 => PayerAction::PayBack {
+            reference,
+            amount: None,
+            currency: amount.1,
+            by_hand: draw.one_in(2).then_some(Route::Hand),
+        },
         5 => PayerAction::Opening { name, amount, due: Some(day) },
         6 => PayerAction::WriteOff { items },
         7 => PayerAction::Begin { id },

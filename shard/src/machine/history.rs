@@ -16,7 +16,7 @@ use super::query::View;
 use super::roots::Root;
 use super::snapshot_cycles::{cycles_from_wire, cycles_to_wire};
 use super::state::{Blobs, RootRow, SlotData, State};
-use super::wire_state;
+use super::{wire_pages, wire_state};
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, BadId, Currency, Slot};
 use crate::base::refusal::{Reason, Refusal};
@@ -26,17 +26,19 @@ use crate::billing::kind::Kind;
 use crate::books::day::Day;
 use crate::books::event::{Event, EventKind};
 use crate::books::feed::FeedEntry;
+use crate::books::page::StoredPayments;
+use crate::books::slot_books::PayerKey;
 
 /// A page ends with the record that takes it past this size: it is made while its shard waits, and read as a whole.
 pub(super) const PAGE_BYTES: usize = 256 << 10;
 
 /// A page, read.
-pub struct HistoryPage(wire_state::HistoryPage);
+pub struct HistoryPage(wire_pages::HistoryPage);
 
 impl HistoryPage {
     /// Reads a page whose hash is right. It is refused where a newer program wrote it.
     pub fn read(bytes: &[u8]) -> Result<HistoryPage, Refusal> {
-        wire_state::HistoryPage::decode(bytes).map(HistoryPage).map_err(unreadable)
+        wire_pages::HistoryPage::decode(bytes).map(HistoryPage).map_err(unreadable)
     }
 
     /// The cycle of a hierarchy, where this page has it.
@@ -64,6 +66,12 @@ impl HistoryPage {
     /// The entries of a page of the feed.
     pub fn feed_entries(&self) -> Result<Vec<FeedEntry>, Refusal> {
         FeedEntry::read_all(&self.0.events).map_err(unreadable)
+    }
+
+    /// What a page of payments has of a payer that names it.
+    pub fn payments_of(&self, (root, payer): &PayerKey) -> Result<StoredPayments, Refusal> {
+        let record = self.0.payers.iter().find(|own| own.root == *root && own.payer == payer.as_str());
+        postcard::from_bytes(&record.ok_or_else(|| unreadable("a payer is missing"))?.payments).map_err(unreadable)
     }
 
     /// The events of its plain bills, whose due days the feed has in runs.
@@ -119,7 +127,7 @@ pub fn read_record(bytes: &[u8]) -> Result<Cycles, Refusal> {
 pub(super) fn add_page(
     data: &mut SlotData,
     cycle: CycleId,
-    page: wire_state::HistoryPage,
+    page: wire_pages::HistoryPage,
     effects: &mut Vec<Effect>,
 ) -> Hash {
     let hash = emit(data.slot, cycle, page.encode_to_vec(), effects);
@@ -127,6 +135,15 @@ pub(super) fn add_page(
     pages.retain(|page| *page != (cycle, hash));
     pages.insert(pages.partition_point(|(own, _)| *own <= cycle), (cycle, hash));
     hash
+}
+
+/// The bytes of a page of payments.
+pub(super) fn payments_page(payers: &[(PayerKey, StoredPayments)]) -> Vec<u8> {
+    let record = |((root, payer), stored): &(PayerKey, StoredPayments)| {
+        let payments = postcard::to_allocvec(stored).expect("a vector takes any number of bytes");
+        wire_pages::PayerRecord { root: *root, payer: payer.to_string(), payments }
+    };
+    wire_pages::HistoryPage { payers: payers.iter().map(record).collect(), ..Default::default() }.encode_to_vec()
 }
 
 /// Hands a content to the node, and answers its hash.
@@ -169,14 +186,14 @@ impl State {
                 let record = cycles_to_wire(&record).encode_to_vec();
                 let hash = *blake3::hash(&record).as_bytes();
                 bytes += record.len();
-                records.push(wire_state::HistoryRecord { root: root.to_string(), record });
+                records.push(wire_pages::HistoryRecord { root: root.to_string(), record });
                 hash
             });
             if bytes >= PAGE_BYTES {
                 break;
             }
         }
-        add_page(&mut live.data, cycle, wire_state::HistoryPage { records, ..Default::default() }, effects);
+        add_page(&mut live.data, cycle, wire_pages::HistoryPage { records, ..Default::default() }, effects);
         Ok(Done::Changed)
     }
 

@@ -56,6 +56,7 @@ mod versions;
 mod window;
 pub mod wire;
 mod wire_moves;
+pub mod wire_pages;
 pub mod wire_plain;
 pub mod wire_state;
 mod wire_values;

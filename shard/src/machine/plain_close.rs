@@ -15,7 +15,7 @@ use super::plain_page::RowWriter;
 use super::plain_root::{PlainCut, PlainRoot};
 use super::roots::Cohort;
 use super::state::{SlotData, State, governing};
-use super::wire_state::HistoryPage;
+use super::wire_pages::HistoryPage;
 use crate::account::document::{Close, Grace};
 use crate::base::hash::Hash;
 use crate::base::id::{Currency, Slot};

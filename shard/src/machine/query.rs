@@ -334,6 +334,15 @@ impl View {
         Ok(Quantity(total))
     }
 
+    /// The records of all those lines that came in time.
+    pub fn record_count(&self, root: &AccountId, cycle: CycleId) -> Result<u64, Refusal> {
+        let mut count = 0_u64;
+        self.visit_usage(root, cycle, None, &mut |_, _, _, (on_time, _)| {
+            count = count.saturating_add(on_time.records)
+        })?;
+        Ok(count)
+    }
+
     fn visit_usage(
         &self,
         root: &AccountId,

@@ -551,42 +551,6 @@ pub struct PageId {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct HistoryPage {
-    #[prost(message, repeated, tag = "1")]
-    pub records: Vec<HistoryRecord>,
-    #[prost(message, optional, tag = "2")]
-    pub plain: Option<PlainPage>,
-    /// A page of the feed has these entries, and nothing else.
-    #[prost(bytes = "vec", tag = "3")]
-    pub events: Vec<u8>,
-}
-
-/// One stored cycle of a hierarchy; `record` is an encoded [`Cycles`].
-#[derive(Clone, PartialEq, Message)]
-pub struct HistoryRecord {
-    #[prost(string, tag = "1")]
-    pub root: String,
-    #[prost(bytes = "vec", tag = "2")]
-    pub record: Vec<u8>,
-}
-
-/// The plain customers of a page of history; `plain_page.rs` packs its rows.
-#[derive(Clone, PartialEq, Message)]
-pub struct PlainPage {
-    #[prost(message, required, tag = "1")]
-    pub terms: super::wire_plain::SharedTerms,
-    /// One for each cut.
-    #[prost(string, repeated, tag = "2")]
-    pub currencies: Vec<String>,
-    #[prost(message, repeated, tag = "3")]
-    pub metrics: Vec<Metric>,
-    #[prost(int64, tag = "4")]
-    pub issued_at: i64,
-    #[prost(bytes = "vec", tag = "5")]
-    pub rows: Vec<u8>,
-}
-
-#[derive(Clone, PartialEq, Message)]
 pub struct Metric {
     #[prost(string, tag = "1")]
     pub meter: String,

@@ -940,6 +940,7 @@ class Payment:
     file: str
     of: str
     account: Instrument | None = None
+    entries: list[str]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1387,9 +1388,9 @@ class Api:
         """Books money that has come by itself, such as cash or a cheque. Roles: billing."""
         return decode(PayerReply, self._call("POST", "/v1/customers/{customer}/payers/{payer}/receipts", {"customer": customer, "payer": payer}, {}, {"reference": reference, "amount": amount, "currency": currency, "items": items, "bank": bank}))
 
-    def payments_pay_back(self, customer: str | int, payer: str | int, *, reference: str | None = None, amount: Decimal | None = None, currency: str | None = None, by_hand: bool | None = None) -> PayerReply:
+    def payments_pay_back(self, customer: str | int, payer: str | int, *, reference: str | None = None, amount: Decimal | None = None, currency: str | None = None, by_hand: bool | None = None, bank: bool | None = None) -> PayerReply:
         """Pays free money back the way it came, and never more than came. Roles: billing."""
-        return decode(PayerReply, self._call("POST", "/v1/customers/{customer}/payers/{payer}/paybacks", {"customer": customer, "payer": payer}, {}, {"reference": reference, "amount": amount, "currency": currency, "by_hand": by_hand}))
+        return decode(PayerReply, self._call("POST", "/v1/customers/{customer}/payers/{payer}/paybacks", {"customer": customer, "payer": payer}, {}, {"reference": reference, "amount": amount, "currency": currency, "by_hand": by_hand, "bank": bank}))
 
     def payments_report_payment(self, customer: str | int, payer: str | int, payment: str | int, *, outcome: str | None = None, code: str | None = None, fee: Decimal | None = None) -> PayerReply:
         """Says what became of a payment, where a person knows it and no provider or bank tells it. Roles: billing."""
@@ -1408,9 +1409,9 @@ class Api:
         """Takes over an open item, or free money, from another system. Roles: billing."""
         return decode(PayerReply, self._call("PUT", "/v1/customers/{customer}/payers/{payer}/openings/{name}", {"customer": customer, "payer": payer, "name": name}, {}, {"amount": amount, "currency": currency, "due": due}))
 
-    def payments_list_payments(self, *, state: str | None = None, file: str | None = None, page_token: str | None = None) -> ListPaymentsReply:
+    def payments_list_payments(self, *, state: str | None = None, file: str | None = None, page_token: str | None = None, id: str | None = None) -> ListPaymentsReply:
         """The payments of all customers. A page may be empty before the last. Roles: reader, billing, auditor."""
-        return decode(ListPaymentsReply, self._call("GET", "/v1/payments", {}, {"state": state, "file": file, "page_token": page_token}))
+        return decode(ListPaymentsReply, self._call("GET", "/v1/payments", {}, {"state": state, "file": file, "page_token": page_token, "id": id}))
 
     def payments_list_openings(self, *, page_token: str | None = None) -> ListOpeningsReply:
         """The bills of all customers that were taken over from another system and are not paid. A page may be empty
@@ -1435,9 +1436,9 @@ class Api:
         """Books a bank statement, camt.053. Entries that were booked before are passed over. Roles: billing."""
         return decode(ImportStatementReply, self._call("POST", "/v1/bank/statements", {}, {}, {"xml": xml, "new_account": new_account}))
 
-    def payments_place_entry(self, entry: str | int, *, customer: str | None = None, payer: str | None = None, items: list[str] | None = None, other: bool | None = None, provider: bool | None = None, payment: str | None = None, file: str | None = None, booked: bool | None = None) -> BankEntry:
+    def payments_place_entry(self, entry: str | int, *, customer: str | None = None, payer: str | None = None, items: list[str] | None = None, other: bool | None = None, provider: bool | None = None, payments: list[str] | None = None, file: str | None = None) -> BankEntry:
         """Says whose money an entry of a statement is, or that it is no payer's. Roles: billing."""
-        return decode(BankEntry, self._call("PUT", "/v1/bank/entries/{entry}", {"entry": entry}, {}, {"customer": customer, "payer": payer, "items": items, "other": other, "provider": provider, "payment": payment, "file": file, "booked": booked}))
+        return decode(BankEntry, self._call("PUT", "/v1/bank/entries/{entry}", {"entry": entry}, {}, {"customer": customer, "payer": payer, "items": items, "other": other, "provider": provider, "payments": payments, "file": file}))
 
     def events_list_events(self, customer: str | int, *, after: int | None = None, types: list[str] | None = None, from_: str | None = None, until: str | None = None, page_token: str | None = None) -> ListEventsReply:
         """The feed of one customer, in the order of its numbers. A page may be empty before the last. Roles: reader,

@@ -135,9 +135,10 @@ function PlaceEntry({ task }: { task: Task }) {
       {item && `, first for ${item}`}. This cannot be undone.
     </>
   );
-  const place = async ({ item, ...fields }: Values) => {
+  const place = async ({ item, payment, ...fields }: Values) => {
     const flags = { provider: owner === "provider", other: owner === "other" };
-    await call("Payments.PlaceEntry", { ...fields, ...flags, entry: task.subject, items: item ? [item] : [] });
+    const lists = { items: item ? [item] : [], payments: payment ? payment.trim().split(/[\s,]+/) : [] };
+    await call("Payments.PlaceEntry", { ...fields, ...flags, ...lists, entry: task.subject });
     return <Notice tone="good">The entry is placed.</Notice>;
   };
   return (
@@ -162,7 +163,7 @@ function PlaceEntry({ task }: { task: Task }) {
         </div>
       )}
       {owner === "payment" && (
-        <Field label="Id of the payment">
+        <Field label="Id of the payment, or of each part">
           <input name="payment" required />
         </Field>
       )}

@@ -26,7 +26,7 @@ fn statement((day, opening): (&str, i64), entries: &[(&str, i64, &str)], off: i6
         balance("CLBD", entries.iter().map(|own| own.1).sum::<i64>() + opening + off),
         entries.iter().map(entry).collect::<String>(),
     );
-    ImportStatementRequest { xml, new_account: false }
+    ImportStatementRequest { xml, ..Default::default() }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -171,23 +171,23 @@ async fn money_finds_a_bill_that_was_taken_over_and_a_strangers_statement_is_ref
     let left: Vec<String> = shop.client.all_openings().await?.into_iter().map(|own| own.name).collect();
     assert_eq!(left, ["2026", "4711"]);
 
-    // That was not c1's money after all.
-    let elsewhere = format!("bank place {} --other", entries[1].id);
-    let take_back = async || {
-        assert!(shop.run(&elsewhere).await.is_err());
-        let payment = shop.payer("c1").await?.payments.pop().expect("a payment").id;
-        shop.run(&format!("payments report {payment} --customer c1 --outcome returned")).await?;
-        shop.client.import_statement(ours.clone()).await?;
-        anyhow::Ok(shop.payer("c1").await?.balances.remove(0).balance)
-    };
-    assert_eq!(take_back().await?, "30.00", "the statement does not book it again");
-
-    // Or was it?
-    shop.run(&format!("bank place {} --customer c1", entries[1].id)).await?;
-    assert_eq!(shop.payer("c1").await?.balances[0].balance, "0.00");
-    take_back().await?;
-    shop.run(&elsewhere).await?;
-    assert_eq!([shop.account("Assets:Clearing:Bank").await?, shop.account("Equity:Other").await?], ["-99", "-30"]);
+    // That was not c1's money after all, nor the provider's, nor nobody's.
+    let place = async |flags: &str| shop.run(&format!("bank place {} {flags}", entries[1].id)).await;
+    for (next, account, balance) in [
+        ("--provider", "Assets:Clearing:Provider", "-30"),
+        ("--other", "Equity:Other", "-30"),
+        ("--customer c1", "Assets:Receivable", "139"),
+    ] {
+        assert!(place(next).await.is_err());
+        place("--undo").await?;
+        place("--undo").await?;
+        assert_eq!(shop.client.import_statement(ours.clone()).await?.known, 3);
+        assert_eq!(shop.payer("c1").await?.balances[0].balance, "30.00", "the statement does not book it again");
+        assert_eq!(shop.account("Assets:Clearing:Bank").await?, "-129");
+        place(next).await?;
+        assert_eq!([shop.account(account).await?, shop.account("Assets:Clearing:Bank").await?], [balance, "-99"]);
+    }
+    assert_eq!([shop.account("Assets:Clearing:Provider").await?, shop.account("Equity:Other").await?], ["0", "0"]);
 
     let other =
         ImportStatementRequest { xml: ours.xml.replace("DE02120300000000202051", "IE29AIBK93115212345678"), ..ours };
@@ -220,7 +220,9 @@ async fn twins_count_twice_a_gap_is_work_and_an_entry_can_be_split() -> anyhow::
     place(0, &parts[..2]).await?;
     place(0, &parts[..2]).await?;
     assert!(place(1, &parts[..2]).await.is_err(), "they are the other entry");
-    place(1, &parts[2..]).await?;
+    shop.run(&format!("bank place {} --undo", twins[0].id)).await?;
+    place(1, &parts[..2]).await?;
+    place(0, &parts[2..]).await?;
     assert_eq!([shop.account("Assets:Clearing:Bank").await?, shop.account("Assets:Receivable").await?], ["0", "0"]);
 
     import(("06", 2_200), 100).await?;
@@ -247,7 +249,10 @@ async fn statements_of_one_day_may_use_a_reference_again() -> anyhow::Result<()>
     let parts = ["1", "2"].map(|own| format!(r#"<TxDtls><Amt Ccy="EUR">{own}</Amt></TxDtls>"#)).concat();
     for (day, opening, forms) in [("01", -300, ["", &parts]), ("01", -600, [&parts, ""])] {
         let import = async |form| shop.client.import_statement(statement((day, opening), &[("2", 300, form)], 0)).await;
-        assert!(!import(forms[0]).await?.entries.is_empty() && import(forms[1]).await?.entries.is_empty());
+        assert!(!import(forms[0]).await?.entries.is_empty() && import(forms[1]).await.is_err());
+        let longer = statement((day, opening), &[("2", 300, forms[1]), ("3", 100, ""), ("4", -50, "")], 0);
+        let new = shop.client.import_statement(longer).await?.entries;
+        assert!(new.iter().all(|own| ["1.00", "-0.50"].contains(&own.amount.as_str())), "{new:?}");
     }
 
     // What is too much goes back by a transfer of our own.
@@ -256,8 +261,32 @@ async fn statements_of_one_day_may_use_a_reference_again() -> anyhow::Result<()>
     let entry =
         shop.client.import_statement(statement(("03", 2_000), &[("1", -1_000, "")], 0)).await?.entries.remove(0);
     shop.run(&format!("bank place {} --payment {payback}", entry.id)).await?;
-    for (account, balance) in [("Assets:Bank", "16"), ("Assets:Clearing:Bank", "-6"), ("Assets:Receivable", "0")] {
+    for (account, balance) in [("Assets:Bank", "16.5"), ("Assets:Clearing:Bank", "-6.5"), ("Assets:Receivable", "0")] {
         assert_eq!(shop.account(account).await?, balance, "{account}");
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_person_says_whether_a_statement_with_known_balances_is_a_further_one() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 2, json!({})).await?;
+    shop.bill(2).await?;
+    let [first, third] = ["c0-0001", "c1-0001"].map(|bill| {
+        statement(("02", 0), &[("1", 1_000, &format!("<TxDtls><RmtInf><Ustrd>{bill}</Ustrd></RmtInf></TxDtls>"))], 0)
+    });
+    shop.client.import_statement(first.clone()).await?;
+    shop.client.import_statement(statement(("02", 1_000), &[("1", -1_000, "")], 0)).await?;
+    let without_reference =
+        ImportStatementRequest { xml: first.xml.replace(">1</Acct", ">NONREF</Acct"), ..first.clone() };
+    for doubtful in [&third, &without_reference] {
+        let refusal = shop.client.import_statement(doubtful.clone()).await.expect_err("it is a twin").to_string();
+        assert!(refusal.contains("--further"), "{refusal}");
+    }
+
+    shop.client.import_statement(ImportStatementRequest { further: true, ..third.clone() }).await?;
+    for again in [first, third] {
+        assert_eq!(shop.client.import_statement(again).await?.known, 1);
+    }
+    assert_eq!([shop.account("Assets:Bank").await?, shop.account("Assets:Receivable").await?], ["10", "1"]);
     Ok(())
 }

@@ -209,6 +209,11 @@ async fn payments_that_have_left_memory_are_listed_returned_and_paid_back() -> a
     eventually("the payments", async || Ok((count(&shop.client, "received").await? == 4).then_some(()))).await?;
     let before = shop.payer("c0").await?;
 
+    // A notice that is read later would bring its payment back for some days, and this clock stands.
+    let last = shop.sandbox.payments().len() as u64;
+    let read = || shop.cluster.running().map(|node| node.context().meta.state().commerce().book_read).max();
+    eventually("the provider's notices", async || Ok((read() >= Some(last)).then_some(()))).await?;
+
     // After 55 days, and on a node that was started since.
     shop.clock.go("2026-12-11");
     for customer in ["c0", "c1", "c2", "c3"] {

@@ -30,6 +30,9 @@ pub enum BankCommand {
         /// They are of an account of ours that no statement or bank file has named so far
         #[arg(long)]
         new_account: bool,
+        /// They are further statements, though ones with their days and balances have been imported
+        #[arg(long)]
+        further: bool,
     },
     /// Say whose money an entry of a statement is
     Place {
@@ -39,7 +42,7 @@ pub enum BankCommand {
         #[arg(value_name = "ITEM")]
         items: Vec<String>,
         /// The customer: the root account of its hierarchy
-        #[arg(long, value_name = "ACCOUNT", required_unless_present_any = ["other", "provider", "payment", "file"])]
+        #[arg(long, value_name = "ACCOUNT", required_unless_present_any = ["other", "provider", "payment", "file", "undo"])]
         customer: Option<AccountId>,
         /// The payer; by default the customer itself
         #[arg(long, value_name = "ACCOUNT")]
@@ -56,6 +59,9 @@ pub enum BankCommand {
         /// It is the sum of one day of this bank file
         #[arg(long, value_name = "NAME")]
         file: Option<String>,
+        /// Its placement was a mistake: take back what it has booked, and leave it unplaced
+        #[arg(long)]
+        undo: bool,
     },
 }
 
@@ -89,11 +95,13 @@ pub async fn run(command: BankCommand, globals: &Globals, out: &Out) -> Result<E
     let client = globals.connect().await?;
     match command {
         BankCommand::File(arguments) => file(&client, arguments, out).await?,
-        BankCommand::Import { files, new_account } => import(&client, &files, new_account, out).await?,
-        BankCommand::Place { entry, items, customer, payer, other, provider, payment, file } => {
+        BankCommand::Import { files, new_account, further } => {
+            import(&client, &files, (new_account, further), out).await?
+        }
+        BankCommand::Place { entry, items, customer, payer, other, provider, payment, file, undo } => {
             let [customer, payer] = [customer, payer].map(|own| own.map(|id| id.to_string()).unwrap_or_default());
             let (payments, file) = (payment, file.unwrap_or_default());
-            let request = PlaceEntryRequest { entry, customer, payer, items, other, provider, payments, file };
+            let request = PlaceEntryRequest { entry, customer, payer, items, other, provider, payments, file, undo };
             let entry = client.place_entry(request).await?;
             if out.is_json() {
                 out.json(&entry);
@@ -184,11 +192,16 @@ fn show_file(file: &BankFile, path: &Path, out: &Out) {
     }
 }
 
-async fn import(client: &Client, files: &[PathBuf], new_account: bool, out: &Out) -> Result<(), Error> {
+async fn import(
+    client: &Client,
+    files: &[PathBuf],
+    (new_account, further): (bool, bool),
+    out: &Out,
+) -> Result<(), Error> {
     let texts = files.iter().map(|file| read_xml(file)).collect::<Result<Vec<_>, _>>()?;
     let (mut all, mut sent) = (ImportStatementReply::default(), Ok(()));
     for (file, xml) in files.iter().zip(texts) {
-        match client.import_statement(ImportStatementRequest { xml, new_account }).await {
+        match client.import_statement(ImportStatementRequest { xml, new_account, further }).await {
             Ok(reply) => {
                 all.known += reply.known;
                 all.entries.extend(reply.entries);

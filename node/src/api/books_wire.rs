@@ -111,10 +111,16 @@ pub fn payer_out(books: &PayerBooks) -> proto::Payer {
     }
 }
 
-/// The books for the customer itself. Holds, write-offs, references and bank files are notes among colleagues.
+/// Stands before the references that a customer gives, so that it can neither take nor probe those of the staff.
+pub const LINK_PREFIX: &str = "link:";
+
+/// The books for the customer itself. Holds, write-offs, our references and bank files are notes among colleagues.
 pub fn own_books_out(books: PayerBooks) -> proto::Payer {
     let mut ours = payer_out(&books);
-    ours.payments.iter_mut().for_each(|own| (own.reference, own.file, own.entries) = Default::default());
+    for payment in &mut ours.payments {
+        let own = payment.reference.strip_prefix(LINK_PREFIX).unwrap_or_default().to_owned();
+        (payment.reference, payment.file, payment.entries) = (own, String::new(), Vec::new());
+    }
     let proto::Payer { balances, items, .. } =
         payer_out(&PayerBooks { payer: books.payer.without_write_offs(), ..books });
     proto::Payer { balances, items, holds: Vec::new(), ..ours }
@@ -139,7 +145,7 @@ pub fn payment_out(customer: &AccountId, payer: &AccountId, payment: &Payment) -
         reference: text(payment.reference.as_ref()),
         file: text(payment.file.as_ref()),
         of: text(payment.of),
-        entries: payment.entries.iter().map(|(_, entry)| entry.to_string()).collect(),
+        entries: payment.entries.iter().map(|entry| entry.id.to_string()).collect(),
         account: None,
     }
 }

@@ -15,7 +15,7 @@ use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 use tonic::{Request, Response, Status, async_trait};
 
-use super::books_wire::{needed, optional, own_books_out, payer_in, payer_out};
+use super::books_wire::{LINK_PREFIX, needed, optional, own_books_out, payer_in, payer_out};
 use super::{bank_files, reconcile, statements, wire, work};
 use crate::base::error::ApiError;
 use crate::gate::caller::{self, Caller};
@@ -121,7 +121,10 @@ impl Payments for PaymentsService {
 
     async fn pay(&self, request: Request<PayRequest>) -> Reply<PayerReply> {
         let (caller, own) = caller::split(request)?;
-        let action = PayerAction::Pay { reference: reference_in(&own.reference)?, items: items_in(own.items)? };
+        let is_customer = caller.grant().roles.contains(&Role::Customer.into());
+        let reference =
+            format!("{}{}", if is_customer { LINK_PREFIX } else { "" }, reference_in(&own.reference)?).into();
+        let action = PayerAction::Pay { reference, items: items_in(own.items)? };
         self.change(&caller, (&own.customer, &own.payer), action).await
     }
 
@@ -216,9 +219,9 @@ fn name_in(field: &str, text: &str) -> Result<Box<str>, ApiError> {
     Ok(needed::<String>(field, text)?.into())
 }
 
-/// Entries of statements and purchases name their own payments, and must find those names free.
+/// Entries of statements, purchases and links name their own payments, and must find those names free.
 fn reference_in(text: &str) -> Result<Box<str>, ApiError> {
-    match ["bank:", "subscription:"].into_iter().find(|prefix| text.starts_with(prefix)) {
+    match ["bank:", "subscription:", LINK_PREFIX].into_iter().find(|prefix| text.starts_with(prefix)) {
         Some(prefix) => {
             Err(ApiError::invalid(format!("references that begin with '{prefix}' are taken; choose another")))
         }

@@ -1,12 +1,12 @@
 //! Bank statements. Each entry is recorded with the decision on where it goes, then its money is booked there, then it
-//! is finished. Every step is safe to repeat, and an entry that is not finished stands in the list of work.
+//! is finished. Every step is safe to repeat, and an entry that is not finished stands in the list of work. A person
+//! undoes a placement in three such steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use reckoner_client::proto::{
-    self, ImportStatementReply, ImportStatementRequest, ListPayersRequest, ListPaymentsRequest, Opening,
-    PlaceEntryRequest,
+    self, ImportStatementReply, ImportStatementRequest, ListPaymentsRequest, Opening, PlaceEntryRequest,
 };
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::money::Money;
@@ -14,7 +14,7 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::billing::bill::bill_number;
 use reckoner_shard::books::action::{PayerAction, SlotAction};
-use reckoner_shard::books::bank_entry::{BankEntry, Placement};
+use reckoner_shard::books::bank_entry::{BankEntry, EntryStage, Placement, UndoStep};
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::ledger::{MEMORY_DAYS, PaymentId, total};
 use reckoner_shard::books::payment::Route;
@@ -23,8 +23,9 @@ use reckoner_shard::placement::slot_of;
 
 use super::bank_files;
 use super::books_wire::{needed, payer_in};
-use crate::bank::camt::{self, StatementEntry, StatementFile, StatementSpan};
+use crate::bank::camt::{self, StatementEntry, StatementFile};
 use crate::bank::pain;
+use crate::bank::span::StatementSpan;
 use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::drive::provider_book::change_tables;
@@ -38,6 +39,9 @@ use crate::tables::commerce::CommerceChange;
 /// Accounts that are looked up in one call.
 const RESOLVED_MAX: usize = 500;
 
+/// Entries that are finished before the next are begun, so that an import that breaks off leaves few half booked.
+const ROUND_ENTRIES: usize = 256;
+
 /// Parts of another system's number of a bill, such as `RE-2025-09-0017-A`.
 const NUMBER_PARTS_MAX: usize = 6;
 
@@ -48,7 +52,7 @@ struct PlacedEntry {
 }
 
 pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> Result<ImportStatementReply, ApiError> {
-    let ImportStatementRequest { xml, new_account } = request;
+    let ImportStatementRequest { xml, new_account, further } = request;
     let read = workers::run(context.workers.as_ref(), move || camt::read(&xml)).await;
     let StatementFile { entries: read, spans } =
         read.map_err(|lost| ApiError::unavailable(lost.to_string()))?.map_err(ApiError::invalid)?;
@@ -56,8 +60,11 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
     if !new_account {
         context.meta.state().commerce().check_accounts(&spans)?;
     }
+    if !further {
+        context.meta.state().commerce().check_twins(&spans)?;
+    }
     let count = read.len();
-    let (recorded, new) = record(context, read, spans).await?;
+    let (recorded, mut new) = record(context, read, spans).await?;
     let (read, entries): (Vec<StatementEntry>, Vec<BankEntry>) = recorded.into_iter().unzip();
 
     let payers = payers_named(context, &read).await?;
@@ -87,7 +94,13 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
         }
     }
 
-    let results = book(context, &bookings).await?;
+    // An import that broke off has left entries behind, which are new to whoever repeats it.
+    let mut results = Vec::with_capacity(bookings.len());
+    for round in bookings.chunks(ROUND_ENTRIES) {
+        results.extend(book(context, round, false).await?);
+    }
+    let booked = bookings.iter().zip(&results).filter(|(_, result)| **result == Ok(Done::Changed));
+    new.extend(booked.map(|(own, _)| own.entry.id.clone()));
     let new = bookings.into_iter().zip(results).filter(|(own, _)| new.contains(&own.entry.id));
     let entries: Vec<_> = new.map(|(own, result)| entry_out(own.entry, result.is_ok())).collect();
     Ok(ImportStatementReply { known: (count - entries.len()) as u32, entries })
@@ -149,13 +162,12 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
     let books = read.await?.view.slot(slot).map(|data| data.books.clone()).unwrap_or_default();
     let entry = books.entry(&id)?.clone();
 
-    let before = entry.placement.clone();
     let without_money = |placement| PlacedEntry {
         entry: BankEntry { placement: Some(placement), ..entry.clone() },
         changes: Vec::new(),
     };
-    let PlaceEntryRequest { customer, payer, items, other, provider, payments, file, .. } = request;
-    let named = [!customer.is_empty(), !payments.is_empty(), !file.is_empty(), provider, other];
+    let PlaceEntryRequest { customer, payer, items, other, provider, payments, file, undo, .. } = request;
+    let named = [!customer.is_empty(), !payments.is_empty(), !file.is_empty(), provider, other, undo];
     let booking = match named.iter().position(|is_named| *is_named).filter(|at| !named[at + 1..].contains(&true)) {
         Some(0) if entry.amount <= Money::ZERO => {
             return Err(ApiError::invalid("that money has left the account; name its payment, or place it as other"));
@@ -169,42 +181,64 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
             to_batch(context, &entry, &file, None).await?.ok_or_else(no_sum)?
         }
         Some(3) => without_money(Placement::Provider),
-        Some(_) => without_money(Placement::Other),
-        None => return Err(ApiError::invalid("name one of customer, payments, file, provider and other")),
+        Some(4) => without_money(Placement::Other),
+        Some(_) => return undo_placement(context, entry).await,
+        None => return Err(ApiError::invalid("name one of customer, payments, file, provider, other and undo")),
     };
-    if let Some(before) = before {
-        reopen_if_returned(context, &id, before).await?;
-    }
-    book(context, std::slice::from_ref(&booking)).await?.remove(0)?;
+    book(context, std::slice::from_ref(&booking), true).await?.remove(0)?;
     Ok(entry_out(booking.entry, true))
 }
 
-/// Money that went to the wrong payer can be placed anew once a person has reported its payment as returned.
-async fn reopen_if_returned(context: &Arc<Context>, id: &str, placement: Placement) -> Result<(), ApiError> {
-    let Placement::Payer { root, payer } = &placement else { return Ok(()) };
-    let request = ListPayersRequest { customer: root.to_string(), payer: payer.to_string(), ..Default::default() };
-    let payers = context.client.list_payers(request).await.map_err(ApiError::of_client)?.payers;
-    let payments = payers.iter().flat_map(|own| &own.payments).filter(|own| own.entries.iter().any(|own| own == id));
+/// Takes an entry's money back from where it was placed.
+async fn undo_placement(context: &Arc<Context>, entry: BankEntry) -> Result<proto::BankEntry, ApiError> {
+    let Some(placement) = &entry.placement else { return Ok(entry_out(entry, false)) };
+    let undo = || PayerAction::UndoEntry { entry: entry.id.clone() };
+    let changes: Vec<BooksChange> = match placement {
+        Placement::Payer { root, payer } => vec![books::of_payer(root, payer, undo())],
+        Placement::Payments(ids) => ids.iter().map(|id| of_payment(*id, undo())).collect(),
+        Placement::Batch(file, _) => {
+            let all = bank_files::payments_of(context, file).await?;
+            let shown = all.iter().filter(|own| own.entries.iter().any(|id| *id == *entry.id));
+            shown.filter_map(|own| Some(of_payment(own.id.parse().ok()?, undo()))).collect()
+        }
+        Placement::Provider | Placement::Other => Vec::new(),
+    };
 
-    // A return that a statement shows has really left, so that money is not there to be placed.
-    let is_taken_back = |own: &proto::Payment| own.state == "returned" && own.entries.len() == 1;
-    if payments.clone().next().is_some() && payments.clone().all(is_taken_back) {
-        books::change(context, (slot_of(id), SlotAction::ReopenEntry { id: id.into(), placement })).await?;
+    let step = |step| {
+        let action = SlotAction::UndoEntry { id: entry.id.clone(), placement: placement.clone(), step };
+        books::change(context, (slot_of(&entry.id), action))
+    };
+    if step(UndoStep::Begin).await? == Done::Unchanged {
+        return Err(ApiError::unavailable("somebody else has just changed that entry; look at it again"));
     }
-    Ok(())
+    let results = books::change_all(context, changes).await?;
+    if let Some(refusal) = results.iter().find_map(|own| own.clone().err()) {
+        if entry.stage == EntryStage::Finished && !results.contains(&Ok(Done::Changed)) {
+            step(UndoStep::Abort).await?;
+        }
+        return Err(refusal.into());
+    }
+    step(UndoStep::End).await?;
+    Ok(entry_out(entry, false))
 }
 
-/// Takes recorded entries to their placements. A placement that the books refuse is taken back.
-async fn book(context: &Arc<Context>, bookings: &[PlacedEntry]) -> Result<Vec<Result<(), Refusal>>, ApiError> {
+/// Takes recorded entries to their placements, and answers `Changed` for those that were not there yet. A placement
+/// that the books refuse is taken back.
+async fn book(
+    context: &Arc<Context>,
+    bookings: &[PlacedEntry],
+    by_hand: bool,
+) -> Result<Vec<Result<Done, Refusal>>, ApiError> {
     let of_entry = |own: &PlacedEntry, action| (slot_of(&own.entry.id), action);
-    let place =
-        |own: &PlacedEntry, placement| of_entry(own, SlotAction::PlaceEntry { id: own.entry.id.clone(), placement });
+    let place = |own: &PlacedEntry, placement| {
+        of_entry(own, SlotAction::PlaceEntry { id: own.entry.id.clone(), placement, by_hand })
+    };
     let placed: Vec<usize> = (0..bookings.len()).filter(|at| bookings[*at].entry.placement.is_some()).collect();
     let decisions = placed.iter().map(|at| place(&bookings[*at], bookings[*at].entry.placement.clone()));
-    let (mut results, mut decided) = (vec![Ok(()); bookings.len()], Vec::new());
+    let (mut results, mut decided) = (vec![Ok(Done::Unchanged); bookings.len()], Vec::new());
     for (at, decision) in placed.iter().zip(books::change_all(context, decisions.collect()).await?) {
         decided.extend((decision == Ok(Done::Changed)).then_some(*at));
-        results[*at] = decision.map(drop);
+        results[*at] = decision;
     }
 
     let changes = decided.iter().flat_map(|at| bookings[*at].changes.iter().cloned()).collect();
@@ -212,9 +246,9 @@ async fn book(context: &Arc<Context>, bookings: &[PlacedEntry]) -> Result<Vec<Re
     let mut ends = Vec::with_capacity(decided.len());
     for at in decided {
         let own: Vec<_> = booked.by_ref().take(bookings[at].changes.len()).collect();
-        results[at] = own.into_iter().try_for_each(|result| result.map(drop));
+        results[at] = own.into_iter().try_for_each(|result| result.map(drop)).map(|()| Done::Changed);
         ends.push(match results[at] {
-            Ok(()) => of_entry(&bookings[at], SlotAction::FinishEntry { id: bookings[at].entry.id.clone() }),
+            Ok(_) => of_entry(&bookings[at], SlotAction::FinishEntry { id: bookings[at].entry.id.clone() }),
             Err(_) => place(&bookings[at], None),
         });
     }
@@ -418,7 +452,7 @@ fn entry_in(own: &StatementEntry, today: Day) -> Result<BankEntry, ApiError> {
     let text = [own.party.as_str(), own.text.as_str()].join(" ").trim().replace(is_unseen, " ").into();
     let (id, code, fee) = (own.key.id().into(), own.return_code.clone().unwrap_or_default().into(), Money(own.fee));
     let statement = own.statement;
-    Ok(BankEntry { id, statement, day, amount, currency, text, code, fee, placement: None, is_finished: false })
+    Ok(BankEntry { id, statement, day, amount, currency, text, code, fee, placement: None, stage: EntryStage::Open })
 }
 
 fn entry_out(entry: BankEntry, is_booked: bool) -> proto::BankEntry {

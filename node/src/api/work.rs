@@ -9,6 +9,7 @@ use reckoner_client::proto::{
 };
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::time::{HOUR, Timestamp};
+use reckoner_shard::books::bank_entry::EntryStage;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::ledger::{ItemKey, PaymentId};
 use reckoner_shard::books::page::{PageId, RECENT_DAYS};
@@ -20,7 +21,7 @@ use reckoner_shard::machine::state::SlotData;
 
 use super::books_wire::{PAGE_ROWS, means_out, optional, payment_out, slots_from, token_after};
 use super::wire;
-use crate::bank::camt;
+use crate::bank::span;
 use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::gate::caller::{self, Caller};
@@ -198,7 +199,7 @@ fn of_cluster(commerce: &CommerceState) -> Vec<Task> {
     let gone = commerce.endpoints.iter().filter(|(_, own)| own.status == EndpointStatus::Gone);
     (commerce.is_held.then(|| held.to_owned()).into_iter().chain(problems))
         .map(|detail| task("reconcile", "", detail))
-        .chain(camt::gaps(&commerce.statements).map(|own| {
+        .chain(span::gaps(&commerce.statements).map(|own| {
             let detail =
                 format!("no statement ends at {}, where that of {} begins; import it", own.opening, own.days.0);
             task("statement", &own.account, detail)
@@ -238,8 +239,12 @@ fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Op
 
     for entry in data.books.unplaced() {
         let amount = entry.amount.in_currency(entry.currency);
-        let next = entry.placement.as_ref().map(|own| format!(" to {own} again")).unwrap_or_default();
-        let detail = format!("{amount} of {} ({}); use 'bank place'{next}", entry.day, entry.text);
+        let next = match (&entry.placement, entry.stage) {
+            (_, EntryStage::Undoing) => "its undoing broke off; use 'bank place --undo' again".to_owned(),
+            (Some(own), _) => format!("its booking broke off; import it again, or use 'bank place' to {own}"),
+            (None, _) => "use 'bank place'".to_owned(),
+        };
+        let detail = format!("{amount} of {} ({}); {next}", entry.day, entry.text);
         tasks.push((None, task("unplaced", &*entry.id, detail)));
     }
 

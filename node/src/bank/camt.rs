@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use jiff::civil::Date;
-use serde::{Deserialize, Serialize};
 
+use super::span::{StatementSpan, short_hash};
 use super::values::{amount_text, cut, read_amount, read_day};
 use super::xml::{Document, Element};
 
@@ -83,67 +83,6 @@ pub struct StatementFile {
     pub entries: Vec<StatementEntry>,
     /// One for each statement with entries.
     pub spans: Vec<StatementSpan>,
-}
-
-/// From where to where a statement takes an account.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct StatementSpan {
-    /// With its currency.
-    pub account: String,
-    /// Of its first and its last entry.
-    pub days: (Date, Date),
-    pub opening: String,
-    pub closing: String,
-}
-
-impl StatementSpan {
-    /// The account without its currency.
-    pub fn iban(&self) -> &str {
-        self.account.rsplit_once(' ').map_or(&self.account, |(iban, _)| iban)
-    }
-
-    /// A number that stands for it.
-    pub fn mark(&self) -> u64 {
-        let StatementSpan { account, days: (first, last), opening, closing } = self;
-        let hash = blake3::hash(format!("{account} {first} {last} {opening} {closing}").as_bytes());
-        u64::from_le_bytes(std::array::from_fn(|at| hash.as_bytes()[at]))
-    }
-
-    /// The marks of the statements that lead up to this one within its first day, or go on from it within its last.
-    /// The balances prove that these have none of its entries, however alike they look.
-    pub fn apart(&self, all: &[StatementSpan]) -> Vec<u64> {
-        // Statements that begin or end at the same balance overlap. One that ends where it began may be a whole day
-        // of an account that is emptied each evening, so its balances prove nothing.
-        let is_circle = |own: &StatementSpan| own.opening == own.closing;
-        let may_be_apart = |other: &&StatementSpan| {
-            let is_distinct = other.opening != self.opening && other.closing != self.closing;
-            other.account == self.account && is_distinct && !is_circle(other) && !is_circle(self)
-        };
-        let chain = |is_next: &dyn Fn(&StatementSpan, &StatementSpan) -> bool| {
-            let (mut chain, mut at) = (vec![self], 0);
-            while let Some(own) = chain.get(at).copied() {
-                let next =
-                    all.iter().filter(may_be_apart).filter(|other| is_next(own, other) && !chain.contains(other));
-                chain.extend(next.collect::<Vec<_>>());
-                at += 1;
-            }
-            chain.into_iter().skip(1).map(StatementSpan::mark).collect::<Vec<u64>>()
-        };
-        let before = chain(&|own, other| other.closing == own.opening && other.days.1 == self.days.0);
-        let after = chain(&|own, other| other.opening == own.closing && other.days.0 == self.days.1);
-        [before, after].concat()
-    }
-}
-
-/// The statements before which another is missing: none of the others ends where they begin, or reaches into them.
-pub fn gaps(spans: &[StatementSpan]) -> impl Iterator<Item = &StatementSpan> {
-    spans.iter().filter(|own| {
-        let mut others = spans.iter().filter(|other| other.account == own.account && other != own);
-        let is_first = others.clone().all(|other| other.days.0 >= own.days.0);
-        !is_first
-            && !others
-                .any(|other| other.closing == own.opening || (other.days.0 < own.days.0 && own.days.0 <= other.days.1))
-    })
 }
 
 /// Reads the booked entries of all statements of a file. Statements that overlap repeat their common keys.
@@ -245,7 +184,9 @@ fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), S
     let Some(days) = days else { return Ok(()) };
     let (account, opening, closing) =
         (format!("{} {currency}", cut(account, 40)), amount_text(opening), amount_text(closing));
-    let span = StatementSpan { account, days, opening, closing };
+    let of_entry = |own: &StatementEntry| short_hash(&format!("{:?} {} {}", own.key.hash, own.amount, own.text));
+    let content = entries.iter().map(of_entry).fold(0, u64::wrapping_add);
+    let span = StatementSpan { account, days, opening, closing, content };
     let mark = span.mark();
     entries.iter_mut().for_each(|own| (own.statement, own.key.equals) = (mark, keys.equals[&own.key.hash]));
     file.spans.push(span);
@@ -535,26 +476,6 @@ mod tests {
         assert_eq!(all.iter().collect::<std::collections::BTreeSet<_>>().len(), 5);
         assert_eq!(keys("10", &entries[1..]), all[1..]);
         assert_eq!(keys("6", &entries[3..]), all[3..]);
-    }
-
-    #[test]
-    fn statements_are_apart_where_one_leads_to_the_other_within_a_day() {
-        let span = |day, opening: &str, closing: &str| {
-            let day = jiff::civil::date(2026, 10, day);
-            StatementSpan {
-                account: "DE89 EUR".into(),
-                days: (day, day),
-                opening: opening.into(),
-                closing: closing.into(),
-            }
-        };
-        let all = [span(19, "0", "5"), span(19, "5", "7"), span(19, "7", "0"), span(19, "0", "0"), span(20, "0", "5")];
-        let apart = |at: usize| {
-            let marks = all[at].apart(&all);
-            (0..all.len()).filter(|other| marks.contains(&all[*other].mark())).collect::<Vec<_>>()
-        };
-        assert_eq!([apart(0), apart(2), apart(4)], [vec![1, 2], vec![0, 1], vec![]]);
-        assert_eq!((apart(1), apart(3)), (vec![0, 2], vec![]), "the whole day has the entries of all its parts");
     }
 
     #[test]

@@ -5,5 +5,6 @@
 
 pub mod camt;
 pub mod pain;
+pub mod span;
 mod values;
 mod xml;

@@ -17,6 +17,10 @@ use crate::base::error::ApiError;
 /// Commands of one entry: usage waits behind it for a millisecond or two.
 pub const ENTRY_COMMANDS: usize = 256;
 
+/// Commands of one entry for the payers of one customer. Each costs as much as its payer has payments, which may be
+/// thousands.
+const CUSTOMER_COMMANDS: usize = 4;
+
 /// An action with its slot.
 pub type BooksChange = (Slot, SlotAction);
 
@@ -46,8 +50,13 @@ pub async fn change_all(
 
     let of_shard = |(shard, (positions, commands)): (ShardId, (Vec<usize>, Vec<Command>))| async move {
         let mut results = Vec::with_capacity(commands.len());
-        for entry in commands.chunks(ENTRY_COMMANDS) {
-            for outcome in shard_client::execute(context, shard, entry).await?.0 {
+        while results.len() < commands.len() {
+            let entry = first_entry(&commands[results.len()..]);
+            let outcomes = shard_client::execute(context, shard, entry).await?.0;
+            if outcomes.len() != entry.len() {
+                return Err(ApiError::unavailable("the shard has not answered; try again"));
+            }
+            for outcome in outcomes {
                 results.push(match outcome {
                     CommandOutcome::Refused(own) if matches!(own.reason, Reason::SlotMoving | Reason::WrongShard) => {
                         return Err(ApiError::unavailable(own.detail));
@@ -62,6 +71,21 @@ pub async fn change_all(
     let mut results = try_join_all(by_shard.into_iter().map(of_shard)).await?.concat();
     results.sort_by_key(|(at, _)| *at);
     Ok(results.into_iter().map(|(_, result)| result).collect())
+}
+
+/// As many of the first commands as share an entry.
+fn first_entry(commands: &[Command]) -> &[Command] {
+    let mut counts = BTreeMap::new();
+    let fits = |command: &&Command| {
+        let Command::Books(own) = command else { return true };
+        let customer = match &own.action {
+            SlotAction::Payer { root, .. } => (Some(root.clone()), None),
+            SlotAction::OfPayment { id, .. } => (None, Some(id.home())),
+            _ => return true,
+        };
+        *counts.entry(customer).and_modify(|count| *count += 1).or_insert(1) <= CUSTOMER_COMMANDS
+    };
+    &commands[..commands.iter().take(ENTRY_COMMANDS).take_while(fits).count()]
 }
 
 /// The same for one change, whose refusal is an error.

@@ -7,7 +7,7 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{DAY, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::bank::camt::StatementSpan;
+use crate::bank::span::StatementSpan;
 
 /// Each is looked at for every slot.
 pub const ENDPOINTS_MAX: usize = 100;
@@ -139,6 +139,18 @@ impl CommerceState {
         let next = "if that is ours too, import it with --new-account";
         let detail = format!("the statement is of account {}, and ours is {own}; {next}", other.iban());
         Err(Refusal::new(Reason::InvalidValue, detail))
+    }
+
+    /// Refuses a new statement that may be a known one in another form.
+    pub fn check_twins(&self, spans: &[StatementSpan]) -> Result<(), Refusal> {
+        let mut new = spans.iter().filter(|own| !self.statements.contains(own));
+        let Some(own) = new.find(|own| self.statements.iter().any(|known| own.is_twin_of(known))) else {
+            return Ok(());
+        };
+        let StatementSpan { days: (day, _), opening, closing, .. } = own;
+        let next = "if this is that one in another form, leave it; if it is a further one, import it with --further";
+        let detail = format!("a statement of {day} from {opening} to {closing} came with other entries; {next}");
+        Err(Refusal::new(Reason::VersionConflict, detail))
     }
 
     /// Applies a change; false where it changes nothing.

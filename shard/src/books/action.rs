@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::bank_entry::{BankEntry, Placement};
+use super::bank_entry::{BankEntry, Placement, UndoStep};
 use super::day::Day;
 use super::feed::LaneProgress;
 use super::instrument::Means;
@@ -56,6 +56,7 @@ pub enum SlotAction {
     PlaceEntry {
         id: Box<str>,
         placement: Option<Placement>,
+        by_hand: bool,
     },
     /// The entry's money has been booked where it was placed.
     FinishEntry {
@@ -89,10 +90,11 @@ pub enum SlotAction {
         name: Box<str>,
         reading: Measurement,
     },
-    /// An entry is unplaced again, where it has this placement and what was booked of it has been taken back.
-    ReopenEntry {
+    /// Takes a step in undoing the placement of an entry, where it still has that one.
+    UndoEntry {
         id: Box<str>,
         placement: Placement,
+        step: UndoStep,
     },
 }
 
@@ -181,6 +183,10 @@ pub enum PayerAction {
     Recall {
         pages: Vec<PageId>,
         stored: StoredPayments,
+    },
+    /// The payments that an entry of a statement shows are as if it had not come.
+    UndoEntry {
+        entry: Box<str>,
     },
 }
 

@@ -1,5 +1,6 @@
 //! Entries of our bank statements. Each is recorded in the slot of its own id before anything else happens with it, and
-//! the first decision on where it goes stands. So it is booked once, however often and whenever it is imported.
+//! the first decision on where it goes stands until a person undoes it. So it is booked once, however often and
+//! whenever it is imported.
 
 use serde::{Deserialize, Serialize};
 
@@ -24,8 +25,29 @@ pub struct BankEntry {
     /// What the bank has charged within the amount.
     pub fee: Money,
     pub placement: Option<Placement>,
-    /// Its money has been booked where it was placed.
-    pub is_finished: bool,
+    pub stage: EntryStage,
+}
+
+/// How far an entry's money has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EntryStage {
+    /// It has no placement, or is being booked there.
+    Open,
+    /// It has been booked where it was placed.
+    Finished,
+    /// It is being taken back from there.
+    Undoing,
+    /// Like `Open`, but only a person places it: an import would repeat the mistake.
+    Undone,
+}
+
+/// A placement is undone in the entry's slot, then in the books of its payers, and then in the slot again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UndoStep {
+    Begin,
+    End,
+    /// The payers have refused, and nothing has changed.
+    Abort,
 }
 
 /// Where an entry's money goes.

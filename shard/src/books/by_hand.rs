@@ -6,7 +6,7 @@ use super::collection::{COVERS_MAX, collection_day};
 use super::day::Day;
 use super::event::{EventKind, Signal};
 use super::instrument::{INSTRUMENTS_MAX, Instrument, InstrumentState, Means};
-use super::ledger::{ITEMS_MAX, Item, ItemKey, total};
+use super::ledger::{ITEMS_MAX, Item, ItemKey, MEMORY_DAYS, total};
 use super::payer::{HOLD_DAYS_MAX, HOLDS_MAX, Hold};
 use super::payment::{Direction, Payment, PaymentState, RefusalClass, Route};
 use super::session::{AMOUNT_LIMIT, Session, invalid};
@@ -59,6 +59,7 @@ impl Session<'_> {
             PayerAction::BankNotice { id, entry, amount, code, fee } => {
                 self.bank_notice((*id, entry), *amount, code, *fee)
             }
+            PayerAction::UndoEntry { entry } => self.undo_entry(entry),
             PayerAction::TakeIn { payment, covers } => self.take_in(payment, covers),
             PayerAction::Recall { pages, stored } => {
                 self.recall(pages, stored);
@@ -220,27 +221,12 @@ impl Session<'_> {
                 taken(reference, known),
             );
         }
+        self.use_name("reference", reference)?;
         self.book_receipt(reference, route, amount, names).map(drop)
     }
 
-    /// An entry is booked once, and again after its payment was taken back.
-    fn transfer(
-        &mut self,
-        entry: &str,
-        (amount, currency): (Money, Currency),
-        names: &[String],
-    ) -> Result<(), Refusal> {
-        let has_it =
-            |own: &Payment| own.state != PaymentState::Returned && own.entries.iter().any(|own| *own.1 == *entry);
-        if !self.payer.payments.iter().any(has_it) {
-            let at = self.book_receipt(&format!("bank:{entry}"), Route::Bank, (amount, Some(currency)), names)?;
-            self.payer.payments[at].entries.push((false, entry.into()));
-        }
-        Ok(())
-    }
-
     /// Books money that has come unasked, and answers the position of its payment.
-    fn book_receipt(
+    pub(super) fn book_receipt(
         &mut self,
         reference: &str,
         route: Route,
@@ -264,28 +250,14 @@ impl Session<'_> {
                 self.around.name, amount.1
             )));
         }
-        room(self.payer.payments.len(), ITEMS_MAX, "payments of 400 days", "book several receipts as one")?;
+        room(self.payer.payments.len(), ITEMS_MAX, "payments in its books", "wait until old ones leave them")?;
 
         let at = self.add_payment(Direction::In, amount, self.today);
         let payment = &mut self.payer.payments[at];
         (payment.route, payment.reference, payment.covers) = (route, Some(reference.into()), named);
-        let id = payment.id;
         self.arrive(at);
         self.payer.payments[at].covers.sort();
-
-        // Banks on the way keep a little of a transfer. Of money that pays most of a bill, that is not asked for again.
-        self.settle(amount.1);
-        let last = self.payer.ledger.get(&ItemKey::Payment(id)).and_then(|own| own.matches.last().cloned());
-        let short_by = self.terms().short_by;
-        if let Some((key, part, _)) = last.filter(|_| route == Route::Bank)
-            && let Some(item) = self.payer.ledger.get_mut(&key)
-            && item.is_open()
-            && item.rest <= short_by.min(part)
-        {
-            let (amount, currency) = (std::mem::take(&mut item.rest), item.currency);
-            item.is_contested = false;
-            self.events.push(EventKind::WriteOff { item: key, amount, currency, is_charge: true });
-        }
+        self.take_shortfall(at);
         Ok(at)
     }
 
@@ -304,10 +276,11 @@ impl Session<'_> {
             return same_or_conflict(is_same && has_amount, taken(reference, first));
         }
 
+        self.use_name("reference", reference)?;
         let currency = self.currency_in(currency)?;
         let spare = self.payer.spare(currency);
-        let sources = self.payer.returnable(currency).into_iter().take(self.payer.room_for_payments());
-        let most = if by_hand.is_some() { spare } else { spare.min(total(sources.map(|own| own.1))) };
+        let most =
+            if by_hand.is_some() { spare } else { self.payer.may_go_back(currency, self.payer.room_for_payments()) };
         let amount = wanted.map_or(Ok((most, currency)), |own| self.amount_in((own, Some(currency))))?;
         if amount.0.is_zero() || amount.0 > most {
             let (spare, most) = (spare.in_currency(currency), most.in_currency(currency));
@@ -321,7 +294,7 @@ impl Session<'_> {
             self.plan_paybacks(amount, Some(reference));
             return Ok(());
         };
-        room(self.payer.payments.len(), ITEMS_MAX, "payments of 400 days", "book several as one")?;
+        room(self.payer.payments.len(), ITEMS_MAX, "payments in its books", "wait until old ones leave them")?;
         let at = self.add_payment(Direction::Out, amount, self.today);
         let payment = &mut self.payer.payments[at];
         (payment.route, payment.reference) = (route, Some(reference.into()));
@@ -372,6 +345,7 @@ impl Session<'_> {
             let detail = format!("'{name}' was taken over with {}", known.amount.in_currency(known.currency));
             return same_or_conflict(is_same && due.is_none_or(|due| due == known.due), detail);
         }
+        self.use_name("opening", name)?;
         room(self.payer.ledger.items().len(), ITEMS_MAX, "items", "take several over as one")?;
 
         let amount = self.amount_in((size, currency))?;
@@ -425,6 +399,19 @@ impl Session<'_> {
 
     fn some_items_in(&self, names: &[String]) -> Result<Vec<ItemKey>, Refusal> {
         Some(self.items_in(names)?).filter(|keys| !keys.is_empty()).ok_or_else(|| invalid("name an item"))
+    }
+
+    /// Notes a name under which money is booked. One whose payment or item the books have forgotten is refused.
+    fn use_name(&mut self, kind: &str, name: &str) -> Result<(), Refusal> {
+        let hash = xxhash_rust::xxh3::xxh3_64(format!("{kind} {name}").as_bytes());
+        let Err(at) = self.payer.used_names.binary_search(&hash) else {
+            let next = "if this is other money, choose another name";
+            let detail =
+                format!("{kind} '{name}' was booked more than {MEMORY_DAYS} days ago, and is not again; {next}");
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        };
+        self.payer.used_names.insert(at, hash);
+        Ok(())
     }
 
     /// The payments that a request of this reference has made.

@@ -97,11 +97,9 @@ impl Payer {
         self.ledger.currencies().into_iter().filter_map(in_currency).min()
     }
 
-    /// How much of each payment can still go back, and by which instrument; the newest first.
-    pub(super) fn returnable(&self, currency: Currency) -> Vec<(&Payment, Money, InstrumentCopy)> {
-        let is_account = |own: &&Instrument| Route::of(&own.means) == Route::Bank && own.state != InstrumentState::Dead;
-        let account = self.instruments.iter().find(is_account).filter(|_| currency.as_str() == "EUR");
-        let account = account.map(|own| (own.name.clone(), own.means.clone()));
+    /// How much of each payment can still go back, and how: those with free money first, then the newest.
+    fn returnable(&self, currency: Currency) -> Vec<(&Payment, Money, InstrumentCopy)> {
+        let account = self.account_for(currency).map(|own| (own.name.clone(), own.means.clone()));
         let has_gone = |own: &&Payment| own.state.is_under_way() || own.state == PaymentState::Received;
         let gone: Vec<&Payment> = self.payments.iter().filter(|own| own.of.is_some()).filter(has_gone).collect();
 
@@ -112,7 +110,28 @@ impl Payer {
             let gone = total(gone.iter().filter(|own| own.of == Some(payment.id)).map(|own| own.amount));
             Some(Money(payment.amount.0 - gone.0)).filter(|rest| rest.0 > 0)
         };
-        received.filter_map(|own| Some((own, rest(own)?, own.instrument.clone().or(account.clone())?))).collect()
+        let all = received.filter_map(|own| Some((own, rest(own)?, own.instrument.clone().or(account.clone())?)));
+        let mut all: Vec<_> = all.collect();
+        all.sort_by_cached_key(|(own, ..)| self.ledger.free_of(own.id).is_zero());
+        all
+    }
+
+    /// Where money goes back that came by no instrument.
+    fn account_for(&self, currency: Currency) -> Option<&Instrument> {
+        let is_account = |own: &&Instrument| Route::of(&own.means) == Route::Bank && own.state != InstrumentState::Dead;
+        self.instruments.iter().find(is_account).filter(|_| currency.as_str() == "EUR")
+    }
+
+    /// The spare money that can go back in so many payments. What a payment has brought too much goes its own way or
+    /// none: a transfer that left by a card would launder money.
+    pub(super) fn may_go_back(&self, currency: Currency, payments: usize) -> Money {
+        let has_account = self.account_for(currency).is_some();
+        let has_no_way =
+            |own: &&Payment| own.dispute == Some(Dispute::Asked) || (own.instrument.is_none() && !has_account);
+        let received = self.payments.iter().filter(|own| own.direction == Direction::In && own.currency == currency);
+        let stranded = total(received.filter(has_no_way).map(|own| self.ledger.free_of(own.id)));
+        let ways = total(self.returnable(currency).iter().take(payments).map(|own| own.1));
+        Money((self.spare(currency).0 - stranded.0).max(0)).min(ways)
     }
 
     /// Whether the last money that should go back in a currency did not arrive.
@@ -128,7 +147,7 @@ impl Payer {
             && self.held_until(today).is_none()
             && self.for_lost_items().next().is_none();
         match is_due && !self.has_failed_payback(currency) && self.advance_until().is_none_or(|day| day <= today) {
-            true => self.spare(currency).min(total(self.returnable(currency).iter().map(|own| own.1))),
+            true => self.may_go_back(currency, usize::MAX),
             false => Money::ZERO,
         }
     }
@@ -142,9 +161,7 @@ impl Payer {
 
     /// Payments whose money is free because a restore has lost what they were for.
     pub(super) fn for_lost_items(&self) -> impl Iterator<Item = (&Payment, &ItemKey)> {
-        let is_free =
-            |own: &&Payment| self.ledger.get(&ItemKey::Payment(own.id)).is_some_and(|item| !item.rest.is_zero());
-        let taken_in = self.payments.iter().filter(|own| own.is_taken_in).filter(is_free);
+        let taken_in = self.payments.iter().filter(|own| own.is_taken_in && !self.ledger.free_of(own.id).is_zero());
         taken_in.filter_map(|own| Some((own, own.covers.iter().find(|key| self.ledger.get(key).is_none())?)))
     }
 
@@ -207,18 +224,27 @@ impl Session<'_> {
         if amount.is_zero() {
             return;
         }
-        let sources = self.payer.returnable(currency).into_iter().take(self.payer.room_for_payments());
-        for (of, rest, instrument) in sources.map(|(own, rest, means)| (own.id, rest, means)).collect::<Vec<_>>() {
-            let part = rest.min(amount);
+        let payer = &self.payer;
+        let unpromised = |id| {
+            let promised = payer.payments.iter().filter(|own| own.of == Some(id) && own.state.is_under_way());
+            Money((payer.ledger.free_of(id).0 - total(promised.map(|own| own.amount)).0).max(0))
+        };
+        let sources = payer.returnable(currency).into_iter().take(payer.room_for_payments());
+        let mut parts: Vec<_> = sources.map(|(own, rest, means)| (own.id, Money::ZERO, rest, means)).collect();
+
+        // Each payment takes its own free money back first, and then what refunds have freed.
+        for is_own in [true, false] {
+            for (of, part, rest, _) in &mut parts {
+                let more = Money(rest.0 - part.0).min(if is_own { unpromised(*of).min(amount) } else { amount });
+                (part.0, amount.0) = (part.0 + more.0, amount.0 - more.0);
+            }
+        }
+        for (of, part, _, instrument) in parts.into_iter().filter(|own| !own.1.is_zero()) {
             let at = self.add_payment(Direction::Out, (part, currency), self.today);
             let payment = &mut self.payer.payments[at];
             (payment.route, payment.instrument) = (Route::of(&instrument.1), Some(instrument));
             (payment.of, payment.reference) = (Some(of), by.map(Into::into));
             self.set_state(at, PaymentState::Planned);
-            amount.0 -= part.0;
-            if amount.is_zero() {
-                return;
-            }
         }
     }
 

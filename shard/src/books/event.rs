@@ -105,6 +105,8 @@ pub enum EventKind {
         amount: Money,
         currency: Currency,
         is_providers: bool,
+        /// A person has taken that back.
+        is_undone: bool,
     },
     /// The cluster was restored or recovered: numbers from this one on may have meant other events before.
     FeedRestored {

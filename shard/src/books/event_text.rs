@@ -94,6 +94,7 @@ impl Event {
             }
             EventKind::WriteOff { item, amount, currency, is_charge } => {
                 let (sum, what) = match (amount.0 < 0, is_charge) {
+                    (true, true) => (-*amount, "no longer taken as a bank charge"),
                     (true, _) => (-*amount, "no longer written off"),
                     (_, true) => (*amount, "taken as a bank charge"),
                     _ => (*amount, "written off"),
@@ -132,6 +133,7 @@ impl Event {
             EventKind::BankEntry { id, day, amount, currency, text } => {
                 format!("bank entry {id} of {day}: {} {text}", amount.in_currency(*currency))
             }
+            EventKind::BankEntryPlaced { id, is_undone: true, .. } => format!("bank entry {id} is unplaced again"),
             EventKind::BankEntryPlaced { id, is_providers, .. } => {
                 format!("bank entry {id} is {}", if *is_providers { "the provider's" } else { "no payer's" })
             }
@@ -195,6 +197,7 @@ impl Event {
                 "entry": id, "day": day.to_string(), "amount": amount.digits(*currency), "currency": currency,
                 "text": text,
             }),
+            EventKind::BankEntryPlaced { id, is_undone: true, .. } => json!({ "entry": id, "placed": "undone" }),
             EventKind::BankEntryPlaced { id, is_providers, .. } => {
                 json!({ "entry": id, "placed": if *is_providers { "provider" } else { "other" } })
             }

@@ -69,6 +69,26 @@ impl Model {
     }
 }
 
+/// Places an entry as a transfer, a payment or a return, and undoes that. The world has not changed.
+fn misplace(own: &mut TestPayer, dice: &mut Dice, amount: (Money, Currency)) {
+    let entry: Box<str> = format!("e{}", own.events.len()).into();
+    let some = own.payer.payments.iter().rev().filter(|own| own.route == Route::Bank).nth(dice.below(3));
+    let place = match some.filter(|own| own.dispute.is_none()) {
+        Some(Payment { id, amount, currency, .. }) => {
+            let amount = (dice.of(&[*amount, -*amount]), *currency);
+            PayerAction::BankNotice { id: *id, entry: entry.clone(), amount, code: "".into(), fee: Money::ZERO }
+        }
+        None => PayerAction::Transfer { entry: entry.clone(), amount, items: Vec::new() },
+    };
+    let states = |own: &TestPayer| own.payer.payments.iter().map(|own| (own.id, own.state)).collect::<Vec<_>>();
+    let before = states(own);
+    if own.act(&place).is_ok() {
+        own.act(&PayerAction::UndoEntry { entry }).unwrap();
+        let has_changed = |(id, state): &(_, _)| own.payer.payment(*id).is_some_and(|now| now.state != *state);
+        assert!(!before.iter().filter(|own| own.1 != PaymentState::Planned).any(has_changed), "{:#?}", own.payer);
+    }
+}
+
 fn live(seed: u64) {
     let (mut dice, mut world, mut own) = (Dice(seed << 20), Model::default(), TestPayer::on("2026-01-01"));
     own.terms[0].credit = dice.of(&[FreeMoney::NextBill, FreeMoney::PayBack]);
@@ -77,7 +97,7 @@ fn live(seed: u64) {
         let (name, amount): (Box<str>, _) = (format!("n{step}").into(), dice.amount());
         let items = vec![format!("acme-{:04}", 1 + dice.below(own.bills as usize + 1))];
         let (some, mut owes) = (if dice.below(2) == 0 { items.clone() } else { Vec::new() }, 0);
-        match dice.below(20) {
+        match dice.below(22) {
             0..=3 => owes = (own.book(amount, own.today().plus(dice.of(&[0, 14])), None), amount.0.0).1,
             4 => owes = (own.book((-amount.0, amount.1), own.today(), Some(own.bills)), -amount.0.0).1,
             5 => {
@@ -119,10 +139,12 @@ fn live(seed: u64) {
             }
             11..=12 => own.until(own.today().plus(dice.of(&[0, 1, 3, 15, 40, 200]))),
             13..=14 => own.send(),
+            15..=16 => misplace(&mut own, &mut dice, amount),
             _ => {
                 // A payment takes a step, and one of its notices comes again.
                 let has_left = |own: &&Payment| !matches!(own.state, PaymentState::Planned | PaymentState::Dropped);
-                let left: Vec<Payment> = own.payer.payments.iter().filter(has_left).cloned().collect();
+                let is_real = |own: &&Payment| own.reference.as_ref().is_none_or(|own| !own.starts_with("bank:"));
+                let left: Vec<Payment> = own.payer.payments.iter().filter(has_left).filter(is_real).cloned().collect();
                 let Some(payment) = left.iter().rev().nth(dice.below(3)) else { continue };
                 let new = world.step(payment, &mut dice);
                 for outcome in [NoticeKind::Silent].into_iter().chain(new).chain([dice.of(&world.told[&payment.id])]) {

@@ -43,7 +43,8 @@ impl Event {
             },
             EventKind::Fee { route, amount, currency, .. } => (CHARGES, clearing(route), amount, currency),
             EventKind::BankEntry { amount, currency, .. } => ("Assets:Bank", BANK_CLEARING, amount, currency),
-            EventKind::BankEntryPlaced { amount, currency, is_providers, .. } => {
+            EventKind::BankEntryPlaced { amount, currency, is_providers, is_undone, .. } => {
+                let amount = if is_undone { -amount } else { amount };
                 (BANK_CLEARING, if is_providers { clearing(Route::Provider) } else { "Equity:Other" }, amount, currency)
             }
             _ => return None,

@@ -1,6 +1,7 @@
 //! A payer's items, and which of them settle which. Matching moves no money: the balance is the same however items are
 //! matched. When to match, and what is under way, is the session's.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
@@ -14,8 +15,9 @@ use crate::billing::bill::bill_number;
 /// Items of one payer beyond which none is added by hand. A bill is booked whatever their number.
 pub const ITEMS_MAX: usize = 10_000;
 
-/// A debit can be taken back for 13 months, so settled items and payments that have ended stay for so many days.
-pub const MEMORY_DAYS: i32 = 400;
+/// Settled items and payments that have ended stay for so many days. A debtor may claim a debit back for 13 months,
+/// the banks then have 30 days to inquire, and the return needs some more to reach a statement.
+pub const MEMORY_DAYS: i32 = 450;
 
 /// The id of a payment everywhere: 12 bits of its slot, 24 of its customer's number there, and 92 of a hash. So a bank
 /// that repeats nothing but the id has said where the payment is.
@@ -237,6 +239,11 @@ impl Ledger {
         total(self.0.iter().filter(|item| item.currency == currency && !item.key.is_owed()).map(|item| item.rest))
     }
 
+    /// What one payment has brought that settles nothing.
+    pub(super) fn free_of(&self, payment: PaymentId) -> Money {
+        self.get(&ItemKey::Payment(payment)).map_or(Money::ZERO, |item| item.rest)
+    }
+
     /// What is owed less what is free: the payer's account in the journal.
     pub fn balance(&self, currency: Currency) -> Money {
         Money(total(self.open(currency).map(|item| item.rest)).0 - self.free(currency).0)
@@ -281,13 +288,14 @@ impl Ledger {
         opened
     }
 
-    /// Forgets settled items that are older than a day, but for those that a payment of `is_known` may open again.
-    pub(super) fn forget(&mut self, before: Day, is_known: impl Fn(PaymentId) -> bool) {
+    /// Forgets settled items that are older than a day, but for those that a `known` payment may open again.
+    pub(super) fn forget(&mut self, before: Day, known: impl Iterator<Item = PaymentId>) {
         let is_over = |item: &Item| item.booked < before && item.is_settled();
         if !self.0.iter().any(is_over) {
             return;
         }
-        self.0.retain(|item| !matches!(item.key, ItemKey::Payment(id) if is_over(item) && !is_known(id)));
+        let known: BTreeSet<PaymentId> = known.collect();
+        self.0.retain(|item| !matches!(item.key, ItemKey::Payment(id) if is_over(item) && !known.contains(&id)));
         let mut named: Vec<ItemKey> = self.0.iter().flat_map(|item| &item.matches).map(|own| own.0.clone()).collect();
         named.sort();
         self.0.retain(|item| {

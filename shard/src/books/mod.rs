@@ -22,10 +22,13 @@ pub mod session;
 pub mod slot_books;
 mod stored_payments;
 pub mod tasks;
+mod transfers;
 pub mod watch;
 
 #[cfg(test)]
 mod histories_test;
+#[cfg(test)]
+mod mistakes_test;
 #[cfg(test)]
 mod stories_test;
 #[cfg(test)]

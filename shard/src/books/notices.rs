@@ -4,10 +4,9 @@
 use super::day::Day;
 use super::event::{EventKind, PaymentSummary};
 use super::instrument::{InstrumentState, Means};
-use super::ledger::{Item, ItemKey, PaymentId};
+use super::ledger::{Item, ItemKey, MEMORY_DAYS, PaymentId};
 use super::payment::{Direction, Dispute, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route, check_fee};
 use super::session::{Session, invalid};
-use crate::base::id::Currency;
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
@@ -84,41 +83,6 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Reads an entry of a statement as a notice: money that moves the payment's way is the payment, else its return.
-    pub(super) fn bank_notice(
-        &mut self,
-        (id, entry): (PaymentId, &str),
-        (amount, currency): (Money, Currency),
-        code: &str,
-        fee: Money,
-    ) -> Result<(), Refusal> {
-        let at = self.position(id)?;
-        let payment = &self.payer.payments[at];
-        let own = if payment.direction == Direction::In { payment.amount.0 } else { -payment.amount.0 };
-        let is_return = (amount.0.saturating_add(fee.0) > 0) != (own > 0);
-
-        // Banks take their charge for a return within its amount, and not all say so.
-        let kept = Money((if is_return { -own } else { own }).saturating_sub(amount.0));
-        let is_fee = kept == fee || (is_return && (Money::ZERO..=RETURN_FEE_MAX).contains(&kept));
-        if !is_fee || (currency, payment.route) != (payment.currency, Route::Bank) {
-            let own = payment.amount.in_currency(payment.currency);
-            return Err(invalid(format!("payment {id} is of {own}, the entry of {}", amount.in_currency(currency))));
-        }
-
-        // A payment moves once each way. More money under its id is something else, which a person has to place.
-        if let Some((_, known)) = payment.entries.iter().find(|own| own.0 == is_return) {
-            let detail = format!("payment {id} is entry {known} already; this is other money");
-            return if **known == *entry { Ok(()) } else { Err(Refusal::new(Reason::InUse, detail)) };
-        }
-        let outcome =
-            if is_return { NoticeKind::Returned(RefusalClass::of_bank_code(code)) } else { NoticeKind::Received };
-        if is_return || payment.state != PaymentState::Returned {
-            self.report(id, &Notice { outcome, code: code.into(), fee: kept, until: None }, true)?;
-        }
-        self.payer.payments[at].entries.push((is_return, entry.into()));
-        Ok(())
-    }
-
     /// Takes in a payment that has left without these books knowing, where it says that it may be such a one.
     pub(super) fn take_in(&mut self, payment: &Payment, covers: &[String]) -> Result<(), Refusal> {
         let state = if payment.route == Route::Bank { PaymentState::Pending } else { PaymentState::Unknown(0) };
@@ -136,7 +100,8 @@ impl Session<'_> {
         }
 
         if !payment.is_taken_in || payment.id.home().0 != self.around.home.0 {
-            return Err(Refusal::new(Reason::NotFound, "it was not asked for here, or for another payer"));
+            let detail = format!("it is no payment of that payer here, or ended more than {MEMORY_DAYS} days ago");
+            return Err(Refusal::new(Reason::NotFound, detail));
         }
         self.amount_in((payment.amount, Some(payment.currency)))?;
         let mut covers: Vec<ItemKey> = covers.iter().map(|name| ItemKey::owed(name, self.around.name)).collect();
@@ -155,7 +120,7 @@ impl Session<'_> {
         Ok(())
     }
 
-    fn position(&self, id: PaymentId) -> Result<usize, Refusal> {
+    pub(super) fn position(&self, id: PaymentId) -> Result<usize, Refusal> {
         let name = self.around.name;
         let missing = || Refusal::new(Reason::NotFound, format!("'{name}' has no payment {id}; see 'payers show'"));
         self.payer.payments.iter().rposition(|own| own.id == id).ok_or_else(missing)
@@ -196,7 +161,7 @@ impl Session<'_> {
                     _ => (),
                 }
                 let payment = &mut self.payer.payments[at];
-                payment.dispute = Some(next);
+                (payment.dispute, payment.changed_at) = (Some(next), self.around.clock.now);
                 self.events.push(EventKind::Dispute(PaymentSummary::of(payment), next));
             }
             _ => return false,
@@ -225,17 +190,29 @@ impl Session<'_> {
 
         // Money that went back is settled by what was free, so that it is owed should that come back too.
         let key = ItemKey::Payback(payment.id);
-        self.add_owed(Item::new(key.clone(), amount, self.today, self.today));
+        match self.payer.ledger.get(&ItemKey::Payment(payment.id)) {
+            // Its return was a mistake.
+            Some(_) => drop(self.payer.ledger.take_back(payment.id)),
+            None => self.add_owed(Item::new(key.clone(), amount, self.today, self.today)),
+        }
         let free = self.payer.ledger.items().iter().filter(|item| !item.key.is_owed() && !item.rest.is_zero());
-        for source in free.map(|item| item.key.clone()).collect::<Vec<ItemKey>>() {
+        for source in
+            payment.of.map(ItemKey::Payment).into_iter().chain(free.map(|item| item.key.clone())).collect::<Vec<_>>()
+        {
             self.payer.ledger.apply(&source, std::slice::from_ref(&key), payment.amount, false);
+        }
+
+        // A restore may have lost the money or the refund that it was of. The payer must not be charged for that.
+        if let Some(item) = self.payer.ledger.get_mut(&key) {
+            item.is_contested = payment.is_taken_in && item.is_open();
         }
     }
 
     /// Takes a payment to `Refused` or `Returned`, and its items and its instrument to what the class says.
-    fn fail(&mut self, at: usize, state: PaymentState, class: RefusalClass, notice: &Notice) {
+    pub(super) fn fail(&mut self, at: usize, state: PaymentState, class: RefusalClass, notice: &Notice) {
         let (today, id) = (self.today, self.payer.payments[at].id);
-        let opened = self.payer.ledger.take_back(id);
+        let is_in = self.payer.payments[at].direction == Direction::In;
+        let opened = if is_in { self.payer.ledger.take_back(id) } else { Vec::new() };
 
         // A bank file is written again from its payments, so these keep what they were for.
         let payment = &mut self.payer.payments[at];
@@ -244,6 +221,7 @@ impl Session<'_> {
             payment.covers.clone_from(&opened);
         }
         self.set_state(at, state);
+        self.restore_shortfall(at);
         let payment = self.payer.payments[at].clone();
 
         // A closed account is closed both ways, and a mandate that the bank does not know will not be known later.
@@ -251,7 +229,7 @@ impl Session<'_> {
         if payment.route == Route::Bank && (class == RefusalClass::Hard || &*notice.code == "MD01") {
             self.set_instrument(&payment, InstrumentState::Dead, None);
         }
-        if payment.direction == Direction::Out {
+        if !is_in {
             if state == PaymentState::Returned {
                 self.take_money(id, (payment.amount, payment.currency), &[ItemKey::Payback(id)]);
             }
@@ -301,9 +279,6 @@ impl Session<'_> {
 
 /// The most that one SEPA payment may be, by the scheme's rulebooks: 999,999,999.99 euros.
 const SEPA_AMOUNT_MAX: Money = Money(99_999_999_999 * (Money::ONE.0 / 100));
-
-/// No bank charges more for a return, in euros.
-const RETURN_FEE_MAX: Money = Money(100 * Money::ONE.0);
 
 /// No limit that a provider states keeps an instrument for longer.
 const LIMIT_DAYS_MAX: i32 = 60;

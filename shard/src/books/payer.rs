@@ -45,6 +45,9 @@ pub struct Payer {
     pub payment_count: u32,
     /// When instruments were last added, five at most. Removing one leaves its time here.
     pub additions: Vec<Timestamp>,
+    /// Hashes of the names under which people have booked money, in order. They outlast what they name, so that a
+    /// request that is repeated after years books nothing.
+    pub used_names: Vec<u64>,
 }
 
 /// A payer's books between two changes: one allocation without padding. Equal books have equal bytes.
@@ -179,6 +182,12 @@ impl Payer {
     /// Free money that is not promised back.
     pub fn spare(&self, currency: Currency) -> Money {
         Money((self.ledger.free(currency).0 - self.promised(currency).0).max(0))
+    }
+
+    /// Whether an item is a payback that waits for the money or the refund which a restore has lost.
+    pub(super) fn lacks_credit(&self, item: &Item) -> bool {
+        let is_taken_in = |id| self.payment(id).is_some_and(|own| own.is_taken_in);
+        item.is_contested && matches!(item.key, ItemKey::Payback(id) if is_taken_in(id))
     }
 
     pub fn overdue(&self, currency: Currency, today: Day) -> Money {

@@ -41,8 +41,10 @@ pub struct Payment {
     pub reference: Option<Box<str>>,
     /// The bank file that has it.
     pub file: Option<Box<str>>,
-    /// The entries of statements that show it, each with whether it is its return.
-    pub entries: Vec<(bool, Box<str>)>,
+    /// The entries of statements that show it and its return.
+    pub entries: Vec<EntryLink>,
+    /// Of a transfer: what it lacked of an item, which was taken as a bank charge.
+    pub shortfall: Option<(ItemKey, Money)>,
     /// Why it was refused or returned, with the provider's or the bank's code.
     pub failure: Option<(RefusalClass, Box<str>)>,
     pub dispute: Option<Dispute>,
@@ -50,6 +52,17 @@ pub struct Payment {
     pub fee: Money,
     /// It was made by the cluster that this one was restored from.
     pub is_taken_in: bool,
+}
+
+/// An entry of a statement that shows a payment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EntryLink {
+    pub id: Box<str>,
+    pub is_return: bool,
+    /// Where the payment would stand without it.
+    pub before: PaymentState,
+    /// What it has added to the charges; it may be below zero.
+    pub fee: Money,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -249,6 +262,7 @@ impl Payment {
             reference,
             file,
             entries,
+            shortfall: None,
             failure,
             dispute,
             fee: Money::ZERO,
@@ -265,6 +279,22 @@ impl Payment {
             _ => return None,
         };
         (self.route == Route::Provider).then_some(Timestamp(self.changed_at.0.saturating_add(wait)))
+    }
+
+    /// The entry that shows it, or the one that shows its return.
+    pub fn entry(&self, is_return: bool) -> Option<&EntryLink> {
+        self.entries.iter().find(|own| own.is_return == is_return)
+    }
+
+    /// Whether a statement has shown it, and only a person's word says that it came back.
+    pub fn has_unshown_return(&self) -> bool {
+        self.state == PaymentState::Returned && self.entry(false).is_some() && self.entry(true).is_none()
+    }
+
+    /// Whether nobody waits for news of it.
+    pub fn has_ended(&self) -> bool {
+        let is_disputed = matches!(self.dispute, Some(Dispute::Asked | Dispute::Taken));
+        !self.state.is_under_way() && !is_disputed && !self.has_unshown_return()
     }
 
     pub fn waits_for_file(&self) -> bool {

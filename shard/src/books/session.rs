@@ -209,7 +209,7 @@ impl<'a> Session<'a> {
             items.into_iter().map(|item| item.key.clone()).collect::<Vec<ItemKey>>()
         };
         let sources = sorted(&|item| !item.key.is_owed() && !item.rest.is_zero());
-        let open = sorted(&|item| item.is_open() && !item.is_contested);
+        let open = sorted(&|item| item.is_open() && (!item.is_contested || self.payer.lacks_credit(item)));
         let written_off = sorted(&|item| !item.written_off.is_zero());
 
         for (owed, undoes) in [(open, false), (written_off, true)] {
@@ -249,13 +249,11 @@ impl<'a> Session<'a> {
 
         let Payer { ledger, payments, pages, .. } = &mut self.payer;
         pages.retain(|page| page.ends_on() > today);
-        let is_free = |own: &Payment| ledger.get(&ItemKey::Payment(own.id)).is_some_and(|item| !item.rest.is_zero());
-        let paid_back: Vec<PaymentId> = payments.iter().filter(|own| is_free(own)).map(|own| own.id).collect();
+        let is_free = |id| !ledger.free_of(id).is_zero();
         payments.retain(|own| {
             // What went back of a payment counts for as long as more could.
-            let limits_payback = own.of.is_some_and(|of| paid_back.contains(&of));
-            Day::of(own.changed_at) >= before || own.state.is_under_way() || is_free(own) || limits_payback
+            Day::of(own.changed_at) >= before || !own.has_ended() || is_free(own.id) || own.of.is_some_and(is_free)
         });
-        ledger.forget(before, |id| payments.iter().any(|own| own.id == id));
+        ledger.forget(before, payments.iter().map(|own| own.id));
     }
 }

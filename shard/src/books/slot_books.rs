@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::bank_entry::{BankEntry, Placement};
+use super::bank_entry::{BankEntry, EntryStage, Placement, UndoStep};
 use super::day::Day;
 use super::event::{Event, EventKind};
 use super::feed::{Feed, FeedEntry};
@@ -177,7 +177,7 @@ impl SlotBooks {
 
     /// The entries whose money is not booked for anybody.
     pub fn unplaced(&self) -> impl Iterator<Item = &BankEntry> {
-        self.entries.iter().map(|(_, entry)| entry).filter(|entry| !entry.is_finished)
+        self.entries.iter().map(|(_, entry)| entry).filter(|entry| entry.stage != EntryStage::Finished)
     }
 
     /// Records an entry; false where it is known. One that is too old to be known again is refused, and so is one whose
@@ -198,51 +198,79 @@ impl SlotBooks {
             )));
         }
         if self.entries.len().is_multiple_of(PART_ROWS / 16) {
-            let is_kept = |own: &BankEntry| own.day >= oldest || !own.is_finished;
+            let is_kept = |own: &BankEntry| own.day >= oldest || own.stage != EntryStage::Finished;
             let kept = self.entries.iter().filter(|(_, own)| is_kept(own));
             self.entries = kept.map(|(id, own)| (id.clone(), own.clone())).collect();
         }
-        self.entries.insert(id.clone(), BankEntry { placement: None, is_finished: false, ..entry.clone() });
+        self.entries.insert(id.clone(), BankEntry { placement: None, stage: EntryStage::Open, ..entry.clone() });
         self.tell(now, None, None, EventKind::BankEntry { id, day, amount, currency, text });
         Ok(true)
     }
 
     /// Decides where an entry goes; false where there is nothing to book after that.
-    pub fn place_entry(&mut self, id: &str, placement: Option<&Placement>) -> Result<bool, Refusal> {
+    pub fn place_entry(&mut self, id: &str, placement: Option<&Placement>, by_hand: bool) -> Result<bool, Refusal> {
         let entry = self.entry(id)?;
-        match &entry.placement {
-            known if known.as_ref() == placement => return Ok(placement.is_some() && !entry.is_finished),
-            Some(known) if placement.is_some() || entry.is_finished => {
-                let next = "if that is wrong, report its payment as returned, and place it again";
-                return Err(Refusal::new(Reason::InUse, format!("entry {id} has gone to {known}; {next}")));
+        let refuse = |what: String| Err(Refusal::new(Reason::InUse, format!("entry {id} {what}")));
+        match (&entry.placement, entry.stage) {
+            (_, EntryStage::Undoing) => return refuse("is being undone; use 'bank place --undo' again".into()),
+            (_, EntryStage::Undone) if !by_hand => return refuse("was undone; use 'bank place'".into()),
+            (known, stage) if known.as_ref() == placement => {
+                return Ok(placement.is_some() && stage != EntryStage::Finished);
+            }
+            (Some(known), EntryStage::Finished) => {
+                return refuse(format!("has gone to {known}; if that is wrong, use 'bank place --undo' first"));
+            }
+            (Some(known), _) if placement.is_some() => {
+                return refuse(format!("is on its way to {known}; place it there again, and undo that if it is wrong"));
             }
             _ => self.entries.insert(id.into(), BankEntry { placement: placement.cloned(), ..entry.clone() }),
         }
         Ok(true)
     }
 
-    /// Takes an entry's placement back; false where it has another by now.
-    pub fn reopen_entry(&mut self, id: &str, placement: &Placement) -> Result<bool, Refusal> {
-        let entry = self.entry(id)?.clone();
-        let is_meant = entry.placement.as_ref() == Some(placement);
-        if is_meant {
-            self.entries.insert(id.into(), BankEntry { placement: None, is_finished: false, ..entry });
-        }
-        Ok(is_meant)
-    }
-
     /// Notes that an entry's money is booked; false where it was.
     pub fn finish_entry(&mut self, id: &str, now: Timestamp) -> Result<bool, Refusal> {
         let entry = self.entry(id)?.clone();
-        if entry.is_finished || entry.placement.is_none() {
+        if entry.placement.is_none() || matches!(entry.stage, EntryStage::Finished | EntryStage::Undoing) {
             return Ok(false);
         }
-        if let Some(own @ (Placement::Provider | Placement::Other)) = &entry.placement {
-            let (amount, currency, is_providers) = (entry.amount, entry.currency, *own == Placement::Provider);
-            self.tell(now, None, None, EventKind::BankEntryPlaced { id: id.into(), amount, currency, is_providers });
-        }
-        self.entries.insert(id.into(), BankEntry { is_finished: true, ..entry });
+        self.tell_placement(&entry, false, now);
+        self.entries.insert(id.into(), BankEntry { stage: EntryStage::Finished, ..entry });
         Ok(true)
+    }
+
+    /// Takes a step in undoing a placement; false where the entry is past it.
+    pub fn undo_entry(&mut self, id: &str, of: &Placement, step: UndoStep, now: Timestamp) -> Result<bool, Refusal> {
+        let mut entry = self.entry(id)?.clone();
+        match (step, entry.stage) {
+            _ if entry.placement.as_ref() != Some(of) => return Ok(false),
+            (UndoStep::Begin, EntryStage::Open | EntryStage::Undone) => {
+                let detail = format!("entry {id} is on its way to {of}; place it there again first");
+                return Err(Refusal::new(Reason::InUse, detail));
+            }
+
+            // Its payers may have forgotten what they would have to take back.
+            (UndoStep::Begin, EntryStage::Finished) if entry.day.plus(MEMORY_DAYS - 2) < Day::of(now) => {
+                return Err(invalid(format!("entry {id} of {} is too old to be undone; book the opposite", entry.day)));
+            }
+            (UndoStep::Begin, _) => entry.stage = EntryStage::Undoing,
+            (UndoStep::Abort, EntryStage::Undoing) => entry.stage = EntryStage::Finished,
+            (UndoStep::End, EntryStage::Undoing) => {
+                self.tell_placement(&entry, true, now);
+                (entry.placement, entry.stage) = (None, EntryStage::Undone);
+            }
+            _ => return Ok(false),
+        }
+        self.entries.insert(id.into(), entry);
+        Ok(true)
+    }
+
+    /// Money that is no payer's enters the journal by this event, and leaves it the same way.
+    fn tell_placement(&mut self, entry: &BankEntry, is_undone: bool, now: Timestamp) {
+        if let Some(own @ (Placement::Provider | Placement::Other)) = &entry.placement {
+            let (BankEntry { id, amount, currency, .. }, is_providers) = (entry.clone(), *own == Placement::Provider);
+            self.tell(now, None, None, EventKind::BankEntryPlaced { id, amount, currency, is_providers, is_undone });
+        }
     }
 
     /// Writes them in parts of bounded size. Equal books write equal bytes, and empty ones none.

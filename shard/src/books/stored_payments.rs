@@ -9,7 +9,7 @@ use super::day::Day;
 use super::ledger::{Item, ItemKey};
 use super::page::{PageId, RECENT_DAYS, StoredPayments};
 use super::payer::Payer;
-use super::payment::{Dispute, Payment};
+use super::payment::Payment;
 use crate::base::payment_terms::PaymentTerms;
 
 /// Payments leave on every eighth day alone, so that the payers of a slot share pages.
@@ -26,7 +26,7 @@ impl Payer {
                 Report { id, .. } | BankNotice { id, .. } => self.payment(*id).is_none(),
                 TakeIn { payment, .. } => self.payment(payment.id).is_none(),
                 Pay { .. } | Receive { .. } | Transfer { .. } | PayBack { .. } | Buy(_) => true,
-                WriteOff { .. } | Uphold { .. } | Opening { .. } => true,
+                WriteOff { .. } | Uphold { .. } | Opening { .. } | UndoEntry { .. } => true,
             }
     }
 
@@ -54,7 +54,7 @@ impl Payer {
         if self.storable(terms, today).is_some() {
             return Some(today);
         }
-        let ended = self.payments.iter().filter(|own| has_ended(own)).map(|own| Day::of(own.changed_at));
+        let ended = self.payments.iter().filter(|own| own.has_ended()).map(|own| Day::of(own.changed_at));
         let settled = self.ledger.items().iter().filter(|item| item.is_settled()).map(|item| item.booked);
         let days = ended.chain(settled).map(|day| self.leaves_on(day, terms));
         days.filter(|day| *day > today && !self.has_free_money()).min()
@@ -74,7 +74,7 @@ impl Payer {
         let is_old = |day| self.leaves_on(day, terms) <= today;
         let may_leave = |item: &&Item| item.is_settled() && is_old(item.booked);
         let mut count =
-            self.payments.iter().take_while(|own| has_ended(own) && is_old(Day::of(own.changed_at))).count();
+            self.payments.iter().take_while(|own| own.has_ended() && is_old(Day::of(own.changed_at))).count();
         if (count == 0 && !self.ledger.items().iter().any(|item| may_leave(&item))) || self.has_free_money() {
             return None;
         }
@@ -106,8 +106,4 @@ impl Payer {
         let matches = self.ledger.get(&own[0]).into_iter().flat_map(|item| &item.matches).map(|own| own.0.clone());
         own.into_iter().chain(payment.of.map(ItemKey::Payment)).chain(payment.covers.iter().cloned()).chain(matches)
     }
-}
-
-fn has_ended(payment: &Payment) -> bool {
-    !payment.state.is_under_way() && !matches!(payment.dispute, Some(Dispute::Asked | Dispute::Taken))
 }

@@ -10,11 +10,6 @@ use crate::base::refusal::Reason;
 use NoticeKind::{Received, Refused, Returned, Silent};
 use RefusalClass::{Hard, Lost, Objected, Soft};
 
-fn tasks(own: &TestPayer) -> Vec<&'static str> {
-    let all = own.payer.tasks(own.payer.terms_of(&own.terms), own.today());
-    all.iter().filter(|task| task.0 <= own.today()).map(|task| task.1.words(&"acme".parse().unwrap()).0).collect()
-}
-
 #[test]
 fn money_settles_what_is_named_then_the_exact_amount_then_the_oldest() {
     for (amount, named, open) in [
@@ -88,7 +83,7 @@ fn half_a_year_of_one_payer() {
     own.tell(second, Returned(Objected), "0");
     check(&own, "0002 50 contested", "50");
     own.go("2027-05-01");
-    assert_eq!(tasks(&own), ["contested"]);
+    assert_eq!(own.tasks(), ["contested"]);
     own.act(&PayerAction::WriteOff { items: names(&["acme-0002"]) }).unwrap();
     check(&own, "", "0");
 
@@ -134,7 +129,7 @@ fn a_refund_moves_no_more_money_than_was_paid() {
 }
 
 #[test]
-fn a_payment_comes_back_after_a_year_and_is_forgotten_after_400_days() {
+fn a_payment_comes_back_after_a_year_and_is_forgotten_later() {
     for back in ["2026-03-11", "2027-01-15"] {
         let mut own = TestPayer::on("2026-01-01");
         own.act(&card("tok")).unwrap();
@@ -171,13 +166,13 @@ fn steps_rise_one_at_a_time_and_fall_with_the_money() {
     own.go("2027-02-05");
     assert_eq!(own.steps(), ["12-10 reminded", "12-17 warned", "12-24 restricted", "01-07 suspended"]);
     let give_up = PayerAction::Set { terms: None, step: Some("given_up".into()) };
-    assert!(own.act(&give_up).is_err() && tasks(&own).is_empty());
+    assert!(own.act(&give_up).is_err() && own.tasks().is_empty());
     own.go("2027-02-06");
-    assert_eq!(tasks(&own), ["step"]);
+    assert_eq!(own.tasks(), ["step"]);
     own.act(&give_up).unwrap();
 
     own.refund("120", 1);
-    assert_eq!((own.payer.step(), tasks(&own).len()), ("clear", 0), "in the change that books the credit");
+    assert_eq!((own.payer.step(), own.tasks().len()), ("clear", 0), "in the change that books the credit");
 }
 
 #[test]
@@ -239,7 +234,7 @@ fn a_payment_without_an_answer_keeps_its_items_until_somebody_knows() {
         own.now = at;
         own.tell(0, Silent, "0");
     }
-    assert_eq!((own.today(), tasks(&own)), (day("2026-10-08"), vec!["unclear_payment"]));
+    assert_eq!((own.today(), own.tasks()), (day("2026-10-08"), vec!["unclear_payment"]));
     own.go("2027-01-01");
     assert!(own.act(&PayerAction::Pay { reference: "r".into(), items: Vec::new() }).is_err());
     assert_eq!((own.payer.payments.len(), own.steps().len()), (1, 0));
@@ -312,9 +307,9 @@ fn money_for_a_bill_that_a_restore_has_lost_waits_for_it() {
     restored.act(&PayerAction::TakeIn { payment, covers: names(&["acme-0001"]) }).unwrap();
     restored.tell(0, Received, "0");
     restored.go("2026-10-20");
-    assert_eq!((restored.open().as_str(), tasks(&restored), restored.last()), ("free 80", vec!["reconcile"], 0));
+    assert_eq!((restored.open().as_str(), restored.tasks(), restored.last()), ("free 80", vec!["reconcile"], 0));
     restored.bill("80", "2026-11-01");
-    assert!(restored.open().is_empty() && tasks(&restored).is_empty());
+    assert!(restored.open().is_empty() && restored.tasks().is_empty());
 }
 
 #[test]
@@ -326,7 +321,7 @@ fn a_payer_whose_terms_are_gone_is_not_charged_by_others() {
     own.bill("80", "2026-10-01");
     own.terms.pop();
     own.look();
-    assert_eq!((own.payer.payments.len(), tasks(&own)), (0, vec!["terms"]));
+    assert_eq!((own.payer.payments.len(), own.tasks()), (0, vec!["terms"]));
 }
 
 #[test]
@@ -336,7 +331,7 @@ fn a_payer_that_was_given_up_stays_so_until_it_pays_what_was_written_off() {
     own.go("2026-06-01");
     own.act(&PayerAction::Set { terms: None, step: Some("given_up".into()) }).unwrap();
     own.act(&PayerAction::WriteOff { items: names(&["acme-0001"]) }).unwrap();
-    assert_eq!((own.payer.step(), tasks(&own).len()), ("given_up", 0));
+    assert_eq!((own.payer.step(), own.tasks().len()), ("given_up", 0));
     own.bill("30", "2026-07-01");
     own.transfer("80", &["acme-0001"]);
     assert_eq!((own.payer.step(), own.open().as_str()), ("clear", "0002 30"));
@@ -426,14 +421,14 @@ fn a_bill_without_another_try_or_a_step_is_work() {
         own.go("2026-10-01");
         own.send();
         own.tell(0, Refused(Soft), "0");
-        assert!(tasks(&own).is_empty(), "a retry follows");
+        assert!(own.tasks().is_empty(), "a retry follows");
         own.act(&PayerAction::Pay { reference: "r".into(), items: Vec::new() }).unwrap();
         own.send();
         own.go(back);
         own.tell(1, last, "0");
-        assert_eq!(tasks(&own), ["uncollected"]);
+        assert_eq!(own.tasks(), ["uncollected"]);
         own.act(&card("new")).unwrap();
-        assert!(tasks(&own).is_empty());
+        assert!(own.tasks().is_empty());
     }
 }
 

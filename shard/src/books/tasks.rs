@@ -17,12 +17,16 @@ pub enum Task<'p> {
     /// No provider has taken a payment for a day.
     Provider(&'p Payment),
     UnclearPayment(&'p Payment),
+    /// A person has reported a payment of a statement as returned, and no statement shows that.
+    UnshownReturn(&'p Payment),
     Dispute(&'p Payment),
     Contested(&'p ItemKey),
     /// Its payment has failed, and the terms have neither another try nor a step for it.
     Uncollected(&'p ItemKey),
     /// A payment is for an item that a restore has lost.
     LostItem(&'p Payment, &'p ItemKey),
+    /// A payback is of money or a refund that a restore has lost.
+    LostCredit(&'p Item),
     /// The step is due and is taken by hand, or the payer stands at it and it is the last.
     Step(&'p str, bool),
     /// Its catalogue no longer has the terms of this name.
@@ -45,10 +49,20 @@ impl Task<'_> {
             Task::UnclearPayment(own) => {
                 of_payment("unclear_payment", own, "have no answer; ask the provider, then use 'payments report'")
             }
+            Task::UnshownReturn(own) => {
+                let entry = own.entry(false).map_or("", |own| &own.id);
+                let what = format!("came back on no statement; import it, or use 'bank place {entry} --undo'");
+                of_payment("unclear_payment", own, &what)
+            }
             Task::Dispute(own) => of_payment("dispute", own, "are disputed; give the provider your evidence"),
             Task::LostItem(own, item) => {
                 let what = format!("paid {}, which was lost in a restore; issue or import it again", item.name(payer));
                 of_payment("reconcile", own, &what)
+            }
+            Task::LostCredit(item) => {
+                let next = "book that money or refund again, or collect it with 'payers uphold'";
+                let amount = item.rest.in_currency(item.currency);
+                ("reconcile", item.key.name(payer), format!("{amount} went back of what a restore has lost; {next}"))
             }
             Task::Contested(item) => {
                 let detail = "the payer objects; use 'payers uphold', 'payers write-off' or 'bills refund'";
@@ -80,6 +94,7 @@ impl Payer {
     pub fn tasks<'p>(&'p self, terms: &'p PaymentTerms, today: Day) -> Vec<(Day, Task<'p>)> {
         let of_payment = |own: &'p Payment| match own.state {
             _ if matches!(own.dispute, Some(Dispute::Asked | Dispute::Taken)) => Some((own.day, Task::Dispute(own))),
+            _ if own.has_unshown_return() => Some((own.day, Task::UnshownReturn(own))),
             PaymentState::Planned if own.route == Route::Provider => Some((own.day.plus(2), Task::Provider(own))),
             PaymentState::Unclear => Some((own.day, Task::UnclearPayment(own))),
             PaymentState::Pending => Some((own.day.plus(PENDING_DAYS_MAX), Task::UnclearPayment(own))),
@@ -93,7 +108,8 @@ impl Payer {
         let disputed = self.payments.iter().filter(|own| own.dispute == Some(Dispute::Taken));
         let disputed: Vec<&ItemKey> = disputed.flat_map(|own| &own.covers).collect();
         let contested = self.ledger.items().iter().filter(|own| own.is_contested && !disputed.contains(&&own.key));
-        tasks.extend(contested.map(|item| (item.booked, Task::Contested(&item.key))));
+        let of_item = |item| if self.lacks_credit(item) { Task::LostCredit(item) } else { Task::Contested(&item.key) };
+        tasks.extend(contested.map(|item| (item.booked, of_item(item))));
 
         let uncollected = self.uncollected(terms, today).into_iter();
         tasks
@@ -108,7 +124,7 @@ impl Payer {
         tasks.extend(given_up.map(|(step, day)| (self.held_until(today).unwrap_or(*day), Task::Step(step, true))));
 
         let is_stuck = |currency| {
-            let has_no_way = || terms.credit == FreeMoney::PayBack && self.returnable(currency).is_empty();
+            let has_no_way = || terms.credit == FreeMoney::PayBack && self.may_go_back(currency, usize::MAX).is_zero();
             !self.spare(currency).is_zero() && (self.has_failed_payback(currency) || has_no_way())
         };
         let is_stuck = self.pages.is_empty() && self.ledger.currencies().into_iter().any(is_stuck);

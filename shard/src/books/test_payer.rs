@@ -251,6 +251,12 @@ impl TestPayer {
         open.chain(free).collect::<Vec<_>>().join(", ")
     }
 
+    /// The kinds of what needs a person today.
+    pub fn tasks(&self) -> Vec<&'static str> {
+        let all = self.payer.tasks(self.payer.terms_of(&self.terms), self.today());
+        all.iter().filter(|task| task.0 <= self.today()).map(|task| task.1.words(&self.name).0).collect()
+    }
+
     pub fn account(&self, name: &'static str) -> String {
         Money(self.journal.get(&(name, euro())).copied().unwrap_or(0)).to_string()
     }

@@ -444,9 +444,11 @@ impl State {
 
             // These concern the bank, the feed and live usage.
             SlotAction::RecordEntry { entry, apart } => data.books_mut().record_entry(entry, apart, now)?,
-            SlotAction::PlaceEntry { id, placement } => data.books_mut().place_entry(id, placement.as_ref())?,
+            SlotAction::PlaceEntry { id, placement, by_hand } => {
+                data.books_mut().place_entry(id, placement.as_ref(), *by_hand)?
+            }
             SlotAction::FinishEntry { id } => data.books_mut().finish_entry(id, now)?,
-            SlotAction::ReopenEntry { id, placement } => data.books_mut().reopen_entry(id, placement)?,
+            SlotAction::UndoEntry { id, placement, step } => data.books_mut().undo_entry(id, placement, *step, now)?,
             SlotAction::Deliver { endpoint, after, progress, endpoints } => {
                 data.books_mut().feed.advance(*endpoint, *after, progress, endpoints)
             }

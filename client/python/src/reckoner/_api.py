@@ -1432,13 +1432,13 @@ class Api:
         file. Roles: billing."""
         return decode(BankFile, self._call("PUT", "/v1/bank/files/{name}", {"name": name}, {}, {"kind": kind, "creditor": creditor, "iban": iban, "bic": bic, "creditor_id": creditor_id}))
 
-    def payments_import_statement(self, *, xml: str | None = None, new_account: bool | None = None) -> ImportStatementReply:
+    def payments_import_statement(self, *, xml: str | None = None, new_account: bool | None = None, further: bool | None = None) -> ImportStatementReply:
         """Books a bank statement, camt.053. Entries that were booked before are passed over. Roles: billing."""
-        return decode(ImportStatementReply, self._call("POST", "/v1/bank/statements", {}, {}, {"xml": xml, "new_account": new_account}))
+        return decode(ImportStatementReply, self._call("POST", "/v1/bank/statements", {}, {}, {"xml": xml, "new_account": new_account, "further": further}))
 
-    def payments_place_entry(self, entry: str | int, *, customer: str | None = None, payer: str | None = None, items: list[str] | None = None, other: bool | None = None, provider: bool | None = None, payments: list[str] | None = None, file: str | None = None) -> BankEntry:
+    def payments_place_entry(self, entry: str | int, *, customer: str | None = None, payer: str | None = None, items: list[str] | None = None, other: bool | None = None, provider: bool | None = None, payments: list[str] | None = None, file: str | None = None, undo: bool | None = None) -> BankEntry:
         """Says whose money an entry of a statement is, or that it is no payer's. Roles: billing."""
-        return decode(BankEntry, self._call("PUT", "/v1/bank/entries/{entry}", {"entry": entry}, {}, {"customer": customer, "payer": payer, "items": items, "other": other, "provider": provider, "payments": payments, "file": file}))
+        return decode(BankEntry, self._call("PUT", "/v1/bank/entries/{entry}", {"entry": entry}, {}, {"customer": customer, "payer": payer, "items": items, "other": other, "provider": provider, "payments": payments, "file": file, "undo": undo}))
 
     def events_list_events(self, customer: str | int, *, after: int | None = None, types: list[str] | None = None, from_: str | None = None, until: str | None = None, page_token: str | None = None) -> ListEventsReply:
         """The feed of one customer, in the order of its numbers. A page may be empty before the last. Roles: reader,

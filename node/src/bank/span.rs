@@ -1,0 +1,104 @@
+//! What the days and balances of statements prove: which have no entry in common, and where one is missing.
+
+use jiff::civil::Date;
+use serde::{Deserialize, Serialize};
+
+/// From where to where a statement takes an account.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct StatementSpan {
+    /// With its currency.
+    pub account: String,
+    /// Of its first and its last entry.
+    pub days: (Date, Date),
+    pub opening: String,
+    pub closing: String,
+    /// A hash of its entries, whatever their order.
+    pub content: u64,
+}
+
+impl StatementSpan {
+    /// The account without its currency.
+    pub fn iban(&self) -> &str {
+        self.account.rsplit_once(' ').map_or(&self.account, |(iban, _)| iban)
+    }
+
+    /// A number that stands for it.
+    pub fn mark(&self) -> u64 {
+        let StatementSpan { account, days: (first, last), opening, closing, content } = self;
+        short_hash(&format!("{account} {first} {last} {opening} {closing} {content}"))
+    }
+
+    /// Whether another statement has its days and balances, and other entries. It may be the same one in another form,
+    /// or a further one after the account has come back to the opening balance. Only a person knows.
+    pub fn is_twin_of(&self, other: &StatementSpan) -> bool {
+        *self == StatementSpan { content: self.content, ..other.clone() } && self.content != other.content
+    }
+
+    /// The marks of the statements that lead up to this one within its first day, or go on from it within its last.
+    /// The balances prove that these have none of its entries, however alike they look.
+    /// Its twins are among them, since a person has said so.
+    pub fn apart(&self, all: &[StatementSpan]) -> Vec<u64> {
+        // Statements that begin or end at the same balance overlap. One that ends where it began may be a whole day
+        // of an account that is emptied each evening, so its balances prove nothing.
+        let is_circle = |own: &StatementSpan| own.opening == own.closing;
+        let may_be_apart = |other: &&StatementSpan| {
+            let is_distinct = other.opening != self.opening && other.closing != self.closing;
+            other.account == self.account && is_distinct && !is_circle(other) && !is_circle(self)
+        };
+        let chain = |is_next: &dyn Fn(&StatementSpan, &StatementSpan) -> bool| {
+            let (mut chain, mut at) = (vec![self], 0);
+            while let Some(own) = chain.get(at).copied() {
+                let next =
+                    all.iter().filter(may_be_apart).filter(|other| is_next(own, other) && !chain.contains(other));
+                chain.extend(next.collect::<Vec<_>>());
+                at += 1;
+            }
+            chain.into_iter().skip(1).map(StatementSpan::mark).collect::<Vec<u64>>()
+        };
+        let before = chain(&|own, other| other.closing == own.opening && other.days.1 == self.days.0);
+        let after = chain(&|own, other| other.opening == own.closing && other.days.0 == self.days.1);
+        [before, after, all.iter().filter(|other| self.is_twin_of(other)).map(StatementSpan::mark).collect()].concat()
+    }
+}
+
+/// The statements before which another is missing: none of the others ends where they begin, or reaches into them.
+pub fn gaps(spans: &[StatementSpan]) -> impl Iterator<Item = &StatementSpan> {
+    spans.iter().filter(|own| {
+        let mut others = spans.iter().filter(|other| other.account == own.account && other != own);
+        let is_first = others.clone().all(|other| other.days.0 >= own.days.0);
+        !is_first
+            && !others
+                .any(|other| other.closing == own.opening || (other.days.0 < own.days.0 && own.days.0 <= other.days.1))
+    })
+}
+
+pub(super) fn short_hash(text: &str) -> u64 {
+    let hash = blake3::hash(text.as_bytes());
+    u64::from_le_bytes(std::array::from_fn(|at| hash.as_bytes()[at]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statements_are_apart_where_one_leads_to_the_other_within_a_day() {
+        let span = |day, opening: &str, closing: &str| {
+            let day = jiff::civil::date(2026, 10, day);
+            StatementSpan {
+                account: "DE89 EUR".into(),
+                days: (day, day),
+                opening: opening.into(),
+                closing: closing.into(),
+                content: 0,
+            }
+        };
+        let all = [span(19, "0", "5"), span(19, "5", "7"), span(19, "7", "0"), span(19, "0", "0"), span(20, "0", "5")];
+        let apart = |at: usize| {
+            let marks = all[at].apart(&all);
+            (0..all.len()).filter(|other| marks.contains(&all[*other].mark())).collect::<Vec<_>>()
+        };
+        assert_eq!([apart(0), apart(2), apart(4)], [vec![1, 2], vec![0, 1], vec![]]);
+        assert_eq!((apart(1), apart(3)), (vec![0, 2], vec![]), "the whole day has the entries of all its parts");
+    }
+}

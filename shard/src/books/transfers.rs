@@ -1,0 +1,158 @@
+//! What the entries of statements do to a payer's payments, and how each of these effects is undone.
+
+use super::event::EventKind;
+use super::ledger::{ITEMS_MAX, ItemKey, PaymentId, total};
+use super::payment::{Direction, EntryLink, Notice, NoticeKind, PaymentState, RefusalClass, Route};
+use super::session::{Session, invalid};
+use crate::base::id::Currency;
+use crate::base::money::Money;
+use crate::base::refusal::{Reason, Refusal};
+
+/// No bank charges more for a return, in euros.
+const RETURN_FEE_MAX: Money = Money(100 * Money::ONE.0);
+
+/// Anybody can send cents that name a payer's bill. These stop here, and leave people room to book its real money.
+const TRANSFERS_MAX: usize = ITEMS_MAX / 2;
+
+impl Session<'_> {
+    /// Books an entry as the payer's money, once.
+    pub(super) fn transfer(
+        &mut self,
+        entry: &str,
+        (amount, currency): (Money, Currency),
+        names: &[String],
+    ) -> Result<(), Refusal> {
+        if self.payer.payments.iter().flat_map(|own| &own.entries).any(|own| *own.id == *entry) {
+            return Ok(());
+        }
+        if self.payer.payments.len() >= TRANSFERS_MAX {
+            let next = "book it with 'payments receive --bank', and place the entry with --payment";
+            let detail = format!("'{}' has {TRANSFERS_MAX} payments in its books; {next}", self.around.name);
+            return Err(Refusal::new(Reason::LimitReached, detail));
+        }
+        let at = self.book_receipt(&format!("bank:{entry}"), Route::Bank, (amount, Some(currency)), names)?;
+        let link = EntryLink { id: entry.into(), is_return: false, before: PaymentState::Returned, fee: Money::ZERO };
+        self.payer.payments[at].entries.push(link);
+        Ok(())
+    }
+
+    /// Reads an entry of a statement as a notice: money that moves the payment's way is the payment, else its return.
+    pub(super) fn bank_notice(
+        &mut self,
+        (id, entry): (PaymentId, &str),
+        (amount, currency): (Money, Currency),
+        code: &str,
+        fee: Money,
+    ) -> Result<(), Refusal> {
+        let at = self.position(id)?;
+        let payment = &self.payer.payments[at];
+        let own = if payment.direction == Direction::In { payment.amount.0 } else { -payment.amount.0 };
+        let is_return = (amount.0.saturating_add(fee.0) > 0) != (own > 0);
+
+        // Banks take their charge for a return within its amount, and not all say so.
+        let kept = Money((if is_return { -own } else { own }).saturating_sub(amount.0));
+        let is_fee = kept == fee || (is_return && (Money::ZERO..=RETURN_FEE_MAX).contains(&kept));
+        if !is_fee || (currency, payment.route) != (payment.currency, Route::Bank) {
+            let own = payment.amount.in_currency(payment.currency);
+            return Err(invalid(format!("payment {id} is of {own}, the entry of {}", amount.in_currency(currency))));
+        }
+
+        // A payment moves once each way. More money under its id is something else, which a person has to place.
+        if let Some(EntryLink { id: known, .. }) = payment.entry(is_return) {
+            let detail = format!("payment {id} is entry {known} already; this is other money");
+            return if **known == *entry { Ok(()) } else { Err(Refusal::new(Reason::InUse, detail)) };
+        }
+        let outcome =
+            if is_return { NoticeKind::Returned(RefusalClass::of_bank_code(code)) } else { NoticeKind::Received };
+        let (before, told) = (payment.state, self.events.len());
+        if is_return || payment.state != PaymentState::Returned {
+            self.report(id, &Notice { outcome, code: code.into(), fee: kept, until: None }, true)?;
+        }
+        let fee_of = |event: &EventKind| if let EventKind::Fee { amount, .. } = event { *amount } else { Money::ZERO };
+        let fee = total(self.events[told..].iter().map(fee_of));
+        self.payer.payments[at].entries.push(EntryLink { id: entry.into(), is_return, before, fee });
+        Ok(())
+    }
+
+    /// Takes each payment that an entry shows back to where it would stand without that entry.
+    pub(super) fn undo_entry(&mut self, entry: &str) -> Result<(), Refusal> {
+        for at in 0..self.payer.payments.len() {
+            let payment = &mut self.payer.payments[at];
+            let Some(link) = payment.entries.extract_if(.., |own| *own.id == *entry).next() else { continue };
+            let (id, route, currency) = (payment.id, payment.route, payment.currency);
+            if let Some(EntryLink { id: other, .. }) = payment.entry(true) {
+                let detail = format!("entry {other} is the return of payment {id}; undo that entry first");
+                return Err(Refusal::new(Reason::InUse, detail));
+            }
+            payment.fee = Money((payment.fee.0 - link.fee.0).max(0));
+            let fee = EventKind::Fee { payment: id, route, amount: -link.fee, currency };
+            self.events.extend((!link.fee.is_zero()).then_some(fee));
+
+            // A return may have come before the entry of the payment, which then stands for its arrival.
+            let mut goal = link.before;
+            if let Some(arrival) = payment.entries.first_mut().filter(|_| goal != PaymentState::Returned) {
+                arrival.before = if goal == PaymentState::Received { arrival.before } else { goal };
+                goal = PaymentState::Received;
+            }
+            if link.is_return && payment.state == PaymentState::Returned && goal != PaymentState::Returned {
+                self.arrive(at);
+                self.take_shortfall(at);
+            }
+            if self.payer.payments[at].state == PaymentState::Received && goal != PaymentState::Received {
+                self.undo_arrival(at, goal)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the money of a payment out of the books. No instrument is to blame for that.
+    fn undo_arrival(&mut self, at: usize, goal: PaymentState) -> Result<(), Refusal> {
+        let notice = Notice { code: "undone".into(), ..Notice::of(NoticeKind::Returned(RefusalClass::Lost)) };
+        self.fail(at, PaymentState::Returned, RefusalClass::Lost, &notice);
+
+        if goal.has_left() {
+            let has_left = self.payer.covered_by(PaymentState::has_left);
+            if let Some(key) = self.payer.payments[at].covers.iter().find(|key| has_left.binary_search(key).is_ok()) {
+                let detail =
+                    format!("another payment of {} is under way; wait for its end", key.name(self.around.name));
+                return Err(Refusal::new(Reason::InUse, detail));
+            }
+            self.payer.payments[at].failure = None;
+        }
+        if goal != PaymentState::Returned {
+            self.set_state(at, goal);
+        }
+        Ok(())
+    }
+
+    /// Banks on the way keep a little of a transfer. Of money that pays most of a bill, that is not asked for again.
+    pub(super) fn take_shortfall(&mut self, at: usize) {
+        let payment = &self.payer.payments[at];
+        let (id, currency) = (payment.id, payment.currency);
+        if (payment.direction, payment.route) != (Direction::In, Route::Bank) || payment.instrument.is_some() {
+            return;
+        }
+
+        self.settle(currency);
+        let last = self.payer.ledger.get(&ItemKey::Payment(id)).and_then(|own| own.matches.last().cloned());
+        let short_by = self.terms().short_by;
+        if let Some((key, part, _)) = last
+            && let Some(item) = self.payer.ledger.get_mut(&key)
+            && item.is_open()
+            && item.rest <= short_by.min(part)
+        {
+            let amount = std::mem::take(&mut item.rest);
+            item.is_contested = false;
+            self.payer.payments[at].shortfall = Some((key.clone(), amount));
+            self.events.push(EventKind::WriteOff { item: key, amount, currency, is_charge: true });
+        }
+    }
+
+    /// No bank has kept anything of a transfer that is gone, so the payer owes that too.
+    pub(super) fn restore_shortfall(&mut self, at: usize) {
+        let Some((key, amount)) = self.payer.payments[at].shortfall.take() else { return };
+        let item = self.payer.ledger.get_mut(&key).expect("an item stays while a payment names it");
+        item.rest.0 += amount.0;
+        self.events.push(EventKind::WriteOff { currency: item.currency, item: key, amount: -amount, is_charge: true });
+    }
+}

@@ -87,6 +87,10 @@ async fn debits_go_out_and_statements_come_in() -> anyhow::Result<()> {
     shop.run(&format!("bank place {} --customer c4", unplaced[0])).await?;
     assert!(shop.run(&format!("bank place {} --customer c1", unplaced[0])).await.is_err());
 
+    // A sum is undone for all its payments or for none.
+    let sum = shop.payer("c0").await?.payments.remove(0).entries.remove(0);
+    assert!(shop.run(&format!("bank place {sum} --undo")).await.is_err(), "one of them has come back");
+
     let mut balances = Vec::new();
     for at in 0..5 {
         balances.push(shop.payer(&format!("c{at}")).await?.balances.remove(0).balance);
@@ -288,5 +292,45 @@ async fn a_person_says_whether_a_statement_with_known_balances_is_a_further_one(
         assert_eq!(shop.client.import_statement(again).await?.known, 1);
     }
     assert_eq!([shop.account("Assets:Bank").await?, shop.account("Assets:Receivable").await?], ["10", "1"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sum_is_booked_whole_or_not_at_all_and_a_known_day_once() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 2, json!({})).await?;
+    shop.bill(2).await?;
+    for at in 0..2 {
+        let account = "--debit DE89370400440532013000 --holder M --signed 2026-01-05";
+        shop.run(&format!("instruments add giro --customer c{at} {account} --mandate M-{at}")).await?;
+        shop.run(&format!("payments pay --customer c{at} --reference now")).await?;
+    }
+    let [name, creditor, iban, creditor_id] =
+        ["oct", "Shop", "DE02120300000000202051", "DE98ZZZ09999999999"].map(String::from);
+    let request = PutBankFileRequest { name, creditor, iban, creditor_id, ..Default::default() };
+    check_schema(&shop, &shop.client.put_bank_file(request).await?.xml, "pain.008.001.08")?;
+    shop.clock.go("2026-10-20");
+
+    let id = shop.payer("c0").await?.payments.remove(0).id;
+    let single = format!("<TxDtls><Refs><EndToEndId>{id}</EndToEndId></Refs></TxDtls>");
+    let first = statement(("19", 0), &[("NONREF", 1_000, &single)], 0);
+    let first = shop.client.import_statement(first).await?.entries.remove(0);
+
+    // The next statement has that day again, now with a reference, and then the sum of both debits.
+    let mut both = statement(
+        ("19", 0),
+        &[("A", 1_000, &single), ("B", 2_100, "<Btch><PmtInfId>oct-20261019</PmtInfId></Btch>")],
+        0,
+    );
+    both.xml = both.xml.replace("19</Dt></BookgDt><AcctSvcrRef>B", "20</Dt></BookgDt><AcctSvcrRef>B");
+    let reply = shop.client.import_statement(both).await?;
+    assert_eq!((reply.known, reply.entries.len(), reply.entries[0].state.as_str()), (1, 1, "unplaced"));
+    assert_eq!([shop.account("Assets:Bank").await?, shop.account("Assets:Receivable").await?], ["31", "11"]);
+
+    for (entry, flag, open) in
+        [(&first, "--undo", "21"), (&reply.entries[0], "--file oct", "0"), (&reply.entries[0], "--undo", "21")]
+    {
+        shop.run(&format!("bank place {} {flag}", entry.id)).await?;
+        assert_eq!(shop.account("Assets:Receivable").await?, open);
+    }
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use reckoner_client::backup::take::{BackupEvent, take};
 use reckoner_client::client::Client;
-use reckoner_client::proto::{ListPaymentsRequest, PayRequest, ReconcileRequest};
+use reckoner_client::proto::{ListPaymentsRequest, PayBackRequest, PayRequest, ReconcileRequest};
 use reckoner_node::base::config::Config;
 use reckoner_node::base::datadir::DataDir;
 use reckoner_node::local;
@@ -192,6 +192,8 @@ async fn a_restored_backup_moves_no_money_before_it_is_reconciled() -> anyhow::R
     assert_eq!((shop.sandbox.payments().len(), shop.work().await?), (100, vec!["reconcile".to_owned()]));
     let looked = shop.client.reconcile(ReconcileRequest::default()).await?;
     assert_eq!((looked.taken_in, looked.held, looked.problems.len()), (100, true, 0));
+    let payback = PayBackRequest { customer: "c0".into(), reference: "r".into(), ..Default::default() };
+    assert!(shop.client.pay_back(payback).await.is_err_and(|why| why.to_string().contains("--resume")));
     let resumed = shop.client.reconcile(ReconcileRequest { resume: true, ..Default::default() }).await?;
     assert_eq!((resumed.taken_in, resumed.held), (0, false));
     check_paid_once(&shop.client, &shop.sandbox, 101).await?;

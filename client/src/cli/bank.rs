@@ -30,7 +30,7 @@ pub enum BankCommand {
         /// They are of an account of ours that no statement or bank file has named so far
         #[arg(long)]
         new_account: bool,
-        /// They are further statements, though ones with their days and balances have been imported
+        /// They are further statements, though ones with their day and balances have been imported
         #[arg(long)]
         further: bool,
     },

@@ -6,6 +6,7 @@ use reckoner_client::proto::payments_server::Payments;
 use reckoner_client::proto::*;
 use reckoner_shard::base::id::{AccountId, NAME_BYTES_MAX};
 use reckoner_shard::base::money::Money;
+use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::instrument::{BankAccount, Means};
 use reckoner_shard::books::payer;
@@ -141,6 +142,11 @@ impl Payments for PaymentsService {
         let (caller, own) = caller::split(request)?;
         let reference = reference_in(&own.reference)?;
         let by_hand = if own.bank { Some(Route::Bank) } else { own.by_hand.then_some(Route::Hand) };
+        if by_hand.is_none() && self.0.meta.state().commerce().is_held {
+            let why = "the cluster was restored, and may not know that this was paid back already";
+            let detail = format!("{why}; ask again after 'payments reconcile --resume'");
+            return Err(ApiError::from(Refusal::new(Reason::InUse, detail)).into());
+        }
         let (amount, currency) = (optional("amount", &own.amount)?, optional("currency", &own.currency)?);
         let action = PayerAction::PayBack { reference, amount, currency, by_hand };
         self.change(&caller, (&own.customer, &own.payer), action).await
@@ -148,16 +154,19 @@ impl Payments for PaymentsService {
 
     async fn report_payment(&self, request: Request<ReportPaymentRequest>) -> Reply<PayerReply> {
         let (caller, own) = caller::split(request)?;
-        let code = word("code", &own.code)?.unwrap_or_default();
+        let (id, code) = (needed("payment", &own.payment)?, word("code", &own.code)?.unwrap_or_default());
         let outcome = match own.outcome.as_str() {
             "received" => NoticeKind::Received,
             "refused" => NoticeKind::Refused(RefusalClass::of_bank_code(&code)),
             "returned" => NoticeKind::Returned(RefusalClass::of_bank_code(&code)),
             "lost" => NoticeKind::Refused(RefusalClass::Lost),
-            _ => return Err(ApiError::invalid("outcome is received, refused, returned or lost").into()),
+            "not_returned" => {
+                return self.change(&caller, (&own.customer, &own.payer), PayerAction::UndoReturn { id }).await;
+            }
+            _ => return Err(ApiError::invalid("outcome is received, refused, returned, lost or not_returned").into()),
         };
-        let notice = Notice { outcome, code, fee: optional("fee", &own.fee)?.unwrap_or(Money::ZERO), until: None };
-        let action = PayerAction::Report { id: needed("payment", &own.payment)?, notice, by_hand: true };
+        let notice = Notice { code, fee: optional("fee", &own.fee)?.unwrap_or(Money::ZERO), ..Notice::of(outcome) };
+        let action = PayerAction::Report { id, notice, by_hand: true };
         self.change(&caller, (&own.customer, &own.payer), action).await
     }
 

@@ -94,6 +94,7 @@ fn take_in(file: &str, kind: FileKind, order: &BankOrder) -> anyhow::Result<Book
         is_taken_in: true,
         instrument: Some(("".into(), Means::Account(Box::new(account)))),
         file: Some(file.into()),
+        reference: order.request.map(|hash| format!("bank:#{hash:016x}").into()),
         of: order.text.strip_prefix("refund of ").and_then(|id| id.parse().ok()),
         ..Payment::new(id, direction, (Money(order.amount), "EUR".parse()?), day)
     };

@@ -25,7 +25,7 @@ use super::bank_files;
 use super::books_wire::{needed, payer_in};
 use crate::bank::camt::{self, StatementEntry, StatementFile};
 use crate::bank::pain;
-use crate::bank::span::StatementSpan;
+use crate::bank::span::{self, StatementSpan};
 use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::drive::provider_book::change_tables;
@@ -54,16 +54,20 @@ struct PlacedEntry {
 pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> Result<ImportStatementReply, ApiError> {
     let ImportStatementRequest { xml, new_account, further } = request;
     let read = workers::run(context.workers.as_ref(), move || camt::read(&xml)).await;
-    let StatementFile { entries: read, spans } =
+    let StatementFile { entries: mut read, mut spans } =
         read.map_err(|lost| ApiError::unavailable(lost.to_string()))?.map_err(ApiError::invalid)?;
     calls::latest_map(context).await?;
     if !new_account {
         context.meta.state().commerce().check_accounts(&spans)?;
     }
+
+    // A longer statement may show a known day in another form.
+    let (count, repeated) = (read.len(), span::repeated_days(&spans, &context.meta.state().commerce().statements));
+    spans.retain(|own| !repeated.contains(&own.mark()));
+    read.retain(|own| !repeated.contains(&own.statement));
     if !further {
         context.meta.state().commerce().check_twins(&spans)?;
     }
-    let count = read.len();
     let (recorded, mut new) = record(context, read, spans).await?;
     let (read, entries): (Vec<StatementEntry>, Vec<BankEntry>) = recorded.into_iter().unzip();
 
@@ -97,7 +101,11 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
     // An import that broke off has left entries behind, which are new to whoever repeats it.
     let mut results = Vec::with_capacity(bookings.len());
     for round in bookings.chunks(ROUND_ENTRIES) {
-        results.extend(book(context, round, false).await?);
+        let verdicts = dry_run(context, round.iter().map(|own| &own.changes[..]).collect()).await?;
+        let fitting = round.iter().zip(&verdicts).filter(|(_, verdict)| verdict.is_ok()).map(|(own, _)| own);
+        let mut booked = book(context, &fitting.collect::<Vec<_>>(), false).await?.into_iter();
+        results
+            .extend(verdicts.into_iter().filter_map(|own| own.map_or_else(|why| Some(Err(why)), |()| booked.next())));
     }
     let booked = bookings.iter().zip(&results).filter(|(_, result)| **result == Ok(Done::Changed));
     new.extend(booked.map(|(own, _)| own.entry.id.clone()));
@@ -162,6 +170,7 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
     let books = read.await?.view.slot(slot).map(|data| data.books.clone()).unwrap_or_default();
     let entry = books.entry(&id)?.clone();
 
+    let before = entry.placement.clone();
     let without_money = |placement| PlacedEntry {
         entry: BankEntry { placement: Some(placement), ..entry.clone() },
         changes: Vec::new(),
@@ -185,7 +194,12 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
         Some(_) => return undo_placement(context, entry).await,
         None => return Err(ApiError::invalid("name one of customer, payments, file, provider, other and undo")),
     };
-    book(context, std::slice::from_ref(&booking), true).await?.remove(0)?;
+
+    // A booking that broke off may have parts in the books, and has to go on to where it can be undone.
+    if before != booking.entry.placement {
+        dry_run(context, vec![&booking.changes]).await?.remove(0)?;
+    }
+    book(context, &[&booking], true).await?.remove(0)?;
     Ok(entry_out(booking.entry, true))
 }
 
@@ -203,6 +217,8 @@ async fn undo_placement(context: &Arc<Context>, entry: BankEntry) -> Result<prot
         }
         Placement::Provider | Placement::Other => Vec::new(),
     };
+
+    dry_run(context, vec![&changes]).await?.remove(0)?;
 
     let step = |step| {
         let action = SlotAction::UndoEntry { id: entry.id.clone(), placement: placement.clone(), step };
@@ -222,11 +238,24 @@ async fn undo_placement(context: &Arc<Context>, entry: BankEntry) -> Result<prot
     Ok(entry_out(entry, false))
 }
 
+/// Answers for each list of changes whether the books would take all of it. A single change needs no trial.
+async fn dry_run(context: &Arc<Context>, lists: Vec<&[BooksChange]>) -> Result<Vec<Result<(), Refusal>>, ApiError> {
+    let trial = |(slot, change): &BooksChange| match change.clone() {
+        SlotAction::OfPayment { id, action } => Some((*slot, SlotAction::DryRun { id, action })),
+        _ => None,
+    };
+    let trials = lists.iter().map(|list| list.iter().filter(|_| list.len() > 1).filter_map(trial).collect());
+    let trials: Vec<Vec<BooksChange>> = trials.collect();
+    let mut results = books::change_all(context, trials.concat()).await?.into_iter();
+    let verdict = |list: &Vec<_>| results.by_ref().take(list.len()).filter_map(Result::err).last().map_or(Ok(()), Err);
+    Ok(trials.iter().map(verdict).collect())
+}
+
 /// Takes recorded entries to their placements, and answers `Changed` for those that were not there yet. A placement
 /// that the books refuse is taken back.
 async fn book(
     context: &Arc<Context>,
-    bookings: &[PlacedEntry],
+    bookings: &[&PlacedEntry],
     by_hand: bool,
 ) -> Result<Vec<Result<Done, Refusal>>, ApiError> {
     let of_entry = |own: &PlacedEntry, action| (slot_of(&own.entry.id), action);
@@ -234,7 +263,7 @@ async fn book(
         of_entry(own, SlotAction::PlaceEntry { id: own.entry.id.clone(), placement, by_hand })
     };
     let placed: Vec<usize> = (0..bookings.len()).filter(|at| bookings[*at].entry.placement.is_some()).collect();
-    let decisions = placed.iter().map(|at| place(&bookings[*at], bookings[*at].entry.placement.clone()));
+    let decisions = placed.iter().map(|at| place(bookings[*at], bookings[*at].entry.placement.clone()));
     let (mut results, mut decided) = (vec![Ok(Done::Unchanged); bookings.len()], Vec::new());
     for (at, decision) in placed.iter().zip(books::change_all(context, decisions.collect()).await?) {
         decided.extend((decision == Ok(Done::Changed)).then_some(*at));
@@ -246,11 +275,19 @@ async fn book(
     let mut ends = Vec::with_capacity(decided.len());
     for at in decided {
         let own: Vec<_> = booked.by_ref().take(bookings[at].changes.len()).collect();
+        let (booking, has_booked) = (bookings[at], own.iter().any(Result::is_ok));
         results[at] = own.into_iter().try_for_each(|result| result.map(drop)).map(|()| Done::Changed);
-        ends.push(match results[at] {
-            Ok(_) => of_entry(&bookings[at], SlotAction::FinishEntry { id: bookings[at].entry.id.clone() }),
-            Err(_) => place(&bookings[at], None),
-        });
+        if results[at].is_err() && !has_booked {
+            ends.push(place(booking, None));
+            continue;
+        }
+
+        // Where a part was refused since the dry run, the list of work asks for the others to be undone.
+        let id = booking.entry.id.clone();
+        ends.push(of_entry(booking, SlotAction::FinishEntry { id: id.clone() }));
+        let in_part = booking.entry.placement.clone().filter(|_| results[at].is_err());
+        let undo = in_part.map(|placement| SlotAction::UndoEntry { id, placement, step: UndoStep::Begin });
+        ends.extend(undo.map(|action| of_entry(booking, action)));
     }
     books::change_all(context, ends).await?;
     Ok(results)
@@ -281,7 +318,7 @@ async fn to_payments(context: &Context, entry: BankEntry, ids: &[String]) -> Res
         return Err(ApiError::invalid(format!("these payments come to {sum}, the entry to {own}; name all its parts")));
     }
 
-    // A refusal must come before any part is booked.
+    // The parts of a sum have moved already, and no other entry shows them.
     let is_return = sum != entry.amount.0;
     for own in payments.iter().filter(|own| !own.entries.iter().any(|known| *known == *entry.id)) {
         let has_moved = ["pending", "received", "paid", "returned"].contains(&own.state.as_str());

@@ -200,8 +200,7 @@ fn of_cluster(commerce: &CommerceState) -> Vec<Task> {
     (commerce.is_held.then(|| held.to_owned()).into_iter().chain(problems))
         .map(|detail| task("reconcile", "", detail))
         .chain(span::gaps(&commerce.statements).map(|own| {
-            let detail =
-                format!("no statement ends at {}, where that of {} begins; import it", own.opening, own.days.0);
+            let detail = format!("no statement ends at {}, where that of {} begins; import it", own.opening, own.day);
             task("statement", &own.account, detail)
         }))
         .chain(gone.map(|(name, _)| task("endpoint", name, "it has answered 410; put it again, or remove it")))

@@ -26,7 +26,7 @@ const RETURN_FAMILIES: [&str; 5] = ["UPDD", "RRTN", "PRDD", "RCDD", "UPCQ"];
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StatementEntry {
     pub key: EntryKey,
-    /// The [`StatementSpan::mark`] of its statement.
+    /// The [`StatementSpan::mark`] of its statement and day.
     pub statement: u64,
     /// The day of booking.
     pub day: Date,
@@ -81,7 +81,7 @@ impl EntryKey {
 #[derive(Debug, Default)]
 pub struct StatementFile {
     pub entries: Vec<StatementEntry>,
-    /// One for each statement with entries.
+    /// One for each statement and day with entries.
     pub spans: Vec<StatementSpan>,
 }
 
@@ -147,7 +147,7 @@ impl KeyMaker<'_> {
 
 fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), String> {
     let account = statement.text("Acct/Id/IBAN").or(statement.text("Acct/Id/Othr/Id"));
-    let account = account.ok_or("the account is missing")?;
+    let account = &account.ok_or("the account is missing")?.replace(' ', "").to_ascii_uppercase();
     let opening = balance(statement, "OPBD").or_else(|| balance(statement, "PRCD"));
     let opening = opening.ok_or("the opening balance (OPBD or PRCD) is missing")?;
     let closing = balance(statement, "CLBD").ok_or("the closing balance (CLBD) is missing")?;
@@ -165,7 +165,6 @@ fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), S
         *mornings.entry(sum.day).or_default() += sum.amount;
     }
     mornings.values_mut().fold(opening, |balance, of_day| balance + std::mem::replace(of_day, balance));
-    let days = mornings.keys().next().copied().zip(mornings.keys().next_back().copied());
 
     let (mut keys, mut entries) = (KeyMaker { account, currency, mornings, equals: BTreeMap::new() }, Vec::new());
     for entry in booked {
@@ -181,15 +180,23 @@ fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), S
         ));
     }
 
-    let Some(days) = days else { return Ok(()) };
-    let (account, opening, closing) =
-        (format!("{} {currency}", cut(account, 40)), amount_text(opening), amount_text(closing));
-    let of_entry = |own: &StatementEntry| short_hash(&format!("{:?} {} {}", own.key.hash, own.amount, own.text));
-    let content = entries.iter().map(of_entry).fold(0, u64::wrapping_add);
-    let span = StatementSpan { account, days, opening, closing, content };
-    let mark = span.mark();
-    entries.iter_mut().for_each(|own| (own.statement, own.key.equals) = (mark, keys.equals[&own.key.hash]));
-    file.spans.push(span);
+    // Statements that overlap have the same spans for the whole days that they share.
+    let account = format!("{} {currency}", cut(account, 40));
+    let mut days: BTreeMap<Date, (i128, u64)> = BTreeMap::new();
+    for own in &entries {
+        let (sum, content) = days.entry(own.day).or_default();
+        *sum += own.amount;
+        *content = content.wrapping_add(short_hash(&format!("{:?} {} {}", own.key.hash, own.amount, own.text)));
+    }
+    let mut marks = BTreeMap::new();
+    for (day, (sum, content)) in days {
+        let morning = keys.mornings.get(&day).copied().unwrap_or_default();
+        let (opening, closing) = (amount_text(morning), amount_text(morning + sum));
+        let span = StatementSpan { account: account.clone(), day, opening, closing, content };
+        marks.insert(day, span.mark());
+        file.spans.push(span);
+    }
+    entries.iter_mut().for_each(|own| (own.statement, own.key.equals) = (marks[&own.day], keys.equals[&own.key.hash]));
     file.entries.extend(entries);
     Ok(())
 }

@@ -47,6 +47,8 @@ pub struct Creditor {
 pub struct BankOrder {
     /// The `EndToEndId`: 1 to 35 characters of the SEPA set.
     pub id: String,
+    /// The `InstrId`, which goes no further than our bank: the hash of the reference that has asked for it.
+    pub request: Option<u64>,
     /// Whole cents above zero, in steps of 10^-12 euros.
     pub amount: i128,
     /// The day of collection or execution.
@@ -208,8 +210,9 @@ fn transaction(kind: FileKind, order: &BankOrder) -> String {
     let mandate = |(id, signed): &(String, Date)| {
         nest("DrctDbtTx/MndtRltdInf", &(leaf("MndtId", id) + &leaf("DtOfSgntr", &signed.to_string())))
     };
+    let request = order.request.map(|hash| leaf("InstrId", &format!("{hash:016x}")));
     let parts = [
-        leaf("PmtId/EndToEndId", &order.id),
+        nest("PmtId", &(request.unwrap_or_default() + &leaf("EndToEndId", &order.id))),
         match kind {
             FileKind::Debits => amount + &order.mandate.as_ref().map_or(String::new(), mandate) + &agent("DbtrAgt", ""),
             FileKind::Paybacks => nest("Amt", &amount),
@@ -331,6 +334,7 @@ fn read_order(order: &Element, words: &Vocabulary, day: Date) -> Result<BankOrde
     };
     Ok(BankOrder {
         id: order.required("PmtId/EndToEndId")?.into(),
+        request: order.text("PmtId/InstrId").and_then(|digits| u64::from_str_radix(digits, 16).ok()),
         amount: read_amount(order.required(words.amount)?)?,
         day,
         holder: order.required(words.holder)?.into(),
@@ -355,6 +359,7 @@ mod tests {
     fn orders(kind: FileKind) -> [BankOrder; 3] {
         [("p2", 12_000, 19), ("p3", 1, 19), ("p1", 8_050, 20)].map(|(id, cents, day)| BankOrder {
             id: id.into(),
+            request: (cents == 1).then_some(0xabc),
             amount: cents * UNIT / 100,
             day: date(2026, 10, day),
             holder: "O'Neil".into(),

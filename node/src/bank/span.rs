@@ -3,13 +3,12 @@
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
-/// From where to where a statement takes an account.
+/// From where to where a statement takes an account on one day.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct StatementSpan {
     /// With its currency.
     pub account: String,
-    /// Of its first and its last entry.
-    pub days: (Date, Date),
+    pub day: Date,
     pub opening: String,
     pub closing: String,
     /// A hash of its entries, whatever their order.
@@ -24,17 +23,21 @@ impl StatementSpan {
 
     /// A number that stands for it.
     pub fn mark(&self) -> u64 {
-        let StatementSpan { account, days: (first, last), opening, closing, content } = self;
-        short_hash(&format!("{account} {first} {last} {opening} {closing} {content}"))
+        let StatementSpan { account, day, opening, closing, content } = self;
+        short_hash(&format!("{account} {day} {opening} {closing} {content}"))
     }
 
-    /// Whether another statement has its days and balances, and other entries. It may be the same one in another form,
+    fn is_of_day(&self, other: &StatementSpan) -> bool {
+        self.day == other.day && self.account == other.account
+    }
+
+    /// Whether another statement has its day and balances, and other entries. It may be the same one in another form,
     /// or a further one after the account has come back to the opening balance. Only a person knows.
     pub fn is_twin_of(&self, other: &StatementSpan) -> bool {
         *self == StatementSpan { content: self.content, ..other.clone() } && self.content != other.content
     }
 
-    /// The marks of the statements that lead up to this one within its first day, or go on from it within its last.
+    /// The marks of the statements that lead up to this one within its day, or go on from it.
     /// The balances prove that these have none of its entries, however alike they look.
     /// Its twins are among them, since a person has said so.
     pub fn apart(&self, all: &[StatementSpan]) -> Vec<u64> {
@@ -43,7 +46,7 @@ impl StatementSpan {
         let is_circle = |own: &StatementSpan| own.opening == own.closing;
         let may_be_apart = |other: &&StatementSpan| {
             let is_distinct = other.opening != self.opening && other.closing != self.closing;
-            other.account == self.account && is_distinct && !is_circle(other) && !is_circle(self)
+            other.is_of_day(self) && is_distinct && !is_circle(other) && !is_circle(self)
         };
         let chain = |is_next: &dyn Fn(&StatementSpan, &StatementSpan) -> bool| {
             let (mut chain, mut at) = (vec![self], 0);
@@ -55,20 +58,30 @@ impl StatementSpan {
             }
             chain.into_iter().skip(1).map(StatementSpan::mark).collect::<Vec<u64>>()
         };
-        let before = chain(&|own, other| other.closing == own.opening && other.days.1 == self.days.0);
-        let after = chain(&|own, other| other.opening == own.closing && other.days.0 == self.days.1);
+        let before = chain(&|own, other| other.closing == own.opening);
+        let after = chain(&|own, other| other.opening == own.closing);
         [before, after, all.iter().filter(|other| self.is_twin_of(other)).map(StatementSpan::mark).collect()].concat()
     }
 }
 
-/// The statements before which another is missing: none of the others ends where they begin, or reaches into them.
+/// The marks of those days of a longer file that are known in another form. Such a day cannot be a further statement,
+/// unless the account has come back to its opening balance.
+pub fn repeated_days(new: &[StatementSpan], known: &[StatementSpan]) -> Vec<u64> {
+    let is_repeated = |own: &&StatementSpan| {
+        let mut of_day = known.iter().chain(new).filter(|other| other.is_of_day(own));
+        new.iter().any(|other| other.day != own.day)
+            && !known.contains(own)
+            && known.iter().any(|other| own.is_twin_of(other))
+            && of_day.all(|other| other.closing != own.opening)
+    };
+    new.iter().filter(is_repeated).map(StatementSpan::mark).collect()
+}
+
+/// The statements before which another is missing: none of the others ends where they begin.
 pub fn gaps(spans: &[StatementSpan]) -> impl Iterator<Item = &StatementSpan> {
     spans.iter().filter(|own| {
         let mut others = spans.iter().filter(|other| other.account == own.account && other != own);
-        let is_first = others.clone().all(|other| other.days.0 >= own.days.0);
-        !is_first
-            && !others
-                .any(|other| other.closing == own.opening || (other.days.0 < own.days.0 && own.days.0 <= other.days.1))
+        others.clone().any(|other| other.day < own.day) && !others.any(|other| other.closing == own.opening)
     })
 }
 
@@ -87,7 +100,7 @@ mod tests {
             let day = jiff::civil::date(2026, 10, day);
             StatementSpan {
                 account: "DE89 EUR".into(),
-                days: (day, day),
+                day,
                 opening: opening.into(),
                 closing: closing.into(),
                 content: 0,

@@ -128,5 +128,5 @@ pub fn notice_of(answer: &Answer) -> Notice {
     };
     let fee = answer.fee.as_ref().and_then(|fee| fee.parse().ok()).unwrap_or(Money::ZERO);
     let until = answer.until.map(|second| Timestamp(second.saturating_mul(SECOND)));
-    Notice { outcome, code: answer.code.chars().take(35).collect(), fee, until }
+    Notice { code: answer.code.chars().take(35).collect(), fee, until, ..Notice::of(outcome) }
 }

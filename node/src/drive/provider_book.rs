@@ -10,7 +10,7 @@ use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::instrument::Means;
 use reckoner_shard::books::ledger::MEMORY_DAYS;
-use reckoner_shard::books::payment::{Direction, Payment, Route, check_fee};
+use reckoner_shard::books::payment::{Direction, Notice, Payment, Route, check_fee};
 use reckoner_shard::machine::command::Done;
 
 use super::{errands, rebalancer};
@@ -105,16 +105,16 @@ fn changes_of(BookEntry { at, order, answer, .. }: &BookEntry, is_restored: bool
     let (root, payer) = (AccountId::new(&order.customer)?, AccountId::new(&order.payer)?);
     let (id, amount) = (order.id.parse()?, (order.amount.parse()?, order.currency.parse()?));
     let direction = if order.direction == provider::Direction::In { Direction::In } else { Direction::Out };
-    let day = Day::of(Timestamp(at.saturating_mul(SECOND)).check_range("time")?);
+    let at = Timestamp(at.saturating_mul(SECOND)).check_range("time")?;
     let payment = Payment {
         route: Route::Provider,
         is_taken_in: is_restored,
         reference: order.reference.as_deref().map(Into::into),
         instrument: Some((order.instrument.as_str().into(), Means::Card { token: order.token.as_str().into() })),
         of: order.of.as_deref().map(str::parse).transpose()?,
-        ..Payment::new(id, direction, amount, day)
+        ..Payment::new(id, direction, amount, Day::of(at))
     };
     let take_in = PayerAction::TakeIn { payment: Box::new(payment), covers: order.covers.clone() };
-    let report = PayerAction::Report { id, notice: errands::notice_of(answer), by_hand: false };
+    let report = PayerAction::Report { id, notice: Notice { at, ..errands::notice_of(answer) }, by_hand: false };
     Ok([take_in, report].map(|action| books::of_payer(&root, &payer, action)))
 }

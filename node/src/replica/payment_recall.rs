@@ -89,14 +89,16 @@ async fn recalls_for(
 ) -> Result<Vec<(usize, Command)>, Refusal> {
     let keys = match action {
         SlotAction::Payer { root, payer, .. } => BTreeSet::from([(data.root_number(root)?, payer.clone())]),
-        SlotAction::OfPayment { id, .. } => data.books.payers_of(id.home().1).map(|(key, _)| key.clone()).collect(),
+        SlotAction::OfPayment { id, .. } | SlotAction::DryRun { id, .. } => {
+            data.books.payers_of(id.home().1).map(|(key, _)| key.clone()).collect()
+        }
         _ => BTreeSet::new(),
     };
     let mut payers = with_pages(data, keys);
     let stored = payment_pages::read(resources, data, &payers).await?;
 
     // The payer that has a payment is enough. That none has it, the books believe only when all are back.
-    if let SlotAction::OfPayment { id, .. } = action
+    if let SlotAction::OfPayment { id, .. } | SlotAction::DryRun { id, .. } = action
         && let Some((owner, _)) = stored.iter().find(|(_, own)| own.payments.iter().any(|payment| payment.id == *id))
     {
         payers.retain(|(key, _)| key == owner);

@@ -80,7 +80,7 @@ fn first_entry(commands: &[Command]) -> &[Command] {
         let Command::Books(own) = command else { return true };
         let customer = match &own.action {
             SlotAction::Payer { root, .. } => (Some(root.clone()), None),
-            SlotAction::OfPayment { id, .. } => (None, Some(id.home())),
+            SlotAction::OfPayment { id, .. } | SlotAction::DryRun { id, .. } => (None, Some(id.home())),
             _ => return true,
         };
         *counts.entry(customer).and_modify(|count| *count += 1).or_insert(1) <= CUSTOMER_COMMANDS

@@ -16,8 +16,8 @@ pub const ENDPOINTS_MAX: usize = 100;
 const FILE_DAYS: i64 = 830;
 pub const FILES_MAX: usize = 10_000;
 
-/// A year of two accounts. They are compared in pairs.
-const STATEMENTS_MAX: usize = 500;
+/// The banking days that three accounts have while their entries are known. They are compared in pairs.
+const STATEMENTS_MAX: usize = 1_000;
 
 /// Of more problems than a person reads, the first are kept.
 const PROBLEMS_MAX: usize = 100;
@@ -147,7 +147,7 @@ impl CommerceState {
         let Some(own) = new.find(|own| self.statements.iter().any(|known| own.is_twin_of(known))) else {
             return Ok(());
         };
-        let StatementSpan { days: (day, _), opening, closing, .. } = own;
+        let StatementSpan { day, opening, closing, .. } = own;
         let next = "if this is that one in another form, leave it; if it is a further one, import it with --further";
         let detail = format!("a statement of {day} from {opening} to {closing} came with other entries; {next}");
         Err(Refusal::new(Reason::VersionConflict, detail))
@@ -174,7 +174,7 @@ impl CommerceState {
             }
             CommerceChange::Statements(spans) => {
                 self.statements.extend(spans);
-                self.statements.sort_by(|one, other| (one.days, one).cmp(&(other.days, other)));
+                self.statements.sort_by(|one, other| (one.day, one).cmp(&(other.day, other)));
                 self.statements.dedup();
                 self.statements.drain(..self.statements.len().saturating_sub(STATEMENTS_MAX));
             }

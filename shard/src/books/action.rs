@@ -96,6 +96,11 @@ pub enum SlotAction {
         placement: Placement,
         step: UndoStep,
     },
+    /// Is refused where `OfPayment` would be, and changes nothing. So a sum is booked for all its payers or none.
+    DryRun {
+        id: PaymentId,
+        action: PayerAction,
+    },
 }
 
 /// An amount above zero; without a currency it is in the payer's.
@@ -187,6 +192,10 @@ pub enum PayerAction {
     /// The payments that an entry of a statement shows are as if it had not come.
     UndoEntry {
         entry: Box<str>,
+    },
+    /// A return was reported by mistake.
+    UndoReturn {
+        id: PaymentId,
     },
 }
 

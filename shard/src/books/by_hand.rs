@@ -8,7 +8,7 @@ use super::event::{EventKind, Signal};
 use super::instrument::{INSTRUMENTS_MAX, Instrument, InstrumentState, Means};
 use super::ledger::{ITEMS_MAX, Item, ItemKey, MEMORY_DAYS, total};
 use super::payer::{HOLD_DAYS_MAX, HOLDS_MAX, Hold};
-use super::payment::{Direction, Payment, PaymentState, RefusalClass, Route};
+use super::payment::{Direction, Payment, PaymentState, RefusalClass, Route, reference_hash};
 use super::session::{AMOUNT_LIMIT, Session, invalid};
 use crate::base::id::{Currency, check_name};
 use crate::base::money::{Money, SCALE};
@@ -59,6 +59,7 @@ impl Session<'_> {
             PayerAction::BankNotice { id, entry, amount, code, fee } => {
                 self.bank_notice((*id, entry), *amount, code, *fee)
             }
+            PayerAction::UndoReturn { id } => self.undo_return(*id),
             PayerAction::UndoEntry { entry } => self.undo_entry(entry),
             PayerAction::TakeIn { payment, covers } => self.take_in(payment, covers),
             PayerAction::Recall { pages, stored } => {
@@ -403,21 +404,18 @@ impl Session<'_> {
 
     /// Notes a name under which money is booked. One whose payment or item the books have forgotten is refused.
     fn use_name(&mut self, kind: &str, name: &str) -> Result<(), Refusal> {
-        let hash = xxhash_rust::xxh3::xxh3_64(format!("{kind} {name}").as_bytes());
-        let Err(at) = self.payer.used_names.binary_search(&hash) else {
-            let next = "if this is other money, choose another name";
-            let detail =
-                format!("{kind} '{name}' was booked more than {MEMORY_DAYS} days ago, and is not again; {next}");
-            return Err(Refusal::new(Reason::VersionConflict, detail));
-        };
-        self.payer.used_names.insert(at, hash);
-        Ok(())
+        // No reference has a line break, so an opening takes none of their names.
+        let hash = if kind == "reference" { reference_hash(name) } else { reference_hash(&format!("{kind}\n{name}")) };
+        let next = "if this is other money, choose another name";
+        let detail = format!("{kind} '{name}' was booked more than {MEMORY_DAYS} days ago, and is not again; {next}");
+        same_or_conflict(self.payer.note_name(hash), detail)
     }
 
     /// The payments that a request of this reference has made.
     fn with_reference(&self, reference: &str) -> Result<Vec<&Payment>, Refusal> {
         name_in("reference", reference)?;
-        Ok(self.payer.payments.iter().filter(|own| own.reference.as_deref() == Some(reference)).collect())
+        let hash = Some(reference_hash(reference));
+        Ok(self.payer.payments.iter().filter(|own| own.reference.as_deref().map(reference_hash) == hash).collect())
     }
 }
 

@@ -55,8 +55,17 @@ pub struct Item {
     pub is_contested: bool,
     /// Of a credit document: the number of the bill that it pays back of.
     pub refunds: Option<u64>,
-    /// Of a payment, which may come back: what it settles, and whether that was written off before.
-    pub matches: Vec<(ItemKey, Money, bool)>,
+    /// Of a payment, which may come back: what it settles, and how that stood before.
+    pub matches: Vec<(ItemKey, Money, PriorState)>,
+}
+
+/// How an item stood before a payment settled it, and stands again if that comes back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PriorState {
+    Open,
+    /// The payment has ended an objection.
+    Contested,
+    WrittenOff,
 }
 
 /// A payer's items of all currencies, by key.
@@ -260,10 +269,15 @@ impl Ledger {
             let taken_of = if undoes { &mut item.written_off } else { &mut item.rest };
             let part = taken_of.0.min(left);
             taken_of.0 -= part;
-            item.is_contested &= !item.rest.is_zero();
+            let ends_objection = item.rest.is_zero() && std::mem::take(&mut item.is_contested);
             left -= part;
             if part > 0 && matches!(has, ItemKey::Payment(_)) {
-                self.0[source].matches.push((key.clone(), Money(part), undoes));
+                let prior = match () {
+                    () if undoes => PriorState::WrittenOff,
+                    () if ends_objection => PriorState::Contested,
+                    () => PriorState::Open,
+                };
+                self.0[source].matches.push((key.clone(), Money(part), prior));
             }
             if left == 0 {
                 break;
@@ -273,13 +287,14 @@ impl Ledger {
         Money(offered - left)
     }
 
-    /// Takes a payment out: what it settled is open or written off as it was before. Answers these items.
+    /// Takes a payment out: what it settled stands as it did before. Answers these items.
     pub(super) fn take_back(&mut self, payment: PaymentId) -> Vec<ItemKey> {
         let Ok(at) = self.position(&ItemKey::Payment(payment)) else { return Vec::new() };
         let mut opened = Vec::new();
-        for (key, part, was_written_off) in self.0.remove(at).matches {
+        for (key, part, prior) in self.0.remove(at).matches {
             let item = self.get_mut(&key).expect("an item stays while a payment names it");
-            let taken_of = if was_written_off { &mut item.written_off } else { &mut item.rest };
+            item.is_contested |= prior == PriorState::Contested;
+            let taken_of = if prior == PriorState::WrittenOff { &mut item.written_off } else { &mut item.rest };
             taken_of.0 += part.0;
             opened.push(key);
         }

@@ -1,13 +1,15 @@
 //! Requests that come again after years, entries that were placed wrongly, and money that must not take a wrong way.
 
 use super::action::PayerAction;
+use super::instrument::InstrumentState;
 use super::journal::RECEIVABLE;
 use super::payment::NoticeKind::{self, Received, Refused, Returned};
-use super::payment::RefusalClass::{Objected, Soft};
-use super::payment::{Dispute, Payment, PaymentState, Route};
+use super::payment::RefusalClass::{Hard, Objected, Soft};
+use super::payment::{Dispute, Notice, Payment, PaymentState, Route, reference_hash};
 use super::test_payer::{TestPayer, card, debit, euro, money};
 use crate::base::payment_terms::FreeMoney;
 use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::Timestamp;
 
 const CLEARING: &str = "Assets:Clearing:Bank";
 const CHARGES: &str = "Expenses:PaymentCharges";
@@ -172,4 +174,71 @@ fn a_payback_whose_refund_a_restore_has_lost_is_not_collected() {
     restored.refund("30", 1);
     restored.go("2026-04-01");
     assert_eq!((restored.last(), restored.tasks().len(), restored.open().as_str()), (1, 0, ""));
+}
+
+#[test]
+fn a_payback_that_a_restore_has_taken_in_from_a_file_keeps_its_reference() {
+    let [mut old, mut restored] = [0, 1].map(|_| paying(&debit()));
+    for own in [&mut old, &mut restored] {
+        own.tell(0, Received, "0");
+        own.refund("50", 1);
+    }
+    old.pay_back("ticket", Some("20")).unwrap();
+    let reference = Some(format!("bank:#{:016x}", reference_hash("ticket")).into());
+    let payment = Box::new(Payment { is_taken_in: true, reference, ..old.payer.payments[1].clone() });
+    restored.act(&PayerAction::TakeIn { payment, covers: vec![] }).unwrap();
+    restored.pay_back("ticket", Some("20")).unwrap();
+    assert_eq!((restored.last(), restored.payer.spare(euro())), (1, money("30")));
+}
+
+#[test]
+fn an_objection_outlasts_money_that_comes_and_goes() {
+    for amount in ["80", "79.50", "40", "100"] {
+        let mut own = paying(&card("tok"));
+        own.tell(0, NoticeKind::Dispute(Dispute::Lost), "0");
+        let items = vec!["acme-0001".to_owned()];
+        own.act(&PayerAction::Transfer { entry: "a".into(), amount: (money(amount), euro()), items }).unwrap();
+        undo(&mut own, "a").unwrap();
+        own.go("2026-03-01");
+        assert_eq!((own.open().as_str(), own.last(), own.tasks()), ("0001 80 contested", 1, vec!["contested"]));
+    }
+}
+
+#[test]
+fn a_return_that_was_reported_by_mistake_is_taken_back_with_all_that_followed() {
+    for class in [Soft, Hard, Objected] {
+        let mut own = paying(&debit());
+        place(&mut own, "a", "80", 0);
+        own.tell(0, Returned(class), "3");
+        own.go("2026-01-24");
+        let not_returned = PayerAction::UndoReturn { id: own.payer.payments[0].id };
+        (0..2).for_each(|_| own.act(&not_returned).unwrap());
+        assert_eq!([own.open(), own.account(CHARGES), own.account(CLEARING)], ["", "0", "80"]);
+        assert!(own.tasks().is_empty() && own.payer.under_way().is_empty());
+        assert_eq!(own.payer.instruments[0].state, InstrumentState::Good);
+
+        // A statement's return goes with its entry, and so does a fee that a person has corrected.
+        place(&mut own, "b", "-83", 0);
+        assert!(own.act(&not_returned).is_err());
+        let notice = Notice { fee: money("8"), ..Notice::of(Returned(Soft)) };
+        own.act(&PayerAction::Report { id: own.payer.payments[0].id, notice, by_hand: true }).unwrap();
+        undo(&mut own, "b").unwrap();
+        assert_eq!([own.open(), own.account(CHARGES)], ["", "0"]);
+    }
+}
+
+#[test]
+fn a_dispute_that_was_won_may_begin_again_in_whatever_order_that_is_told() {
+    use Dispute::{Lost, Taken, Won};
+    for (end, open) in [(Lost, "0001 80 contested"), (Won, "")] {
+        for order in 0..4_usize.pow(4) {
+            let mut own = paying(&card("tok"));
+            for at in (0..4).map(|digit| (order >> (2 * digit)) & 3).chain(0..4) {
+                let outcome = NoticeKind::Dispute([Taken, Won, Taken, end][at]);
+                let notice = Notice { at: Timestamp(1 + at as i64), ..Notice::of(outcome) };
+                own.act(&PayerAction::Report { id: own.payer.payments[0].id, notice, by_hand: false }).unwrap();
+            }
+            assert_eq!(own.open(), open, "{order}");
+        }
+    }
 }

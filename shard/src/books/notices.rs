@@ -5,7 +5,11 @@ use super::day::Day;
 use super::event::{EventKind, PaymentSummary};
 use super::instrument::{InstrumentState, Means};
 use super::ledger::{Item, ItemKey, MEMORY_DAYS, PaymentId};
-use super::payment::{Direction, Dispute, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route, check_fee};
+use super::payer::Payer;
+use super::payment::{
+    Direction, Dispute, EntryLink, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route, check_fee,
+    reference_hash,
+};
 use super::session::{Session, invalid};
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
@@ -78,6 +82,8 @@ impl Session<'_> {
         if is_news || (by_hand && !fee.is_zero()) {
             let before = std::mem::replace(&mut self.payer.payments[at].fee, fee);
             let amount = if is_news { fee } else { Money(fee.0 - before.0) };
+            let of_outcome = |own: &&mut EntryLink| !is_news && own.is_return == (state == PaymentState::Returned);
+            self.payer.payments[at].entries.iter_mut().filter(of_outcome).for_each(|own| own.fee.0 += amount.0);
             self.events.extend((!amount.is_zero()).then_some(EventKind::Fee { payment: id, route, amount, currency }));
         }
         Ok(())
@@ -115,6 +121,9 @@ impl Session<'_> {
         {
             (*name, *means) = (known.name.clone(), known.means.clone());
         }
+        if let Some(reference) = payment.reference.as_deref().filter(|_| payment.direction == Direction::Out) {
+            self.payer.note_name(reference_hash(reference));
+        }
         self.payer.payments.push(payment);
         self.set_state(self.payer.payments.len() - 1, state);
         Ok(())
@@ -147,7 +156,10 @@ impl Session<'_> {
             NoticeKind::Dispute(next)
                 if direction == Direction::In && (may_come || matches!(state, Received | Returned)) =>
             {
-                if dispute.is_some_and(|now| now.rank() >= next.rank()) {
+                // A payer may dispute again what we have won. Only the provider's times tell that from a late notice.
+                let last = self.payer.payments[at].disputed_at;
+                let is_again = dispute == Some(Dispute::Won) && next != Dispute::Won && notice.at > last;
+                if notice.at < last || (dispute.is_some_and(|now| now.rank() >= next.rank()) && !is_again) {
                     return false;
                 }
                 if may_come {
@@ -162,6 +174,7 @@ impl Session<'_> {
                 }
                 let payment = &mut self.payer.payments[at];
                 (payment.dispute, payment.changed_at) = (Some(next), self.around.clock.now);
+                payment.disputed_at = notice.at;
                 self.events.push(EventKind::Dispute(PaymentSummary::of(payment), next));
             }
             _ => return false,
@@ -171,20 +184,12 @@ impl Session<'_> {
 
     /// Books a payment that has happened.
     pub(super) fn arrive(&mut self, at: usize) {
-        self.payer.payments[at].failure = None;
+        self.lift_failure(at);
         self.set_state(at, PaymentState::Received);
         let payment = self.payer.payments[at].clone();
         let amount = (payment.amount, payment.currency);
         if payment.direction == Direction::In {
             self.take_money(payment.id, amount, &payment.covers);
-            for key in &payment.covers {
-                // A dispute that is won ends the objection, also where other money has settled a part meanwhile.
-                self.payer
-                    .ledger
-                    .get_mut(key)
-                    .into_iter()
-                    .for_each(|item| item.is_contested &= payment.dispute.is_none());
-            }
             return self.set_instrument(&payment, InstrumentState::Good, None);
         }
 
@@ -208,6 +213,51 @@ impl Session<'_> {
         }
     }
 
+    /// A payment has happened after all, so what followed from its failure ends: an objection, or a dead instrument.
+    fn lift_failure(&mut self, at: usize) {
+        let Payer { payments, ledger, instruments, .. } = &mut self.payer;
+        let payment = &mut payments[at];
+        let Some((class, code)) = payment.failure.take() else { return };
+        if class == RefusalClass::Objected {
+            let covered = ledger.items_mut().iter_mut().filter(|item| payment.covers.contains(&item.key));
+            covered.for_each(|item| item.is_contested = false);
+        }
+        let instrument = instruments.iter_mut().find(|own| payment.uses(&own.name, &own.means));
+        if let Some(own) = instrument.filter(|own| own.state == InstrumentState::Dead)
+            && payment.route == Route::Bank
+            && ends_account(class, &code)
+        {
+            own.state = InstrumentState::Good;
+            self.events.push(EventKind::Instrument { name: own.name.clone(), state: Some(own.state) });
+        }
+    }
+
+    /// Takes back a return that a person has reported by mistake.
+    pub(super) fn undo_return(&mut self, id: PaymentId) -> Result<(), Refusal> {
+        let at = self.position(id)?;
+        let payment = &mut self.payer.payments[at];
+        let why = match (payment.state, payment.entry(true)) {
+            (PaymentState::Received, _) => return Ok(()),
+            (_, Some(entry)) => format!("came back by entry {}; use 'bank place --undo'", entry.id),
+            _ if payment.dispute.is_some() => "is disputed; only the provider ends that".to_owned(),
+            _ if payment.is_undone() => "was undone with its entry; place that again".to_owned(),
+            (PaymentState::Returned, None) => {
+                let (amount, route, currency) = (-std::mem::take(&mut payment.fee), payment.route, payment.currency);
+                self.events.extend((!amount.is_zero()).then_some(EventKind::Fee {
+                    payment: id,
+                    route,
+                    amount,
+                    currency,
+                }));
+                self.arrive(at);
+                self.take_shortfall(at);
+                return Ok(());
+            }
+            (state, None) => format!("is {}, and has not come back", state.word()),
+        };
+        Err(Refusal::new(Reason::VersionConflict, format!("payment {id} {why}")))
+    }
+
     /// Takes a payment to `Refused` or `Returned`, and its items and its instrument to what the class says.
     pub(super) fn fail(&mut self, at: usize, state: PaymentState, class: RefusalClass, notice: &Notice) {
         let (today, id) = (self.today, self.payer.payments[at].id);
@@ -224,9 +274,8 @@ impl Session<'_> {
         self.restore_shortfall(at);
         let payment = self.payer.payments[at].clone();
 
-        // A closed account is closed both ways, and a mandate that the bank does not know will not be known later.
         // A card may refuse a payback for reasons of that one payment.
-        if payment.route == Route::Bank && (class == RefusalClass::Hard || &*notice.code == "MD01") {
+        if payment.route == Route::Bank && ends_account(class, &notice.code) {
             self.set_instrument(&payment, InstrumentState::Dead, None);
         }
         if !is_in {
@@ -275,6 +324,11 @@ impl Session<'_> {
             self.events.push(EventKind::Instrument { name: instrument.name.clone(), state: Some(state) });
         }
     }
+}
+
+/// A closed account is closed both ways, and a mandate that the bank does not know will not be known later.
+fn ends_account(class: RefusalClass, code: &str) -> bool {
+    class == RefusalClass::Hard || code == "MD01"
 }
 
 /// The most that one SEPA payment may be, by the scheme's rulebooks: 999,999,999.99 euros.

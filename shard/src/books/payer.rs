@@ -148,6 +148,11 @@ impl Payer {
         all.iter().find(|own| self.terms.as_deref().is_none_or(|name| own.name == name)).unwrap_or(PaymentTerms::NONE)
     }
 
+    /// Adds to the used names; false where it is among them.
+    pub(super) fn note_name(&mut self, hash: u64) -> bool {
+        self.used_names.binary_search(&hash).map_err(|at| self.used_names.insert(at, hash)).is_err()
+    }
+
     pub fn step(&self) -> &str {
         self.steps.last().map_or(CLEAR, |(id, _)| id)
     }

@@ -48,6 +48,8 @@ pub struct Payment {
     /// Why it was refused or returned, with the provider's or the bank's code.
     pub failure: Option<(RefusalClass, Box<str>)>,
     pub dispute: Option<Dispute>,
+    /// The provider's time of the last step of its dispute.
+    pub disputed_at: Timestamp,
     /// What was booked with the latest notice, so that a person can correct it.
     pub fee: Money,
     /// It was made by the cluster that this one was restored from.
@@ -128,6 +130,8 @@ pub struct Notice {
     pub fee: Money,
     /// Of a limit: when it ends.
     pub until: Option<Timestamp>,
+    /// When it happened, by the provider's book; zero where that is not known.
+    pub at: Timestamp,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -152,9 +156,19 @@ pub fn check_fee(fee: Money, (amount, currency): (Money, Currency)) -> Result<()
     Err(format!("{fee} is no fee of this payment; a fee is an amount of up to {}", most.in_currency(currency)))
 }
 
+/// The code of a payment whose entry was undone.
+pub(super) const UNDONE: &str = "undone";
+
+/// Stands for a reference where there is no room for it, as in a bank file. A payment that was taken in from such a
+/// file has `bank:#` and the hash in hexadecimal digits as its reference.
+pub fn reference_hash(reference: &str) -> u64 {
+    let given = reference.strip_prefix("bank:#").and_then(|digits| u64::from_str_radix(digits, 16).ok());
+    given.unwrap_or_else(|| xxhash_rust::xxh3::xxh3_64(reference.as_bytes()))
+}
+
 impl Notice {
     pub fn of(outcome: NoticeKind) -> Notice {
-        Notice { outcome, code: "".into(), fee: Money::ZERO, until: None }
+        Notice { outcome, code: "".into(), fee: Money::ZERO, until: None, at: Timestamp(0) }
     }
 }
 
@@ -265,6 +279,7 @@ impl Payment {
             shortfall: None,
             failure,
             dispute,
+            disputed_at: Timestamp(0),
             fee: Money::ZERO,
             is_taken_in,
         }
@@ -289,6 +304,11 @@ impl Payment {
     /// Whether a statement has shown it, and only a person's word says that it came back.
     pub fn has_unshown_return(&self) -> bool {
         self.state == PaymentState::Returned && self.entry(false).is_some() && self.entry(true).is_none()
+    }
+
+    /// Whether its entry was undone, which is no failure of the payer.
+    pub fn is_undone(&self) -> bool {
+        self.failure.as_ref().is_some_and(|(class, code)| *class == RefusalClass::Lost && **code == *UNDONE)
     }
 
     /// Whether nobody waits for news of it.

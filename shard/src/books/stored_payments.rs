@@ -23,7 +23,7 @@ impl Payer {
             && match action {
                 Set { .. } | PutInstrument { .. } | RemoveInstrument { .. } | PutHold(_) | RemoveHold { .. } => false,
                 Begin { .. } | Recall { .. } => false,
-                Report { id, .. } | BankNotice { id, .. } => self.payment(*id).is_none(),
+                Report { id, .. } | BankNotice { id, .. } | UndoReturn { id } => self.payment(*id).is_none(),
                 TakeIn { payment, .. } => self.payment(payment.id).is_none(),
                 Pay { .. } | Receive { .. } | Transfer { .. } | PayBack { .. } | Buy(_) => true,
                 WriteOff { .. } | Uphold { .. } | Opening { .. } | UndoEntry { .. } => true,
@@ -57,7 +57,7 @@ impl Payer {
         let ended = self.payments.iter().filter(|own| own.has_ended()).map(|own| Day::of(own.changed_at));
         let settled = self.ledger.items().iter().filter(|item| item.is_settled()).map(|item| item.booked);
         let days = ended.chain(settled).map(|day| self.leaves_on(day, terms));
-        days.filter(|day| *day > today && !self.has_free_money()).min()
+        days.filter(|day| *day > today).min().filter(|_| !self.has_free_money())
     }
 
     /// The first day on which something that last changed on a day may leave.

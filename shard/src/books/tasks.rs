@@ -50,9 +50,8 @@ impl Task<'_> {
                 of_payment("unclear_payment", own, "have no answer; ask the provider, then use 'payments report'")
             }
             Task::UnshownReturn(own) => {
-                let entry = own.entry(false).map_or("", |own| &own.id);
-                let what = format!("came back on no statement; import it, or use 'bank place {entry} --undo'");
-                of_payment("unclear_payment", own, &what)
+                let what = "came back on no statement; import it, or use 'payments report --outcome not_returned'";
+                of_payment("unclear_payment", own, what)
             }
             Task::Dispute(own) => of_payment("dispute", own, "are disputed; give the provider your evidence"),
             Task::LostItem(own, item) => {
@@ -137,12 +136,14 @@ impl Payer {
         if !terms.steps.is_empty() {
             return Vec::new();
         }
-        let failed = self.covered_by(|state| matches!(state, PaymentState::Refused | PaymentState::Returned));
+        let failed = self.payments.iter().filter(|own| own.failure.is_some() && !own.is_undone());
+        let mut failed: Vec<&ItemKey> = failed.flat_map(|own| &own.covers).collect();
+        failed.sort();
         let planned = self.ledger.currencies().into_iter().flat_map(|own| self.collections(terms, own, today));
         let mut coming: Vec<ItemKey> = planned.map(|own| own.item.key.clone()).chain(self.under_way()).collect();
         coming.sort();
         let open = self.ledger.items().iter().filter(|item| item.is_open() && !item.is_contested);
-        open.filter(|item| failed.binary_search(&item.key).is_ok() && coming.binary_search(&item.key).is_err())
+        open.filter(|item| failed.binary_search(&&item.key).is_ok() && coming.binary_search(&item.key).is_err())
             .collect()
     }
 

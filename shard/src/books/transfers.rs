@@ -1,8 +1,8 @@
 //! What the entries of statements do to a payer's payments, and how each of these effects is undone.
 
 use super::event::EventKind;
-use super::ledger::{ITEMS_MAX, ItemKey, PaymentId, total};
-use super::payment::{Direction, EntryLink, Notice, NoticeKind, PaymentState, RefusalClass, Route};
+use super::ledger::{ITEMS_MAX, ItemKey, PaymentId, PriorState, total};
+use super::payment::{Direction, EntryLink, Notice, NoticeKind, PaymentState, RefusalClass, Route, UNDONE};
 use super::session::{Session, invalid};
 use crate::base::id::Currency;
 use crate::base::money::Money;
@@ -66,7 +66,7 @@ impl Session<'_> {
             if is_return { NoticeKind::Returned(RefusalClass::of_bank_code(code)) } else { NoticeKind::Received };
         let (before, told) = (payment.state, self.events.len());
         if is_return || payment.state != PaymentState::Returned {
-            self.report(id, &Notice { outcome, code: code.into(), fee: kept, until: None }, true)?;
+            self.report(id, &Notice { code: code.into(), fee: kept, ..Notice::of(outcome) }, true)?;
         }
         let fee_of = |event: &EventKind| if let EventKind::Fee { amount, .. } = event { *amount } else { Money::ZERO };
         let fee = total(self.events[told..].iter().map(fee_of));
@@ -107,7 +107,7 @@ impl Session<'_> {
 
     /// Takes the money of a payment out of the books. No instrument is to blame for that.
     fn undo_arrival(&mut self, at: usize, goal: PaymentState) -> Result<(), Refusal> {
-        let notice = Notice { code: "undone".into(), ..Notice::of(NoticeKind::Returned(RefusalClass::Lost)) };
+        let notice = Notice { code: UNDONE.into(), ..Notice::of(NoticeKind::Returned(RefusalClass::Lost)) };
         self.fail(at, PaymentState::Returned, RefusalClass::Lost, &notice);
 
         if goal.has_left() {
@@ -142,7 +142,10 @@ impl Session<'_> {
             && item.rest <= short_by.min(part)
         {
             let amount = std::mem::take(&mut item.rest);
-            item.is_contested = false;
+            if std::mem::take(&mut item.is_contested) {
+                let own = self.payer.ledger.get_mut(&ItemKey::Payment(id)).and_then(|own| own.matches.last_mut());
+                own.into_iter().for_each(|last| last.2 = PriorState::Contested);
+            }
             self.payer.payments[at].shortfall = Some((key.clone(), amount));
             self.events.push(EventKind::WriteOff { item: key, amount, currency, is_charge: true });
         }

@@ -431,6 +431,11 @@ impl State {
             SlotAction::OfPayment { id, action } => {
                 keeper.act(data, &payer_of(data, *id, action)?, action, &mut paid)?
             }
+            SlotAction::DryRun { id, action } => {
+                let key = payer_of(data, *id, action)?;
+                data.roots[key.0].check_not_halted()?;
+                keeper.session(data, &key, &keeper.own_catalogue(data, key.0)).act(action).map(|()| false)?
+            }
             SlotAction::File { name, direction, planned_before, most } => {
                 let mut count = 0;
                 for key in data.books.queued(Queue::BankFile, *planned_before).cloned().collect::<Vec<PayerKey>>() {

@@ -471,7 +471,7 @@ fn books(draw: &mut Draw, now: Timestamp) -> BooksCommand {
     let (reference, items) = (name.clone(), vec![format!("{root}-0001"); draw.below(3)]);
     let id = PaymentId::new((slot, 0), 1, &root, 1 + draw.below(2) as u32);
     let outcome = draw.of(&[NoticeKind::Received, NoticeKind::Silent, NoticeKind::Returned(RefusalClass::Limit)]);
-    let notice = Notice { outcome, code: name.clone(), fee: money(draw), until: Some(draw.time(now)) };
+    let notice = Notice { outcome, code: name.clone(), fee: money(draw), until: Some(draw.time(now)), at: now };
     let action = match draw.below(12) {
         0 => PayerAction::PutInstrument { name, means: Means::Card { token: "tok".into() } },
         1 => PayerAction::PutHold(Hold { name, by: reference.clone(), reason: reference, until: day }),

@@ -73,10 +73,10 @@ async fn debits_go_out_and_statements_come_in() -> anyhow::Result<()> {
         "its balances do not add up"
     );
     let mut unplaced = Vec::new();
-    for (some, known, new) in
-        [(&entries[..2], 0, 2), (&entries[..2], 2, 0), (&entries[1..], 1, 2), (&entries[..], 4, 0)]
+    for (some, opening, known, new) in
+        [(&entries[..2], 0, 0, 2), (&entries[..2], 0, 2, 0), (&entries[1..], 3_300, 1, 2), (&entries[..], 0, 4, 0)]
     {
-        let reply = shop.client.import_statement(statement(("19", 0), some, 0)).await?;
+        let reply = shop.client.import_statement(statement(("19", opening), some, 0)).await?;
         assert_eq!((reply.known, reply.entries.len()), (known, new));
         unplaced.extend(reply.entries.into_iter().filter(|own| own.state == "unplaced").map(|own| own.id));
     }
@@ -332,5 +332,21 @@ async fn a_sum_is_booked_whole_or_not_at_all_and_a_known_day_once() -> anyhow::R
         shop.run(&format!("bank place {} {flag}", entry.id)).await?;
         assert_eq!(shop.account("Assets:Receivable").await?, open);
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_day_that_comes_again_longer_and_in_another_form_books_only_the_rest() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 1, json!({})).await?;
+    shop.bill(1).await?;
+    let [a, b, c, d] = [("A", 100, ""), ("NONREF", 100, ""), ("NONREF", 200, ""), ("NONREF", 400, "")];
+    for (opening, entries, new) in
+        [(0, &[a][..], 1), (100, &[c], 1), (0, &[b, c, d], 1), (0, &[b, c, d], 0), (0, &[a], 0), (100, &[c], 0)]
+    {
+        let reply = shop.client.import_statement(statement(("02", opening), entries, 0)).await?;
+        assert_eq!((reply.entries.len(), reply.known as usize), (new, entries.len() - new), "{entries:?}");
+    }
+    assert!(shop.client.import_statement(statement(("02", 0), &[("E", 50, "")], 0)).await.is_err());
+    assert_eq!(shop.account("Assets:Bank").await?, "7");
     Ok(())
 }

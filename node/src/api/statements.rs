@@ -25,7 +25,7 @@ use super::bank_files;
 use super::books_wire::{needed, payer_in};
 use crate::bank::camt::{self, StatementEntry, StatementFile};
 use crate::bank::pain;
-use crate::bank::span::{self, StatementSpan};
+use crate::bank::span::{self, EntryOrigin, StatementSpan};
 use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::drive::provider_book::change_tables;
@@ -67,6 +67,9 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
     read.retain(|own| !repeated.contains(&own.statement));
     if !further {
         context.meta.state().commerce().check_twins(&spans)?;
+        for own in &spans {
+            drop_known(context, own, &mut read).await?;
+        }
     }
     let (recorded, mut new) = record(context, read, spans).await?;
     let (read, entries): (Vec<StatementEntry>, Vec<BankEntry>) = recorded.into_iter().unzip();
@@ -112,6 +115,44 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
     let new = bookings.into_iter().zip(results).filter(|(own, _)| new.contains(&own.entry.id));
     let entries: Vec<_> = new.map(|(own, result)| entry_out(own.entry, result.is_ok())).collect();
     Ok(ImportStatementReply { known: (count - entries.len()) as u32, entries })
+}
+
+/// Leaves out the entries of a day that earlier statements have shown in another form, as the balances prove.
+async fn drop_known(
+    context: &Arc<Context>,
+    own: &StatementSpan,
+    read: &mut Vec<StatementEntry>,
+) -> Result<(), ApiError> {
+    let (state, statement) = (context.meta.state(), own.mark());
+    let known = span::known_balances(own, &state.commerce().statements);
+    if known.is_empty() {
+        return Ok(());
+    }
+
+    // The transactions of an entry share the origin of its first.
+    let of_day: Vec<&StatementEntry> = read.iter().filter(|entry| entry.statement == statement).collect();
+    let find = |id: String| (slot_of(&id), SlotAction::FindEntry { id: id.into(), statement });
+    let found = books::change_all(context, of_day.iter().map(|entry| find(entry.key.id())).collect()).await?;
+    let mut entries: Vec<(i128, EntryOrigin)> = Vec::with_capacity(of_day.len());
+    for (entry, found) in of_day.iter().zip(found) {
+        let origin = match (entries.last().filter(|_| !entry.key.is_first()), found) {
+            (Some(before), _) => before.1,
+            (None, Ok(Done::Count(0))) => EntryOrigin::Another,
+            (None, Ok(_)) => EntryOrigin::Itself,
+            (None, Err(_)) => EntryOrigin::Nobody,
+        };
+        entries.push((entry.amount, origin));
+    }
+
+    let Some(prefix) = span::known_prefix(needed::<Money>("balance", &own.opening)?.0, &entries, &known) else {
+        let StatementSpan { day, opening, .. } = own;
+        let next = "import one that goes on from there, or with --further if all its entries are new";
+        let detail = format!("{day} is known from {opening} to {} with other entries; {next}", known.join(" and "));
+        return Err(Refusal::new(Reason::VersionConflict, detail).into());
+    };
+    let mut stays = entries[..prefix].iter().map(|own| own.1 != EntryOrigin::Nobody);
+    read.retain(|entry| entry.statement != statement || stays.next().unwrap_or(true));
+    Ok(())
 }
 
 /// Records statements and their entries. Answers each entry once, and the ids of those that are new.

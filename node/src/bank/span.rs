@@ -3,6 +3,8 @@
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+use super::values::amount_text;
+
 /// From where to where a statement takes an account on one day.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct StatementSpan {
@@ -77,6 +79,46 @@ pub fn repeated_days(new: &[StatementSpan], known: &[StatementSpan]) -> Vec<u64>
     new.iter().filter(is_repeated).map(StatementSpan::mark).collect()
 }
 
+/// Which statement has recorded an entry of that id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EntryOrigin {
+    Nobody,
+    Itself,
+    Another,
+}
+
+/// The balances to which known statements have taken the account from where this one begins. There are none where the
+/// account may have come back to that balance, for this one may go on from there.
+pub fn known_balances<'s>(own: &StatementSpan, known: &'s [StatementSpan]) -> Vec<&'s str> {
+    let of_day: Vec<&StatementSpan> = known.iter().filter(|other| other.is_of_day(own)).collect();
+    let mut reached: Vec<&str> = Vec::new();
+    while let Some(next) = of_day.iter().find(|other| {
+        (other.opening == own.opening || reached.contains(&&*other.opening)) && !reached.contains(&&*other.closing)
+    }) {
+        reached.push(&next.closing);
+    }
+    if of_day.iter().any(|other| other.closing == own.opening) { Vec::new() } else { reached }
+}
+
+/// How many of a day's first entries known statements have, in whatever form: those that lead from `opening` to one of
+/// the `known` balances. Zero where their ids tell all. `None` where ids and balances contradict each other.
+pub fn known_prefix(opening: i128, entries: &[(i128, EntryOrigin)], known: &[&str]) -> Option<usize> {
+    let balances = entries.iter().scan(opening, |balance, (amount, _)| {
+        *balance += amount;
+        Some(amount_text(*balance))
+    });
+    let balances: Vec<String> = balances.collect();
+    let end = known.iter().filter_map(|known| balances.iter().position(|own| own == known)).max();
+    if let Some(end) = end.filter(|end| entries[end + 1..].iter().all(|own| own.1 != EntryOrigin::Another)) {
+        return Some(end + 1);
+    }
+
+    // The bank may list them in another order.
+    let by_id: i128 = entries.iter().filter(|own| own.1 == EntryOrigin::Another).map(|own| own.0).sum();
+    let has_new = entries.iter().any(|own| own.1 == EntryOrigin::Nobody);
+    (!has_new || known.contains(&&*amount_text(opening + by_id))).then_some(0)
+}
+
 /// The statements before which another is missing: none of the others ends where they begin.
 pub fn gaps(spans: &[StatementSpan]) -> impl Iterator<Item = &StatementSpan> {
     spans.iter().filter(|own| {
@@ -93,6 +135,23 @@ pub(super) fn short_hash(text: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn balances_tell_which_entries_are_known_in_another_form() {
+        use EntryOrigin::{Another, Nobody};
+        for (entries, known, prefix) in [
+            (&[(60, Nobody), (10, Nobody)][..], &["60.00"][..], Some(1)),
+            (&[(10, Another), (20, Nobody)], &["10.00", "30.00"], Some(2)),
+            (&[(10, Another), (20, Nobody), (-20, Nobody)], &["10.00"], Some(1)),
+            (&[(10, Nobody), (10, Another)], &["10.00"], Some(0)),
+            (&[(10, Another)], &["30.00"], Some(0)),
+            (&[(10, Nobody)], &["30.00"], None),
+            (&[(20, Nobody), (10, Nobody)], &["10.00"], None),
+        ] {
+            let entries: Vec<_> = entries.iter().map(|own| (own.0 * super::super::values::UNIT, own.1)).collect();
+            assert_eq!(known_prefix(0, &entries, known), prefix, "{entries:?}");
+        }
+    }
 
     #[test]
     fn statements_are_apart_where_one_leads_to_the_other_within_a_day() {

@@ -101,6 +101,11 @@ pub enum SlotAction {
         id: PaymentId,
         action: PayerAction,
     },
+    /// Counts 1 where this statement has recorded the entry, and 0 where another has. It changes nothing.
+    FindEntry {
+        id: Box<str>,
+        statement: u64,
+    },
 }
 
 /// An amount above zero; without a currency it is in the payer's.

@@ -103,7 +103,7 @@ fn live(seed: u64) {
             5 => {
                 let receive = PayerAction::Receive {
                     reference: name,
-                    route: Route::Bank,
+                    route: dice.of(&[Route::Bank, Route::Hand]),
                     amount: (amount.0, Some(amount.1)),
                     items: some,
                 };

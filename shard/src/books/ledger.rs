@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::day::Day;
 use crate::base::id::{AccountId, BadId, Currency, Slot};
 use crate::base::money::Money;
+use crate::base::time::CycleId;
 use crate::billing::bill::bill_number;
 
 /// Items of one payer beyond which none is added by hand. A bill is booked whatever their number.
@@ -55,6 +56,8 @@ pub struct Item {
     pub is_contested: bool,
     /// Of a credit document: the number of the bill that it pays back of.
     pub refunds: Option<u64>,
+    /// Of a bill or a credit document.
+    pub cycle: Option<CycleId>,
     /// Of a payment, which may come back: what it settles, and how that stood before.
     pub matches: Vec<(ItemKey, Money, PriorState)>,
 }
@@ -173,6 +176,7 @@ impl Item {
             next_try,
             is_contested: false,
             refunds: None,
+            cycle: None,
             matches,
         }
     }
@@ -246,6 +250,12 @@ impl Ledger {
     /// Money and credit that settle nothing.
     pub fn free(&self, currency: Currency) -> Money {
         total(self.0.iter().filter(|item| item.currency == currency && !item.key.is_owed()).map(|item| item.rest))
+    }
+
+    /// The bills that a credit document is about: the one that it refunds, or else those of the cycle that it corrects.
+    pub(super) fn bills_of(&self, credit: &Item) -> Vec<ItemKey> {
+        let of_cycle = self.0.iter().filter(|item| item.key.is_owed() && item.cycle == credit.cycle);
+        credit.refunds.map_or_else(|| of_cycle.map(|item| item.key.clone()).collect(), |own| vec![ItemKey::Bill(own)])
     }
 
     /// What one payment has brought that settles nothing.

@@ -6,6 +6,7 @@ use super::journal::RECEIVABLE;
 use super::payment::NoticeKind::{self, Received, Refused, Returned};
 use super::payment::RefusalClass::{Hard, Objected, Soft};
 use super::payment::{Dispute, Notice, Payment, PaymentState, Route, reference_hash};
+use super::session::BookedBill;
 use super::test_payer::{TestPayer, card, debit, euro, money};
 use crate::base::payment_terms::FreeMoney;
 use crate::base::refusal::{Reason, Refusal};
@@ -241,4 +242,36 @@ fn a_dispute_that_was_won_may_begin_again_in_whatever_order_that_is_told() {
             assert_eq!(own.open(), open, "{order}");
         }
     }
+}
+
+#[test]
+fn a_credit_closes_the_bill_that_it_is_about() {
+    let mut own = paying(&card("tok"));
+    own.terms[0].credit = FreeMoney::PayBack;
+    own.tell(0, NoticeKind::Dispute(Dispute::Lost), "0");
+    let january = own.now.cycle();
+    own.go("2026-02-01");
+    own.bill("60", "2026-03-01");
+    let (day, payable) = (own.today(), money("-30"));
+    let correction = BookedBill { number: 9, cycle: january, payable, currency: euro(), day, due: day, refunds: None };
+    own.issue(correction);
+    assert_eq!(own.open(), "0001 50 contested, 0002 60");
+
+    own.act(&PayerAction::WriteOff { items: vec!["acme-0001".into()] }).unwrap();
+    own.refund("20", 1);
+    assert_eq!([own.open(), own.account("Expenses:BadDebt")], ["0002 60", "30"]);
+}
+
+#[test]
+fn what_a_person_books_for_the_bank_is_work_until_a_statement_shows_it() {
+    let mut own = TestPayer::on("2026-01-01");
+    own.bill("80", "2026-01-20");
+    own.transfer("80", &[]);
+    for (today, count) in [("2026-01-10", 0), ("2026-01-11", 1), ("2029-01-01", 1)] {
+        own.go(today);
+        own.look();
+        assert_eq!(own.tasks().len(), count);
+    }
+    place(&mut own, "a", "80", 0);
+    assert!(own.tasks().is_empty());
 }

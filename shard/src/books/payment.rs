@@ -306,6 +306,12 @@ impl Payment {
         self.state == PaymentState::Returned && self.entry(false).is_some() && self.entry(true).is_none()
     }
 
+    /// Whether a person has booked it as a movement on our account, and no statement shows that.
+    pub fn is_unshown(&self) -> bool {
+        let is_by_hand = self.route == Route::Bank && self.instrument.is_none();
+        is_by_hand && self.state == PaymentState::Received && self.entries.is_empty()
+    }
+
     /// Whether its entry was undone, which is no failure of the payer.
     pub fn is_undone(&self) -> bool {
         self.failure.as_ref().is_some_and(|(class, code)| *class == RefusalClass::Lost && **code == *UNDONE)
@@ -314,7 +320,7 @@ impl Payment {
     /// Whether nobody waits for news of it.
     pub fn has_ended(&self) -> bool {
         let is_disputed = matches!(self.dispute, Some(Dispute::Asked | Dispute::Taken));
-        !self.state.is_under_way() && !is_disputed && !self.has_unshown_return()
+        !self.state.is_under_way() && !is_disputed && !self.has_unshown_return() && !self.is_unshown()
     }
 
     pub fn waits_for_file(&self) -> bool {

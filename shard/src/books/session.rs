@@ -12,7 +12,7 @@ use crate::base::id::{AccountId, Currency, Slot};
 use crate::base::money::Money;
 use crate::base::payment_terms::PaymentTerms;
 use crate::base::refusal::{Reason, Refusal};
-use crate::base::time::{DAY, Timestamp};
+use crate::base::time::{CycleId, DAY, Timestamp};
 
 /// No amount in the books reaches this, 10^20 of a currency, so that no sum of a payer overflows.
 pub const AMOUNT_LIMIT: Money = Money(100_000_000_000_000_000_000 * Money::ONE.0);
@@ -42,6 +42,7 @@ pub struct Surroundings<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BookedBill {
     pub number: u64,
+    pub cycle: CycleId,
     /// Below zero it is a credit document.
     pub payable: Money,
     pub currency: Currency,
@@ -93,13 +94,12 @@ impl<'a> Session<'a> {
 
     /// Books a bill, or below zero a credit document.
     pub fn book(&mut self, bill: BookedBill) {
-        let BookedBill { number, payable, currency, day, due, refunds } = bill;
+        let BookedBill { number, cycle, payable, currency, day, due, refunds } = bill;
+        let item = |key, amount, due| Item { cycle: Some(cycle), ..Item::new(key, (amount, currency), day, due) };
         if payable > Money::ZERO {
-            self.add_owed(Item::new(ItemKey::Bill(number), (payable, currency), day, due));
+            self.add_owed(item(ItemKey::Bill(number), payable, due));
         } else if payable < Money::ZERO {
-            self.payer
-                .ledger
-                .add(Item { refunds, ..Item::new(ItemKey::Credit(number), (-payable, currency), day, day) });
+            self.payer.ledger.add(Item { refunds, ..item(ItemKey::Credit(number), -payable, day) });
         }
     }
 
@@ -195,10 +195,14 @@ impl<'a> Session<'a> {
             return;
         }
 
-        // A refund first closes its own bill, also one that is contested or is opened again long after it.
-        let credits = self.payer.ledger.items().iter().filter(|item| item.currency == currency && !item.rest.is_zero());
-        for (key, bill) in credits.filter_map(|item| Some((item.key.clone(), item.refunds?))).collect::<Vec<_>>() {
-            spare.0 -= self.payer.ledger.apply(&key, &[ItemKey::Bill(bill)], spare, false).0;
+        // A credit first closes its own bills, even if they are contested, written off or opened again later.
+        let ledger = &mut self.payer.ledger;
+        let credits = ledger.items().iter().filter(|item| item.currency == currency && !item.rest.is_zero());
+        let credits = credits.filter(|item| matches!(item.key, ItemKey::Credit(_)));
+        for (key, bills) in credits.map(|item| (item.key.clone(), ledger.bills_of(item))).collect::<Vec<_>>() {
+            for undoes in [false, true] {
+                spare.0 -= ledger.apply(&key, &bills, spare, undoes).0;
+            }
         }
 
         let has_left = self.payer.covered_by(PaymentState::has_left);

@@ -59,7 +59,8 @@ fn half_a_year_of_one_payer() {
     own.tell(first, Returned(Soft), "3");
     check(&own, "0001 120", "120");
     own.go("2026-10-24");
-    own.transfer("150", &["acme-0001"]);
+    let (amount, items) = ((money("150"), euro()), names(&["acme-0001"]));
+    own.act(&PayerAction::Transfer { entry: "a".into(), amount, items }).unwrap();
     check(&own, "free 30", "-30");
 
     own.go("2026-11-03");

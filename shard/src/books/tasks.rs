@@ -43,6 +43,10 @@ impl Task<'_> {
         };
         match self {
             Task::Provider(own) => of_payment("provider", own, "have not left; check the setting payment_provider"),
+            Task::UnclearPayment(own) if own.is_unshown() => {
+                let what = "are on no statement; use 'bank place --payment', after --undo if the entry is booked too";
+                of_payment("unclear_payment", own, what)
+            }
             Task::UnclearPayment(own) if own.route == Route::Bank => {
                 of_payment("unclear_payment", own, "are on no statement; import it, or use 'payments report'")
             }
@@ -94,6 +98,7 @@ impl Payer {
         let of_payment = |own: &'p Payment| match own.state {
             _ if matches!(own.dispute, Some(Dispute::Asked | Dispute::Taken)) => Some((own.day, Task::Dispute(own))),
             _ if own.has_unshown_return() => Some((own.day, Task::UnshownReturn(own))),
+            _ if own.is_unshown() => Some((own.day.plus(PENDING_DAYS_MAX), Task::UnclearPayment(own))),
             PaymentState::Planned if own.route == Route::Provider => Some((own.day.plus(2), Task::Provider(own))),
             PaymentState::Unclear => Some((own.day, Task::UnclearPayment(own))),
             PaymentState::Pending => Some((own.day.plus(PENDING_DAYS_MAX), Task::UnclearPayment(own))),

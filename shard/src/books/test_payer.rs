@@ -165,6 +165,11 @@ impl TestPayer {
     pub fn book(&mut self, (payable, currency): (Money, Currency), due: Day, refunds: Option<u64>) {
         self.bills += 1;
         let (number, day, cycle) = (self.bills, self.today(), self.now.cycle());
+        self.issue(BookedBill { number, cycle, payable, currency, day, due, refunds });
+    }
+
+    pub fn issue(&mut self, bill: BookedBill) {
+        let BookedBill { number, cycle, payable, currency, due, .. } = bill;
         let book = |session: &mut Session<'_>| {
             session.events.push(EventKind::BillIssued {
                 number,
@@ -174,7 +179,7 @@ impl TestPayer {
                 currency,
                 due: Some(due),
             });
-            session.book(BookedBill { number, payable, currency, day, due, refunds });
+            session.book(bill);
             Ok(())
         };
         self.change(book).unwrap();

@@ -168,7 +168,9 @@ impl Bookkeeper<'_> {
             let event = EventKind::BillIssued { number, cycle, kind: kind.name().into(), payable, currency, due };
             data.books_mut().tell(self.now, Some(&customer), Some(&key.1), event);
             if let Some(due) = due {
-                self.update(data, &key, |own| own.book(BookedBill { number, payable, currency, day, due, refunds }));
+                self.update(data, &key, |own| {
+                    own.book(BookedBill { number, cycle, payable, currency, day, due, refunds })
+                });
             }
         }
     }
@@ -192,13 +194,13 @@ impl Bookkeeper<'_> {
             let Some(minor) = PlainItems::minor(*payable, *currency).filter(|_| data.books.payer(&key).is_none())
             else {
                 let (number, payable, currency) = ((*number).into(), *payable, *currency);
-                with_books.push((key, BookedBill { number, payable, currency, day, due, refunds: None }));
+                with_books.push((key, BookedBill { number, cycle, payable, currency, day, due, refunds: None }));
                 continue;
             };
             let look_at = self.first_step_at(data, *root, due);
             let is_same = |own: &PlainItems| (own.currency, own.due, own.look_at) == (*currency, due, look_at);
             let at = ranges.iter().position(is_same).unwrap_or_else(|| {
-                ranges.push(PlainItems { currency: *currency, day, due, look_at, bills: Arc::default() });
+                ranges.push(PlainItems { cycle, currency: *currency, day, due, look_at, bills: Arc::default() });
                 ranges.len() - 1
             });
             Arc::make_mut(&mut ranges[at].bills).push((*root, *number, minor));
@@ -448,6 +450,9 @@ impl State {
             }
 
             // These concern the bank, the feed and live usage.
+            SlotAction::FindEntry { id, statement } => {
+                return Ok(Done::Count(u32::from(data.books.entry(id)?.statement == *statement)));
+            }
             SlotAction::RecordEntry { entry, apart } => data.books_mut().record_entry(entry, apart, now)?,
             SlotAction::PlaceEntry { id, placement, by_hand } => {
                 data.books_mut().place_entry(id, placement.as_ref(), *by_hand)?

@@ -13,6 +13,7 @@ pub mod export;
 pub mod files;
 pub mod invoice;
 mod plans;
+pub mod positions;
 pub mod proto;
 mod resolve;
 pub mod retry;

@@ -23,13 +23,15 @@ pub fn check(history: &[Event]) -> Result<u64, String> {
         Event::Read { index, .. } => (*index, true),
     });
 
-    let (mut acknowledged, mut reads) = (0, 0);
+    let (mut acknowledged, mut by_index, mut reads) = (0, 0, 0);
     let mut last: Option<(u64, u64, i128)> = None;
     for event in events {
         // A read must not fall behind what was known before it.
         let (index, term, units) = match event {
-            Event::Acknowledged { units, .. } => {
-                acknowledged = acknowledged.max(units);
+            Event::Acknowledged { index, units } => {
+                if units > acknowledged {
+                    (acknowledged, by_index) = (units, index);
+                }
                 continue;
             }
             Event::Read { index, term, units, known_index, known_units } => {
@@ -45,7 +47,9 @@ pub fn check(history: &[Event]) -> Result<u64, String> {
         // It must include everything acknowledged up to its index.
         reads += 1;
         if units < acknowledged {
-            return Err(format!("a read at entry {index} gives {units}, {acknowledged} were acknowledged up to there"));
+            return Err(format!(
+                "a read at entry {index} gives {units}; {acknowledged} were acknowledged by entry {by_index}"
+            ));
         }
 
         // It must agree with the previous read in log order.

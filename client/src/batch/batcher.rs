@@ -389,9 +389,9 @@ impl Batcher {
         self.shared.open.lock().last_number
     }
 
-    /// Positions of the latest acknowledgements, one a shard: a read *at least* there sees all that is answered.
+    /// The highest position of an acknowledgement in each shard: a read *at least* there sees all that is answered.
     pub fn positions(&self) -> Vec<proto::Position> {
-        self.shared.positions.lock().values().copied().collect()
+        self.shared.positions.lock().to_vec()
     }
 
     /// Why the batcher failed; where it did not, that it has stopped.

@@ -1,7 +1,7 @@
 //! What gathers a producer's records, shared by the front and the driver: bodies by shard, dispatched by count, bytes
 //! and age, and the counts of what is under way. What a dispatched body becomes is `driver`'s matter.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -20,7 +20,7 @@ use super::records::{AnsweredRecords, Body, PendingRecord, ReroutedRecord, Serie
 use crate::client::Client;
 use crate::directory::Home;
 use crate::error::Error;
-use crate::proto;
+use crate::positions::Positions;
 
 /// How records are gathered and sent.
 #[derive(Clone, Debug)]
@@ -114,7 +114,7 @@ pub(super) struct BatcherShared {
     /// Nothing is outstanding any more, or the batcher failed.
     pub done: Notify,
     pub failed: OnceLock<Error>,
-    pub positions: Mutex<BTreeMap<ShardId, proto::Position>>,
+    pub positions: Mutex<Positions>,
     /// When accounts were last looked up together.
     pub looked_up: Mutex<Option<Instant>>,
     pub counts: Counts,

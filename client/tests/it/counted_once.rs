@@ -136,6 +136,20 @@ async fn forgotten_series_are_defined_again() {
     check(Faults { stale_series: 15, ..Faults::default() }, 4, 3_000, 50).await;
 }
 
+#[tokio::test]
+async fn positions_cover_every_verdict_where_batches_overtake_each_other() {
+    let fake = Fake::start(&ROOTS, Faults { overtaken: 100, ..Faults::default() }, 6).await;
+    let (client, sink) = (client(&fake).await, |_: AnsweredRecords<'_>| ());
+    let batcher = Batcher::by_id(client, producer("p"), batching(1), sink).await.unwrap();
+    for round in 0..20 {
+        for at in 0..2 {
+            batcher.push_record(None, &record("acme", "1", &format!("{round}-{at}"))).await.unwrap();
+        }
+        batcher.flush().await.unwrap();
+        assert_eq!(batcher.positions(), fake.world.lock().positions.values().copied().collect::<Vec<_>>());
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leaders_and_owners_change() {
     check(Faults { new_leader: 5, moved: 5, ..Faults::default() }, 5, 3_000, 50).await;
@@ -152,10 +166,11 @@ proptest! {
         new_leader in 0..6_u32,
         stale_series in 0..10_u32,
         moved in 0..4_u32,
+        overtaken in 0..30_u32,
         records_max in 1..200_usize,
         count in 1..1_500_u64,
     ) {
-        let faults = Faults { lost_reply, dropped, new_leader, stale_series, moved };
+        let faults = Faults { lost_reply, dropped, new_leader, stale_series, moved, overtaken };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(check(faults, seed, count, records_max));
     }

@@ -50,6 +50,8 @@ pub struct Faults {
     pub stale_series: u32,
     /// Not applied: all slots of the shard now belong to a new one.
     pub moved: u32,
+    /// Of two batches that wait together, the second enters the log first. The answers keep their order.
+    pub overtaken: u32,
 }
 
 struct CompiledCatalogues(HashMap<Hash, Arc<Catalogue>>);
@@ -79,6 +81,8 @@ pub struct World {
     pub faults: Faults,
     generation: u32,
     pub applied_batches: u64,
+    /// Of each shard's last batch that was answered.
+    pub positions: BTreeMap<u32, Position>,
     pub refused: BTreeMap<Reason, u64>,
     /// The nodes were never founded.
     pub waits_for_cluster: bool,
@@ -167,6 +171,7 @@ impl World {
             faults,
             generation: 0,
             applied_batches: 0,
+            positions: BTreeMap::new(),
             refused: BTreeMap::new(),
             waits_for_cluster: false,
             ids_bytes_max: 1 << 30,
@@ -333,6 +338,7 @@ impl World {
         }
         let index = self.shards[&owner].state.index();
         let position = Position { shard: owner, term: 1, index, slot_epoch: self.map_epoch };
+        self.positions.insert(owner, position);
         Some(PushReply { tag: request.tag, result: Some(Pushed::Outcome(bytes.into())), position: Some(position) })
     }
 }
@@ -367,10 +373,17 @@ fn not_leader(redirect: Redirect) -> Status {
 impl Usage for FakeNode {
     async fn push(&self, request: Request<Streaming<PushRequest>>) -> Result<Response<BoxStream<PushReply>>, Status> {
         let node = self.clone();
-        let replies = request.into_inner().map(move |request| {
-            let request = request?;
-            let reply = node.world.lock().push(node.node, &request);
-            reply.ok_or_else(|| Status::unavailable("the connection broke"))
+        let replies = request.into_inner().ready_chunks(2).flat_map(move |mut requests| {
+            let mut world = node.world.lock();
+            let percent = world.faults.overtaken;
+            let turn = usize::from(world.hits(percent));
+            requests.rotate_left(turn);
+            let mut answer = |request: Result<PushRequest, Status>| {
+                world.push(node.node, &request?).ok_or_else(|| Status::unavailable("the connection broke"))
+            };
+            let mut replies: Vec<_> = requests.into_iter().map(&mut answer).collect();
+            replies.rotate_right(turn);
+            futures::stream::iter(replies)
         });
         Ok(Response::new(Box::pin(replies)))
     }

@@ -51,9 +51,9 @@ pub const CONFIRM_MAX: Duration = Duration::from_millis(200);
 pub struct UsageService(pub Arc<Context>);
 
 /// Checks, admits and proposes one batch, and waits until it is applied. Nothing here yields before the proposal is
-/// handed over, unless a writer is new to the shard; so batches of one stream enter the log in the order in which they
-/// came, and a slot keeps their numbers as one range. One that came to a replica that does not lead is never proposed
-/// here.
+/// handed over, unless a writer is new to the shard or a clock has jumped. So batches of one stream mostly enter the
+/// log in the order in which they came, and a slot keeps their numbers as one range. One that came to a replica that
+/// does not lead is never proposed here.
 async fn push(
     context: Arc<Context>,
     caller: &Caller,

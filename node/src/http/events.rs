@@ -12,7 +12,7 @@ use futures::future::try_join_all;
 use percent_encoding::percent_decode_str;
 use reckoner_client::directory::RESOLVE_ACCOUNTS_MAX;
 use reckoner_client::files::written::{RecordTexts, Value};
-use reckoner_client::proto::Position;
+use reckoner_client::positions::Positions;
 use reckoner_shard::base::id::{AccountId, ProducerId};
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{Period, Timestamp};
@@ -132,17 +132,14 @@ pub async fn push(context: &Arc<Context>, caller: &Caller, parts: &Parts, body: 
     let pushes = by_source.into_iter().map(|(source, (indexes, rows))| async move {
         usage::push(context, caller, (source, None), rows, bytes).await.map(|pushed| (indexes, pushed))
     });
-    let mut positions: BTreeMap<u32, Position> = BTreeMap::new();
+    let mut positions = Positions::default();
     for (indexes, (own, reached)) in try_join_all(pushes).await? {
         indexes.into_iter().zip(own).for_each(|(at, verdict)| verdicts[at] = Some(verdict));
-        for position in reached {
-            let latest = positions.entry(position.shard).or_insert(position);
-            *latest = if position.index > latest.index { position } else { *latest };
-        }
+        reached.into_iter().for_each(|position| positions.raise(position));
     }
     let verdicts: Vec<Verdict> =
         verdicts.into_iter().map(|own| own.expect("each event was refused or pushed")).collect();
-    Ok(options.respond(parts, &labels, &verdicts, &positions.into_values().collect::<Vec<_>>()))
+    Ok(options.respond(parts, &labels, &verdicts, &positions.to_vec()))
 }
 
 /// Keeps the first events that became no record for people to see. Nobody writes under a name that is not his.

@@ -26,7 +26,7 @@ impl Driver {
                     }
                     if let Some(position) = reply.position {
                         self.map_is_old |= position.slot_epoch > self.shared.client.routes().epoch();
-                        self.shared.positions.lock().insert(shard, position);
+                        self.shared.positions.lock().raise(position);
                     }
                     self.on_verdict(batch, &verdict);
                 }

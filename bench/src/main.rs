@@ -55,11 +55,12 @@ enum Scenario {
         /// Producers send their token without TLS
         #[arg(long)]
         plain: bool,
-        /// So many further customers have books, terms raise signals, and a tenth of those who push are watched
+        /// Compares, in turns, with a cluster where so many further customers have books, terms raise signals, and a
+        /// tenth of those who push are watched
         #[arg(long, value_name = "PAYERS")]
         books: Option<u32>,
-        /// So many further customers have neither usage nor books: what --books is to be compared with
-        #[arg(long, value_name = "CUSTOMERS", default_value_t = 0, conflicts_with = "books")]
+        /// So many further customers have neither usage nor books; with --books, in the cluster without
+        #[arg(long, value_name = "CUSTOMERS", default_value_t = 0)]
         idle: u32,
         #[arg(long, default_value_t = 1)]
         seed: u64,
@@ -364,6 +365,14 @@ async fn start() -> Result<()> {
                 books,
                 idle,
             };
+            if books.is_some() {
+                for nodes in nodes {
+                    report::books_table(
+                        &ingest::compare_books(&ingest::Options { nodes, ..options.clone() }, repeat).await?,
+                    );
+                }
+                return Ok(());
+            }
             let runs = ingest::run_all(&options, &nodes, repeat).await?;
             match output {
                 Form::Table => report::table(&runs),

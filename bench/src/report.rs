@@ -424,3 +424,20 @@ pub fn commit() -> String {
         .filter(|o| o.status.success())
         .map_or_else(|| "unknown".to_owned(), |o| String::from_utf8_lossy(&o.stdout).trim().to_owned())
 }
+
+/// Prints runs without and with books, and their ratios by round.
+pub fn books_table(pairs: &[[IngestRun; 2]]) {
+    for (side, name) in ["without books", "with books and signals"].into_iter().enumerate() {
+        println!("{name}");
+        table(&pairs.iter().map(|pair| pair[side].clone()).collect::<Vec<_>>());
+    }
+    let mut ratios: Vec<f64> =
+        pairs.iter().map(|pair| pair[1].records_per_second / pair[0].records_per_second).collect();
+    ratios.sort_by(f64::total_cmp);
+    if let (Some(least), Some(most)) = (ratios.first(), ratios.last()) {
+        println!(
+            "records a second, with to without: median {:.2}, from {least:.2} to {most:.2}",
+            ratios[ratios.len() / 2]
+        );
+    }
+}

@@ -235,6 +235,11 @@ impl Host {
         self.inner.groups.lock().open.values().cloned().collect()
     }
 
+    /// Memory that the newest entries of all groups take; [`Limits::cache_bytes`] bounds it.
+    pub fn cache_bytes(&self) -> usize {
+        self.groups().iter().map(|group| group.inner.log.cache_bytes()).sum()
+    }
+
     /// Groups with data on this node, open or not.
     pub fn stored_groups(&self) -> Vec<GroupId> {
         self.inner.config.journal.groups()

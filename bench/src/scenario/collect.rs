@@ -49,7 +49,9 @@ pub async fn run(payers: u32) -> Result<()> {
     import(&client, 0..payers).await?;
     println!("{payers} payers · {}", process::machine());
 
-    let memory = async |node: &Process| anyhow::Ok(node.metrics(["reckoner_memory_allocated_bytes"]).await?[0]);
+    let memory = async |node: &Process| {
+        node.metrics(["reckoner_memory_allocated_bytes", "reckoner_memory_log_cache_bytes"]).await
+    };
     let mut before = try_join_all(nodes.iter().map(memory)).await?;
     let begun = Instant::now();
     let card = |account: u32| {
@@ -94,7 +96,9 @@ pub async fn run(payers: u32) -> Result<()> {
     while count("sending").await? + count("unknown").await? > 0 {
         ensure!(begun.elapsed() < PATIENCE, "payments stay without an answer");
     }
-    let bytes = (memory(&nodes[0]).await? - before[0]) / f64::from(payers);
+    let after = memory(&nodes[0]).await?;
+    let [all, cache] = [0, 1].map(|at| (after[at] - before[0][at]) / f64::from(payers));
+    println!("memory a payer: {:.0} bytes, and {cache:.0} in the log's cache, which has a fixed limit", all - cache);
     let theirs = sandbox.payments();
     let mut paid: Vec<&str> = theirs.iter().filter(|own| own.paid == 1).map(|own| own.order.payer.as_str()).collect();
     paid.sort_unstable();
@@ -102,6 +106,6 @@ pub async fn run(payers: u32) -> Result<()> {
     ensure!(theirs.iter().all(|own| own.sends == 1), "a payment was sent twice");
     ensure!(paid.len() == payers as usize && sandbox.paid() == u64::from(payers), "{} payers have paid", paid.len());
     ensure!(count("received").await? == payers as usize, "the books do not have every payment");
-    println!("each paid once; {} were voided; {bytes:.0} bytes of memory a payer", count("refused").await?);
+    println!("each paid once; {} were voided", count("refused").await?);
     Ok(())
 }

@@ -62,105 +62,146 @@ const HIERARCHIES_A_JOB: u32 = 100;
 
 /// Runs once: sets a fresh cluster up, pushes for the wanted time, checks, stops.
 pub async fn run(options: &Options) -> Result<IngestRun> {
-    let folder = tempfile::tempdir()?;
-    let server = Server::start_at(options.nodes, options.shards, folder.path(), options.books.map(|_| books::NOW))?;
-    let result = measure(options, &server).await;
-    server.stop()?;
-    result
+    let mut load = Load::prepare(options).await?;
+    load.progress.say(&format!("records are pushed for {} s", options.seconds));
+    let run = load.push().await?;
+    Ok(IngestRun { counted_once: load.finish().await?, ..run })
 }
 
-async fn measure(options: &Options, server: &Server) -> Result<IngestRun> {
-    let config = ClientConfig { deadline: Duration::from_secs(120), ..local::administrator() };
-    let client = Client::connect(&server.endpoints, config).await?;
-    let progress = Progress::start(options.nodes);
-    progress.say(&format!("{} hierarchies are applied", options.shape.roots));
-    match options.books {
-        None => {
-            set_up(&client, &options.shape).await?;
-            books::add_customers(&client, options.idle).await?;
-        }
-        Some(payers) => {
-            apply(&client, "bench-catalogue", options.shape.catalogue() + books::TERMS).await?;
-            apply_hierarchies(&client, &options.shape).await?;
-            progress.say(&format!("{payers} further customers get books"));
-            books::add(&client, &options.shape, payers).await?;
-        }
+/// Pushes to a cluster without books and to one with them in turns, so that both meet the same machine. Answers the
+/// pairs of runs.
+pub async fn compare_books(options: &Options, rounds: u32) -> Result<Vec<[IngestRun; 2]>> {
+    let with_books = Load::prepare(options).await?;
+    let mut loads = [Load::prepare(&Options { books: None, ..options.clone() }).await?, with_books];
+    let mut pairs = Vec::new();
+    for round in 0..rounds as usize {
+        // Whoever comes second finds the other's files still being written.
+        let mut pair = [loads[round % 2].push().await?, loads[1 - round % 2].push().await?];
+        pair.rotate_left(round % 2);
+        pairs.push(pair.map(|run| IngestRun { counted_once: true, ..run }));
     }
+    for load in loads {
+        ensure!(load.finish().await?, "a run did not count each record once, see above");
+    }
+    Ok(pairs)
+}
 
-    progress.say(&format!("{} producers define {} series", options.producers, options.shape.counters()));
-    let scheme = if options.plain { "http" } else { "https" };
-    let endpoints: Vec<String> = server.endpoints.iter().map(|address| format!("{scheme}://{address}")).collect();
-    let credentials = Credentials::Token(producer_token(&client).await?);
-    let producing = Client::connect(&endpoints, ClientConfig { credentials, ..client.config().clone() }).await?;
-    let mut producers = Vec::new();
-    for index in 0..options.producers {
-        producers.push(Producer::open(&producing, options, index).await?);
-    }
-    // Series are defined by their first record: one pass over the draws takes that out of the measured time.
-    for producer in &mut producers {
-        producer.push_for(Duration::ZERO, producer.draws.len()).await?;
-    }
-    for producer in &producers {
-        producer.batcher.flush().await?;
-        producer.latencies.lock().reset();
-    }
-    let before: u64 = producers.iter().map(|producer| producer.pushed).sum();
-    progress.say(&format!("records are pushed for {} s", options.seconds));
+/// A cluster with its producers, whose series are defined.
+struct Load {
+    options: Options,
+    client: Client,
+    producers: Vec<Producer>,
+    progress: Progress,
+    server: Server,
+    _folder: tempfile::TempDir,
+}
 
-    let (pid, own) = (server.pid(), std::process::id());
-    let usage = |pid| process::cpu_seconds(pid).unwrap_or(0.0);
-    let (server_before, client_before, machine_before) = (usage(pid), usage(own), process::machine_seconds());
-    let started = Instant::now();
-    let wanted = Duration::from_secs_f64(options.seconds);
-    let mut tasks = tokio::task::JoinSet::new();
-    for mut producer in producers {
-        tasks.spawn(async move {
-            producer.push_for(wanted, 0).await?;
+impl Load {
+    async fn prepare(options: &Options) -> Result<Load> {
+        let folder = tempfile::tempdir()?;
+        let server = Server::start_at(options.nodes, options.shards, folder.path(), options.books.map(|_| books::NOW))?;
+        let config = ClientConfig { deadline: Duration::from_secs(120), ..local::administrator() };
+        let client = Client::connect(&server.endpoints, config).await?;
+        let progress = Progress::start(options.nodes);
+        progress.say(&format!("{} hierarchies are applied", options.shape.roots));
+        match options.books {
+            None => {
+                set_up(&client, &options.shape).await?;
+                books::add_customers(&client, options.idle).await?;
+            }
+            Some(payers) => {
+                apply(&client, "bench-catalogue", options.shape.catalogue() + books::TERMS).await?;
+                apply_hierarchies(&client, &options.shape).await?;
+                progress.say(&format!("{payers} further customers get books"));
+                books::add(&client, &options.shape, payers).await?;
+            }
+        }
+
+        progress.say(&format!("{} producers define {} series", options.producers, options.shape.counters()));
+        let scheme = if options.plain { "http" } else { "https" };
+        let endpoints: Vec<String> = server.endpoints.iter().map(|address| format!("{scheme}://{address}")).collect();
+        let credentials = Credentials::Token(producer_token(&client).await?);
+        let producing = Client::connect(&endpoints, ClientConfig { credentials, ..client.config().clone() }).await?;
+        let mut producers = Vec::new();
+        for index in 0..options.producers {
+            producers.push(Producer::open(&producing, options, index).await?);
+        }
+        // Series are defined by their first record: one pass over the draws takes that out of the measured time.
+        for producer in &mut producers {
+            producer.push_for(Duration::ZERO, producer.draws.len()).await?;
+        }
+        for producer in &producers {
             producer.batcher.flush().await?;
-            Ok::<Producer, anyhow::Error>(producer)
-        });
-    }
-    let mut producers = Vec::new();
-    while let Some(done) = tasks.join_next().await {
-        producers.push(done??);
-    }
-    let seconds = started.elapsed().as_secs_f64();
-    let (server_cpu, client_cpu) = (usage(pid) - server_before, usage(own) - client_before);
-    let foreign_cpu_share = match (machine_before, process::machine_seconds()) {
-        (Some((busy_before, total_before)), Some((busy, total))) if total > total_before => {
-            ((busy - busy_before - server_cpu - client_cpu) / (total - total_before)).max(0.0)
         }
-        _ => 0.0,
-    };
-    let peak_rss_bytes = process::peak_rss_bytes(pid).unwrap_or(0);
-    let records = producers.iter().map(|producer| producer.pushed).sum::<u64>() - before;
-    let mut latencies = Histogram::<u64>::new(3)?;
-    for producer in &producers {
-        latencies.add(&*producer.latencies.lock())?;
+        Ok(Load { options: options.clone(), client, producers, progress, server, _folder: folder })
     }
-    progress.say("every counter is read back and compared");
-    let counted_once = check(&client, options, &mut producers).await?;
-    progress.say("done");
-    let millions = records as f64 / 1e6;
-    Ok(IngestRun {
-        scenario: "ingest".to_owned(),
-        nodes: options.nodes as u32,
-        records,
-        seconds,
-        records_per_second: records as f64 / seconds,
-        batch_p50_ms: latencies.value_at_quantile(0.5) as f64 / 1e3,
-        batch_p99_ms: latencies.value_at_quantile(0.99) as f64 / 1e3,
-        server_cpu_seconds_per_million: server_cpu / millions,
-        client_cpu_seconds_per_million: client_cpu / millions,
-        foreign_cpu_share,
-        peak_rss_bytes,
-        counted_once,
-        counters: options.shape.counters(),
-        producers: options.producers,
-        batch_records: options.batch_records as u32,
-        machine: process::machine(),
-        commit: report::commit(),
-    })
+
+    /// Compares the counters with what was sent, and stops the cluster.
+    async fn finish(mut self) -> Result<bool> {
+        self.progress.say("every counter is read back and compared");
+        let counted_once = check(&self.client, &self.options, &mut self.producers).await?;
+        self.progress.say("done");
+        self.server.stop()?;
+        Ok(counted_once)
+    }
+
+    /// Pushes for the wanted time. Nothing is known to be counted once before [`Load::finish`].
+    async fn push(&mut self) -> Result<IngestRun> {
+        let Load { options, producers, server, .. } = self;
+        producers.iter().for_each(|producer| producer.latencies.lock().reset());
+        let before: u64 = producers.iter().map(|producer| producer.pushed).sum();
+
+        let (pid, own) = (server.pid(), std::process::id());
+        let usage = |pid| process::cpu_seconds(pid).unwrap_or(0.0);
+        let (server_before, client_before, machine_before) = (usage(pid), usage(own), process::machine_seconds());
+        let started = Instant::now();
+        let wanted = Duration::from_secs_f64(options.seconds);
+        let mut tasks = tokio::task::JoinSet::new();
+        for mut producer in producers.drain(..) {
+            tasks.spawn(async move {
+                producer.push_for(wanted, 0).await?;
+                producer.batcher.flush().await?;
+                Ok::<Producer, anyhow::Error>(producer)
+            });
+        }
+        while let Some(done) = tasks.join_next().await {
+            producers.push(done??);
+        }
+        let seconds = started.elapsed().as_secs_f64();
+        let (server_cpu, client_cpu) = (usage(pid) - server_before, usage(own) - client_before);
+        let foreign_cpu_share = match (machine_before, process::machine_seconds()) {
+            (Some((busy_before, total_before)), Some((busy, total))) if total > total_before => {
+                ((busy - busy_before - server_cpu - client_cpu) / (total - total_before)).max(0.0)
+            }
+            _ => 0.0,
+        };
+        let peak_rss_bytes = process::peak_rss_bytes(pid).unwrap_or(0);
+        let records = producers.iter().map(|producer| producer.pushed).sum::<u64>() - before;
+        let mut latencies = Histogram::<u64>::new(3)?;
+        for producer in producers.iter() {
+            latencies.add(&*producer.latencies.lock())?;
+        }
+        let millions = records as f64 / 1e6;
+        Ok(IngestRun {
+            scenario: "ingest".to_owned(),
+            nodes: options.nodes as u32,
+            records,
+            seconds,
+            records_per_second: records as f64 / seconds,
+            batch_p50_ms: latencies.value_at_quantile(0.5) as f64 / 1e3,
+            batch_p99_ms: latencies.value_at_quantile(0.99) as f64 / 1e3,
+            server_cpu_seconds_per_million: server_cpu / millions,
+            client_cpu_seconds_per_million: client_cpu / millions,
+            foreign_cpu_share,
+            peak_rss_bytes,
+            counted_once: false,
+            counters: options.shape.counters(),
+            producers: options.producers,
+            batch_records: options.batch_records as u32,
+            machine: process::machine(),
+            commit: report::commit(),
+        })
+    }
 }
 
 /// Says on standard error what the run is at.

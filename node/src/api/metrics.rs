@@ -84,6 +84,7 @@ fn node(page: &mut Page, context: &Context) {
     set("reckoner_memory_short", "1 while usage is refused for memory", number(context.admission.memory_is_short()));
     let memory = memory::limit(context.config.memory_max_bytes).unwrap_or(0);
     set("reckoner_memory_limit_bytes", "memory beyond which usage is refused", memory as f64);
+    set("reckoner_memory_log_cache_bytes", "memory that the newest entries take", context.host.cache_bytes() as f64);
     set("reckoner_disk_short", "1 while usage and documents are refused for disk", number(context.disks.is_short()));
     set("reckoner_disk_free_bytes", "free on the disk of the data directory", free as f64);
     set("reckoner_disk_total_bytes", "size of that disk", total as f64);

@@ -110,6 +110,11 @@ struct Inner {
 }
 
 impl GroupLog {
+    /// Memory that the newest entries take.
+    pub(crate) fn cache_bytes(&self) -> usize {
+        self.inner.state.lock().recent_bytes
+    }
+
     /// Loads what the journal holds for `group`.
     pub(crate) fn open(
         group: GroupId,

@@ -18,11 +18,12 @@ use tokio::net::TcpListener;
 struct Inbox {
     taken: Vec<(String, String)>,
     status: fn(&str) -> u16,
+    calls: usize,
 }
 
 async fn receiver(shop: &Shop, status: fn(&str) -> u16) -> anyhow::Result<Arc<Mutex<Inbox>>> {
     let (listener, inbox) =
-        (TcpListener::bind("127.0.0.1:0").await?, Arc::new(Mutex::new(Inbox { taken: Vec::new(), status })));
+        (TcpListener::bind("127.0.0.1:0").await?, Arc::new(Mutex::new(Inbox { taken: Vec::new(), status, calls: 0 })));
     let url = format!("http://{}/hook", listener.local_addr()?);
     let shared = inbox.clone();
     tokio::spawn(async move {
@@ -37,6 +38,7 @@ async fn receiver(shop: &Shop, status: fn(&str) -> u16) -> anyhow::Result<Arc<Mu
                 continue;
             }
             let body = String::from_utf8(body).unwrap();
+            shared.lock().calls += 1;
             let status = (shared.lock().status)(&body);
             if status == 200 && headers["webhook-id"].starts_with("evt_") {
                 shared.lock().taken.push((headers["webhook-id"].clone(), body));
@@ -179,4 +181,22 @@ async fn endpoints_that_hang_keep_nothing_from_one_that_answers() -> anyhow::Res
     eventually("all webhooks", async || Ok((inbox.lock().taken.len() == 15).then_some(()))).await?;
     assert!(begun.elapsed() < Duration::from_secs(14), "it has waited for a call that times out after 15 s");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_endpoint_that_is_down_gets_no_flood() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 200, json!({})).await?;
+    let (inbox, begun) = (receiver(&shop, |_| 503).await?, Instant::now());
+    shop.bill(200).await?;
+    eventually("failures", async || Ok((inbox.lock().calls >= 16).then_some(()))).await?;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+
+    // Each shard may have 8 calls open at its 16th failure, and then makes one a second.
+    let shards = shop.client.status().await?.shards.len();
+    let calls = inbox.lock().calls;
+    assert!(calls <= shards * (24 + begun.elapsed().as_secs() as usize), "{calls} calls of {shards} shards");
+
+    inbox.lock().status = |_| 200;
+    shop.clock.pass(HOUR);
+    eventually("all webhooks", async || Ok((inbox.lock().taken.len() >= 200).then_some(()))).await
 }

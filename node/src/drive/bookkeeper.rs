@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use super::reconciler::{Reconcile, Wake};
 use super::watcher::{self, WatchKind, WatchMemory};
+use super::webhooks::FailureStreak;
 use super::{errands, provider_book, webhooks};
 use crate::replica::payment_recall;
 use crate::replica::shard::Shard;
@@ -52,6 +53,7 @@ struct ShardWork {
     errands: Job,
     recalls: Job,
     lanes: BTreeMap<(Slot, u64), Job>,
+    streaks: BTreeMap<u64, Arc<FailureStreak>>,
     watches: [(Job, Arc<Mutex<WatchMemory>>); 2],
     broken: Arc<Mutex<BTreeMap<Slot, Instant>>>,
     first: u16,
@@ -130,7 +132,9 @@ impl ShardWork {
         let commerce = state.commerce();
 
         self.lanes.retain(|_, job| !job.is_idle());
-        let room = |id: u64| LANES_MAX.saturating_sub(self.lanes.keys().filter(|lane| lane.1 == id).count());
+        self.streaks.retain(|id, _| commerce.endpoints.values().any(|own| own.id == *id));
+        let most = |id: u64| if self.streaks.get(&id).is_some_and(|own| own.is_down()) { 1 } else { LANES_MAX };
+        let room = |id: u64| most(id).saturating_sub(self.lanes.keys().filter(|lane| lane.1 == id).count());
         let endpoints = commerce.endpoints.values().filter(|own| own.status == EndpointStatus::On && !commerce.is_held);
         let may_pay = context.provider.is_some() && !commerce.is_held && self.errands.is_idle();
         let question = BooksQuestion {
@@ -160,7 +164,8 @@ impl ShardWork {
                 .start(context, "paybacks", async move { payment_recall::of_payers(&own, &shard, due.recalls).await });
         }
         for (slot, endpoint, feed) in due.lanes {
-            let turn = webhooks::turn(context.clone(), shard.clone(), (slot, feed), endpoint);
+            let streak = self.streaks.entry(endpoint).or_default().clone();
+            let turn = webhooks::turn(context.clone(), shard.clone(), (slot, feed), (endpoint, streak));
             self.lanes.entry((slot, endpoint)).or_default().start(context, "webhooks", turn);
         }
 

@@ -2,6 +2,7 @@
 //! they came. An event arrives at least once, with the same id and the same bytes; one that fails holds up its lane.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use reckoner_client::trust::secret::Secret;
@@ -25,13 +26,38 @@ const TURN: Duration = Duration::from_secs(1);
 /// So often an event is rejected while a ping is taken, before it is set aside.
 const REJECTIONS_MAX: u32 = 10;
 
+/// After so many failures in a row an endpoint counts as down. Each lane backs off by itself, but there are thousands.
+const DOWN_AFTER: u32 = 16;
+
+/// The calls of one shard to an endpoint that have failed since the last one that did not.
+#[derive(Debug, Default)]
+pub struct FailureStreak(AtomicU32);
+
+impl FailureStreak {
+    /// While it is, one lane a second is tried.
+    pub fn is_down(&self) -> bool {
+        self.0.load(Ordering::Relaxed) >= DOWN_AFTER
+    }
+
+    fn note(&self, delivery: &Delivery) {
+        let before = self.0.load(Ordering::Relaxed);
+        let now = if matches!(delivery, Delivery::Accepted) { 0 } else { before.saturating_add(1) };
+        self.0.store(now, Ordering::Relaxed);
+    }
+}
+
 /// The key of an endpoint's round.
 pub fn key_of(secret: &Secret, endpoint: &EndpointRow, round: u32) -> [u8; 32] {
     secret.derive(&format!("webhook {} {round}", endpoint.seed))
 }
 
 /// Takes a turn; answers whether the lane has come further.
-pub async fn turn(context: Arc<Context>, shard: Shard, (slot, feed): (Slot, Feed), id: u64) -> Result<bool, String> {
+pub async fn turn(
+    context: Arc<Context>,
+    shard: Shard,
+    (slot, feed): (Slot, Feed),
+    (id, streak): (u64, Arc<FailureStreak>),
+) -> Result<bool, String> {
     let state = context.meta.state();
     let Some(endpoint) = state.commerce().endpoints.values().find(|own| own.id == id) else { return Ok(false) };
     let lane = feed.lanes.get(&id).cloned().unwrap_or_default();
@@ -47,7 +73,9 @@ pub async fn turn(context: Arc<Context>, shard: Shard, (slot, feed): (Slot, Feed
             break;
         };
         let event_id = feed::event_id(&context, slot, *number, event);
-        let (why, wait, is_rejected) = match send(&context, endpoint, &event_id, now, event.body()).await {
+        let delivery = send(&context, endpoint, &event_id, now, event.body()).await;
+        streak.note(&delivery);
+        let (why, wait, is_rejected) = match delivery {
             Delivery::Accepted => continue,
             Delivery::Failed { why, retry_after } => (why, retry_after, false),
             Delivery::Rejected(status) => {
@@ -77,8 +105,12 @@ pub async fn turn(context: Arc<Context>, shard: Shard, (slot, feed): (Slot, Feed
 
     let mut endpoints: Vec<u64> = state.commerce().endpoints.values().map(|own| own.id).collect();
     endpoints.sort_unstable();
+    let has_failed = progress.failure.is_some();
     let deliver = SlotAction::Deliver { endpoint: id, after: lane.delivered, progress, endpoints };
     shard.command(&[books::command(&context, (slot, deliver))]).await.map_err(|error| error.to_string())?;
+    if has_failed && streak.is_down() {
+        tokio::time::sleep(TURN).await;
+    }
     Ok(true)
 }
 

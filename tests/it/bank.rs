@@ -350,3 +350,13 @@ async fn a_day_that_comes_again_longer_and_in_another_form_books_only_the_rest()
     assert_eq!(shop.account("Assets:Bank").await?, "7");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_entry_of_nothing_needs_nobody() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 1, json!({})).await?;
+    shop.clock.go("2026-10-06");
+    let reply = shop.client.import_statement(statement(("02", 0), &[("A", 0, ""), ("B", 100, "")], 0)).await?;
+    assert_eq!(reply.entries.iter().map(|own| own.state.as_str()).collect::<Vec<_>>(), ["other", "unplaced"]);
+    assert_eq!(shop.work().await?, ["unplaced"]);
+    Ok(())
+}

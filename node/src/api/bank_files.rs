@@ -9,7 +9,8 @@ use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::books::action::SlotAction;
 use reckoner_shard::books::instrument::check_iban;
-use reckoner_shard::books::payment::{Direction, reference_hash};
+use reckoner_shard::books::payment::Direction;
+use reckoner_shard::books::reference::Reference;
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::placement::SLOTS;
 
@@ -147,7 +148,7 @@ fn order_of(payment: &proto::Payment) -> Option<BankOrder> {
     let account = payment.account.as_ref()?;
     let mandate = account.signed.parse().ok().map(|signed| (account.mandate.clone(), signed));
     Some(BankOrder {
-        request: (!payment.reference.is_empty()).then(|| reference_hash(&payment.reference)),
+        request: (!payment.reference.is_empty()).then(|| Reference::from(payment.reference.as_str()).hash()),
         id: payment.id.clone(),
         amount: payment.amount.parse::<Money>().ok()?.0,
         day: payment.day.parse().ok()?,

@@ -10,6 +10,7 @@ use reckoner_shard::books::day::Day;
 use reckoner_shard::books::instrument::{Instrument, Means};
 use reckoner_shard::books::payer::Payer;
 use reckoner_shard::books::payment::Payment;
+use reckoner_shard::books::reference::Reference;
 use reckoner_shard::machine::books_query::PayerBooks;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::SLOTS;
@@ -111,14 +112,12 @@ pub fn payer_out(books: &PayerBooks) -> proto::Payer {
     }
 }
 
-/// Stands before the references that a customer gives, so that it can neither take nor probe those of the staff.
-pub const LINK_PREFIX: &str = "link:";
-
 /// The books for the customer itself. Holds, write-offs, our references and bank files are notes among colleagues.
 pub fn own_books_out(books: PayerBooks) -> proto::Payer {
     let mut ours = payer_out(&books);
     for payment in &mut ours.payments {
-        let own = payment.reference.strip_prefix(LINK_PREFIX).unwrap_or_default().to_owned();
+        let own =
+            if let Reference::Link(name) = payment.reference.as_str().into() { name.into() } else { String::new() };
         (payment.reference, payment.file, payment.entries) = (own, String::new(), Vec::new());
     }
     let proto::Payer { balances, items, .. } =

@@ -29,6 +29,7 @@ mod papers;
 mod payments;
 mod reconcile;
 mod refusals;
+mod remittance;
 pub mod server;
 mod shards;
 mod sign_up;

@@ -5,18 +5,18 @@ use std::sync::Arc;
 use reckoner_client::proto::payments_server::Payments;
 use reckoner_client::proto::*;
 use reckoner_shard::base::id::{AccountId, NAME_BYTES_MAX};
-use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::instrument::{BankAccount, Means};
 use reckoner_shard::books::payer;
 use reckoner_shard::books::payment::{Notice, NoticeKind, RefusalClass, Route};
+use reckoner_shard::books::reference::Reference;
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 use tonic::{Request, Response, Status, async_trait};
 
-use super::books_wire::{LINK_PREFIX, needed, optional, own_books_out, payer_in, payer_out};
+use super::books_wire::{needed, optional, own_books_out, payer_in, payer_out};
 use super::{bank_files, reconcile, statements, wire, work};
 use crate::base::error::ApiError;
 use crate::gate::caller::{self, Caller};
@@ -123,8 +123,10 @@ impl Payments for PaymentsService {
     async fn pay(&self, request: Request<PayRequest>) -> Reply<PayerReply> {
         let (caller, own) = caller::split(request)?;
         let is_customer = caller.grant().roles.contains(&Role::Customer.into());
-        let reference =
-            format!("{}{}", if is_customer { LINK_PREFIX } else { "" }, reference_in(&own.reference)?).into();
+        let reference = match is_customer {
+            true => Reference::Link(name_in("reference", &own.reference)?),
+            false => reference_in(&own.reference)?,
+        };
         let action = PayerAction::Pay { reference, items: items_in(own.items)? };
         self.change(&caller, (&own.customer, &own.payer), action).await
     }
@@ -165,7 +167,7 @@ impl Payments for PaymentsService {
             }
             _ => return Err(ApiError::invalid("outcome is received, refused, returned, lost or not_returned").into()),
         };
-        let notice = Notice { code, fee: optional("fee", &own.fee)?.unwrap_or(Money::ZERO), ..Notice::of(outcome) };
+        let notice = Notice { code, fee: optional("fee", &own.fee)?, ..Notice::of(outcome) };
         let action = PayerAction::Report { id, notice, by_hand: true };
         self.change(&caller, (&own.customer, &own.payer), action).await
     }
@@ -229,12 +231,13 @@ fn name_in(field: &str, text: &str) -> Result<Box<str>, ApiError> {
 }
 
 /// Entries of statements, purchases and links name their own payments, and must find those names free.
-fn reference_in(text: &str) -> Result<Box<str>, ApiError> {
-    match ["bank:", "subscription:", LINK_PREFIX].into_iter().find(|prefix| text.starts_with(prefix)) {
-        Some(prefix) => {
-            Err(ApiError::invalid(format!("references that begin with '{prefix}' are taken; choose another")))
+fn reference_in(text: &str) -> Result<Reference, ApiError> {
+    match Reference::from(&*name_in("reference", text)?) {
+        own @ Reference::Staff(_) => Ok(own),
+        _ => {
+            let kind = text.split(':').next().unwrap_or_default();
+            Err(ApiError::invalid(format!("references that begin with '{kind}:' are taken; choose another")))
         }
-        None => name_in("reference", text),
     }
 }
 

@@ -11,6 +11,7 @@ use reckoner_shard::books::action::{PayerAction, SlotAction};
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::instrument::{BankAccount, Means};
 use reckoner_shard::books::payment::{Direction, Payment, Route};
+use reckoner_shard::books::reference::Reference;
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::placement::SLOTS;
 
@@ -94,7 +95,7 @@ fn take_in(file: &str, kind: FileKind, order: &BankOrder) -> anyhow::Result<Book
         is_taken_in: true,
         instrument: Some(("".into(), Means::Account(Box::new(account)))),
         file: Some(file.into()),
-        reference: order.request.map(|hash| format!("bank:#{hash:016x}").into()),
+        reference: order.request.map(Reference::Hashed),
         of: order.text.strip_prefix("refund of ").and_then(|id| id.parse().ok()),
         ..Payment::new(id, direction, (Money(order.amount), "EUR".parse()?), day)
     };

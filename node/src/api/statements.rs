@@ -6,23 +6,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use reckoner_client::proto::{
-    self, ImportStatementReply, ImportStatementRequest, ListPaymentsRequest, Opening, PlaceEntryRequest,
+    self, ImportStatementReply, ImportStatementRequest, ListPaymentsRequest, PlaceEntryRequest,
 };
-use reckoner_shard::base::id::{AccountId, Slot};
+use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::Timestamp;
-use reckoner_shard::billing::bill::bill_number;
 use reckoner_shard::books::action::{PayerAction, SlotAction};
 use reckoner_shard::books::bank_entry::{BankEntry, EntryStage, Placement, UndoStep};
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::ledger::{MEMORY_DAYS, PaymentId, total};
+use reckoner_shard::books::ledger::{MEMORY_DAYS, PaymentId};
 use reckoner_shard::books::payment::Route;
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::placement::slot_of;
 
 use super::bank_files;
 use super::books_wire::{needed, payer_in};
+use super::remittance::{self, CitedBills};
 use crate::bank::camt::{self, StatementEntry, StatementFile};
 use crate::bank::pain;
 use crate::bank::span::{self, EntryOrigin, StatementSpan};
@@ -36,19 +36,21 @@ use crate::routing::context::Context;
 use crate::routing::shard_client::{self, Freshness};
 use crate::tables::commerce::CommerceChange;
 
-/// Accounts that are looked up in one call.
-const RESOLVED_MAX: usize = 500;
-
 /// Entries that are finished before the next are begun, so that an import that breaks off leaves few half booked.
 const ROUND_ENTRIES: usize = 256;
-
-/// Parts of another system's number of a bill, such as `RE-2025-09-0017-A`.
-const NUMBER_PARTS_MAX: usize = 6;
 
 /// An entry with where it goes, and the changes that book it there.
 struct PlacedEntry {
     entry: BankEntry,
     changes: Vec<BooksChange>,
+}
+
+/// What an import has made of an entry.
+#[derive(Clone, Copy, Default)]
+struct ImportResult {
+    is_booked: bool,
+    /// No earlier import has booked it or left it to a person.
+    is_ended_now: bool,
 }
 
 pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> Result<ImportStatementReply, ApiError> {
@@ -74,7 +76,29 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
     let (recorded, mut new) = record(context, read, spans).await?;
     let (read, entries): (Vec<StatementEntry>, Vec<BankEntry>) = recorded.into_iter().unzip();
 
-    let payers = payers_named(context, &read).await?;
+    let bookings = decide(context, &read, entries).await?;
+
+    let mut results = Vec::with_capacity(bookings.len());
+    for round in bookings.chunks(ROUND_ENTRIES) {
+        results.extend(import_round(context, round).await?);
+    }
+
+    // An import that broke off has left entries behind, which are new to whoever repeats it.
+    let ended = bookings.iter().zip(&results).filter(|(_, result)| result.is_ended_now);
+    new.extend(ended.map(|(own, _)| own.entry.id.clone()));
+    let new = bookings.into_iter().zip(results).filter(|(own, _)| new.contains(&own.entry.id));
+    let entries: Vec<_> = new.map(|(own, result)| entry_out(own.entry, result.is_booked)).collect();
+    Ok(ImportStatementReply { known: (count - entries.len()) as u32, entries })
+}
+
+/// Finds where each entry goes, as far as its ids and its text tell.
+async fn decide(
+    context: &Arc<Context>,
+    read: &[StatementEntry],
+    entries: Vec<BankEntry>,
+) -> Result<Vec<PlacedEntry>, ApiError> {
+    let payers = remittance::payers_named(context, read).await?;
+    let is_transfer = |own: &StatementEntry| own.amount > 0 && own.return_code.is_none();
     let mut bookings = Vec::with_capacity(read.len());
     for (own, entry) in read.iter().zip(entries) {
         let batch = match own.batch.as_deref().and_then(pain::batch_of) {
@@ -82,39 +106,49 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
             None => None,
         };
         bookings.push(match (own.end_to_end.as_deref().and_then(|id| id.parse().ok()), batch) {
-            (Some(id), _) => to_payment(entry, id),
+            (Some(id), _) => to_payment(entry, id, own.return_code.is_some()),
             (None, Some(booking)) => booking,
-            (None, None) if own.return_code.is_some() => PlacedEntry { entry, changes: Vec::new() },
-            (None, None) => to_named_payer(entry, &own.text, &payers),
+            (None, None) if own.amount == 0 => without_payer(entry, Some(Placement::Other)),
+            (None, None) => match remittance::bills_cited(&own.text, &payers).filter(|_| is_transfer(own)) {
+                Some(bills) => to_payer(entry, bills),
+                None => without_payer(entry, None),
+            },
         });
     }
 
     // Only money that is left costs a walk over all payers.
-    let is_left = |own: &PlacedEntry| own.entry.placement.is_none() && own.entry.amount > Money::ZERO;
-    if bookings.iter().any(is_left) {
-        let openings = by_number(context.client.all_openings().await.map_err(ApiError::of_client)?);
-        for (booking, own) in bookings.iter_mut().zip(&read).filter(|(booking, _)| is_left(booking)) {
-            if let Some(found) = to_openings(&booking.entry, &own.text, &openings).filter(|_| own.return_code.is_none())
-            {
-                *booking = found;
+    let is_left =
+        |(booking, own): &(&mut PlacedEntry, &StatementEntry)| booking.entry.placement.is_none() && is_transfer(own);
+    let left: Vec<_> = bookings.iter_mut().zip(read).filter(is_left).collect();
+    if !left.is_empty() {
+        let openings = remittance::by_number(context.client.all_openings().await.map_err(ApiError::of_client)?);
+        for (booking, own) in left {
+            if let Some(bills) = remittance::openings_cited(&booking.entry, &own.text, &openings) {
+                *booking = to_payer(booking.entry.clone(), bills);
             }
         }
     }
+    Ok(bookings)
+}
 
-    // An import that broke off has left entries behind, which are new to whoever repeats it.
-    let mut results = Vec::with_capacity(bookings.len());
-    for round in bookings.chunks(ROUND_ENTRIES) {
-        let verdicts = dry_run(context, round.iter().map(|own| &own.changes[..]).collect()).await?;
-        let fitting = round.iter().zip(&verdicts).filter(|(_, verdict)| verdict.is_ok()).map(|(own, _)| own);
-        let mut booked = book(context, &fitting.collect::<Vec<_>>(), false).await?.into_iter();
-        results
-            .extend(verdicts.into_iter().filter_map(|own| own.map_or_else(|why| Some(Err(why)), |()| booked.next())));
+/// Books those of some entries that the books take, and leaves the others to a person.
+async fn import_round(context: &Arc<Context>, round: &[PlacedEntry]) -> Result<Vec<ImportResult>, ApiError> {
+    let verdicts = dry_run(context, round.iter().map(|own| &own.changes[..]).collect()).await?;
+    let fitting: Vec<usize> =
+        (0..round.len()).filter(|at| verdicts[*at].is_ok() && round[*at].entry.placement.is_some()).collect();
+    let booked = book(context, &fitting.iter().map(|at| &round[*at]).collect::<Vec<_>>(), false).await?;
+    let mut results = vec![ImportResult::default(); round.len()];
+    for (at, result) in fitting.into_iter().zip(booked) {
+        results[at] = ImportResult { is_booked: result.is_ok(), is_ended_now: result == Ok(Done::Changed) };
     }
-    let booked = bookings.iter().zip(&results).filter(|(_, result)| **result == Ok(Done::Changed));
-    new.extend(booked.map(|(own, _)| own.entry.id.clone()));
-    let new = bookings.into_iter().zip(results).filter(|(own, _)| new.contains(&own.entry.id));
-    let entries: Vec<_> = new.map(|(own, result)| entry_out(own.entry, result.is_ok())).collect();
-    Ok(ImportStatementReply { known: (count - entries.len()) as u32, entries })
+
+    let left: Vec<usize> = (0..round.len()).filter(|at| !results[*at].is_booked).collect();
+    let leave =
+        |at: &usize| (slot_of(&round[*at].entry.id), SlotAction::LeaveEntry { id: round[*at].entry.id.clone() });
+    for (at, result) in left.iter().zip(books::change_all(context, left.iter().map(leave).collect()).await?) {
+        results[*at].is_ended_now = result == Ok(Done::Changed);
+    }
+    Ok(results)
 }
 
 /// Leaves out the entries of a day that earlier statements have shown in another form, as the balances prove.
@@ -212,26 +246,22 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
     let entry = books.entry(&id)?.clone();
 
     let before = entry.placement.clone();
-    let without_money = |placement| PlacedEntry {
-        entry: BankEntry { placement: Some(placement), ..entry.clone() },
-        changes: Vec::new(),
-    };
     let PlaceEntryRequest { customer, payer, items, other, provider, payments, file, undo, .. } = request;
     let named = [!customer.is_empty(), !payments.is_empty(), !file.is_empty(), provider, other, undo];
     let booking = match named.iter().position(|is_named| *is_named).filter(|at| !named[at + 1..].contains(&true)) {
         Some(0) if entry.amount <= Money::ZERO => {
             return Err(ApiError::invalid("that money has left the account; name its payment, or place it as other"));
         }
-        Some(0) => to_payer(entry, payer_in(&customer, &payer)?, items),
-        Some(1) if payments.len() == 1 => to_payment(entry, needed("payment", &payments[0])?),
+        Some(0) => to_payer(entry, (payer_in(&customer, &payer)?, items)),
+        Some(1) if payments.len() == 1 => to_payment(entry, needed("payment", &payments[0])?, true),
         Some(1) => to_payments(context, entry, &payments).await?,
         Some(2) => {
             let no_sum =
                 || ApiError::invalid(format!("no day of file {file:.20} comes to that sum; list its payments"));
             to_batch(context, &entry, &file, None).await?.ok_or_else(no_sum)?
         }
-        Some(3) => without_money(Placement::Provider),
-        Some(4) => without_money(Placement::Other),
+        Some(3) => without_payer(entry, Some(Placement::Provider)),
+        Some(4) => without_payer(entry, Some(Placement::Other)),
         Some(_) => return undo_placement(context, entry).await,
         None => return Err(ApiError::invalid("name one of customer, payments, file, provider, other and undo")),
     };
@@ -303,13 +333,9 @@ async fn book(
     let place = |own: &PlacedEntry, placement| {
         of_entry(own, SlotAction::PlaceEntry { id: own.entry.id.clone(), placement, by_hand })
     };
-    let placed: Vec<usize> = (0..bookings.len()).filter(|at| bookings[*at].entry.placement.is_some()).collect();
-    let decisions = placed.iter().map(|at| place(bookings[*at], bookings[*at].entry.placement.clone()));
-    let (mut results, mut decided) = (vec![Ok(Done::Unchanged); bookings.len()], Vec::new());
-    for (at, decision) in placed.iter().zip(books::change_all(context, decisions.collect()).await?) {
-        decided.extend((decision == Ok(Done::Changed)).then_some(*at));
-        results[*at] = decision;
-    }
+    let decisions = bookings.iter().map(|own| place(own, own.entry.placement.clone()));
+    let mut results = books::change_all(context, decisions.collect()).await?;
+    let decided: Vec<usize> = (0..results.len()).filter(|at| results[*at] == Ok(Done::Changed)).collect();
 
     let changes = decided.iter().flat_map(|at| bookings[*at].changes.iter().cloned()).collect();
     let mut booked = books::change_all(context, changes).await?.into_iter();
@@ -334,9 +360,16 @@ async fn book(
     Ok(results)
 }
 
-fn to_payment(entry: BankEntry, id: PaymentId) -> PlacedEntry {
-    let (amount, code, fee) = ((entry.amount, entry.currency), entry.code.clone(), entry.fee);
-    let changes = vec![of_payment(id, PayerAction::BankNotice { id, entry: entry.id.clone(), amount, code, fee })];
+fn without_payer(entry: BankEntry, placement: Option<Placement>) -> PlacedEntry {
+    PlacedEntry { entry: BankEntry { placement, ..entry }, changes: Vec::new() }
+}
+
+/// `may_be_return`: the bank marks it as one, or a person places it.
+fn to_payment(entry: BankEntry, id: PaymentId, may_be_return: bool) -> PlacedEntry {
+    let (amount, return_code, fee) =
+        ((entry.amount, entry.currency), may_be_return.then(|| entry.code.clone()), entry.fee);
+    let changes =
+        vec![of_payment(id, PayerAction::BankNotice { id, entry: entry.id.clone(), amount, return_code, fee })];
     PlacedEntry { entry: BankEntry { placement: Some(Placement::Payments(vec![id])), ..entry }, changes }
 }
 
@@ -384,9 +417,9 @@ fn signed(payment: &proto::Payment) -> i128 {
 /// The notices that each of some payments is a part of an entry; with a sign below zero, that its return is.
 fn parts(entry: &BankEntry, payments: &[proto::Payment], sign: i128) -> Vec<BooksChange> {
     let part = |own: &proto::Payment| {
-        let (id, amount, code) =
-            (own.id.parse().ok()?, (Money(sign * signed(own)), entry.currency), entry.code.clone());
-        Some(of_payment(id, PayerAction::BankNotice { id, entry: entry.id.clone(), amount, code, fee: Money::ZERO }))
+        let (id, amount) = (own.id.parse().ok()?, (Money(sign * signed(own)), entry.currency));
+        let (entry, return_code) = (entry.id.clone(), Some(entry.code.clone()));
+        Some(of_payment(id, PayerAction::BankNotice { id, entry, amount, return_code, fee: Money::ZERO }))
     };
     payments.iter().filter_map(part).collect()
 }
@@ -395,7 +428,7 @@ fn of_payment(id: PaymentId, action: PayerAction) -> (Slot, SlotAction) {
     (id.home().0, SlotAction::OfPayment { id, action })
 }
 
-fn to_payer(entry: BankEntry, (root, payer): (AccountId, AccountId), items: Vec<String>) -> PlacedEntry {
+fn to_payer(entry: BankEntry, ((root, payer), items): CitedBills) -> PlacedEntry {
     let transfer = PayerAction::Transfer { entry: entry.id.clone(), amount: (entry.amount, entry.currency), items };
     let changes = vec![books::of_payer(&root, &payer, transfer)];
     PlacedEntry { entry: BankEntry { placement: Some(Placement::Payer { root, payer }), ..entry }, changes }
@@ -432,84 +465,6 @@ async fn to_batch(
     Ok(Some(PlacedEntry { entry: BankEntry { placement, ..entry.clone() }, changes }))
 }
 
-/// Money that has come goes to the payer whose bills its text names, where that is one payer.
-fn to_named_payer(entry: BankEntry, text: &str, payers: &BTreeMap<String, AccountId>) -> PlacedEntry {
-    let bills: Vec<(String, u64)> = bills_named(text).filter(|(payer, _)| payers.contains_key(payer)).collect();
-    let is_clear = entry.amount > Money::ZERO && bills.windows(2).all(|two| two[0].0 == two[1].0);
-    match bills.first().filter(|_| is_clear).and_then(|(name, _)| Some((payers[name].clone(), name.parse().ok()?))) {
-        Some((root, payer)) => {
-            let items = bills.iter().map(|(_, number)| bill_number(&payer, *number)).collect();
-            to_payer(entry, (root, payer), items)
-        }
-        None => PlacedEntry { entry, changes: Vec::new() },
-    }
-}
-
-/// Bills that were taken over, by what their payers know them as: the name without `old-`, in its parts.
-fn by_number(openings: Vec<Opening>) -> BTreeMap<Vec<String>, Vec<Opening>> {
-    let mut all: BTreeMap<_, Vec<Opening>> = BTreeMap::new();
-    for own in openings {
-        all.entry(number_parts(own.name.strip_prefix("old-").unwrap_or(&own.name))).or_default().push(own);
-    }
-
-    // Texts are full of days, months and years.
-    let is_date = |part: &str| part.parse().is_ok_and(|own: u32| own <= 31 || (2000..2100).contains(&own));
-    all.retain(|parts, _| !parts.iter().all(|part| is_date(part)));
-    all
-}
-
-/// Banks change case and punctuation, so `RE-2025/17` is `re`, `2025` and `17`.
-fn number_parts(text: &str) -> Vec<String> {
-    text.split(|own: char| !own.is_alphanumeric()).filter(|part| !part.is_empty()).map(str::to_lowercase).collect()
-}
-
-/// Another system's number may be any word, so money goes to a payer only where it is exactly what is unpaid of the
-/// named bills of that one payer.
-fn to_openings(entry: &BankEntry, text: &str, openings: &BTreeMap<Vec<String>, Vec<Opening>>) -> Option<PlacedEntry> {
-    let parts = number_parts(text);
-    let numbers: BTreeSet<&[String]> = (1..=NUMBER_PARTS_MAX).flat_map(|size| parts.windows(size)).collect();
-    let mut named: BTreeMap<(&str, &str), Vec<&Opening>> = BTreeMap::new();
-    for own in numbers.into_iter().filter_map(|number| openings.get(number)).flatten() {
-        if own.currency == entry.currency.as_str() {
-            named.entry((&own.customer, &own.payer)).or_default().push(own);
-        }
-    }
-
-    let unpaid = |all: &[&Opening]| total(all.iter().filter_map(|own| own.unpaid.parse().ok()));
-    named.retain(|_, all| unpaid(all) == entry.amount);
-    let ((customer, payer), items) = named.pop_first().filter(|_| named.is_empty())?;
-    Some(to_payer(entry.clone(), payer_in(customer, payer).ok()?, items.iter().map(|own| own.name.clone()).collect()))
-}
-
-/// Whatever in a text has the form of a bill's number, as it is written and in lower case.
-fn bills_named(text: &str) -> impl Iterator<Item = (String, u64)> {
-    let words = text.split(|own: char| own.is_whitespace() || ",;:/()#+".contains(own));
-    let bills =
-        words.filter_map(|word| word.trim_end_matches('.').rsplit_once('-')).filter(|(_, digits)| digits.len() >= 4);
-    bills.take(50).flat_map(|(payer, digits)| {
-        let names = BTreeSet::from([payer.to_owned(), payer.to_lowercase()]);
-        names
-            .into_iter()
-            .filter(|name| AccountId::new(name).is_ok())
-            .filter_map(|name| Some((name, digits.parse().ok()?)))
-    })
-}
-
-/// The customers of the accounts that the texts may name.
-async fn payers_named(context: &Context, entries: &[StatementEntry]) -> Result<BTreeMap<String, AccountId>, ApiError> {
-    let foreign =
-        entries.iter().filter(|own| own.end_to_end.as_deref().is_none_or(|id| id.parse::<PaymentId>().is_err()));
-    let names: BTreeSet<String> = foreign.flat_map(|own| bills_named(&own.text)).map(|(payer, _)| payer).collect();
-    let mut payers = BTreeMap::new();
-    for names in names.into_iter().collect::<Vec<_>>().chunks(RESOLVED_MAX) {
-        for own in context.client.resolve(names.to_vec(), true).await.map_err(ApiError::of_client)?.accounts {
-            let root = own.memberships.last().and_then(|latest| latest.customer.parse().ok());
-            payers.extend(root.map(|root| (own.account, root)));
-        }
-    }
-    Ok(payers)
-}
-
 /// A statement with an entry that cannot be booked is refused as a whole, before anything is.
 fn entry_in(own: &StatementEntry, today: Day) -> Result<BankEntry, ApiError> {
     let (day, oldest) = (Timestamp::of_date(own.day).map_or(Day(0), Day::of), today.plus(1 - MEMORY_DAYS));
@@ -530,7 +485,18 @@ fn entry_in(own: &StatementEntry, today: Day) -> Result<BankEntry, ApiError> {
     let text = [own.party.as_str(), own.text.as_str()].join(" ").trim().replace(is_unseen, " ").into();
     let (id, code, fee) = (own.key.id().into(), own.return_code.clone().unwrap_or_default().into(), Money(own.fee));
     let statement = own.statement;
-    Ok(BankEntry { id, statement, day, amount, currency, text, code, fee, placement: None, stage: EntryStage::Open })
+    Ok(BankEntry {
+        id,
+        statement,
+        day,
+        amount,
+        currency,
+        text,
+        code,
+        fee,
+        placement: None,
+        stage: EntryStage::Importing,
+    })
 }
 
 fn entry_out(entry: BankEntry, is_booked: bool) -> proto::BankEntry {

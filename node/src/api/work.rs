@@ -239,6 +239,11 @@ fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Op
     for entry in data.books.unplaced() {
         let amount = entry.amount.in_currency(entry.currency);
         let next = match (&entry.placement, entry.stage) {
+            (_, EntryStage::Importing) => {
+                let detail = format!("an import has not ended; if it broke off, repeat that of {}", entry.day);
+                tasks.push((Some("import".to_owned()), task("statement", &*entry.id, detail)));
+                continue;
+            }
             (_, EntryStage::Undoing) => "its undoing broke off; use 'bank place --undo' again".to_owned(),
             (Some(own), _) => format!("its booking broke off; import it again, or use 'bank place' to {own}"),
             (None, _) => "use 'bank place'".to_owned(),

@@ -90,8 +90,9 @@ pub enum EntryOrigin {
 /// The balances to which known statements have taken the account from where this one begins. There are none where the
 /// account may have come back to that balance, for this one may go on from there.
 pub fn known_balances<'s>(own: &StatementSpan, known: &'s [StatementSpan]) -> Vec<&'s str> {
-    // A statement proves nothing of itself: a recovery may have lost its entries.
-    let of_day: Vec<&StatementSpan> = known.iter().filter(|other| other.is_of_day(own) && *other != own).collect();
+    // A recovery may have lost entries. Only earlier statements count, so each that comes again books what it did.
+    let earlier = known.iter().take_while(|other| *other != own);
+    let of_day: Vec<&StatementSpan> = earlier.filter(|other| other.is_of_day(own)).collect();
     let mut reached: Vec<&str> = Vec::new();
     while let Some(next) = of_day.iter().find(|other| {
         (other.opening == own.opening || reached.contains(&&*other.opening)) && !reached.contains(&&*other.closing)
@@ -173,6 +174,8 @@ mod tests {
         };
         assert_eq!([apart(0), apart(2), apart(4)], [vec![1, 2], vec![0, 1], vec![]]);
         assert_eq!((known_balances(&all[0], &all[..2]).len(), known_balances(&all[3], &all[..2])), (0, vec!["5", "7"]));
+        let overlapping = [span(19, "0", "7"), span(19, "0", "5")];
+        assert_eq!(overlapping.each_ref().map(|own| known_balances(own, &overlapping)), [vec![], vec!["7"]]);
         assert_eq!((apart(1), apart(3)), (vec![0, 2], vec![]), "the whole day has the entries of all its parts");
     }
 }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use futures::{StreamExt as _, stream};
 use reckoner_raft::error::Error;
-use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{SECOND, Timestamp};
 use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::instrument::Means;
@@ -102,7 +101,7 @@ fn order_of(Errand { customer, payer, payment }: &Errand, deadline: i64) -> Orde
         token,
         of: payment.of.map(|id| id.to_string()),
         covers: payment.covers.iter().map(|item| item.name(payer)).collect(),
-        reference: payment.reference.as_deref().map(str::to_owned),
+        reference: payment.reference.as_ref().map(ToString::to_string),
         deadline,
     }
 }
@@ -126,7 +125,7 @@ pub fn notice_of(answer: &Answer) -> Notice {
         Outcome::DisputeWon => NoticeKind::Dispute(Dispute::Won),
         Outcome::DisputeLost => NoticeKind::Dispute(Dispute::Lost),
     };
-    let fee = answer.fee.as_ref().and_then(|fee| fee.parse().ok()).unwrap_or(Money::ZERO);
+    let fee = answer.fee.as_ref().and_then(|fee| fee.parse().ok());
     let until = answer.until.map(|second| Timestamp(second.saturating_mul(SECOND)));
     Notice { code: answer.code.chars().take(35).collect(), fee, until, ..Notice::of(outcome) }
 }

@@ -28,7 +28,8 @@ pub struct CommerceState {
     pub endpoints: BTreeMap<String, EndpointRow>,
     last_endpoint: u64,
     pub files: BTreeMap<String, BankFileRow>,
-    /// The newest that were imported, so that one that is missing between them is seen.
+    /// The newest that were imported, so that one that is missing between them is seen. By day, and within a day in
+    /// the order of their first import.
     pub statements: Vec<StatementSpan>,
     /// The number of the last entry of the provider's book that the payers have.
     pub book_read: u64,
@@ -173,9 +174,13 @@ impl CommerceState {
                 }
             }
             CommerceChange::Statements(spans) => {
-                self.statements.extend(spans);
-                self.statements.sort_by(|one, other| (one.day, one).cmp(&(other.day, other)));
-                self.statements.dedup();
+                for span in spans {
+                    let at = self.statements.partition_point(|own| own.day <= span.day);
+                    if !self.statements[..at].iter().rev().take_while(|own| own.day == span.day).any(|own| *own == span)
+                    {
+                        self.statements.insert(at, span);
+                    }
+                }
                 self.statements.drain(..self.statements.len().saturating_sub(STATEMENTS_MAX));
             }
             CommerceChange::ReadBookAgain => (self.book_read, self.problems) = (0, Vec::new()),

@@ -6,6 +6,9 @@ use std::sync::Arc;
 /// Entries of a full chunk: few enough to be copied at a write, many enough that the list of chunks stays short.
 const CHUNK_MAX: usize = 128;
 
+/// A chunk grows by so many entries. Doubling would leave a third of all memory unused.
+const SPARE_MAX: usize = 8;
+
 /// Entries in order of their keys, shared by the copies that have not changed them.
 type Chunk<K, V> = Arc<Vec<(K, V)>>;
 
@@ -71,13 +74,18 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
         let chunk = Arc::make_mut(&mut chunks[at]);
         match index {
             Ok(index) => chunk[index].1 = value,
-            Err(index) => chunk.insert(index, (key, value)),
+            Err(index) => {
+                if chunk.len() == chunk.capacity() {
+                    chunk.reserve_exact(SPARE_MAX.min(chunk.len() + 1));
+                }
+                chunk.insert(index, (key, value));
+            }
         }
         if chunk.len() > CHUNK_MAX {
             // Keys that come in order leave full chunks behind.
             let is_last = matches!(index, Err(index) if index == CHUNK_MAX);
             let rest = chunk.split_off(if is_last { CHUNK_MAX } else { CHUNK_MAX / 2 });
-            chunk.shrink_to(CHUNK_MAX);
+            chunk.shrink_to_fit();
             chunks.insert(at + 1, Arc::new(rest));
         }
     }
@@ -89,7 +97,11 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
         if chunks[at].len() == 1 {
             chunks.remove(at);
         } else {
-            Arc::make_mut(&mut chunks[at]).remove(index);
+            let chunk = Arc::make_mut(&mut chunks[at]);
+            chunk.remove(index);
+            if chunk.capacity() > chunk.len() + 2 * SPARE_MAX {
+                chunk.shrink_to_fit();
+            }
         }
     }
 

@@ -10,6 +10,7 @@ use super::ledger::PaymentId;
 use super::page::{PageId, StoredPayments};
 use super::payer::{Hold, Purchase};
 use super::payment::{Direction, Notice, Payment, Route};
+use super::reference::Reference;
 use super::watch::{Measurement, WatchRule};
 use crate::base::id::{AccountId, Currency, Slot};
 use crate::base::money::Money;
@@ -106,6 +107,10 @@ pub enum SlotAction {
         id: Box<str>,
         statement: u64,
     },
+    /// An import has found no place for the entry, and leaves it to a person.
+    LeaveEntry {
+        id: Box<str>,
+    },
 }
 
 /// An amount above zero; without a currency it is in the payer's.
@@ -130,18 +135,18 @@ pub enum PayerAction {
     },
     /// Collects these items now, or all.
     Pay {
-        reference: Box<str>,
+        reference: Reference,
         items: Vec<String>,
     },
     Receive {
-        reference: Box<str>,
+        reference: Reference,
         route: Route,
         amount: Amount,
         items: Vec<String>,
     },
     /// Without an amount, all that can go back. With a route it has gone that way already, and is only booked.
     PayBack {
-        reference: Box<str>,
+        reference: Reference,
         amount: Option<Money>,
         currency: Option<Currency>,
         by_hand: Option<Route>,
@@ -173,7 +178,8 @@ pub enum PayerAction {
         id: PaymentId,
         entry: Box<str>,
         amount: (Money, Currency),
-        code: Box<str>,
+        /// Its code, where the bank or a person says that it may be a return. Anybody can cite a payment's id.
+        return_code: Option<Box<str>>,
         fee: Money,
     },
     /// A payment has left that these books may not know, since they come from a backup. `covers` are names of items.

@@ -31,7 +31,9 @@ pub struct BankEntry {
 /// How far an entry's money has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EntryStage {
-    /// It has no placement, or is being booked there.
+    /// Its import has not ended. Importing it again goes on with it.
+    Importing,
+    /// It waits for a person, or is being booked where a person or a later import has placed it.
     Open,
     /// It has been booked where it was placed.
     Finished,

@@ -1,6 +1,8 @@
 //! What people and their programs ask of a payer's books. The same again changes nothing, and the same name with
 //! another content is refused.
 
+use xxhash_rust::xxh3::xxh3_64;
+
 use super::action::{Amount, PayerAction};
 use super::collection::{COVERS_MAX, collection_day};
 use super::day::Day;
@@ -8,7 +10,8 @@ use super::event::{EventKind, Signal};
 use super::instrument::{INSTRUMENTS_MAX, Instrument, InstrumentState, Means};
 use super::ledger::{ITEMS_MAX, Item, ItemKey, MEMORY_DAYS, total};
 use super::payer::{HOLD_DAYS_MAX, HOLDS_MAX, Hold};
-use super::payment::{Direction, Payment, PaymentState, RefusalClass, Route, reference_hash};
+use super::payment::{Direction, Payment, PaymentState, RefusalClass, Route};
+use super::reference::Reference;
 use super::session::{AMOUNT_LIMIT, Session, invalid};
 use crate::base::id::{Currency, check_name};
 use crate::base::money::{Money, SCALE};
@@ -56,8 +59,8 @@ impl Session<'_> {
             // These follow a payment on its way.
             PayerAction::Begin { id } => self.begin(*id),
             PayerAction::Report { id, notice, by_hand } => self.report(*id, notice, *by_hand),
-            PayerAction::BankNotice { id, entry, amount, code, fee } => {
-                self.bank_notice((*id, entry), *amount, code, *fee)
+            PayerAction::BankNotice { id, entry, amount, return_code, fee } => {
+                self.bank_notice((*id, entry), *amount, return_code.as_deref(), *fee)
             }
             PayerAction::UndoReturn { id } => self.undo_return(*id),
             PayerAction::UndoEntry { entry } => self.undo_entry(entry),
@@ -164,7 +167,7 @@ impl Session<'_> {
         Ok(())
     }
 
-    fn pay(&mut self, reference: &str, names: &[String]) -> Result<(), Refusal> {
+    fn pay(&mut self, reference: &Reference, names: &[String]) -> Result<(), Refusal> {
         let (named, today, payer) = (self.items_in(names)?, self.today, self.around.name);
         if let Some(known) = self.with_reference(reference)?.first() {
             let is_same = known.direction == Direction::In && known.instrument.is_some();
@@ -213,7 +216,13 @@ impl Session<'_> {
         Ok(())
     }
 
-    fn receive(&mut self, reference: &str, route: Route, amount: Amount, names: &[String]) -> Result<(), Refusal> {
+    fn receive(
+        &mut self,
+        reference: &Reference,
+        route: Route,
+        amount: Amount,
+        names: &[String],
+    ) -> Result<(), Refusal> {
         if let Some(known) = self.with_reference(reference)?.first() {
             let is_same = (known.direction, known.route, known.amount) == (Direction::In, route, amount.0)
                 && known.instrument.is_none();
@@ -222,14 +231,14 @@ impl Session<'_> {
                 taken(reference, known),
             );
         }
-        self.use_name("reference", reference)?;
+        self.use_reference(reference)?;
         self.book_receipt(reference, route, amount, names).map(drop)
     }
 
     /// Books money that has come unasked, and answers the position of its payment.
     pub(super) fn book_receipt(
         &mut self,
-        reference: &str,
+        reference: &Reference,
         route: Route,
         amount: Amount,
         names: &[String],
@@ -255,7 +264,7 @@ impl Session<'_> {
 
         let at = self.add_payment(Direction::In, amount, self.today);
         let payment = &mut self.payer.payments[at];
-        (payment.route, payment.reference, payment.covers) = (route, Some(reference.into()), named);
+        (payment.route, payment.reference, payment.covers) = (route, Some(reference.clone()), named);
         self.arrive(at);
         self.payer.payments[at].covers.sort();
         self.take_shortfall(at);
@@ -264,7 +273,7 @@ impl Session<'_> {
 
     fn pay_back(
         &mut self,
-        reference: &str,
+        reference: &Reference,
         wanted: Option<Money>,
         currency: Option<Currency>,
         by_hand: Option<Route>,
@@ -277,7 +286,7 @@ impl Session<'_> {
             return same_or_conflict(is_same && has_amount, taken(reference, first));
         }
 
-        self.use_name("reference", reference)?;
+        self.use_reference(reference)?;
         let currency = self.currency_in(currency)?;
         let spare = self.payer.spare(currency);
         let most =
@@ -298,7 +307,7 @@ impl Session<'_> {
         room(self.payer.payments.len(), ITEMS_MAX, "payments in its books", "wait until old ones leave them")?;
         let at = self.add_payment(Direction::Out, amount, self.today);
         let payment = &mut self.payer.payments[at];
-        (payment.route, payment.reference) = (route, Some(reference.into()));
+        (payment.route, payment.reference) = (route, Some(reference.clone()));
         self.arrive(at);
         Ok(())
     }
@@ -346,7 +355,9 @@ impl Session<'_> {
             let detail = format!("'{name}' was taken over with {}", known.amount.in_currency(known.currency));
             return same_or_conflict(is_same && due.is_none_or(|due| due == known.due), detail);
         }
-        self.use_name("opening", name)?;
+
+        // No reference has a line break, so an opening takes none of their names.
+        self.use_name(xxh3_64(format!("opening\n{name}").as_bytes()), format!("opening '{name}'"))?;
         room(self.payer.ledger.items().len(), ITEMS_MAX, "items", "take several over as one")?;
 
         let amount = self.amount_in((size, currency))?;
@@ -403,19 +414,21 @@ impl Session<'_> {
     }
 
     /// Notes a name under which money is booked. One whose payment or item the books have forgotten is refused.
-    fn use_name(&mut self, kind: &str, name: &str) -> Result<(), Refusal> {
-        // No reference has a line break, so an opening takes none of their names.
-        let hash = if kind == "reference" { reference_hash(name) } else { reference_hash(&format!("{kind}\n{name}")) };
+    fn use_name(&mut self, hash: u64, name: String) -> Result<(), Refusal> {
         let next = "if this is other money, choose another name";
-        let detail = format!("{kind} '{name}' was booked more than {MEMORY_DAYS} days ago, and is not again; {next}");
+        let detail = format!("{name} was booked more than {MEMORY_DAYS} days ago, and is not again; {next}");
         same_or_conflict(self.payer.note_name(hash), detail)
     }
 
+    fn use_reference(&mut self, reference: &Reference) -> Result<(), Refusal> {
+        self.use_name(reference.hash(), format!("reference '{reference}'"))
+    }
+
     /// The payments that a request of this reference has made.
-    fn with_reference(&self, reference: &str) -> Result<Vec<&Payment>, Refusal> {
-        name_in("reference", reference)?;
-        let hash = Some(reference_hash(reference));
-        Ok(self.payer.payments.iter().filter(|own| own.reference.as_deref().map(reference_hash) == hash).collect())
+    fn with_reference(&self, reference: &Reference) -> Result<Vec<&Payment>, Refusal> {
+        name_in("reference", &reference.to_string())?;
+        let hash = Some(reference.hash());
+        Ok(self.payer.payments.iter().filter(|own| own.reference.as_ref().map(Reference::hash) == hash).collect())
     }
 }
 
@@ -427,7 +440,7 @@ fn same_or_conflict(is_same: bool, detail: String) -> Result<(), Refusal> {
     if is_same { Ok(()) } else { Err(Refusal::new(Reason::VersionConflict, detail)) }
 }
 
-fn taken(reference: &str, by: &Payment) -> String {
+fn taken(reference: &Reference, by: &Payment) -> String {
     let amount = by.amount.in_currency(by.currency);
     format!("reference '{reference}' names payment {} of {amount} already; choose another", by.id)
 }

@@ -7,6 +7,7 @@ use super::instrument::{Instrument, InstrumentState, Means};
 use super::ledger::{Item, ItemKey, total};
 use super::payer::Payer;
 use super::payment::{Direction, Dispute, InstrumentCopy, Payment, PaymentState, RefusalClass, Route, UNDER_WAY_MAX};
+use super::reference::Reference;
 use super::session::Session;
 use crate::base::id::Currency;
 use crate::base::money::Money;
@@ -180,7 +181,7 @@ pub(super) fn collection_day(item: &Item, wanted: Day, means: &Means, terms: &Pa
 }
 
 /// What a payment asks of an item. Only one on request, which has a reference, takes what was written off.
-fn asked_for(reference: Option<&str>) -> fn(&Item) -> Money {
+fn asked_for(reference: Option<&Reference>) -> fn(&Item) -> Money {
     if reference.is_some() { Item::unpaid } else { |item| item.rest }
 }
 
@@ -208,19 +209,25 @@ impl Session<'_> {
     }
 
     /// Plans a payment of what is open of some items, which are in order.
-    pub(super) fn plan_collection(&mut self, currency: Currency, day: Day, covers: Vec<ItemKey>, by: Option<&str>) {
+    pub(super) fn plan_collection(
+        &mut self,
+        currency: Currency,
+        day: Day,
+        covers: Vec<ItemKey>,
+        by: Option<&Reference>,
+    ) {
         let Some(instrument) = self.payer.collector(currency, self.today) else { return };
         let (route, instrument) = (Route::of(&instrument.means), (instrument.name.clone(), instrument.means.clone()));
         let amount = total(covers.iter().filter_map(|key| self.payer.ledger.get(key)).map(asked_for(by)));
         let at = self.add_payment(Direction::In, (amount, currency), day);
         let payment = &mut self.payer.payments[at];
         (payment.route, payment.instrument) = (route, Some(instrument));
-        (payment.covers, payment.reference) = (covers, by.map(Into::into));
+        (payment.covers, payment.reference) = (covers, by.cloned());
         self.set_state(at, PaymentState::Planned);
     }
 
     /// Plans that an amount goes back, in as many payments as it came by.
-    pub(super) fn plan_paybacks(&mut self, (mut amount, currency): (Money, Currency), by: Option<&str>) {
+    pub(super) fn plan_paybacks(&mut self, (mut amount, currency): (Money, Currency), by: Option<&Reference>) {
         if amount.is_zero() {
             return;
         }
@@ -243,7 +250,7 @@ impl Session<'_> {
             let at = self.add_payment(Direction::Out, (part, currency), self.today);
             let payment = &mut self.payer.payments[at];
             (payment.route, payment.instrument) = (Route::of(&instrument.1), Some(instrument));
-            (payment.of, payment.reference) = (Some(of), by.map(Into::into));
+            (payment.of, payment.reference) = (Some(of), by.cloned());
             self.set_state(at, PaymentState::Planned);
         }
     }
@@ -279,7 +286,7 @@ impl Session<'_> {
         let items = items.filter_map(|key| payer.ledger.get(key)).filter(|item| !item.is_contested);
         let is_usable = |own: &Instrument| payment.uses(&own.name, &own.means) && own.can_collect(currency, self.today);
         let is_purchase = payer.purchase.as_ref().is_some_and(|own| own.payment == payment.id);
-        (is_purchase || total(items.map(asked_for(payment.reference.as_deref()))) == payment.amount)
+        (is_purchase || total(items.map(asked_for(payment.reference.as_ref()))) == payment.amount)
             && payer.instruments.iter().any(is_usable)
             && (self.terms().collect || !is_automatic)
     }

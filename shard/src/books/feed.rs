@@ -15,6 +15,9 @@ use crate::base::time::{CycleId, Timestamp};
 /// The tail becomes a page at this size: 4,096 slots then hold 64 MB at most, and a page is some 150 events.
 const TAIL_BYTES: usize = 16 << 10;
 
+/// Bytes by which a tail grows at least: some ten events.
+const TAIL_GROWTH: usize = 1 << 10;
+
 /// Events that a lane lists as set aside. Later ones are passed over all the same, and a replay brings them too.
 const ASIDE_MAX: usize = 100;
 
@@ -119,6 +122,11 @@ impl Feed {
     pub fn push(&mut self, entry: &FeedEntry) {
         self.last += entry.events();
         let tail = Arc::make_mut(&mut self.tail);
+
+        // Doubling would leave a third of every tail unused.
+        if tail.capacity() - tail.len() < TAIL_GROWTH / 4 {
+            tail.reserve_exact(TAIL_GROWTH.max(tail.len() / 8));
+        }
         *tail = postcard::to_extend(entry, std::mem::take(tail)).expect("a vector takes any number of bytes");
     }
 

@@ -76,7 +76,7 @@ fn misplace(own: &mut TestPayer, dice: &mut Dice, amount: (Money, Currency)) {
     let place = match some.filter(|own| own.dispute.is_none()) {
         Some(Payment { id, amount, currency, .. }) => {
             let amount = (dice.of(&[*amount, -*amount]), *currency);
-            PayerAction::BankNotice { id: *id, entry: entry.clone(), amount, code: "".into(), fee: Money::ZERO }
+            PayerAction::BankNotice { id: *id, entry: entry.clone(), amount, return_code: None, fee: Money::ZERO }
         }
         None => PayerAction::Transfer { entry: entry.clone(), amount, items: Vec::new() },
     };
@@ -102,7 +102,7 @@ fn live(seed: u64) {
             4 => owes = (own.book((-amount.0, amount.1), own.today(), Some(own.bills)), -amount.0.0).1,
             5 => {
                 let receive = PayerAction::Receive {
-                    reference: name,
+                    reference: (*name).into(),
                     route: dice.of(&[Route::Bank, Route::Hand]),
                     amount: (amount.0, Some(amount.1)),
                     items: some,
@@ -115,7 +115,7 @@ fn live(seed: u64) {
             6 => _ = own.act(&if dice.below(3) == 0 { debit() } else { card(&name) }),
             7 => {
                 _ = own.act(&PayerAction::PayBack {
-                    reference: name,
+                    reference: (*name).into(),
                     amount: None,
                     currency: Some(amount.1),
                     by_hand: None,
@@ -128,7 +128,7 @@ fn live(seed: u64) {
                     PayerAction::Uphold { items }
                 })
             }
-            9 => _ = own.act(&PayerAction::Pay { reference: name, items: some }),
+            9 => _ = own.act(&PayerAction::Pay { reference: (*name).into(), items: some }),
             10 => {
                 _ = own.act(&PayerAction::PutHold(Hold {
                     by: name.clone(),
@@ -143,7 +143,7 @@ fn live(seed: u64) {
             _ => {
                 // A payment takes a step, and one of its notices comes again.
                 let has_left = |own: &&Payment| !matches!(own.state, PaymentState::Planned | PaymentState::Dropped);
-                let is_real = |own: &&Payment| own.reference.as_ref().is_none_or(|own| !own.starts_with("bank:"));
+                let is_real = |own: &&Payment| !own.is_undone();
                 let left: Vec<Payment> = own.payer.payments.iter().filter(has_left).filter(is_real).cloned().collect();
                 let Some(payment) = left.iter().rev().nth(dice.below(3)) else { continue };
                 let new = world.step(payment, &mut dice);

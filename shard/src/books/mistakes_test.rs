@@ -5,7 +5,8 @@ use super::instrument::InstrumentState;
 use super::journal::RECEIVABLE;
 use super::payment::NoticeKind::{self, Received, Refused, Returned};
 use super::payment::RefusalClass::{Hard, Objected, Soft};
-use super::payment::{Dispute, Notice, Payment, PaymentState, Route, reference_hash};
+use super::payment::{Dispute, Notice, Payment, PaymentState, Route};
+use super::reference::Reference;
 use super::session::BookedBill;
 use super::test_payer::{TestPayer, card, debit, euro, money};
 use crate::base::payment_terms::FreeMoney;
@@ -30,8 +31,12 @@ fn transfer(own: &mut TestPayer, entry: &str, amount: &str) {
 }
 
 fn place(own: &mut TestPayer, entry: &str, amount: &str, at: usize) {
-    let (id, entry, amount) = (own.payer.payments[at].id, entry.into(), (money(amount), euro()));
-    own.act(&PayerAction::BankNotice { id, entry, amount, code: "".into(), fee: money("0") }).unwrap();
+    own.act(&entry_of(&own.payer.payments[at], entry, amount, Some(""))).unwrap();
+}
+
+fn entry_of(payment: &Payment, entry: &str, amount: &str, return_code: Option<&str>) -> PayerAction {
+    let (id, entry, amount) = (payment.id, entry.into(), (money(amount), euro()));
+    PayerAction::BankNotice { id, entry, amount, return_code: return_code.map(Into::into), fee: money("0") }
 }
 
 fn undo(own: &mut TestPayer, entry: &str) -> Result<(), Refusal> {
@@ -185,7 +190,7 @@ fn a_payback_that_a_restore_has_taken_in_from_a_file_keeps_its_reference() {
         own.refund("50", 1);
     }
     old.pay_back("ticket", Some("20")).unwrap();
-    let reference = Some(format!("bank:#{:016x}", reference_hash("ticket")).into());
+    let reference = Some(Reference::Hashed(Reference::from("ticket").hash()));
     let payment = Box::new(Payment { is_taken_in: true, reference, ..old.payer.payments[1].clone() });
     restored.act(&PayerAction::TakeIn { payment, covers: vec![] }).unwrap();
     restored.pay_back("ticket", Some("20")).unwrap();
@@ -210,7 +215,7 @@ fn a_return_that_was_reported_by_mistake_is_taken_back_with_all_that_followed() 
     for class in [Soft, Hard, Objected] {
         let mut own = paying(&debit());
         place(&mut own, "a", "80", 0);
-        own.tell(0, Returned(class), "3");
+        own.report(0, Returned(class), Some("3"));
         own.go("2026-01-24");
         let not_returned = PayerAction::UndoReturn { id: own.payer.payments[0].id };
         (0..2).for_each(|_| own.act(&not_returned).unwrap());
@@ -221,8 +226,7 @@ fn a_return_that_was_reported_by_mistake_is_taken_back_with_all_that_followed() 
         // A statement's return goes with its entry, and so does a fee that a person has corrected.
         place(&mut own, "b", "-83", 0);
         assert!(own.act(&not_returned).is_err());
-        let notice = Notice { fee: money("8"), ..Notice::of(Returned(Soft)) };
-        own.act(&PayerAction::Report { id: own.payer.payments[0].id, notice, by_hand: true }).unwrap();
+        own.report(0, Returned(Soft), Some("8"));
         undo(&mut own, "b").unwrap();
         assert_eq!([own.open(), own.account(CHARGES)], ["", "0"]);
     }
@@ -274,4 +278,65 @@ fn what_a_person_books_for_the_bank_is_work_until_a_statement_shows_it() {
     }
     place(&mut own, "a", "80", 0);
     assert!(own.tasks().is_empty());
+}
+
+#[test]
+fn nothing_revives_a_transfer_that_was_undone() {
+    for was_reported in [false, true] {
+        let mut own = TestPayer::on("2026-01-01");
+        own.bill("80", "2026-01-20");
+        transfer(&mut own, "a", "80");
+        if was_reported {
+            own.report(0, Returned(Soft), None);
+        }
+        undo(&mut own, "a").unwrap();
+        let payment = own.payer.payments[0].clone();
+        let (id, notice) = (payment.id, Notice::of(Received));
+        for action in [
+            PayerAction::UndoReturn { id },
+            PayerAction::Report { id, notice, by_hand: true },
+            entry_of(&payment, "a", "80", Some("")),
+            entry_of(&payment, "b", "-80", Some("")),
+        ] {
+            assert_eq!(own.act(&action).unwrap_err().reason, Reason::VersionConflict, "{action:?}");
+        }
+        assert_eq!([own.open(), own.account(CLEARING)], ["0001 80", "0"]);
+    }
+}
+
+#[test]
+fn no_person_takes_back_a_return_that_the_provider_has_told() {
+    for was_reported in [false, true] {
+        let mut own = paying(&card("tok"));
+        own.tell(0, Received, "0");
+        if was_reported {
+            own.report(0, Returned(Soft), None);
+        }
+        own.tell(0, Returned(Soft), "0");
+        assert!(own.act(&PayerAction::UndoReturn { id: own.payer.payments[0].id }).is_err());
+        assert_eq!(own.open(), "0001 80");
+    }
+}
+
+#[test]
+fn an_objection_outlasts_the_mistaken_one_of_another_payment() {
+    let mut own = paying(&card("tok"));
+    own.tell(0, NoticeKind::Dispute(Dispute::Lost), "0");
+    own.transfer("30", &["acme-0001"]);
+    own.report(1, Returned(Objected), None);
+    own.act(&PayerAction::UndoReturn { id: own.payer.payments[1].id }).unwrap();
+    assert_eq!(own.open(), "0001 50 contested");
+}
+
+#[test]
+fn a_cent_that_cites_a_payback_is_not_its_return() {
+    let mut own = paying(&debit());
+    own.tell(0, Received, "0");
+    own.refund("80", 1);
+    own.pay_back("r", None).unwrap();
+    own.send();
+    place(&mut own, "a", "-80", 1);
+    assert!(own.act(&entry_of(&own.payer.payments[1], "b", "0.01", None)).is_err());
+    own.act(&entry_of(&own.payer.payments[1], "c", "77", Some("AC04"))).unwrap();
+    assert_eq!([own.open(), own.account(CHARGES)], ["free 80", "3"]);
 }

@@ -18,6 +18,7 @@ pub mod page;
 pub mod payer;
 pub mod payment;
 mod purchase;
+pub mod reference;
 pub mod session;
 pub mod slot_books;
 mod stored_payments;

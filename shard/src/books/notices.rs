@@ -8,7 +8,6 @@ use super::ledger::{Item, ItemKey, MEMORY_DAYS, PaymentId};
 use super::payer::Payer;
 use super::payment::{
     Direction, Dispute, EntryLink, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route, check_fee,
-    reference_hash,
 };
 use super::session::{Session, invalid};
 use crate::base::money::Money;
@@ -56,13 +55,13 @@ impl Session<'_> {
 
     pub(super) fn report(&mut self, id: PaymentId, notice: &Notice, by_hand: bool) -> Result<(), Refusal> {
         let at = self.position(id)?;
-        let Payment { state, route, amount, currency, .. } = self.payer.payments[at];
+        let Payment { state, amount, currency, .. } = self.payer.payments[at];
 
         // A fee that is no amount must not keep a provider's answer out.
-        let fee = match check_fee(notice.fee, (amount, currency)) {
+        let fee = match notice.fee.map_or(Ok(()), |fee| check_fee(fee, (amount, currency))) {
             Ok(()) => notice.fee,
             Err(why) if by_hand => return Err(invalid(why)),
-            Err(_) => Money::ZERO,
+            Err(_) => None,
         };
 
         // A person's word must not race a call that is still open, and a person is told where it changes nothing.
@@ -78,15 +77,26 @@ impl Session<'_> {
             return Err(Refusal::new(Reason::VersionConflict, format!("payment {id} is {}; {next}", state.word())));
         }
 
+        let payment = &mut self.payer.payments[at];
+        payment.is_return_confirmed |=
+            !by_hand && matches!((notice.outcome, payment.state), (NoticeKind::Returned(_), PaymentState::Returned));
+
         // A person or a bank that states another fee for the same outcome corrects it.
-        if is_news || (by_hand && !fee.is_zero()) {
+        if is_news || (by_hand && fee.is_some()) {
+            let fee = fee.unwrap_or(Money::ZERO);
             let before = std::mem::replace(&mut self.payer.payments[at].fee, fee);
             let amount = if is_news { fee } else { Money(fee.0 - before.0) };
             let of_outcome = |own: &&mut EntryLink| !is_news && own.is_return == (state == PaymentState::Returned);
             self.payer.payments[at].entries.iter_mut().filter(of_outcome).for_each(|own| own.fee.0 += amount.0);
-            self.events.extend((!amount.is_zero()).then_some(EventKind::Fee { payment: id, route, amount, currency }));
+            self.tell_fee(at, amount);
         }
         Ok(())
+    }
+
+    /// Books a charge of a payment, or below zero takes one out.
+    pub(super) fn tell_fee(&mut self, at: usize, amount: Money) {
+        let Payment { id, route, currency, .. } = self.payer.payments[at];
+        self.events.extend((!amount.is_zero()).then_some(EventKind::Fee { payment: id, route, amount, currency }));
     }
 
     /// Takes in a payment that has left without these books knowing, where it says that it may be such a one.
@@ -121,8 +131,8 @@ impl Session<'_> {
         {
             (*name, *means) = (known.name.clone(), known.means.clone());
         }
-        if let Some(reference) = payment.reference.as_deref().filter(|_| payment.direction == Direction::Out) {
-            self.payer.note_name(reference_hash(reference));
+        if let Some(reference) = payment.reference.as_ref().filter(|_| payment.direction == Direction::Out) {
+            self.payer.note_name(reference.hash());
         }
         self.payer.payments.push(payment);
         self.set_state(self.payer.payments.len() - 1, state);
@@ -216,11 +226,19 @@ impl Session<'_> {
     /// A payment has happened after all, so what followed from its failure ends: an objection, or a dead instrument.
     fn lift_failure(&mut self, at: usize) {
         let Payer { payments, ledger, instruments, .. } = &mut self.payer;
-        let payment = &mut payments[at];
-        let Some((class, code)) = payment.failure.take() else { return };
+        let Some((class, code)) = payments[at].failure.take() else { return };
+        let payment = &payments[at];
+
+        // What the payer has objected to by another payment stays contested.
         if class == RefusalClass::Objected {
-            let covered = ledger.items_mut().iter_mut().filter(|item| payment.covers.contains(&item.key));
-            covered.for_each(|item| item.is_contested = false);
+            let others = || payments.iter().filter(|own| matches!(own.failure, Some((RefusalClass::Objected, _))));
+            let is_lifted =
+                |key: &ItemKey| payment.covers.contains(key) && !others().any(|own| own.covers.contains(key));
+            ledger
+                .items_mut()
+                .iter_mut()
+                .filter(|item| is_lifted(&item.key))
+                .for_each(|item| item.is_contested = false);
         }
         let instrument = instruments.iter_mut().find(|own| payment.uses(&own.name, &own.means));
         if let Some(own) = instrument.filter(|own| own.state == InstrumentState::Dead)
@@ -240,15 +258,13 @@ impl Session<'_> {
             (PaymentState::Received, _) => return Ok(()),
             (_, Some(entry)) => format!("came back by entry {}; use 'bank place --undo'", entry.id),
             _ if payment.dispute.is_some() => "is disputed; only the provider ends that".to_owned(),
+            _ if payment.is_return_confirmed => {
+                "came back by the provider's word; book money that comes with 'payments receive'".to_owned()
+            }
             _ if payment.is_undone() => "was undone with its entry; place that again".to_owned(),
             (PaymentState::Returned, None) => {
-                let (amount, route, currency) = (-std::mem::take(&mut payment.fee), payment.route, payment.currency);
-                self.events.extend((!amount.is_zero()).then_some(EventKind::Fee {
-                    payment: id,
-                    route,
-                    amount,
-                    currency,
-                }));
+                let fee = std::mem::take(&mut payment.fee);
+                self.tell_fee(at, -fee);
                 self.arrive(at);
                 self.take_shortfall(at);
                 return Ok(());

@@ -113,7 +113,18 @@ impl PackedPayer {
     }
 
     pub(super) fn check(&self) -> Result<Payer, postcard::Error> {
-        postcard::from_bytes(&self.0)
+        let (mut payer, positions): (Payer, Vec<Option<u8>>) = postcard::from_bytes(&self.0)?;
+        for (payment, at) in payer.payments.iter_mut().zip(positions) {
+            let Some(at) = at else { continue };
+            let own = payer.instruments.get(usize::from(at)).ok_or(postcard::Error::DeserializeBadEncoding)?;
+            payment.instrument = Some((own.name.clone(), own.means.clone()));
+        }
+        Ok(payer)
+    }
+
+    #[cfg(test)]
+    pub(super) fn size(&self) -> usize {
+        self.0.len()
     }
 
     pub(super) fn queued(&self) -> QueueTimes {
@@ -131,8 +142,15 @@ impl PackedPayer {
 }
 
 impl Payer {
-    pub fn pack(&self) -> PackedPayer {
-        PackedPayer(postcard::to_allocvec(self).expect("a vector takes any number of bytes").into())
+    /// A payment whose instrument the payer still has is packed with that one's position in place of a copy.
+    pub fn pack(mut self) -> PackedPayer {
+        let take_copy = |payment: &mut Payment| {
+            let at = self.instruments.iter().position(|own| payment.uses(&own.name, &own.means))?;
+            payment.instrument = None;
+            Some(u8::try_from(at).expect("a payer has few instruments"))
+        };
+        let positions: Vec<Option<u8>> = self.payments.iter_mut().map(take_copy).collect();
+        PackedPayer(postcard::to_allocvec(&(self, positions)).expect("a vector takes any number of bytes").into())
     }
 
     /// The books as the payer is shown them. A write-off is our own note and forgives nothing, so its bill is open.

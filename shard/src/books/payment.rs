@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::day::Day;
 use super::instrument::Means;
 use super::ledger::{ItemKey, PaymentId};
+use super::reference::Reference;
 use crate::base::id::Currency;
 use crate::base::money::{Money, SCALE};
 use crate::base::time::{DAY, HOUR, MINUTE, Timestamp};
@@ -37,8 +38,8 @@ pub struct Payment {
     pub covers: Vec<ItemKey>,
     /// Of money that goes: the payment that it pays back of.
     pub of: Option<PaymentId>,
-    /// What its caller named it; one that the terms planned has none.
-    pub reference: Option<Box<str>>,
+    /// One that the terms planned has none.
+    pub reference: Option<Reference>,
     /// The bank file that has it.
     pub file: Option<Box<str>>,
     /// The entries of statements that show it and its return.
@@ -47,6 +48,8 @@ pub struct Payment {
     pub shortfall: Option<(ItemKey, Money)>,
     /// Why it was refused or returned, with the provider's or the bank's code.
     pub failure: Option<(RefusalClass, Box<str>)>,
+    /// The provider has told that it came back, and no person's word undoes that.
+    pub is_return_confirmed: bool,
     pub dispute: Option<Dispute>,
     /// The provider's time of the last step of its dispute.
     pub disputed_at: Timestamp,
@@ -126,8 +129,8 @@ pub enum Dispute {
 pub struct Notice {
     pub outcome: NoticeKind,
     pub code: Box<str>,
-    /// What it costs us; 0 or more.
-    pub fee: Money,
+    /// What it costs us, where it says so; 0 or more.
+    pub fee: Option<Money>,
     /// Of a limit: when it ends.
     pub until: Option<Timestamp>,
     /// When it happened, by the provider's book; zero where that is not known.
@@ -156,19 +159,9 @@ pub fn check_fee(fee: Money, (amount, currency): (Money, Currency)) -> Result<()
     Err(format!("{fee} is no fee of this payment; a fee is an amount of up to {}", most.in_currency(currency)))
 }
 
-/// The code of a payment whose entry was undone.
-pub(super) const UNDONE: &str = "undone";
-
-/// Stands for a reference where there is no room for it, as in a bank file. A payment that was taken in from such a
-/// file has `bank:#` and the hash in hexadecimal digits as its reference.
-pub fn reference_hash(reference: &str) -> u64 {
-    let given = reference.strip_prefix("bank:#").and_then(|digits| u64::from_str_radix(digits, 16).ok());
-    given.unwrap_or_else(|| xxhash_rust::xxh3::xxh3_64(reference.as_bytes()))
-}
-
 impl Notice {
     pub fn of(outcome: NoticeKind) -> Notice {
-        Notice { outcome, code: "".into(), fee: Money::ZERO, until: None, at: Timestamp(0) }
+        Notice { outcome, code: "".into(), fee: None, until: None, at: Timestamp(0) }
     }
 }
 
@@ -278,6 +271,7 @@ impl Payment {
             entries,
             shortfall: None,
             failure,
+            is_return_confirmed: false,
             dispute,
             disputed_at: Timestamp(0),
             fee: Money::ZERO,
@@ -312,9 +306,9 @@ impl Payment {
         is_by_hand && self.state == PaymentState::Received && self.entries.is_empty()
     }
 
-    /// Whether its entry was undone, which is no failure of the payer.
+    /// Whether it was nothing but an entry, which has been undone. It never was the payer's, and nothing revives it.
     pub fn is_undone(&self) -> bool {
-        self.failure.as_ref().is_some_and(|(class, code)| *class == RefusalClass::Lost && **code == *UNDONE)
+        matches!(self.reference, Some(Reference::Entry(_))) && self.entries.is_empty()
     }
 
     /// Whether nobody waits for news of it.

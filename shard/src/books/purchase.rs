@@ -4,6 +4,7 @@
 use super::event::EventKind;
 use super::payer::{Purchase, WaitingPurchase};
 use super::payment::{Direction, PaymentState, Route};
+use super::reference::Reference;
 use super::session::{Session, invalid};
 use crate::base::refusal::{Reason, Refusal};
 
@@ -41,7 +42,7 @@ impl Session<'_> {
         let at = self.add_payment(Direction::In, amount, today);
         let payment = &mut self.payer.payments[at];
         (payment.route, payment.instrument) = (Route::Provider, Some(instrument));
-        payment.reference = Some(format!("subscription:{}", purchase.id).into());
+        payment.reference = Some(Reference::Subscription(purchase.id.clone()));
         let waiting =
             WaitingPurchase { purchase: purchase.clone(), payment: payment.id, until: self.around.clock.in_a_day() };
         self.payer.purchase = Some(Box::new(waiting));

@@ -66,11 +66,11 @@ pub struct PlainItems {
     pub bills: Arc<Vec<(u32, u32, i64)>>,
 }
 
-/// A part of a snapshot.
+/// A part of a snapshot. The rows of payers, which are many, are written without a copy.
 #[derive(Serialize, Deserialize)]
-enum BooksPart {
+enum BooksPart<Row = (PayerKey, PackedPayer)> {
     Head { feed: Feed, terms_mark: u64, reviewed: Option<PayerKey> },
-    Payers(Vec<(PayerKey, PackedPayer)>),
+    Payers(Vec<Row>),
     Plain(PlainItems),
     Watches(Vec<(u32, Arc<Vec<Watch>>)>),
     Entries(Vec<BankEntry>),
@@ -203,7 +203,7 @@ impl SlotBooks {
             let kept = self.entries.iter().filter(|(_, own)| is_kept(own));
             self.entries = kept.map(|(id, own)| (id.clone(), own.clone())).collect();
         }
-        self.entries.insert(id.clone(), BankEntry { placement: None, stage: EntryStage::Open, ..entry.clone() });
+        self.entries.insert(id.clone(), BankEntry { placement: None, stage: EntryStage::Importing, ..entry.clone() });
         self.tell(now, None, None, EventKind::BankEntry { id, day, amount, currency, text });
         Ok(true)
     }
@@ -229,6 +229,16 @@ impl SlotBooks {
         Ok(true)
     }
 
+    /// Ends the import of an entry without booking it; false where that has ended.
+    pub fn leave_entry(&mut self, id: &str) -> Result<bool, Refusal> {
+        let entry = self.entry(id)?;
+        let is_importing = entry.stage == EntryStage::Importing;
+        if is_importing {
+            self.entries.insert(id.into(), BankEntry { stage: EntryStage::Open, ..entry.clone() });
+        }
+        Ok(is_importing)
+    }
+
     /// Notes that an entry's money is booked; false where it was.
     pub fn finish_entry(&mut self, id: &str, now: Timestamp) -> Result<bool, Refusal> {
         let entry = self.entry(id)?.clone();
@@ -245,7 +255,7 @@ impl SlotBooks {
         let mut entry = self.entry(id)?.clone();
         match (step, entry.stage) {
             _ if entry.placement.as_ref() != Some(of) => return Ok(false),
-            (UndoStep::Begin, EntryStage::Open | EntryStage::Undone) => {
+            (UndoStep::Begin, EntryStage::Importing | EntryStage::Open | EntryStage::Undone) => {
                 let detail = format!("entry {id} is on its way to {of}; place it there again first");
                 return Err(Refusal::new(Reason::InUse, detail));
             }
@@ -280,7 +290,10 @@ impl SlotBooks {
             let parts = std::iter::repeat_with(|| rows.by_ref().take(PART_ROWS).collect::<Vec<T>>());
             parts.take_while(|part| !part.is_empty()).for_each(&mut put);
         }
-        let mut put = |part: BooksPart| sink(postcard::to_allocvec(&part).expect("a vector takes any number of bytes"));
+        let mut put = |part: BooksPart<(&PayerKey, &PackedPayer)>| {
+            let size = postcard::experimental::serialized_size(&part).unwrap_or_default();
+            sink(postcard::to_extend(&part, Vec::with_capacity(size)).expect("a vector takes any number of bytes"));
+        };
         if self.feed != Feed::default() || self.terms_mark != 0 {
             put(BooksPart::Head {
                 feed: self.feed.clone(),
@@ -288,7 +301,7 @@ impl SlotBooks {
                 reviewed: self.reviewed.clone(),
             });
         }
-        in_parts(self.payers.iter().map(|(key, own)| (key.clone(), own.clone())), |own| put(BooksPart::Payers(own)));
+        in_parts(self.payers.iter(), |own| put(BooksPart::Payers(own)));
         self.plain.iter().for_each(|items| put(BooksPart::Plain(items.clone())));
         in_parts(self.watches.iter().map(|(root, own)| (*root, own.clone())), |own| put(BooksPart::Watches(own)));
         in_parts(self.entries.iter().map(|(_, own)| own.clone()), |own| put(BooksPart::Entries(own)));
@@ -299,7 +312,7 @@ impl SlotBooks {
     pub fn read(parts: &[Vec<u8>], roots: usize) -> Result<SlotBooks, String> {
         let mut books = SlotBooks::default();
         for part in parts {
-            match postcard::from_bytes(part).map_err(|error| format!("its books: {error}"))? {
+            match postcard::from_bytes::<BooksPart>(part).map_err(|error| format!("its books: {error}"))? {
                 BooksPart::Head { feed, terms_mark, reviewed } => {
                     (books.feed, books.terms_mark, books.reviewed) = (feed, terms_mark, reviewed);
                 }

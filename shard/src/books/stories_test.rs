@@ -3,7 +3,7 @@
 use super::action::PayerAction;
 use super::ledger::{ItemKey, PaymentId};
 use super::payer::Hold;
-use super::payment::{Dispute, Notice, NoticeKind, Payment, PaymentState, RefusalClass};
+use super::payment::{Dispute, NoticeKind, Payment, PaymentState, RefusalClass};
 use super::test_payer::{TestPayer, card, day, debit, euro, money, names};
 use crate::base::payment_terms::{FreeMoney, PaymentTerms};
 use crate::base::refusal::Reason;
@@ -269,7 +269,8 @@ fn cards_are_not_tried_without_end() {
     let mut refusals = Vec::new();
     for days in 0..31 {
         own.until(day("2026-10-01").plus(days));
-        while own.act(&PayerAction::Pay { reference: refusals.len().to_string().into(), items: Vec::new() }).is_ok() {
+        while own.act(&PayerAction::Pay { reference: (*refusals.len().to_string()).into(), items: Vec::new() }).is_ok()
+        {
             own.send();
             own.tell(own.last(), Refused(Soft), "0");
             refusals.push(days);
@@ -363,8 +364,8 @@ fn a_debit_is_one_entry_of_the_bank_and_a_provider_cannot_change_an_order() {
     for (entry, amount, is_booked) in
         [("a", "120", true), ("a", "120", true), ("b", "120", false), ("c", "-123", true), ("d", "-120", false)]
     {
-        let (id, amount, code) = (payment.id, (money(amount), payment.currency), "".into());
-        let notice = PayerAction::BankNotice { id, entry: entry.into(), amount, code, fee: money("0") };
+        let (id, amount, return_code) = (payment.id, (money(amount), payment.currency), Some("".into()));
+        let notice = PayerAction::BankNotice { id, entry: entry.into(), amount, return_code, fee: money("0") };
         assert_eq!(own.act(&notice).is_ok(), is_booked, "{entry}");
     }
     assert_eq!((own.open().as_str(), own.account("Expenses:PaymentCharges").as_str()), ("0001 120", "3"));
@@ -486,9 +487,8 @@ fn a_fee_is_corrected_by_hand_and_a_provider_may_repeat_itself() {
     own.send();
     own.tell(0, Received, "3");
     own.tell(0, Received, "9");
-    for (fee, charges) in [("0", "3"), ("2", "2"), ("2", "2"), ("5", "5")] {
-        let notice = Notice { fee: money(fee), ..Notice::of(Received) };
-        own.act(&PayerAction::Report { id: own.payer.payments[0].id, notice, by_hand: true }).unwrap();
+    for (fee, charges) in [(None, "3"), (Some("2"), "2"), (Some("2"), "2"), (Some("0"), "0"), (Some("5"), "5")] {
+        own.report(0, Received, fee);
         assert_eq!(own.account("Expenses:PaymentCharges"), charges);
     }
 }
@@ -519,4 +519,19 @@ fn a_debit_that_no_bank_takes_is_in_no_file() {
         own.send();
         assert_eq!(own.payer.payments[0].state, state);
     }
+}
+
+/// The allocator has classes of 224 and 256 bytes, and 16 of them are the header of an `Arc`.
+#[test]
+fn a_payer_with_a_bill_a_card_and_a_payment_is_packed_small() {
+    let mut own = TestPayer::on("2026-10-01");
+    let means = super::instrument::Means::Card { token: "tok_00000000000000004711".into() };
+    own.act(&PayerAction::PutInstrument { name: "card".into(), means }).unwrap();
+    own.bill("80", "2026-10-01");
+    own.go("2026-10-01");
+    own.send();
+    let under_way = own.in_memory.clone().pack().size();
+    own.tell(0, Received, "0");
+    let paid = own.in_memory.clone().pack().size();
+    assert!(under_way + 16 <= 224 && paid + 16 <= 256, "{under_way} bytes under way, {paid} when paid");
 }

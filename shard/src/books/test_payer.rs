@@ -136,7 +136,7 @@ impl TestPayer {
             let ((in_memory, told), stored) = paged.finish_storing(page);
             assert_eq!(told, events, "{payer:#?}");
             assert!(in_memory.stores_on(&self.terms, self.today()).is_none_or(|day| day > self.today()));
-            assert_eq!(in_memory.pack().pages(), in_memory.pages);
+            assert_eq!(in_memory.clone().pack().pages(), in_memory.pages);
             self.pages.extend(stored.map(|stored| (page, stored)));
             self.in_memory = in_memory;
         }
@@ -144,7 +144,7 @@ impl TestPayer {
         self.payer = payer;
 
         let name = &self.name;
-        let packed = self.payer.pack();
+        let packed = self.payer.clone().pack();
         assert_eq!((&packed.unpack(), packed.queued()), (&self.payer, self.payer.queued));
         for kind in events {
             let event = Event { at: self.now, customer: Some(name.clone()), payer: Some(name.clone()), kind };
@@ -194,7 +194,7 @@ impl TestPayer {
     }
 
     pub fn transfer(&mut self, amount: &str, items: &[&str]) {
-        let (reference, amount) = (format!("r{}", self.events.len()).into(), (money(amount), None));
+        let (reference, amount) = (format!("r{}", self.events.len()).as_str().into(), (money(amount), None));
         self.act(&PayerAction::Receive { reference, route: Route::Bank, amount, items: names(items) }).unwrap();
     }
 
@@ -237,8 +237,14 @@ impl TestPayer {
     }
 
     pub fn tell(&mut self, payment: usize, outcome: NoticeKind, fee: &str) {
-        let (id, notice) = (self.payer.payments[payment].id, Notice { fee: money(fee), ..Notice::of(outcome) });
+        let (id, notice) = (self.payer.payments[payment].id, Notice { fee: Some(money(fee)), ..Notice::of(outcome) });
         self.act(&PayerAction::Report { id, notice, by_hand: false }).unwrap();
+    }
+
+    /// The same as a person's word.
+    pub fn report(&mut self, payment: usize, outcome: NoticeKind, fee: Option<&str>) {
+        let (id, notice) = (self.payer.payments[payment].id, Notice { fee: fee.map(money), ..Notice::of(outcome) });
+        self.act(&PayerAction::Report { id, notice, by_hand: true }).unwrap();
     }
 
     pub fn last(&self) -> usize {

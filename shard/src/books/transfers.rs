@@ -2,7 +2,8 @@
 
 use super::event::EventKind;
 use super::ledger::{ITEMS_MAX, ItemKey, PaymentId, PriorState, total};
-use super::payment::{Direction, EntryLink, Notice, NoticeKind, PaymentState, RefusalClass, Route, UNDONE};
+use super::payment::{Direction, EntryLink, Notice, NoticeKind, PaymentState, RefusalClass, Route};
+use super::reference::Reference;
 use super::session::{Session, invalid};
 use crate::base::id::Currency;
 use crate::base::money::Money;
@@ -30,7 +31,7 @@ impl Session<'_> {
             let detail = format!("'{}' has {TRANSFERS_MAX} payments in its books; {next}", self.around.name);
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
-        let at = self.book_receipt(&format!("bank:{entry}"), Route::Bank, (amount, Some(currency)), names)?;
+        let at = self.book_receipt(&Reference::Entry(entry.into()), Route::Bank, (amount, Some(currency)), names)?;
         let link = EntryLink { id: entry.into(), is_return: false, before: PaymentState::Returned, fee: Money::ZERO };
         self.payer.payments[at].entries.push(link);
         Ok(())
@@ -41,17 +42,23 @@ impl Session<'_> {
         &mut self,
         (id, entry): (PaymentId, &str),
         (amount, currency): (Money, Currency),
-        code: &str,
+        return_code: Option<&str>,
         fee: Money,
     ) -> Result<(), Refusal> {
         let at = self.position(id)?;
         let payment = &self.payer.payments[at];
+        if payment.is_undone() {
+            let detail = format!("payment {id} was undone with its entry; name the payer with --customer");
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
         let own = if payment.direction == Direction::In { payment.amount.0 } else { -payment.amount.0 };
         let is_return = (amount.0.saturating_add(fee.0) > 0) != (own > 0);
 
-        // Banks take their charge for a return within its amount, and not all say so.
+        // Banks take their charge for a return within its amount, and not all say so. A cent that only cites a payback
+        // must not pass for its return less a charge.
         let kept = Money((if is_return { -own } else { own }).saturating_sub(amount.0));
-        let is_fee = kept == fee || (is_return && (Money::ZERO..=RETURN_FEE_MAX).contains(&kept));
+        let most = if return_code.is_some() { RETURN_FEE_MAX } else { Money::ZERO };
+        let is_fee = kept == fee || (is_return && (Money::ZERO..=most).contains(&kept));
         if !is_fee || (currency, payment.route) != (payment.currency, Route::Bank) {
             let own = payment.amount.in_currency(payment.currency);
             return Err(invalid(format!("payment {id} is of {own}, the entry of {}", amount.in_currency(currency))));
@@ -62,11 +69,16 @@ impl Session<'_> {
             let detail = format!("payment {id} is entry {known} already; this is other money");
             return if **known == *entry { Ok(()) } else { Err(Refusal::new(Reason::InUse, detail)) };
         }
+        let code = return_code.unwrap_or_default();
         let outcome =
             if is_return { NoticeKind::Returned(RefusalClass::of_bank_code(code)) } else { NoticeKind::Received };
         let (before, told) = (payment.state, self.events.len());
         if is_return || payment.state != PaymentState::Returned {
-            self.report(id, &Notice { code: code.into(), fee: kept, ..Notice::of(outcome) }, true)?;
+            self.report(
+                id,
+                &Notice { code: code.into(), fee: (!kept.is_zero()).then_some(kept), ..Notice::of(outcome) },
+                true,
+            )?;
         }
         let fee_of = |event: &EventKind| if let EventKind::Fee { amount, .. } = event { *amount } else { Money::ZERO };
         let fee = total(self.events[told..].iter().map(fee_of));
@@ -79,17 +91,16 @@ impl Session<'_> {
         for at in 0..self.payer.payments.len() {
             let payment = &mut self.payer.payments[at];
             let Some(link) = payment.entries.extract_if(.., |own| *own.id == *entry).next() else { continue };
-            let (id, route, currency) = (payment.id, payment.route, payment.currency);
+            let id = payment.id;
             if let Some(EntryLink { id: other, .. }) = payment.entry(true) {
                 let detail = format!("entry {other} is the return of payment {id}; undo that entry first");
                 return Err(Refusal::new(Reason::InUse, detail));
             }
             payment.fee = Money((payment.fee.0 - link.fee.0).max(0));
-            let fee = EventKind::Fee { payment: id, route, amount: -link.fee, currency };
-            self.events.extend((!link.fee.is_zero()).then_some(fee));
+            self.tell_fee(at, -link.fee);
 
             // A return may have come before the entry of the payment, which then stands for its arrival.
-            let mut goal = link.before;
+            let (payment, mut goal) = (&mut self.payer.payments[at], link.before);
             if let Some(arrival) = payment.entries.first_mut().filter(|_| goal != PaymentState::Returned) {
                 arrival.before = if goal == PaymentState::Received { arrival.before } else { goal };
                 goal = PaymentState::Received;
@@ -107,7 +118,7 @@ impl Session<'_> {
 
     /// Takes the money of a payment out of the books. No instrument is to blame for that.
     fn undo_arrival(&mut self, at: usize, goal: PaymentState) -> Result<(), Refusal> {
-        let notice = Notice { code: UNDONE.into(), ..Notice::of(NoticeKind::Returned(RefusalClass::Lost)) };
+        let notice = Notice { code: "undone".into(), ..Notice::of(NoticeKind::Returned(RefusalClass::Lost)) };
         self.fail(at, PaymentState::Returned, RefusalClass::Lost, &notice);
 
         if goal.has_left() {

@@ -123,8 +123,8 @@ impl Bookkeeper<'_> {
 
     /// Ends a change of a payer and tells the feed. Answers whether the payer is different.
     fn commit(&self, data: &mut SlotData, key: &PayerKey, (payer, events): (Payer, Vec<EventKind>)) -> bool {
-        let packed = payer.pack();
-        if events.is_empty() && data.books.payer(key).map_or(payer == Payer::default(), |known| *known == packed) {
+        let (is_empty, packed) = (payer == Payer::default(), payer.pack());
+        if events.is_empty() && data.books.payer(key).map_or(is_empty, |known| *known == packed) {
             return false;
         }
 
@@ -457,6 +457,7 @@ impl State {
             SlotAction::PlaceEntry { id, placement, by_hand } => {
                 data.books_mut().place_entry(id, placement.as_ref(), *by_hand)?
             }
+            SlotAction::LeaveEntry { id } => data.books_mut().leave_entry(id)?,
             SlotAction::FinishEntry { id } => data.books_mut().finish_entry(id, now)?,
             SlotAction::UndoEntry { id, placement, step } => data.books_mut().undo_entry(id, placement, *step, now)?,
             SlotAction::Deliver { endpoint, after, progress, endpoints } => {

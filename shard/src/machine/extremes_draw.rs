@@ -468,13 +468,13 @@ fn books(draw: &mut Draw, now: Timestamp) -> BooksCommand {
     let (root, day) = (draw.root(), Day(draw.of(&[i32::MIN, 0, Day::of(now).0 + 1, i32::MAX])));
     let (slot, name): (_, Box<str>) = (slot_of(root.as_str()), draw.of(&["", "a", "b", LONG]).into());
     let amount = (if draw.one_in(2) { Money::ONE } else { money(draw) }, draw.of(&[None, "JPY".parse().ok()]));
-    let (reference, items) = (name.clone(), vec![format!("{root}-0001"); draw.below(3)]);
+    let (reference, items) = ((*name).into(), vec![format!("{root}-0001"); draw.below(3)]);
     let id = PaymentId::new((slot, 0), 1, &root, 1 + draw.below(2) as u32);
     let outcome = draw.of(&[NoticeKind::Received, NoticeKind::Silent, NoticeKind::Returned(RefusalClass::Limit)]);
-    let notice = Notice { outcome, code: name.clone(), fee: money(draw), until: Some(draw.time(now)), at: now };
+    let notice = Notice { outcome, code: name.clone(), fee: Some(money(draw)), until: Some(draw.time(now)), at: now };
     let action = match draw.below(12) {
         0 => PayerAction::PutInstrument { name, means: Means::Card { token: "tok".into() } },
-        1 => PayerAction::PutHold(Hold { name, by: reference.clone(), reason: reference, until: day }),
+        1 => PayerAction::PutHold(Hold { by: name.clone(), reason: name.clone(), name, until: day }),
         2 => PayerAction::Pay { reference, items },
         3 => PayerAction::Receive { reference, route: Route::Bank, amount, items },
         4 => PayerAction::PayBack {

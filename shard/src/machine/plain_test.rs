@@ -253,7 +253,7 @@ fn happen(node: &mut TestNode, name: &str, event: &Event, number: u64, is_closin
             format!("{:?}", started.map(drop))
         }
         Event::Cash => {
-            let (reference, amount) = (number.to_string().into(), ("20".parse().unwrap(), None));
+            let (reference, amount) = (number.to_string().as_str().into(), ("20".parse().unwrap(), None));
             let action = PayerAction::Receive { reference, route: Route::Hand, amount, items: Vec::new() };
             format!("{:?}", node.books(SlotAction::Payer { payer: root.clone(), root, action }))
         }

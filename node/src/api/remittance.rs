@@ -1,0 +1,104 @@
+//! Finds the payer and the bills that the text of a transfer names. Booking it is the matter of `statements`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use reckoner_client::proto::Opening;
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::billing::bill::bill_number;
+use reckoner_shard::books::bank_entry::BankEntry;
+use reckoner_shard::books::ledger::{PaymentId, total};
+
+use super::books_wire::payer_in;
+use crate::bank::camt::StatementEntry;
+use crate::base::error::ApiError;
+use crate::routing::context::Context;
+
+/// Accounts that are looked up in one call.
+const RESOLVED_MAX: usize = 500;
+
+/// Parts of another system's number of a bill, such as `RE-2025-09-0017-A`.
+const NUMBER_PARTS_MAX: usize = 6;
+
+/// A customer and its payer, and the names of some of that one's items.
+pub type CitedBills = ((AccountId, AccountId), Vec<String>);
+
+/// The bills that a text names, where they are of one payer.
+pub fn bills_cited(text: &str, payers: &BTreeMap<String, AccountId>) -> Option<CitedBills> {
+    let bills: Vec<(String, u64)> = bills_named(text).filter(|(payer, _)| payers.contains_key(payer)).collect();
+    let (name, _) = bills.first().filter(|_| bills.windows(2).all(|two| two[0].0 == two[1].0))?;
+    let payer = name.parse().ok()?;
+    let items = bills.iter().map(|(_, number)| bill_number(&payer, *number)).collect();
+    Some(((payers[name].clone(), payer), items))
+}
+
+/// Bills that were taken over, by what their payers know them as: the name without `old-`, in its parts.
+pub fn by_number(openings: Vec<Opening>) -> BTreeMap<Vec<String>, Vec<Opening>> {
+    let mut all: BTreeMap<_, Vec<Opening>> = BTreeMap::new();
+    for own in openings {
+        all.entry(number_parts(own.name.strip_prefix("old-").unwrap_or(&own.name))).or_default().push(own);
+    }
+
+    // Texts are full of days, months and years.
+    let is_date = |part: &str| part.parse().is_ok_and(|own: u32| own <= 31 || (2000..2100).contains(&own));
+    all.retain(|parts, _| !parts.iter().all(|part| is_date(part)));
+    all
+}
+
+/// Banks change case and punctuation, so `RE-2025/17` is `re`, `2025` and `17`.
+fn number_parts(text: &str) -> Vec<String> {
+    text.split(|own: char| !own.is_alphanumeric()).filter(|part| !part.is_empty()).map(str::to_lowercase).collect()
+}
+
+/// Another system's number may be any word, so money goes to a payer only where it is exactly what is unpaid of the
+/// named bills of that one payer.
+pub fn openings_cited(
+    entry: &BankEntry,
+    text: &str,
+    openings: &BTreeMap<Vec<String>, Vec<Opening>>,
+) -> Option<CitedBills> {
+    let parts = number_parts(text);
+    let numbers: BTreeSet<&[String]> = (1..=NUMBER_PARTS_MAX).flat_map(|size| parts.windows(size)).collect();
+    let mut named: BTreeMap<(&str, &str), Vec<&Opening>> = BTreeMap::new();
+    for own in numbers.into_iter().filter_map(|number| openings.get(number)).flatten() {
+        if own.currency == entry.currency.as_str() {
+            named.entry((&own.customer, &own.payer)).or_default().push(own);
+        }
+    }
+
+    let unpaid = |all: &[&Opening]| total(all.iter().filter_map(|own| own.unpaid.parse().ok()));
+    named.retain(|_, all| unpaid(all) == entry.amount);
+    let ((customer, payer), items) = named.pop_first().filter(|_| named.is_empty())?;
+    Some((payer_in(customer, payer).ok()?, items.iter().map(|own| own.name.clone()).collect()))
+}
+
+/// Whatever in a text has the form of a bill's number, as it is written and in lower case.
+fn bills_named(text: &str) -> impl Iterator<Item = (String, u64)> {
+    let words = text.split(|own: char| own.is_whitespace() || ",;:/()#+".contains(own));
+    let bills =
+        words.filter_map(|word| word.trim_end_matches('.').rsplit_once('-')).filter(|(_, digits)| digits.len() >= 4);
+    bills.take(50).flat_map(|(payer, digits)| {
+        let names = BTreeSet::from([payer.to_owned(), payer.to_lowercase()]);
+        names
+            .into_iter()
+            .filter(|name| AccountId::new(name).is_ok())
+            .filter_map(|name| Some((name, digits.parse().ok()?)))
+    })
+}
+
+/// The customers of the accounts that the texts may name.
+pub async fn payers_named(
+    context: &Context,
+    entries: &[StatementEntry],
+) -> Result<BTreeMap<String, AccountId>, ApiError> {
+    let foreign =
+        entries.iter().filter(|own| own.end_to_end.as_deref().is_none_or(|id| id.parse::<PaymentId>().is_err()));
+    let names: BTreeSet<String> = foreign.flat_map(|own| bills_named(&own.text)).map(|(payer, _)| payer).collect();
+    let mut payers = BTreeMap::new();
+    for names in names.into_iter().collect::<Vec<_>>().chunks(RESOLVED_MAX) {
+        for own in context.client.resolve(names.to_vec(), true).await.map_err(ApiError::of_client)?.accounts {
+            let root = own.memberships.last().and_then(|latest| latest.customer.parse().ok());
+            payers.extend(root.map(|root| (own.account, root)));
+        }
+    }
+    Ok(payers)
+}

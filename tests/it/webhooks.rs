@@ -102,7 +102,8 @@ async fn an_event_that_is_always_rejected_is_set_aside() -> anyhow::Result<()> {
     let shop = Shop::open(1, 1, json!({ "steps": [] })).await?;
     for url in ["https://169.254.169.254/", "https://10.0.0.1/", "https://[::1]/", "http://93.184.216.34/"] {
         let request = PutEndpointRequest { name: "bad".into(), url: url.into(), ..Default::default() };
-        assert!(shop.client.put_endpoint(request).await.is_err(), "{url}");
+        assert!(shop.client.put_endpoint(request.clone()).await.is_err(), "{url}");
+        assert!(shop.client.put_endpoint(PutEndpointRequest { off: true, ..request }).await.is_err(), "{url}");
     }
     let inbox = receiver(&shop, |body| if body.contains("bill.issued") { 400 } else { 200 }).await?;
     shop.bill(1).await?;

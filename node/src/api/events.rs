@@ -92,7 +92,10 @@ impl Events for EventsService {
         }
         check_types(&types)?;
         optional::<AccountId>("customer", &customer)?;
-        if !off {
+
+        // An endpoint can be paused even where its name no longer leads anywhere.
+        let is_known = self.0.meta.state().commerce().endpoints.get(&name).is_some_and(|own| own.url == url);
+        if !(off && is_known) {
             self.0.webhooks.check(&url).await.map_err(ApiError::invalid)?;
         }
 

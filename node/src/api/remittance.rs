@@ -24,7 +24,11 @@ pub type CitedBills = ((AccountId, AccountId), Vec<String>);
 
 /// The bills that a text names, where they are of one payer.
 pub fn bills_cited(text: &str, payers: &BTreeMap<String, AccountId>) -> Option<CitedBills> {
-    let bills: Vec<(String, u64)> = bills_named(text).filter(|(payer, _)| payers.contains_key(payer)).collect();
+    let known = |(name, number): (String, u64)| {
+        let mut forms = [name.clone(), name.to_lowercase()].into_iter();
+        Some((forms.find(|own| payers.contains_key(own))?, number))
+    };
+    let bills: Vec<(String, u64)> = bills_named(text).into_iter().filter_map(known).collect();
     let (name, _) = bills.first().filter(|_| bills.windows(2).all(|two| two[0].0 == two[1].0))?;
     let payer = name.parse().ok()?;
     let items = bills.iter().map(|(_, number)| bill_number(&payer, *number)).collect();
@@ -71,18 +75,19 @@ pub fn openings_cited(
     Some((payer_in(customer, payer).ok()?, items.iter().map(|own| own.name.clone()).collect()))
 }
 
-/// Whatever in a text has the form of a bill's number, as it is written and in lower case.
-fn bills_named(text: &str) -> impl Iterator<Item = (String, u64)> {
-    let words = text.split(|own: char| own.is_whitespace() || ",;:/()#+".contains(own));
-    let bills =
-        words.filter_map(|word| word.trim_end_matches('.').rsplit_once('-')).filter(|(_, digits)| digits.len() >= 4);
-    bills.take(50).flat_map(|(payer, digits)| {
-        let names = BTreeSet::from([payer.to_owned(), payer.to_lowercase()]);
-        names
-            .into_iter()
-            .filter(|name| AccountId::new(name).is_ok())
-            .filter_map(|name| Some((name, digits.parse().ok()?)))
-    })
+/// Whatever in a text has the form of a bill's number. Banks break lines anywhere, so the word before it may be a part.
+fn bills_named(text: &str) -> Vec<(String, u64)> {
+    let words: Vec<&str> = text.split(|own: char| own.is_whitespace() || ",;:/()#+".contains(own)).collect();
+    let bills = words.iter().enumerate().filter_map(|(at, word)| {
+        let (name, digits) = word.trim_end_matches('.').rsplit_once('-').filter(|(_, digits)| digits.len() >= 4)?;
+        Some((words[..at].last().copied().unwrap_or_default(), name, digits.parse::<u64>().ok()?))
+    });
+    let readings = bills.take(50).flat_map(|(before, name, number)| {
+        [name.to_owned(), format!("{before}{name}"), format!("{before}-{name}")].map(|name| (name, number))
+    });
+    let mut readings: Vec<(String, u64)> = readings.collect();
+    readings.dedup();
+    readings
 }
 
 /// The customers of the accounts that the texts may name.
@@ -92,7 +97,11 @@ pub async fn payers_named(
 ) -> Result<BTreeMap<String, AccountId>, ApiError> {
     let foreign =
         entries.iter().filter(|own| own.end_to_end.as_deref().is_none_or(|id| id.parse::<PaymentId>().is_err()));
-    let names: BTreeSet<String> = foreign.flat_map(|own| bills_named(&own.text)).map(|(payer, _)| payer).collect();
+    let names: BTreeSet<String> = foreign
+        .flat_map(|own| bills_named(&own.text))
+        .flat_map(|(name, _)| [name.to_lowercase(), name])
+        .filter(|name| AccountId::new(name).is_ok())
+        .collect();
     let mut payers = BTreeMap::new();
     for names in names.into_iter().collect::<Vec<_>>().chunks(RESOLVED_MAX) {
         for own in context.client.resolve(names.to_vec(), true).await.map_err(ApiError::of_client)?.accounts {
@@ -101,4 +110,26 @@ pub async fn payers_named(
         }
     }
     Ok(payers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_finds_a_payer_where_it_can_mean_only_one() {
+        let payers = ["Zed", "zed", "north", "far-north", "acme"].map(|name| (name.to_owned(), name.parse().unwrap()));
+        for (text, found) in [
+            ("Zed-0001", "Zed-0001"),
+            ("Invoice ACME-0002, acme-0001.", "acme-0002 acme-0001"),
+            ("ac me-0001", "acme-0001"),
+            ("for north-0001", "north-0001"),
+            ("far- north-0001", ""),
+            ("far north-0001", ""),
+            ("acme-0001 zed-0001", ""),
+        ] {
+            let items = bills_cited(text, &payers.clone().into()).map(|(_, items)| items.join(" "));
+            assert_eq!(items.unwrap_or_default(), found, "{text}");
+        }
+    }
 }

@@ -22,6 +22,9 @@ const PLACEHOLDERS: [&str; 4] = ["NONREF", "NOTPROVIDED", "NOT PROVIDED", "NOREF
 /// The bank transaction codes of returned debits, transfers and cheques, and of reversals.
 const RETURN_FAMILIES: [&str; 5] = ["UPDD", "RRTN", "PRDD", "RCDD", "UPCQ"];
 
+/// The families of credit transfers that we receive, in the usual time or at once.
+const TRANSFER_FAMILIES: [&str; 2] = ["RCDT", "RRCT"];
+
 /// Money that was booked on our account: a whole entry, or one transaction of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StatementEntry {
@@ -251,6 +254,16 @@ fn read_entry(entry: &Element, currency: &str, keys: &mut KeyMaker) -> Result<Ve
         },
     };
     keys.assign(reference, day, amount, &mut parts);
+
+    // Whoever sends a transfer chooses its ids, so they prove nothing even where they look like ours.
+    let is_transfer =
+        |own: &Element| own.text("BkTxCd/Domn/Fmly/Cd").is_some_and(|own| TRANSFER_FAMILIES.contains(&own));
+    let has_details = parts.len() == details.len();
+    for (at, part) in parts.iter_mut().enumerate().filter(|(_, own)| own.amount > 0 && own.return_code.is_none()) {
+        if is_transfer(entry) || (has_details && is_transfer(details[at])) {
+            (part.end_to_end, part.batch) = (None, None);
+        }
+    }
     Ok(parts)
 }
 
@@ -449,6 +462,7 @@ mod tests {
         let two = |a, b| format!("{batch}{}{}", detail("p1", &amount("Amt", a)), detail("p2", &amount("Amt", b)));
         let code = "<RtrInf><Rsn><Cd>AM04</Cd></Rsn></RtrInf>";
         let original = format!("<AmtDtls><InstdAmt><Amt Ccy='EUR'>120</Amt></InstdAmt></AmtDtls>{code}");
+        let transfer = "<BkTxCd><Domn><Fmly><Cd>RCDT</Cd></Fmly></Domn></BkTxCd>";
         let charges = "<Chrgs><Amt Ccy='EUR'>3</Amt></Chrgs>";
         let record = |is| format!("<Chrgs><Rcrd><Amt Ccy='EUR'>3</Amt><ChrgInclInd>{is}</ChrgInclInd></Rcrd></Chrgs>");
         for (sum, rest, expected) in [
@@ -465,6 +479,10 @@ mod tests {
             ("-123", charges.to_owned() + &detail("p1", code), "-123.00 p1 - [AM04] 3.00"),
             ("117", detail("p1", &record(true)), "117.00 p1 - [-] 3.00"),
             ("120", detail("p1", &record(false)), "120.00 p1 - [-] 0.00"),
+            ("120", transfer.to_owned() + &detail("p1", ""), "120.00 - - [-] 0.00"),
+            ("120", detail("p1", transfer), "120.00 - - [-] 0.00"),
+            ("120", transfer.to_owned() + batch, "120.00 - - [-] 0.00"),
+            ("120", transfer.to_owned() + &detail("p1", code), "120.00 p1 - [AM04] 0.00"),
             ("-5", "<RvslInd>true</RvslInd>".into(), "-5.00 - - [] 0.00"),
         ] {
             let entries = read(&file(sum, &entry(sum, "r", &rest))).unwrap();

@@ -121,11 +121,19 @@ pub fn known_prefix(opening: i128, entries: &[(i128, EntryOrigin)], known: &[&st
     (!has_new || known.contains(&&*amount_text(opening + by_id))).then_some(0)
 }
 
-/// The statements before which another is missing: none of the others ends where they begin.
+/// The statements before which another is missing: none of the others ends where they begin. The first of an account
+/// has none before it, and neither have those of its day that overlap another.
 pub fn gaps(spans: &[StatementSpan]) -> impl Iterator<Item = &StatementSpan> {
-    spans.iter().filter(|own| {
-        let mut others = spans.iter().filter(|other| other.account == own.account && other != own);
-        others.clone().any(|other| other.day < own.day) && !others.any(|other| other.closing == own.opening)
+    let follows = |own: &StatementSpan| {
+        spans.iter().any(|other| other.account == own.account && other != own && other.closing == own.opening)
+    };
+    spans.iter().filter(move |own| {
+        let earlier = || spans.iter().take_while(|other| other != own).filter(|other| other.account == own.account);
+        let overlaps = |other: &StatementSpan| {
+            other != *own && other.is_of_day(own) && (other.opening == own.opening || other.closing == own.closing)
+        };
+        let is_second_start = || earlier().any(|other| !follows(other)) && !spans.iter().any(overlaps);
+        !follows(own) && (earlier().any(|other| other.day < own.day) || is_second_start())
     })
 }
 
@@ -174,6 +182,9 @@ mod tests {
         };
         assert_eq!([apart(0), apart(2), apart(4)], [vec![1, 2], vec![0, 1], vec![]]);
         assert_eq!((known_balances(&all[0], &all[..2]).len(), known_balances(&all[3], &all[..2])), (0, vec!["5", "7"]));
+        let first_day = [span(19, "0", "3"), span(19, "4", "5"), span(19, "3", "4"), span(19, "0", "5")];
+        let missing = |some: &[usize]| gaps(&some.iter().map(|at| first_day[*at].clone()).collect::<Vec<_>>()).count();
+        assert_eq!([&[0, 1][..], &[0, 1, 2], &[1, 0, 2], &[0, 1, 3]].map(missing), [1, 0, 0, 0]);
         let overlapping = [span(19, "0", "7"), span(19, "0", "5")];
         assert_eq!(overlapping.each_ref().map(|own| known_balances(own, &overlapping)), [vec![], vec!["7"]]);
         assert_eq!((apart(1), apart(3)), (vec![0, 2], vec![]), "the whole day has the entries of all its parts");

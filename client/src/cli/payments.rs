@@ -94,7 +94,7 @@ pub enum PaymentsCommand {
         /// The bank's code of a refusal or a return, such as AM04
         #[arg(long)]
         code: Option<String>,
-        /// What the bank charged for it
+        /// What the provider charged for it
         #[arg(long, value_name = "AMOUNT")]
         fee: Option<String>,
     },

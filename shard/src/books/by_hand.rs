@@ -58,7 +58,8 @@ impl Session<'_> {
 
             // These follow a payment on its way.
             PayerAction::Begin { id } => self.begin(*id),
-            PayerAction::Report { id, notice, by_hand } => self.report(*id, notice, *by_hand),
+            PayerAction::Report { id, notice, by_hand: true } => self.report_by_hand(*id, notice),
+            PayerAction::Report { id, notice, by_hand: false } => self.report(*id, notice, false),
             PayerAction::BankNotice { id, entry, amount, return_code, fee } => {
                 self.bank_notice((*id, entry), *amount, return_code.as_deref(), *fee)
             }

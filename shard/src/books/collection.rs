@@ -98,7 +98,8 @@ impl Payer {
         self.ledger.currencies().into_iter().filter_map(in_currency).min()
     }
 
-    /// How much of each payment can still go back, and how: those with free money first, then the newest.
+    /// How much of each payment can still go back, and how: those with free money first, then those whose bills a free
+    /// credit is about, then the newest.
     fn returnable(&self, currency: Currency) -> Vec<(&Payment, Money, InstrumentCopy)> {
         let account = self.account_for(currency).map(|own| (own.name.clone(), own.means.clone()));
         let has_gone = |own: &&Payment| own.state.is_under_way() || own.state == PaymentState::Received;
@@ -113,8 +114,18 @@ impl Payer {
         };
         let all = received.filter_map(|own| Some((own, rest(own)?, own.instrument.clone().or(account.clone())?)));
         let mut all: Vec<_> = all.collect();
-        all.sort_by_cached_key(|(own, ..)| self.ledger.free_of(own.id).is_zero());
+        let mut credited: Vec<ItemKey> = self.free_credits(currency).flat_map(|(_, bills)| bills).collect();
+        credited.sort();
+        let order = |id| (self.ledger.free_of(id).is_zero(), self.ledger.paid_by(id, &credited).is_zero());
+        all.sort_by_cached_key(|(own, ..)| order(own.id));
         all
+    }
+
+    /// What is free of each credit document, and the bills that it is about, in order.
+    fn free_credits(&self, currency: Currency) -> impl Iterator<Item = (Money, Vec<ItemKey>)> {
+        let credits = self.ledger.items().iter().filter(|item| matches!(item.key, ItemKey::Credit(_)));
+        let free = credits.filter(move |item| item.currency == currency && !item.rest.is_zero());
+        free.map(|item| (item.rest, self.ledger.bills_of(item)))
     }
 
     /// Where money goes back that came by no instrument.
@@ -123,14 +134,20 @@ impl Payer {
         self.instruments.iter().find(is_account).filter(|_| currency.as_str() == "EUR")
     }
 
-    /// The spare money that can go back in so many payments. What a payment has brought too much goes its own way or
-    /// none: a transfer that left by a card would launder money.
+    /// The spare money that can go back in so many payments. What a payment has brought too much, or has paid of a
+    /// bill that is credited, goes its own way or none: a transfer that left by a card would launder money.
     pub(super) fn may_go_back(&self, currency: Currency, payments: usize) -> Money {
         let has_account = self.account_for(currency).is_some();
         let has_no_way =
             |own: &&Payment| own.dispute == Some(Dispute::Asked) || (own.instrument.is_none() && !has_account);
         let received = self.payments.iter().filter(|own| own.direction == Direction::In && own.currency == currency);
-        let stranded = total(received.filter(has_no_way).map(|own| self.ledger.free_of(own.id)));
+        let (without_way, with_way): (Vec<&Payment>, Vec<&Payment>) = received.partition(has_no_way);
+        let of_credit = |(free, bills): (Money, Vec<ItemKey>)| {
+            let paid = |by: &[&Payment]| total(by.iter().map(|own| self.ledger.paid_by(own.id, &bills)));
+            Money((free.0 - paid(&with_way).0).max(0)).min(paid(&without_way))
+        };
+        let too_much = without_way.iter().map(|own| self.ledger.free_of(own.id));
+        let stranded = total(too_much.chain(self.free_credits(currency).map(of_credit)));
         let ways = total(self.returnable(currency).iter().take(payments).map(|own| own.1));
         Money((self.spare(currency).0 - stranded.0).max(0)).min(ways)
     }
@@ -146,7 +163,8 @@ impl Payer {
         let is_due = terms.credit == FreeMoney::PayBack
             && self.pages.is_empty()
             && self.held_until(today).is_none()
-            && self.for_lost_items().next().is_none();
+            && self.for_lost_items().next().is_none()
+            && !self.payments.iter().any(|own| self.may_be_booked_twice(own));
         match is_due && !self.has_failed_payback(currency) && self.advance_until().is_none_or(|day| day <= today) {
             true => self.may_go_back(currency, usize::MAX),
             false => Money::ZERO,

@@ -263,6 +263,12 @@ impl Ledger {
         self.get(&ItemKey::Payment(payment)).map_or(Money::ZERO, |item| item.rest)
     }
 
+    /// What one payment settles of some items, which are in order.
+    pub(super) fn paid_by(&self, payment: PaymentId, items: &[ItemKey]) -> Money {
+        let matches = self.get(&ItemKey::Payment(payment)).into_iter().flat_map(|item| &item.matches);
+        total(matches.filter(|own| items.binary_search(&own.0).is_ok()).map(|own| own.1))
+    }
+
     /// What is owed less what is free: the payer's account in the journal.
     pub fn balance(&self, currency: Currency) -> Money {
         Money(total(self.open(currency).map(|item| item.rest)).0 - self.free(currency).0)

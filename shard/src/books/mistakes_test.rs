@@ -215,7 +215,7 @@ fn a_return_that_was_reported_by_mistake_is_taken_back_with_all_that_followed() 
     for class in [Soft, Hard, Objected] {
         let mut own = paying(&debit());
         place(&mut own, "a", "80", 0);
-        own.report(0, Returned(class), Some("3"));
+        own.report(0, Returned(class), None);
         own.go("2026-01-24");
         let not_returned = PayerAction::UndoReturn { id: own.payer.payments[0].id };
         (0..2).for_each(|_| own.act(&not_returned).unwrap());
@@ -223,10 +223,11 @@ fn a_return_that_was_reported_by_mistake_is_taken_back_with_all_that_followed() 
         assert!(own.tasks().is_empty() && own.payer.under_way().is_empty());
         assert_eq!(own.payer.instruments[0].state, InstrumentState::Good);
 
-        // A statement's return goes with its entry, and so does a fee that a person has corrected.
+        // A statement's return and its charge go with their entry alone.
         place(&mut own, "b", "-83", 0);
         assert!(own.act(&not_returned).is_err());
-        own.report(0, Returned(Soft), Some("8"));
+        let notice = Notice { fee: Some(money("0")), ..Notice::of(Returned(Soft)) };
+        assert!(own.act(&PayerAction::Report { id: own.payer.payments[0].id, notice, by_hand: true }).is_err());
         undo(&mut own, "b").unwrap();
         assert_eq!([own.open(), own.account(CHARGES)], ["", "0"]);
     }
@@ -339,4 +340,58 @@ fn a_cent_that_cites_a_payback_is_not_its_return() {
     assert!(own.act(&entry_of(&own.payer.payments[1], "b", "0.01", None)).is_err());
     own.act(&entry_of(&own.payer.payments[1], "c", "77", Some("AC04"))).unwrap();
     assert_eq!([own.open(), own.account(CHARGES)], ["free 80", "3"]);
+}
+
+#[test]
+fn a_refund_goes_back_the_way_that_its_bill_was_paid() {
+    let mut own = TestPayer::on("2026-01-01");
+    own.bill("120", "2026-01-20");
+    transfer(&mut own, "a", "120");
+    own.act(&card("tok")).unwrap();
+    own.bill("80", "2026-01-20");
+    own.go("2026-01-20");
+    own.send();
+    own.tell(1, Received, "0");
+    own.go("2026-06-01");
+    own.refund("50", 1);
+    assert!(own.pay_back("r", None).is_err(), "the payer's account is not known");
+    own.act(&debit()).unwrap();
+    own.pay_back("r", None).unwrap();
+    let Payment { route, amount, of, .. } = own.payer.payments[2];
+    assert_eq!((route, amount, of), (Route::Bank, money("50"), Some(own.payer.payments[0].id)));
+}
+
+#[test]
+fn money_that_follows_a_short_transfer_undoes_its_charge() {
+    for (later, open, charges) in [("0.40", "", "0.6"), ("1", "", "0"), ("5", "free 4", "0")] {
+        let mut own = TestPayer::on("2026-01-01");
+        own.bill("120", "2026-01-20");
+        transfer(&mut own, "a", "119");
+        transfer(&mut own, "b", later);
+        assert_eq!([own.open(), own.account(CHARGES)], [open, charges]);
+        undo(&mut own, "a").unwrap();
+        undo(&mut own, "b").unwrap();
+        assert_eq!([own.open(), own.account(CHARGES)], ["0001 120", "0"]);
+    }
+
+    let mut own = TestPayer::on("2026-01-01");
+    own.bill("120", "2026-01-20");
+    transfer(&mut own, "a", "119");
+    own.refund("120", 1);
+    assert_eq!([own.open(), own.account(CHARGES)], ["free 119", "0"]);
+}
+
+#[test]
+fn a_transfer_that_may_be_booked_twice_is_work_at_once_and_does_not_go_back() {
+    let mut own = TestPayer::on("2026-01-01");
+    own.terms[0].credit = FreeMoney::PayBack;
+    own.act(&debit()).unwrap();
+    own.bill("80", "2026-02-20");
+    own.transfer("80", &[]);
+    transfer(&mut own, "a", "80");
+    own.go("2026-01-03");
+    assert_eq!((own.last(), own.tasks()), (1, vec!["unclear_payment"]));
+    undo(&mut own, "a").unwrap();
+    place(&mut own, "a", "80", 0);
+    assert_eq!((own.open().as_str(), own.tasks().len()), ("", 0));
 }

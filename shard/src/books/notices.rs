@@ -6,10 +6,8 @@ use super::event::{EventKind, PaymentSummary};
 use super::instrument::{InstrumentState, Means};
 use super::ledger::{Item, ItemKey, MEMORY_DAYS, PaymentId};
 use super::payer::Payer;
-use super::payment::{
-    Direction, Dispute, EntryLink, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route, check_fee,
-};
-use super::session::{Session, invalid};
+use super::payment::{Direction, Dispute, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route, check_fee};
+use super::session::{AMOUNT_LIMIT, Session, invalid};
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
@@ -53,6 +51,15 @@ impl Session<'_> {
         meant.len() as u32
     }
 
+    /// A bank's charge comes with its statement alone, or the clearing account would keep the difference.
+    pub(super) fn report_by_hand(&mut self, id: PaymentId, notice: &Notice) -> Result<(), Refusal> {
+        if notice.fee.is_some() && self.payer.payments[self.position(id)?].route == Route::Bank {
+            let next = "report it without a fee, and place an entry that is only a charge with --other";
+            return Err(invalid(format!("the charges of payment {id} are those that its statements show; {next}")));
+        }
+        self.report(id, notice, true)
+    }
+
     pub(super) fn report(&mut self, id: PaymentId, notice: &Notice, by_hand: bool) -> Result<(), Refusal> {
         let at = self.position(id)?;
         let Payment { state, amount, currency, .. } = self.payer.payments[at];
@@ -86,8 +93,6 @@ impl Session<'_> {
             let fee = fee.unwrap_or(Money::ZERO);
             let before = std::mem::replace(&mut self.payer.payments[at].fee, fee);
             let amount = if is_news { fee } else { Money(fee.0 - before.0) };
-            let of_outcome = |own: &&mut EntryLink| !is_news && own.is_return == (state == PaymentState::Returned);
-            self.payer.payments[at].entries.iter_mut().filter(of_outcome).for_each(|own| own.fee.0 += amount.0);
             self.tell_fee(at, amount);
         }
         Ok(())
@@ -287,7 +292,9 @@ impl Session<'_> {
             payment.covers.clone_from(&opened);
         }
         self.set_state(at, state);
-        self.restore_shortfall(at);
+
+        // No bank has kept anything of a transfer that is gone, so the payer owes that too.
+        self.restore_shortfall(at, AMOUNT_LIMIT);
         let payment = self.payer.payments[at].clone();
 
         // A card may refuse a payback for reasons of that one payment.

@@ -224,6 +224,7 @@ impl<'a> Session<'a> {
                 owed = &owed[owed.iter().take_while(|key| self.payer.ledger.get(key).is_some_and(is_done)).count()..];
             }
         }
+        self.make_up_shortfalls(&sources, (spare, currency));
     }
 
     /// Tells of every item that was written off, settled or opened since it was last told of.

@@ -3,7 +3,8 @@
 use super::day::Day;
 use super::ledger::{Item, ItemKey, MEMORY_DAYS};
 use super::payer::{Payer, QueueTimes};
-use super::payment::{Dispute, Payment, PaymentState, Route};
+use super::payment::{Direction, Dispute, Payment, PaymentState, Route};
+use super::reference::Reference;
 use super::session::PayerClock;
 use crate::base::id::AccountId;
 use crate::base::payment_terms::{FreeMoney, PaymentTerms};
@@ -85,7 +86,8 @@ impl Task<'_> {
                 ("terms", (*name).to_owned(), "its catalogue no longer has them; use 'payers set --terms'".to_owned())
             }
             Task::Payback => {
-                let detail = "free money could not go back; check the payer's account, then use 'payments pay-back'";
+                let detail =
+                    "free money could not go back; see the payer's account and disputes, then use 'payments pay-back'";
                 ("payback", String::new(), detail.to_owned())
             }
         }
@@ -98,6 +100,7 @@ impl Payer {
         let of_payment = |own: &'p Payment| match own.state {
             _ if matches!(own.dispute, Some(Dispute::Asked | Dispute::Taken)) => Some((own.day, Task::Dispute(own))),
             _ if own.has_unshown_return() => Some((own.day, Task::UnshownReturn(own))),
+            _ if self.may_be_booked_twice(own) => Some((own.day, Task::UnclearPayment(own))),
             _ if own.is_unshown() => Some((own.day.plus(PENDING_DAYS_MAX), Task::UnclearPayment(own))),
             PaymentState::Planned if own.route == Route::Provider => Some((own.day.plus(2), Task::Provider(own))),
             PaymentState::Unclear => Some((own.day, Task::UnclearPayment(own))),
@@ -134,6 +137,16 @@ impl Payer {
         let is_stuck = self.pages.is_empty() && self.ledger.currencies().into_iter().any(is_stuck);
         tasks.extend(is_stuck.then_some((Day(0), Task::Payback)));
         tasks
+    }
+
+    /// Whether a person has booked a transfer, and an import another of that amount at about that time.
+    pub(super) fn may_be_booked_twice(&self, payment: &Payment) -> bool {
+        let is_alike = |own: &Payment| {
+            matches!(own.reference, Some(Reference::Entry(_)))
+                && (own.state, own.amount, own.currency) == (PaymentState::Received, payment.amount, payment.currency)
+                && own.day.plus(PENDING_DAYS_MAX) >= payment.day
+        };
+        payment.is_unshown() && payment.direction == Direction::In && self.payments.iter().any(is_alike)
     }
 
     /// Open items whose payment has failed, and to which nothing will come by itself.

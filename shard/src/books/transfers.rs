@@ -1,7 +1,9 @@
 //! What the entries of statements do to a payer's payments, and how each of these effects is undone.
 
+use super::day::Day;
 use super::event::EventKind;
 use super::ledger::{ITEMS_MAX, ItemKey, PaymentId, PriorState, total};
+use super::page::RECENT_DAYS;
 use super::payment::{Direction, EntryLink, Notice, NoticeKind, PaymentState, RefusalClass, Route};
 use super::reference::Reference;
 use super::session::{Session, invalid};
@@ -162,11 +164,29 @@ impl Session<'_> {
         }
     }
 
-    /// No bank has kept anything of a transfer that is gone, so the payer owes that too.
-    pub(super) fn restore_shortfall(&mut self, at: usize) {
-        let Some((key, amount)) = self.payer.payments[at].shortfall.take() else { return };
+    /// What a recent transfer has lacked is taken from spare money before that is free. Older ones may not be in memory.
+    pub(super) fn make_up_shortfalls(&mut self, sources: &[ItemKey], (mut spare, currency): (Money, Currency)) {
+        for at in 0..self.payer.payments.len() {
+            let payment = &self.payer.payments[at];
+            let is_meant = payment.currency == currency && Day::of(payment.changed_at).plus(RECENT_DAYS) > self.today;
+            let Some(key) = is_meant.then(|| self.restore_shortfall(at, spare)).flatten() else { continue };
+            for source in sources {
+                spare.0 -= self.payer.ledger.apply(source, std::slice::from_ref(&key), spare, false).0;
+            }
+        }
+    }
+
+    /// Takes back so much of the charge of a short transfer at most, and answers the item that is open for that.
+    pub(super) fn restore_shortfall(&mut self, at: usize, most: Money) -> Option<ItemKey> {
+        let shortfall = &mut self.payer.payments[at].shortfall;
+        let (key, lacks) = shortfall.take_if(|_| !most.is_zero())?;
+        let amount = lacks.min(most);
+        *shortfall = (amount < lacks).then(|| (key.clone(), Money(lacks.0 - amount.0)));
+
         let item = self.payer.ledger.get_mut(&key).expect("an item stays while a payment names it");
         item.rest.0 += amount.0;
-        self.events.push(EventKind::WriteOff { currency: item.currency, item: key, amount: -amount, is_charge: true });
+        let currency = item.currency;
+        self.events.push(EventKind::WriteOff { item: key.clone(), amount: -amount, currency, is_charge: true });
+        Some(key)
     }
 }

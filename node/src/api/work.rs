@@ -200,7 +200,8 @@ fn of_cluster(commerce: &CommerceState) -> Vec<Task> {
     (commerce.is_held.then(|| held.to_owned()).into_iter().chain(problems))
         .map(|detail| task("reconcile", "", detail))
         .chain(span::gaps(&commerce.statements).map(|own| {
-            let detail = format!("no statement ends at {}, where that of {} begins; import it", own.opening, own.day);
+            let next = "import it, and then the later ones of its day again";
+            let detail = format!("no statement ends at {}, where that of {} begins; {next}", own.opening, own.day);
             task("statement", &own.account, detail)
         }))
         .chain(gone.map(|(name, _)| task("endpoint", name, "it has answered 410; put it again, or remove it")))

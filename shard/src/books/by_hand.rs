@@ -10,7 +10,7 @@ use super::event::{EventKind, Signal};
 use super::instrument::{INSTRUMENTS_MAX, Instrument, InstrumentState, Means};
 use super::ledger::{ITEMS_MAX, Item, ItemKey, MEMORY_DAYS, total};
 use super::payer::{HOLD_DAYS_MAX, HOLDS_MAX, Hold};
-use super::payment::{Direction, Payment, PaymentState, RefusalClass, Route};
+use super::payment::{Direction, Dispute, Payment, PaymentState, RefusalClass, Route};
 use super::reference::Reference;
 use super::session::{AMOUNT_LIMIT, Session, invalid};
 use crate::base::id::{Currency, check_name};
@@ -295,9 +295,12 @@ impl Session<'_> {
         let amount = wanted.map_or(Ok((most, currency)), |own| self.amount_in((own, Some(currency))))?;
         if amount.0.is_zero() || amount.0 > most {
             let (spare, most) = (spare.in_currency(currency), most.in_currency(currency));
-            let next = "add an account of the payer, or pay it outside and book that by hand";
+            let next = match self.payer.payments.iter().any(|own| own.dispute == Some(Dispute::Asked)) {
+                true => "wait for the end of the dispute, which may take that money back",
+                false => "add an account of the payer, or pay it outside and book that by hand",
+            };
             return Err(invalid(match spare == most {
-                true => format!("'{}' has {spare} free, and no more can go back", self.around.name),
+                true => format!("'{}' has {spare} free and not on its way back; no more can go", self.around.name),
                 false => format!("{spare} are free, but only {most} can go back the way they came; {next}"),
             }));
         }

@@ -395,3 +395,16 @@ fn a_transfer_that_may_be_booked_twice_is_work_at_once_and_does_not_go_back() {
     place(&mut own, "a", "80", 0);
     assert_eq!((own.open().as_str(), own.tasks().len()), ("", 0));
 }
+
+#[test]
+fn a_charge_goes_with_any_part_of_the_money_that_nearly_paid_its_bill() {
+    for (entry, open) in [("a", "0001 51"), ("b", "0001 50")] {
+        let mut own = TestPayer::on("2026-01-01");
+        own.bill("100", "2026-01-20");
+        transfer(&mut own, "a", "50");
+        transfer(&mut own, "b", "49");
+        own.go("2026-06-01");
+        undo(&mut own, entry).unwrap();
+        assert_eq!([own.open(), own.account(CHARGES)], [open, "0"]);
+    }
+}

@@ -293,8 +293,12 @@ impl Session<'_> {
         }
         self.set_state(at, state);
 
-        // No bank has kept anything of a transfer that is gone, so the payer owes that too.
-        self.restore_shortfall(at, AMOUNT_LIMIT);
+        // A bill that is open again was not just a little short, so the payer owes what was taken for a charge too.
+        for own in 0..self.payer.payments.len() {
+            if self.payer.payments[own].shortfall.as_ref().is_some_and(|(key, _)| opened.contains(key)) {
+                self.restore_shortfall(own, AMOUNT_LIMIT);
+            }
+        }
         let payment = self.payer.payments[at].clone();
 
         // A card may refuse a payback for reasons of that one payment.

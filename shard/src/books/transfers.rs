@@ -53,6 +53,10 @@ impl Session<'_> {
             let detail = format!("payment {id} was undone with its entry; name the payer with --customer");
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
+        if payment.route != Route::Bank {
+            let next = "place a provider's payout with --provider, and cash that you paid in with --other";
+            return Err(invalid(format!("payment {id} has not gone through the bank; {next}")));
+        }
         let own = if payment.direction == Direction::In { payment.amount.0 } else { -payment.amount.0 };
         let is_return = (amount.0.saturating_add(fee.0) > 0) != (own > 0);
 
@@ -61,7 +65,7 @@ impl Session<'_> {
         let kept = Money((if is_return { -own } else { own }).saturating_sub(amount.0));
         let most = if return_code.is_some() { RETURN_FEE_MAX } else { Money::ZERO };
         let is_fee = kept == fee || (is_return && (Money::ZERO..=most).contains(&kept));
-        if !is_fee || (currency, payment.route) != (payment.currency, Route::Bank) {
+        if !is_fee || currency != payment.currency {
             let own = payment.amount.in_currency(payment.currency);
             return Err(invalid(format!("payment {id} is of {own}, the entry of {}", amount.in_currency(currency))));
         }
@@ -164,7 +168,7 @@ impl Session<'_> {
         }
     }
 
-    /// What a recent transfer has lacked is taken from spare money before that is free. Older ones may not be in memory.
+    /// What a recent transfer has lacked is taken from spare money first. Older ones may not be in memory.
     pub(super) fn make_up_shortfalls(&mut self, sources: &[ItemKey], (mut spare, currency): (Money, Currency)) {
         for at in 0..self.payer.payments.len() {
             let payment = &self.payer.payments[at];

@@ -10,8 +10,8 @@ use anyhow::ensure;
 use reckoner_client::backup::check::Backup;
 use reckoner_client::backup::take::take;
 use reckoner_client::client::Client;
-use reckoner_client::proto::SetLayoutRequest;
 use reckoner_client::proto::set_layout_request::Change;
+use reckoner_client::proto::{CustomerRow, ImportRequest, SetLayoutRequest};
 use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::id::ShardId;
 use reckoner_tests::replicas::replicas_agree;
@@ -137,5 +137,20 @@ async fn slots_move_and_backups_are_taken_although_bills_are_lost_on_every_node(
     pusher.flush().await?;
     assert_eq!(counted(&client, "2024-09").await?, expected(401..=800));
     cluster.stop().await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shard_that_has_got_only_empty_slots_takes_new_customers() -> anyhow::Result<()> {
+    let cluster = LocalCluster::start(LocalConfig { nodes: 1, shards: 2, ..LocalConfig::default() }).await?;
+    let client = cluster.client();
+    reckoner_tests::push::set_up(&client).await?;
+    client.set_layout(scale(4, false)).await?;
+    until_stable(&client, 4).await?;
+
+    let rows = (0..40).map(|at| CustomerRow { customer: format!("c{at}"), ..Default::default() }).collect();
+    let request = ImportRequest { catalogue: "units".into(), since: "2024-09-01".into(), rows, ..Default::default() };
+    let reply = client.import(request).await?;
+    assert_eq!(reply.refused, 0, "{reply:?}");
     Ok(())
 }

@@ -164,7 +164,8 @@ async fn carry(context: &Arc<Context>, shard: &Shard, row: &MoveRow) -> Result<(
     room_at(context, to).await?;
     let read = shard_client::read(context, from, None, Freshness::Linearizable).await?;
     // Before the freeze, for a catalogue may take seconds to be fetched and compiled.
-    let catalogues = read.view.catalogues_of(slots);
+    // Those that no customer of these slots has go too: the next one that is imported there may.
+    let catalogues: Vec<_> = read.view.catalogues.iter().map(|(name, own)| (name.clone(), own.clone())).collect();
     activate(context, to, &catalogues).await?;
     let frozen = shard.command(&[Command::FreezeSlots { id, slots }]).await;
     let (outcomes, _) = frozen.map_err(|error| ApiError::of_group(error, from.0, 0))?;
@@ -176,8 +177,8 @@ async fn carry(context: &Arc<Context>, shard: &Shard, row: &MoveRow) -> Result<(
     let view = shard.view(None).await.map_err(|error| ApiError::of_group(error, from.0, 0))?.view;
     let packed = workers::run(context.workers.as_ref(), move || view.pack_slots(slots)).await;
     let (chunks, manifest) = packed.map_err(|lost| ApiError::unavailable(lost.to_string()))??;
-    // An import waits for no move, so its customers may have brought another catalogue meanwhile.
-    if manifest.catalogues != catalogues {
+    // Another catalogue or version may have come meanwhile.
+    if !manifest.catalogues.iter().all(|own| catalogues.contains(own)) {
         activate(context, to, &manifest.catalogues).await?;
     }
     let bytes: usize = chunks.iter().map(Vec::len).sum();
@@ -190,7 +191,7 @@ async fn carry(context: &Arc<Context>, shard: &Shard, row: &MoveRow) -> Result<(
     Ok(())
 }
 
-/// Gives a shard the versions of catalogues: one that never had a hierarchy of a catalogue may not know it.
+/// Gives a shard the versions of catalogues: a new one knows none.
 async fn activate(
     context: &Arc<Context>,
     shard: ShardId,

@@ -432,8 +432,10 @@ fn usable(
     Ok(newest)
 }
 
-/// With each so many bytes of its snapshot a group's log may grow once more, or a large state is written all the time.
-const LARGE_SNAPSHOT_BYTES: u64 = 128 << 20;
+/// With each so many bytes of its snapshot a group's log may grow once more, so that it reaches eight times the
+/// snapshot: snapshots then are a ninth of what is written (Ongaro's thesis, 5.1.2). The log's room on disk, and the
+/// time that a start needs for it, may ask for one sooner.
+const LARGE_SNAPSHOT_BYTES: u64 = 8 << 20;
 
 /// What the maintenance task remembers of a group between two looks.
 struct SnapshotHistory {

@@ -30,8 +30,8 @@ use crate::wire::proto::peer_reply::Answer;
 use crate::wire::proto::peer_request::Call;
 use crate::wire::{self, proto};
 
-/// Pages in one snapshot message: 1 MiB at 32 KiB a page.
-const SNAPSHOT_PAGES: usize = 32;
+/// Pages in one snapshot message: about 1 MiB.
+const SNAPSHOT_PAGES: usize = 8;
 
 /// Time for one snapshot message: the receiver writes, and at the first one may clear an old transfer.
 const SNAPSHOT_MESSAGE_TIMEOUT: Duration = Duration::from_secs(20);

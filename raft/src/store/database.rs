@@ -5,6 +5,7 @@
 //! database that met an error all the same is never flushed nor closed. Batches and transactions have a lock that all
 //! databases of the process share, under which one that waits would stop the others: there are only single writes here.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -76,13 +77,23 @@ impl Database {
 
     /// Puts `value` under `key`; not durable before [`Database::flush`].
     pub fn insert(&self, key: &[u8], value: &[u8]) -> io::Result<()> {
-        let bytes = (key.len() + value.len()) as u64;
+        self.ask_room((key.len() + value.len()) as u64)?;
+        self.write(|database| database.insert(key, value).map(drop))
+    }
+
+    /// The same in the tree of that name, which is made where it is new.
+    pub fn insert_in(&self, tree: &[u8], key: &[u8], value: &[u8]) -> io::Result<()> {
+        self.ask_room((key.len() + value.len()) as u64)?;
+        self.write(|database| database.open_tree(tree)?.insert(key, value).map(drop))
+    }
+
+    fn ask_room(&self, bytes: u64) -> io::Result<()> {
         if self.written.fetch_add(bytes, Ordering::Relaxed) + bytes >= PART_BYTES {
             self.write(|database| database.flush().map(drop))?;
             self.room.ask(PART_ROOM, &format!("a part of {}", self.path.display()))?;
             self.written.store(0, Ordering::Relaxed);
         }
-        self.write(|database| database.insert(key, value).map(drop))
+        Ok(())
     }
 
     /// Removes what is under `key`; not durable before [`Database::flush`].
@@ -118,6 +129,16 @@ impl Database {
     /// The same of the keys that begin with `prefix`.
     pub fn entries_of(&self, prefix: &[u8]) -> Entries {
         self.database().scan_prefix(prefix)
+    }
+
+    /// The names of its trees.
+    pub fn trees(&self) -> BTreeSet<sled::IVec> {
+        self.database().tree_names().into_iter().collect()
+    }
+
+    /// All that one of [`Database::trees`] has.
+    pub fn entries_in(&self, tree: &[u8]) -> io::Result<Entries> {
+        guarded(&self.path, || Ok(self.database().open_tree(tree)?.iter()))
     }
 
     /// The next of [`Database::entries`].

@@ -4,7 +4,7 @@
 //! generation. Whatever `CURRENT` does not name is removed at start-up. Pages carry a checksum of ours, the manifest a
 //! digest of them all: sled's word is not taken for it. What a full disk does to sled is told in `database`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -30,14 +30,18 @@ const GENERATIONS: usize = 2;
 /// sled's cache for one open generation. It reads pages once, in order.
 const CACHE_BYTES: u64 = 16 << 20;
 
+/// Pages in one of sled's trees. It writes a leaf again after ten insertions, and both halves when it splits that: one
+/// tree for all pages took 2.8 times their bytes in writes, and 2.6 times the processor's time.
+const TREE_PAGES: u64 = 8;
+
 /// The checksum before a page's bytes.
 const PAGE_HEADER_BYTES: usize = 4;
 
 const CURRENT: &str = "CURRENT";
 const BUILDING: &str = "building-";
 const GENERATION: &str = "gen-";
-/// Sorts behind every page's key.
-const MANIFEST_KEY: &[u8] = b"~manifest";
+/// The one key outside of the trees of pages.
+const MANIFEST_KEY: &[u8] = b"manifest";
 
 /// A [`SnapshotStore`] in a directory.
 pub struct SledSnapshots {
@@ -252,6 +256,10 @@ fn write_current(dir: &Path, formats: &Formats, generations: &[Arc<Generation>])
     files::replace(dir, CURRENT, &wire::record_out(formats, &current))
 }
 
+fn tree_of(page: u64) -> [u8; 8] {
+    (page / TREE_PAGES).to_be_bytes()
+}
+
 fn index_of(manifest: &Manifest) -> Option<u64> {
     manifest.position.as_ref().map(|position| position.index)
 }
@@ -277,7 +285,8 @@ impl SnapshotWriter for Writer {
         let mut value = Vec::with_capacity(PAGE_HEADER_BYTES + page.len());
         value.extend_from_slice(&crc32c::crc32c(page).to_le_bytes());
         value.extend_from_slice(page);
-        self.database()?.insert(&self.tally.pages().to_be_bytes(), &value)?;
+        let number = self.tally.pages();
+        self.database()?.insert_in(&tree_of(number), &number.to_be_bytes(), &value)?;
         self.tally.add(page);
         Ok(())
     }
@@ -353,7 +362,7 @@ impl Generation {
         let record = database.get(MANIFEST_KEY)?.ok_or_else(|| missing("it has no manifest: it was not finished"))?;
         let manifest: Manifest = wire::record_in(&store.formats, &record, "the manifest")?;
         store.formats.check(manifest.format, "the snapshot")?;
-        pages::verify(&manifest, Box::new(DatabasePages::new(database, None)))?;
+        pages::verify(&manifest, Box::new(DatabasePages::new(database, &manifest, None)))?;
         let (generations, open, room) = (AtomicBool::new(true), Mutex::default(), store.room.clone());
         Ok(Self { path, name, manifest, generations, open, room })
     }
@@ -382,7 +391,7 @@ impl StoredSnapshot for StoredGeneration {
     }
 
     fn pages(&self) -> io::Result<Box<dyn PageSource>> {
-        Ok(Box::new(DatabasePages::new(self.0.database()?, Some(self.0.clone()))))
+        Ok(Box::new(DatabasePages::new(self.0.database()?, &self.0.manifest, Some(self.0.clone()))))
     }
 }
 
@@ -399,36 +408,36 @@ impl Drop for Generation {
 /// Pages in the order of their numbers, each checked.
 struct DatabasePages {
     next: u64,
-    ended: bool,
+    count: u64,
+    /// Opening a tree that is missing would make it.
+    trees: BTreeSet<sled::IVec>,
     // Before what it reads from, so that it goes first.
-    pages: Entries,
+    of_tree: Option<Entries>,
     database: Arc<Database>,
     _held: Option<Arc<Generation>>,
 }
 
 impl DatabasePages {
-    fn new(database: Arc<Database>, held: Option<Arc<Generation>>) -> Self {
-        Self { next: 0, ended: false, pages: database.entries(), database, _held: held }
+    fn new(database: Arc<Database>, manifest: &Manifest, held: Option<Arc<Generation>>) -> Self {
+        Self { next: 0, count: manifest.page_count, trees: database.trees(), of_tree: None, database, _held: held }
     }
 }
 
 impl PageSource for DatabasePages {
     fn next(&mut self) -> io::Result<Option<Bytes>> {
         let damaged = |what: String| Err(io::Error::new(io::ErrorKind::InvalidData, what));
-        if self.ended {
-            return Ok(None);
-        }
         let number = self.next;
-        let Some((key, value)) = self.database.next(&mut self.pages)? else {
-            return damaged("the manifest is missing".to_owned());
-        };
-        if &key[..] == MANIFEST_KEY {
-            self.ended = true;
+        if number == self.count {
             return Ok(None);
         }
-        if key[..] != number.to_be_bytes() {
-            return damaged(format!("page {number} is missing"));
+        if number.is_multiple_of(TREE_PAGES) {
+            let tree = self.trees.get(&tree_of(number)[..]);
+            self.of_tree = tree.map(|tree| self.database.entries_in(tree)).transpose()?;
         }
+        let found = self.of_tree.as_mut().map_or(Ok(None), |pages| self.database.next(pages))?;
+        let Some((_, value)) = found.filter(|(key, _)| key[..] == number.to_be_bytes()) else {
+            return damaged(format!("page {number} is missing"));
+        };
         if value.len() < PAGE_HEADER_BYTES {
             return damaged(format!("page {number} is too short"));
         }

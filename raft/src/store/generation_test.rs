@@ -21,7 +21,7 @@ type Chunks = Vec<(u32, Bytes)>;
 
 /// Chunks of every size that matters to the cutting into pages.
 fn chunks(seed: u8) -> Chunks {
-    [0, 1, 100, PAGE_BYTES - 8, PAGE_BYTES, PAGE_BYTES + 1, 3 * PAGE_BYTES, 5, 700_000]
+    [0, 1, 100, PAGE_BYTES - 8, PAGE_BYTES, PAGE_BYTES + 1, 3 * PAGE_BYTES, 5, 1_700_000]
         .into_iter()
         .enumerate()
         .map(|(at, length)| {

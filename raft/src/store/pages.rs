@@ -11,8 +11,8 @@ use crate::machine::{ChunkSink, ChunkSource};
 use crate::store::snapshot::{PageSource, SnapshotWriter};
 use crate::wire::proto::Manifest;
 
-/// Size of a page. sled takes 1.4 times the bytes at 32 to 64 KiB, 1.9 times at 8 KiB; above 128 KiB it leaks files.
-pub const PAGE_BYTES: usize = 32 << 10;
+/// Size of a page. Four fit a segment of sled's log; from 128 KiB on it makes a file of each, and leaks these.
+pub const PAGE_BYTES: usize = 120 << 10;
 
 /// Largest chunk; a length beyond it means damage.
 const CHUNK_BYTES_MAX: usize = 1 << 30;

@@ -14,8 +14,8 @@ use reckoner_shard::books::day::Day;
 use reckoner_shard::books::ledger::{ItemKey, PaymentId};
 use reckoner_shard::books::page::{PageId, RECENT_DAYS};
 use reckoner_shard::books::payer::{PackedPayer, Payer, Queue};
+use reckoner_shard::books::payer_table::PayerKey;
 use reckoner_shard::books::payment::PaymentState;
-use reckoner_shard::books::slot_books::PayerKey;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::SlotData;
 
@@ -126,7 +126,7 @@ async fn page_of_payers<Row: Send + 'static>(
         let (view, rows_of) = (view.clone(), rows_of.clone());
         let list = move || -> Vec<Vec<Row>> {
             let Some(data) = view.slot(slot) else { return Vec::new() };
-            let of_payer = |(key, payer): (&PayerKey, &PackedPayer)| {
+            let of_payer = |(key, payer): (&PayerKey, PackedPayer<'_>)| {
                 let mut payer = payer.unpack();
                 payer.recall(stored.remove(key).unwrap_or_default());
                 rows_of(data.roots[key.0].name(), &key.1, payer)

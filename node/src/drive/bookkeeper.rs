@@ -13,7 +13,7 @@ use reckoner_raft::error::Error;
 use reckoner_shard::base::id::{ShardId, Slot};
 use reckoner_shard::base::refusal::Reason;
 use reckoner_shard::books::action::SlotAction;
-use reckoner_shard::machine::books_query::BooksQuestion;
+use reckoner_shard::machine::books_query::{BooksQuestion, WatchedSlot};
 use reckoner_shard::machine::command::{CommandOutcome, Done};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
@@ -34,8 +34,8 @@ const LOOKS_MAX: usize = 8;
 /// Lanes of one endpoint and shard at once. An endpoint that hangs so leaves the others theirs.
 const LANES_MAX: usize = 8;
 
-/// How often limits on counters are looked at, so that one is told within a second.
-const LIMIT_INTERVAL: Duration = Duration::from_millis(200);
+/// Work that has found nothing to do is not started again for so long.
+const IDLE_PAUSE: Duration = Duration::from_millis(100);
 
 /// A slot whose look has met an error of the program is left alone for so long.
 const BROKEN_PAUSE: Duration = Duration::from_secs(3_600);
@@ -54,7 +54,8 @@ struct ShardWork {
     recalls: Job,
     lanes: BTreeMap<(Slot, u64), Job>,
     streaks: BTreeMap<u64, Arc<FailureStreak>>,
-    watches: [(Job, Arc<Mutex<WatchMemory>>); 2],
+    limits: (Job, Arc<Mutex<WatchMemory>>),
+    budgets: (Job, Arc<Mutex<WatchMemory>>),
     broken: Arc<Mutex<BTreeMap<Slot, Instant>>>,
     first: u16,
 }
@@ -79,7 +80,7 @@ impl Job {
         self.0 = Some(task::spawn(async move {
             match work.await {
                 Ok(true) => wake.notify_one(),
-                Ok(false) => sleep(LIMIT_INTERVAL / 2).await,
+                Ok(false) => sleep(IDLE_PAUSE).await,
                 Err(error) => {
                     tracing::info!(%error, "{what} wait");
                     sleep(Duration::from_secs(1)).await;
@@ -119,15 +120,15 @@ impl Reconcile for Bookkeeper {
         self.shards.retain(|id, _| led.iter().any(|shard| shard.id() == *id));
         led.iter().for_each(|shard| _ = self.shards.entry(shard.id()).or_default());
         let looks = self.shards.values_mut().zip(&led).map(|(work, shard)| work.look(context, shard));
-        let has_limits = join_all(looks).await.into_iter().any(|found| found.unwrap_or(false));
-        if has_limits { LIMIT_INTERVAL.min(interval) } else { interval }
+        join_all(looks).await;
+        interval
     }
 }
 
 impl ShardWork {
-    /// Starts what is due; answers whether the shard has limits to watch. Nothing starts while clocks are in doubt.
-    async fn look(&mut self, context: &Arc<Context>, shard: &Shard) -> Result<bool, Error> {
-        let Some(time) = shard.reading().filter(|time| time.is_trusted) else { return Ok(false) };
+    /// Starts what is due. Nothing starts while clocks are in doubt.
+    async fn look(&mut self, context: &Arc<Context>, shard: &Shard) {
+        let Some(time) = shard.reading().filter(|time| time.is_trusted) else { return };
         let (state, now) = (context.meta.state(), time.now);
         let commerce = state.commerce();
 
@@ -144,7 +145,7 @@ impl ShardWork {
             first: self.first,
         };
         self.first = self.first.wrapping_add(61);
-        let mut due = shard.inspect(move |state| state.books_due(now, &question)).await?;
+        let Ok(mut due) = shard.inspect(move |state| state.books_due(now, &question)).await else { return };
 
         due.looks.retain(|slot| self.broken.lock().get(slot).is_none_or(|since| since.elapsed() > BROKEN_PAUSE));
         due.looks.truncate(LOOKS_MAX);
@@ -169,19 +170,22 @@ impl ShardWork {
             self.lanes.entry((slot, endpoint)).or_default().start(context, "webhooks", turn);
         }
 
-        let has_limits = due.watched.iter().any(|own| own.has_limits);
-        let turn = Duration::from_millis(context.config.cycle_interval_ms);
-        for ((job, memory), kind) in self.watches.iter_mut().zip([WatchKind::Counters, WatchKind::Money]) {
-            let slots = if job.is_idle() { memory.lock().changed(kind, &due.watched, turn) } else { Vec::new() };
-            if !slots.is_empty() {
-                job.start(
-                    context,
-                    "watches",
-                    watcher::look(context.clone(), shard.clone(), (kind, memory.clone()), slots),
-                );
-            }
+        self.watch(context, shard, &due.watched);
+    }
+
+    fn watch(&mut self, context: &Arc<Context>, shard: &Shard, watched: &[WatchedSlot]) {
+        let (job, memory) = &mut self.limits;
+        memory.lock().with_limits = watched.iter().filter(|own| own.has_limits).copied().collect();
+        if job.is_idle() && watched.iter().any(|own| own.has_limits) {
+            job.start(context, "limits", watcher::follow_limits(context.clone(), shard.clone(), memory.clone()));
         }
-        Ok(has_limits)
+
+        let ((job, memory), turn) = (&mut self.budgets, Duration::from_millis(context.config.cycle_interval_ms));
+        let slots = if job.is_idle() { memory.lock().changed(WatchKind::Money, watched, turn) } else { Vec::new() };
+        if !slots.is_empty() {
+            let look = watcher::look(context.clone(), shard.clone(), (WatchKind::Money, memory.clone()), slots);
+            job.start(context, "watches", look);
+        }
     }
 }
 

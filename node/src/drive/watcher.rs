@@ -17,7 +17,7 @@ use reckoner_shard::books::watch::{BURST_SERIES_MAX, MeasuredValue, Measurement,
 use reckoner_shard::machine::books_query::{WatchedCustomer, WatchedSlot};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::Blobs;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::base::workers;
 use crate::replica::billing::{self, FoldScope};
@@ -27,6 +27,9 @@ use crate::routing::context::Context;
 
 /// A slot's customers rest for so many turns of the cycle clock between folds: a budget is told within a minute.
 const MONEY_TURNS: u32 = 30;
+
+/// How often slots with limits are looked at, so that one is told within a second.
+const LIMIT_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A slot whose usage never pauses rests so long between two sums of its limits: one is still told within a second.
 const COUNTERS_REST: Duration = Duration::from_millis(400);
@@ -44,6 +47,8 @@ pub struct WatchMemory {
     slots: BTreeMap<Slot, (u64, Instant)>,
     /// Of each slot, the records that its customers had then.
     records: BTreeMap<Slot, BTreeMap<AccountId, u64>>,
+    /// The slots that have limits, as the bookkeeper last found them.
+    pub with_limits: Vec<WatchedSlot>,
 }
 
 impl WatchMemory {
@@ -52,10 +57,27 @@ impl WatchMemory {
         let is_due = |own: &&WatchedSlot| {
             let rest = if kind == WatchKind::Counters { COUNTERS_REST } else { turn * MONEY_TURNS };
             let is_rested = |at: &Instant| at.elapsed() >= rest;
-            (kind == WatchKind::Money || own.has_limits)
-                && self.slots.get(&own.slot).is_none_or(|(writes, at)| *writes != own.writes && is_rested(at))
+            self.slots.get(&own.slot).is_none_or(|(writes, at)| *writes != own.writes && is_rested(at))
         };
         watched.iter().filter(is_due).copied().collect()
+    }
+}
+
+/// Follows the slots with limits for as long as there are any. It asks about these alone, since it asks so often.
+pub async fn follow_limits(
+    context: Arc<Context>,
+    shard: Shard,
+    memory: Arc<Mutex<WatchMemory>>,
+) -> Result<bool, String> {
+    loop {
+        let slots = memory.lock().with_limits.clone();
+        if slots.is_empty() || shard.reading().is_none_or(|time| !time.is_trusted) {
+            return Ok(false);
+        }
+        let slots = shard.inspect(move |state| state.watched_again(&slots)).await.map_err(|error| error.to_string())?;
+        let changed = memory.lock().changed(WatchKind::Counters, &slots, Duration::ZERO);
+        look(context.clone(), shard.clone(), (WatchKind::Counters, memory.clone()), changed).await?;
+        sleep(LIMIT_INTERVAL).await;
     }
 }
 
@@ -84,6 +106,11 @@ pub async fn look(
         }
         for entry in commands.chunks(books::ENTRY_COMMANDS) {
             shard.command(entry).await.map_err(|error| error.to_string())?;
+        }
+
+        // Webhooks tell of a limit at once.
+        if kind == WatchKind::Counters && !commands.is_empty() {
+            context.books_wake.notify_one();
         }
         let mut memory = memory.lock();
         memory.slots.insert(slot, (writes, Instant::now()));

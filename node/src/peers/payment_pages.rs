@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::books::page::{PageId, StoredPayments};
-use reckoner_shard::books::slot_books::PayerKey;
+use reckoner_shard::books::payer_table::PayerKey;
 use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::history::HistoryPage;
 use reckoner_shard::machine::state::SlotData;

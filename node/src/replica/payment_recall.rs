@@ -10,7 +10,7 @@ use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::books::action::{BooksCommand, PayerAction, SlotAction};
 use reckoner_shard::books::page::{PageId, StoredPayments};
-use reckoner_shard::books::slot_books::PayerKey;
+use reckoner_shard::books::payer_table::PayerKey;
 use reckoner_shard::machine::command::{Command, CommandOutcome};
 use reckoner_shard::machine::state::SlotData;
 

@@ -16,6 +16,7 @@ pub mod ledger;
 mod notices;
 pub mod page;
 pub mod payer;
+pub mod payer_table;
 pub mod payment;
 mod purchase;
 pub mod reference;

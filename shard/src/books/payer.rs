@@ -1,7 +1,5 @@
 //! One payer's books, and what can be read off them. Only a [`super::session::Session`] changes them.
 
-use std::sync::Arc;
-
 use serde::{Deserialize, Serialize};
 
 use super::day::Day;
@@ -12,7 +10,6 @@ use super::payment::{Direction, Payment, PaymentState};
 use crate::base::hash::Hash;
 use crate::base::id::Currency;
 use crate::base::money::Money;
-use crate::base::packed::in_one_piece;
 use crate::base::payment_terms::{CLEAR, PaymentTerms};
 use crate::base::time::Timestamp;
 
@@ -50,9 +47,9 @@ pub struct Payer {
     pub used_names: Vec<u64>,
 }
 
-/// A payer's books between two changes: one allocation without padding. Equal books have equal bytes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PackedPayer(#[serde(serialize_with = "in_one_piece")] Arc<[u8]>);
+/// A payer's books between two changes, as [`Payer::pack`] has written them. Equal books have equal bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PackedPayer<'a>(pub(crate) &'a [u8]);
 
 /// A time for each of [`Queue::ALL`].
 pub type QueueTimes = [Option<Timestamp>; 5];
@@ -107,13 +104,13 @@ impl Queue {
     pub const ALL: [Queue; 5] = [Queue::Look, Queue::Errand, Queue::BankFile, Queue::Work, Queue::Recall];
 }
 
-impl PackedPayer {
-    pub fn unpack(&self) -> Payer {
+impl PackedPayer<'_> {
+    pub fn unpack(self) -> Payer {
         self.check().expect("bytes were packed here, or checked when their snapshot was read")
     }
 
-    pub(super) fn check(&self) -> Result<Payer, postcard::Error> {
-        let (mut payer, positions): (Payer, Vec<Option<u8>>) = postcard::from_bytes(&self.0)?;
+    pub(super) fn check(self) -> Result<Payer, postcard::Error> {
+        let (mut payer, positions): (Payer, Vec<Option<u8>>) = postcard::from_bytes(self.0)?;
         for (payment, at) in payer.payments.iter_mut().zip(positions) {
             let Some(at) = at else { continue };
             let own = payer.instruments.get(usize::from(at)).ok_or(postcard::Error::DeserializeBadEncoding)?;
@@ -122,35 +119,30 @@ impl PackedPayer {
         Ok(payer)
     }
 
-    #[cfg(test)]
-    pub(super) fn size(&self) -> usize {
-        self.0.len()
+    pub(super) fn queued(self) -> QueueTimes {
+        postcard::from_bytes(self.0).expect("a payer begins with these times")
     }
 
-    pub(super) fn queued(&self) -> QueueTimes {
-        postcard::from_bytes(&self.0).expect("a payer begins with these times")
-    }
-
-    pub fn pages(&self) -> Vec<PageId> {
-        postcard::from_bytes::<(QueueTimes, _)>(&self.0).expect("a payer's pages follow its times").1
+    pub fn pages(self) -> Vec<PageId> {
+        postcard::from_bytes::<(QueueTimes, _)>(self.0).expect("a payer's pages follow its times").1
     }
 
     /// Whether it has a payment in memory. The id's bytes are looked for first, since a customer may have many payers.
-    pub fn has_payment(&self, id: PaymentId) -> bool {
+    pub fn has_payment(self, id: PaymentId) -> bool {
         self.0.windows(id.bytes().len()).any(|bytes| bytes == id.bytes()) && self.unpack().payment(id).is_some()
     }
 }
 
 impl Payer {
     /// A payment whose instrument the payer still has is packed with that one's position in place of a copy.
-    pub fn pack(mut self) -> PackedPayer {
+    pub fn pack(mut self) -> Vec<u8> {
         let take_copy = |payment: &mut Payment| {
             let at = self.instruments.iter().position(|own| payment.uses(&own.name, &own.means))?;
             payment.instrument = None;
             Some(u8::try_from(at).expect("a payer has few instruments"))
         };
         let positions: Vec<Option<u8>> = self.payments.iter_mut().map(take_copy).collect();
-        PackedPayer(postcard::to_allocvec(&(self, positions)).expect("a vector takes any number of bytes").into())
+        postcard::to_allocvec(&(self, positions)).expect("a vector takes any number of bytes")
     }
 
     /// The books as the payer is shown them. A write-off is our own note and forgives nothing, so its bill is open.

@@ -12,18 +12,17 @@ use super::feed::{Feed, FeedEntry};
 use super::ledger::MEMORY_DAYS;
 use super::page::PageId;
 use super::payer::{PackedPayer, Queue, QueueTimes};
+use super::payer_table::{PayerKey, PayerTable};
 use super::session::{AMOUNT_LIMIT, BookedBill, invalid};
 use super::watch::{Watch, WatchRule};
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, Currency};
 use crate::base::money::{Money, SCALE};
+use crate::base::packed::{Pack, Unpacker};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::sorted_map::SortedMap;
 use crate::base::time::{CycleId, Timestamp};
 use crate::base::wide::power_of_ten;
-
-/// A payer within its slot: the number of its customer, and its name.
-pub type PayerKey = (u32, AccountId);
 
 /// Rows of one part of a snapshot.
 const PART_ROWS: usize = 1_024;
@@ -31,7 +30,7 @@ const PART_ROWS: usize = 1_024;
 /// The books of one slot.
 #[derive(Clone, Debug, Default)]
 pub struct SlotBooks {
-    payers: SortedMap<PayerKey, PackedPayer>,
+    payers: PayerTable,
     /// Follows from what each payer says of its queues.
     queues: SortedMap<(Queue, Timestamp, PayerKey), ()>,
     /// The earliest time in each queue. A leader asks every slot several times a second, and mostly reads no further.
@@ -66,11 +65,16 @@ pub struct PlainItems {
     pub bills: Arc<Vec<(u32, u32, i64)>>,
 }
 
-/// A part of a snapshot. The rows of payers, which are many, are written without a copy.
+/// A part of a snapshot.
 #[derive(Serialize, Deserialize)]
-enum BooksPart<Row = (PayerKey, PackedPayer)> {
-    Head { feed: Feed, terms_mark: u64, reviewed: Option<PayerKey> },
-    Payers(Vec<Row>),
+enum BooksPart {
+    Head {
+        feed: Feed,
+        terms_mark: u64,
+        reviewed: Option<PayerKey>,
+    },
+    /// Packed rows follow it: the number of the customer, the name, the books.
+    Payers,
     Plain(PlainItems),
     Watches(Vec<(u32, Arc<Vec<Watch>>)>),
     Entries(Vec<BankEntry>),
@@ -93,17 +97,17 @@ impl PlainItems {
 }
 
 impl SlotBooks {
-    pub fn payer(&self, key: &PayerKey) -> Option<&PackedPayer> {
+    pub fn payer(&self, key: &PayerKey) -> Option<PackedPayer<'_>> {
         self.payers.get(key)
     }
 
     /// Those behind a key, or all; in order.
-    pub fn payers(&self, after: Option<&PayerKey>) -> impl Iterator<Item = (&PayerKey, &PackedPayer)> {
+    pub fn payers(&self, after: Option<&PayerKey>) -> impl Iterator<Item = (&PayerKey, PackedPayer<'_>)> {
         self.payers.from(move |key| after.is_some_and(|after| key <= after))
     }
 
     /// Those of one customer, by name.
-    pub fn payers_of(&self, root: u32) -> impl Iterator<Item = (&PayerKey, &PackedPayer)> {
+    pub fn payers_of(&self, root: u32) -> impl Iterator<Item = (&PayerKey, PackedPayer<'_>)> {
         self.payers.from(move |key| key.0 < root).take_while(move |(key, _)| key.0 == root)
     }
 
@@ -124,7 +128,7 @@ impl SlotBooks {
         from.take_while(move |key| key.0 == queue).map(|key| (key.1, &key.2))
     }
 
-    pub fn put_payer(&mut self, key: PayerKey, payer: PackedPayer) {
+    pub fn put_payer(&mut self, key: PayerKey, payer: PackedPayer<'_>) {
         let before = self.payers.get(&key).map(PackedPayer::queued).unwrap_or_default();
         let times = Queue::ALL.into_iter().zip(before).zip(payer.queued());
         for ((queue, before), now) in times.filter(|((_, before), now)| before != now) {
@@ -290,18 +294,23 @@ impl SlotBooks {
             let parts = std::iter::repeat_with(|| rows.by_ref().take(PART_ROWS).collect::<Vec<T>>());
             parts.take_while(|part| !part.is_empty()).for_each(&mut put);
         }
-        let mut put = |part: BooksPart<(&PayerKey, &PackedPayer)>| {
-            let size = postcard::experimental::serialized_size(&part).unwrap_or_default();
-            sink(postcard::to_extend(&part, Vec::with_capacity(size)).expect("a vector takes any number of bytes"));
-        };
+        let encode = |part: BooksPart| postcard::to_allocvec(&part).expect("a vector takes any number of bytes");
+        in_parts(self.payers(None), |rows| {
+            let mut part = encode(BooksPart::Payers);
+            part.reserve(rows.iter().map(|(key, own)| key.1.as_str().len() + own.0.len() + 8).sum());
+            for ((root, name), payer) in rows {
+                part.number(*root);
+                part.bytes(name.as_str().as_bytes());
+                part.bytes(payer.0);
+            }
+            sink(part);
+        });
+
+        let mut put = |part| sink(encode(part));
         if self.feed != Feed::default() || self.terms_mark != 0 {
-            put(BooksPart::Head {
-                feed: self.feed.clone(),
-                terms_mark: self.terms_mark,
-                reviewed: self.reviewed.clone(),
-            });
+            let (feed, terms_mark, reviewed) = (self.feed.clone(), self.terms_mark, self.reviewed.clone());
+            put(BooksPart::Head { feed, terms_mark, reviewed });
         }
-        in_parts(self.payers.iter(), |own| put(BooksPart::Payers(own)));
         self.plain.iter().for_each(|items| put(BooksPart::Plain(items.clone())));
         in_parts(self.watches.iter().map(|(root, own)| (*root, own.clone())), |own| put(BooksPart::Watches(own)));
         in_parts(self.entries.iter().map(|(_, own)| own.clone()), |own| put(BooksPart::Entries(own)));
@@ -312,16 +321,12 @@ impl SlotBooks {
     pub fn read(parts: &[Vec<u8>], roots: usize) -> Result<SlotBooks, String> {
         let mut books = SlotBooks::default();
         for part in parts {
-            match postcard::from_bytes::<BooksPart>(part).map_err(|error| format!("its books: {error}"))? {
+            let (part, rows) = postcard::take_from_bytes(part).map_err(|error| format!("its books: {error}"))?;
+            match part {
                 BooksPart::Head { feed, terms_mark, reviewed } => {
                     (books.feed, books.terms_mark, books.reviewed) = (feed, terms_mark, reviewed);
                 }
-                BooksPart::Payers(payers) => {
-                    for (key, payer) in payers {
-                        payer.check().map_err(|error| format!("the books of '{}': {error}", key.1))?;
-                        books.put_payer(key, payer);
-                    }
-                }
+                BooksPart::Payers => books.read_payers(Unpacker(rows))?,
                 BooksPart::Plain(items) => Arc::make_mut(&mut books.plain).push(items),
                 BooksPart::Watches(all) => {
                     all.into_iter().for_each(|(root, own)| books.put_watches(root, own.to_vec()))
@@ -331,11 +336,21 @@ impl SlotBooks {
             }
         }
         let plain = books.plain.iter().flat_map(|items| items.bills.iter().map(|bill| bill.0));
-        let named = books.payers.iter().map(|(key, _)| key.0).chain(books.watches.iter().map(|(root, _)| *root));
+        let named = books.payers(None).map(|(key, _)| key.0).chain(books.watches.iter().map(|(root, _)| *root));
         let are_known = named.chain(plain).all(|root| (root as usize) < roots);
         match are_known {
             true => Ok(books),
             false => Err("its books name a customer that is missing".to_owned()),
         }
+    }
+
+    fn read_payers(&mut self, mut rows: Unpacker<'_>) -> Result<(), String> {
+        while !rows.is_empty() {
+            let (root, name) = (rows.number()?, AccountId::new(rows.text()?).map_err(|why| why.to_string())?);
+            let payer = PackedPayer(rows.bytes()?);
+            payer.check().map_err(|error| format!("the books of '{name}': {error}"))?;
+            self.put_payer((root, name), payer);
+        }
+        Ok(())
     }
 }

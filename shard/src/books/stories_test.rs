@@ -521,7 +521,7 @@ fn a_debit_that_no_bank_takes_is_in_no_file() {
     }
 }
 
-/// The allocator has classes of 224 and 256 bytes, and 16 of them are the header of an `Arc`.
+/// A payer may take 350 bytes, of which its row, its place in a queue and its share of the feed take 120.
 #[test]
 fn a_payer_with_a_bill_a_card_and_a_payment_is_packed_small() {
     let mut own = TestPayer::on("2026-10-01");
@@ -530,8 +530,8 @@ fn a_payer_with_a_bill_a_card_and_a_payment_is_packed_small() {
     own.bill("80", "2026-10-01");
     own.go("2026-10-01");
     own.send();
-    let under_way = own.in_memory.clone().pack().size();
+    let under_way = own.in_memory.clone().pack().len();
     own.tell(0, Received, "0");
-    let paid = own.in_memory.clone().pack().size();
-    assert!(under_way + 16 <= 224 && paid + 16 <= 256, "{under_way} bytes under way, {paid} when paid");
+    let paid = own.in_memory.clone().pack().len();
+    assert!(under_way <= 200 && paid <= 230, "{under_way} bytes under way, {paid} when paid");
 }

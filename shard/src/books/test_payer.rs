@@ -10,7 +10,7 @@ use super::instrument::{BankAccount, Means};
 use super::journal::RECEIVABLE;
 use super::ledger::{ItemKey, total};
 use super::page::{PageId, StoredPayments};
-use super::payer::{Payer, Queue};
+use super::payer::{PackedPayer, Payer, Queue};
 use super::payment::{Direction, Notice, NoticeKind, Payment, PaymentState, Route};
 use super::session::{BookedBill, PayerClock, Session, Surroundings};
 use crate::base::id::{AccountId, Currency, Slot};
@@ -136,7 +136,7 @@ impl TestPayer {
             let ((in_memory, told), stored) = paged.finish_storing(page);
             assert_eq!(told, events, "{payer:#?}");
             assert!(in_memory.stores_on(&self.terms, self.today()).is_none_or(|day| day > self.today()));
-            assert_eq!(in_memory.clone().pack().pages(), in_memory.pages);
+            assert_eq!(PackedPayer(&in_memory.clone().pack()).pages(), in_memory.pages);
             self.pages.extend(stored.map(|stored| (page, stored)));
             self.in_memory = in_memory;
         }
@@ -145,6 +145,7 @@ impl TestPayer {
 
         let name = &self.name;
         let packed = self.payer.clone().pack();
+        let packed = PackedPayer(&packed);
         assert_eq!((&packed.unpack(), packed.queued()), (&self.payer, self.payer.queued));
         for kind in events {
             let event = Event { at: self.now, customer: Some(name.clone()), payer: Some(name.clone()), kind };

@@ -28,8 +28,9 @@ use crate::books::event::EventKind;
 use crate::books::feed::FeedEntry;
 use crate::books::ledger::PaymentId;
 use crate::books::payer::{PackedPayer, Payer, Purchase, Queue};
+use crate::books::payer_table::PayerKey;
 use crate::books::session::{AMOUNT_LIMIT, BookedBill, PayerClock, Session, Surroundings};
-use crate::books::slot_books::{PayerKey, PlainItems, SlotBooks};
+use crate::books::slot_books::{PlainItems, SlotBooks};
 use crate::books::watch::{Measurement, NEWCOMER, WATCHES_MAX, Watch, WatchRule};
 use crate::pricing::catalogue::Catalogue;
 
@@ -124,7 +125,8 @@ impl Bookkeeper<'_> {
     /// Ends a change of a payer and tells the feed. Answers whether the payer is different.
     fn commit(&self, data: &mut SlotData, key: &PayerKey, (payer, events): (Payer, Vec<EventKind>)) -> bool {
         let (is_empty, packed) = (payer == Payer::default(), payer.pack());
-        if events.is_empty() && data.books.payer(key).map_or(is_empty, |known| *known == packed) {
+        let packed = PackedPayer(&packed);
+        if events.is_empty() && data.books.payer(key).map_or(is_empty, |known| known == packed) {
             return false;
         }
 
@@ -386,7 +388,7 @@ fn parties_of(data: &SlotData, root: u32, inputs: &Inputs) -> Vec<BillToDocument
 
 /// The payer that has a payment, or else the one with the account that a bank file names for it.
 fn payer_of(data: &SlotData, id: PaymentId, action: &PayerAction) -> Result<PayerKey, Refusal> {
-    let has_account = |payer: &PackedPayer| {
+    let has_account = |payer: &PackedPayer<'_>| {
         let PayerAction::TakeIn { payment, .. } = action else { return false };
         let mut named = payment.instrument.iter().map(|(_, means)| means);
         named.any(|means| payer.unpack().instruments.iter().any(|own| own.means.is_of_same_account(means)))
@@ -484,7 +486,8 @@ impl State {
             let done = self.put_contract(&purchase.contract, "", Some(&purchase.replaces));
             self.tell(&root, if done.is_ok() { purchase.event() } else { purchase.dropped() });
         }
-        if is_changed && matches!(command.action, SlotAction::Payer { .. } | SlotAction::Replay { .. }) {
+        use SlotAction::{Payer, Replay, Watch};
+        if is_changed && matches!(command.action, Payer { .. } | Replay { .. } | Watch { .. }) {
             effects.push(Effect::BooksChanged);
         }
         Ok(if is_changed { Done::Changed } else { Done::Unchanged })

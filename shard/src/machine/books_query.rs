@@ -14,8 +14,8 @@ use crate::books::day::Day;
 use crate::books::feed::Feed;
 use crate::books::ledger::total;
 use crate::books::payer::{PackedPayer, Payer, Queue};
+use crate::books::payer_table::PayerKey;
 use crate::books::payment::{Direction, Payment, PaymentState};
-use crate::books::slot_books::PayerKey;
 use crate::books::watch::{NEWCOMER, Watch, WatchRule};
 use crate::pricing::catalogue::Catalogue;
 
@@ -125,6 +125,15 @@ impl State {
             }
         }
         due
+    }
+
+    /// The same slots as they are now, without those that have left.
+    pub fn watched_again(&self, slots: &[WatchedSlot]) -> Vec<WatchedSlot> {
+        let staying = slots.iter().filter(|own| !self.migrations.leaving.contains_key(&own.slot.0));
+        let again = |own: &WatchedSlot| {
+            Some(WatchedSlot { writes: self.slots[usize::from(own.slot.0)].as_ref()?.writes, ..*own })
+        };
+        staying.filter_map(again).collect()
     }
 }
 

@@ -27,7 +27,7 @@ use crate::books::day::Day;
 use crate::books::event::{Event, EventKind};
 use crate::books::feed::FeedEntry;
 use crate::books::page::StoredPayments;
-use crate::books::slot_books::PayerKey;
+use crate::books::payer_table::PayerKey;
 
 /// A page ends with the record that takes it past this size: it is made while its shard waits, and read as a whole.
 pub(super) const PAGE_BYTES: usize = 256 << 10;

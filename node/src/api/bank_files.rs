@@ -96,12 +96,17 @@ async fn register(
         let detail = "the cluster was restored and may not know what the bank has; use 'payments reconcile' first";
         return Err(Refusal::new(Reason::InUse, detail).into());
     }
+    let iban = request.iban.replace(' ', "").to_ascii_uppercase();
+    let stated = [request.creditor.clone(), iban, request.bic.clone(), request.creditor_id.clone()];
     if let Some(known) = known {
+        let mut fields = known.creditor.iter().flatten().zip(&stated);
+        if let Some((own, _)) = fields.find(|(own, stated)| !stated.is_empty() && own != stated) {
+            let detail = format!("file {} was made with '{own}'; leave the creditor out to get it again", request.name);
+            return Err(Refusal::new(Reason::VersionConflict, detail).into());
+        }
         return Ok(known.clone());
     }
 
-    let iban = request.iban.replace(' ', "").to_ascii_uppercase();
-    let stated = [request.creditor.clone(), iban, request.bic.clone(), request.creditor_id.clone()];
     let fits =
         |own: &&BankFileRow| own.creditor.as_ref().is_some_and(|own| kind == FileKind::Paybacks || !own[3].is_empty());
     let before =

@@ -15,6 +15,7 @@ use reckoner_shard::books::day::Day;
 use reckoner_shard::books::event;
 use reckoner_shard::books::event_text::EVENT_TYPES;
 use reckoner_shard::books::watch::{Watch, WatchRule};
+use reckoner_shard::machine::state::unknown_root;
 use reckoner_shard::placement::{SLOTS, slot_of};
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status, async_trait};
@@ -91,7 +92,14 @@ impl Events for EventsService {
             return Err(ApiError::invalid(rule).into());
         }
         check_types(&types)?;
-        optional::<AccountId>("customer", &customer)?;
+
+        // A mistyped customer would get an endpoint that is never called.
+        if let Some(root) = optional::<AccountId>("customer", &customer)? {
+            let found = self.0.client.resolve(vec![customer.clone()], true).await.map_err(ApiError::of_client)?;
+            if !found.accounts.iter().flat_map(|own| &own.memberships).any(|own| own.customer == customer) {
+                return Err(ApiError::from(unknown_root(&root)).into());
+            }
+        }
 
         // An endpoint can be paused even where its name no longer leads anywhere.
         let is_known = self.0.meta.state().commerce().endpoints.get(&name).is_some_and(|own| own.url == url);
@@ -200,13 +208,13 @@ async fn list(context: &Arc<Context>, request: ListEventsRequest) -> Result<List
 }
 
 fn check_types(types: &[String]) -> Result<(), ApiError> {
-    let unknown = types.iter().find(|pattern| !EVENT_TYPES.iter().any(|name| names_type(pattern, name)));
-    match unknown.or(types.get(EVENT_TYPES.len())) {
-        Some(pattern) => {
-            Err(ApiError::invalid(format!("'{pattern:.40}' is no type; there are {}", EVENT_TYPES.join(", "))))
-        }
-        None => Ok(()),
+    if types.len() > EVENT_TYPES.len() {
+        return Err(ApiError::invalid(format!("{} types are too many; name each once", types.len())));
     }
+    let unknown = types.iter().find(|pattern| !EVENT_TYPES.iter().any(|name| names_type(pattern, name)));
+    unknown.map_or(Ok(()), |pattern| {
+        Err(ApiError::invalid(format!("'{pattern:.40}' is no type; there are {}", EVENT_TYPES.join(", "))))
+    })
 }
 
 fn event_out(context: &Context, slot: Slot, number: u64, event: &event::Event) -> Event {

@@ -109,6 +109,9 @@ impl BankAccount {
         if !(1..=35).contains(&id.len()) || !id.bytes().all(is_sepa) {
             return Err(format!("'{id:.40}' is no id of a mandate; use 1 to 35 letters, digits and /-?:().,'+"));
         }
+        if id.split('/').any(str::is_empty) {
+            return Err(format!("'{id}' is no id of a mandate; banks take a slash only between two other characters"));
+        }
         if *signed > today.plus(1) {
             return Err(format!("the mandate is signed on {signed}, which has not come yet; check the day"));
         }

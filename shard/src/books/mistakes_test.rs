@@ -408,3 +408,23 @@ fn a_charge_goes_with_any_part_of_the_money_that_nearly_paid_its_bill() {
         assert_eq!([own.open(), own.account(CHARGES)], [open, "0"]);
     }
 }
+
+#[test]
+fn no_payback_is_asked_for_while_a_bill_is_contested() {
+    let mut own = TestPayer::on("2026-01-01");
+    own.act(&card("tok")).unwrap();
+    own.bill("80", "2026-01-01");
+    own.look();
+    own.send();
+    own.tell(0, Received, "0");
+    own.refund("30", 1);
+    own.pay_back("r", None).unwrap();
+    own.send();
+    own.tell(1, Returned(Hard), "0");
+    assert_eq!(own.tasks(), ["payback"]);
+
+    own.tell(0, Returned(Objected), "0");
+    assert_eq!(own.tasks(), ["contested"]);
+    own.act(&PayerAction::Uphold { items: vec!["acme-0001".to_owned()] }).unwrap();
+    assert_eq!(own.open(), "0001 50");
+}

@@ -132,7 +132,10 @@ impl Payer {
 
         let is_stuck = |currency| {
             let has_no_way = || terms.credit == FreeMoney::PayBack && self.may_go_back(currency, usize::MAX).is_zero();
-            !self.spare(currency).is_zero() && (self.has_failed_payback(currency) || has_no_way())
+
+            // A contested bill is decided first, and may take that money.
+            let is_free = !self.spare(currency).is_zero() && !self.ledger.open(currency).any(|item| item.is_contested);
+            is_free && (self.has_failed_payback(currency) || has_no_way())
         };
         let is_stuck = self.pages.is_empty() && self.ledger.currencies().into_iter().any(is_stuck);
         tasks.extend(is_stuck.then_some((Day(0), Task::Payback)));

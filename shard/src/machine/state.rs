@@ -279,7 +279,8 @@ pub(super) fn check_owned<'a>(
     Ok(identity)
 }
 
-pub(super) fn unknown_root(root: &AccountId) -> Refusal {
+/// The refusal of a name that is no customer's.
+pub fn unknown_root(root: &AccountId) -> Refusal {
     let detail = format!("there is no customer '{root}'; name the root account of a hierarchy, or apply one first");
     Refusal::new(Reason::UnknownCustomer, detail)
 }

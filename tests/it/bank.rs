@@ -1,6 +1,6 @@
 //! Direct debits leave in a file that can be asked for again, and statements book each entry once, however they come.
 
-use reckoner_client::proto::{ImportStatementRequest, PutBankFileRequest};
+use reckoner_client::proto::{ImportStatementRequest, PutBankFileRequest, PutOpeningRequest};
 use reckoner_node::bank::pain;
 use reckoner_tests::shop::{Shop, eventually};
 use serde_json::json;
@@ -348,6 +348,86 @@ async fn a_day_that_comes_again_longer_and_in_another_form_books_only_the_rest()
     }
     assert!(shop.client.import_statement(statement(("02", 0), &[("E", 50, "")], 0)).await.is_err());
     assert_eq!(shop.account("Assets:Bank").await?, "7");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn statements_of_a_day_book_each_entry_once_in_any_order() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 1, json!({})).await?;
+    shop.clock.go("2026-10-20");
+
+    // A day has three parts of 1.00 each, and a fourth statement with all of them. What is refused comes again later.
+    let orders = [[0, 2, 1, 3], [2, 0, 1, 3], [1, 3, 0, 2], [2, 3, 0, 1], [3, 2, 1, 0], [0, 3, 2, 1]];
+    let cases = ["1", "NONREF"].into_iter().flat_map(|reference| orders.map(|order| (reference, order)));
+    for (at, (reference, order)) in (0..).zip(cases) {
+        let (day, entry) = (format!("{:02}", at + 1), (reference, 100, ""));
+        let import = async |part: i64| {
+            let (opening, count) = if part == 3 { (0, 3) } else { (100 * part, 1) };
+            shop.client.import_statement(statement((&day, 300 * at + opening), &vec![entry; count], 0)).await
+        };
+        let mut refused = Vec::new();
+        for part in order {
+            refused.extend(import(part).await.is_err().then_some(part));
+        }
+        for part in refused {
+            let again = import(part).await;
+            assert!(
+                again.is_ok() || reference == "NONREF" || part == 1,
+                "only a repeated part stays refused: {again:?}"
+            );
+        }
+        assert_eq!(shop.account("Assets:Bank").await?, (3 * at + 3).to_string(), "{reference} {order:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reversal_takes_its_transfer_back_and_a_text_of_two_payers_finds_none() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 2, json!({})).await?;
+    shop.bill(2).await?;
+    shop.clock.go("2026-10-06");
+    let text = |bill: &str, rest: &str| format!("<TxDtls>{rest}<RmtInf><Ustrd>{bill}</Ustrd></RmtInf></TxDtls>");
+    let (paid, back) = (text("c0-0001", ""), "<RtrInf><Rsn><Cd>AM05</Cd></Rsn></RtrInf>");
+
+    // One reversal has only the reference of its transfer, and the next day's only the text.
+    let first = statement(("02", 0), &[("A", 5_000, &paid), ("B", 5_000, &paid), ("A", -5_000, &text("", back))], 0);
+    let second = statement(("03", 5_000), &[("C", -5_000, &text("c0-0001", back))], 0);
+    for (request, owed) in [(&first, "-29"), (&first, "-29"), (&second, "21"), (&second, "21")] {
+        shop.client.import_statement(request.clone()).await?;
+        assert_eq!((shop.account("Assets:Receivable").await?, shop.work().await?.len()), (owed.to_owned(), 0));
+    }
+
+    let [customer, name, amount] = ["c0", "old-c1-0001", "25"].map(String::from);
+    shop.client.put_opening(PutOpeningRequest { customer, name, amount, ..Default::default() }).await?;
+    let [one, two] = ["c1-0001", "c1-0001, RE-4711"].map(|bills| text(bills, ""));
+    let [customer, name, amount] = ["c0", "old-RE-4711", "7"].map(String::from);
+    shop.client.put_opening(PutOpeningRequest { customer, name, amount, ..Default::default() }).await?;
+    let entries = [("D", 2_500, &*one), ("E", 1_800, &two), ("F", 1_100, &one)];
+    let reply = shop.client.import_statement(statement(("04", 0), &entries, 0)).await?;
+    assert_eq!(reply.entries.iter().map(|own| &*own.state).collect::<Vec<_>>(), ["unplaced", "unplaced", "placed"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_statement_in_another_form_or_with_other_days_records_nothing() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 2, json!({})).await?;
+    shop.clock.go("2026-10-20");
+    for at in 0..5 {
+        let import = |text: &str| {
+            let details = format!("<TxDtls><RmtInf><Ustrd>{text}</Ustrd></RmtInf></TxDtls>");
+            shop.client.import_statement(statement((&format!("0{}", at + 1), 100 * at), &[("", 100, &details)], 0))
+        };
+        let (one, other) = tokio::join!(import("one"), import("other"));
+        assert!(one.is_ok() != other.is_ok(), "{one:?} {other:?}");
+    }
+
+    // The bank moves the last entry to the next day, or to the day before.
+    for (day, opening, count) in [("06", 400, 1), ("04", 300, 2)] {
+        let again = statement((day, opening), &vec![("", 100, ""); count], 0);
+        assert!(shop.client.import_statement(again).await.is_err(), "{day}");
+    }
+    assert_eq!(shop.account("Assets:Bank").await?, "5");
+    assert_eq!(shop.work().await?, ["unplaced"; 5]);
     Ok(())
 }
 

@@ -18,6 +18,7 @@ mod explain;
 pub mod guard;
 pub mod health;
 mod import;
+mod intake;
 pub mod internal;
 pub mod issued;
 mod jobs;

@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use reckoner_client::proto::Opening;
+use reckoner_client::proto::{ListPayersRequest, Opening, Payment};
 use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::money::Money;
 use reckoner_shard::billing::bill::bill_number;
 use reckoner_shard::books::bank_entry::BankEntry;
 use reckoner_shard::books::ledger::{PaymentId, total};
+use reckoner_shard::books::payment::Route;
 
 use super::books_wire::payer_in;
 use crate::bank::camt::StatementEntry;
@@ -25,14 +27,22 @@ pub type CitedBills = ((AccountId, AccountId), Vec<String>);
 /// The bills that a text names, where they are of one payer.
 pub fn bills_cited(text: &str, payers: &BTreeMap<String, AccountId>) -> Option<CitedBills> {
     let known = |(name, number): (String, u64)| {
-        let mut forms = [name.clone(), name.to_lowercase()].into_iter();
-        Some((forms.find(|own| payers.contains_key(own))?, number))
+        let is_exact = payers.contains_key(&name);
+        let forms = spellings(&name).into_iter().filter(move |own| !is_exact || *own == name);
+        forms.filter(|own| payers.contains_key(own)).map(move |own| (own, number))
     };
-    let bills: Vec<(String, u64)> = bills_named(text).into_iter().filter_map(known).collect();
+    let bills: Vec<(String, u64)> = bills_named(text).into_iter().flat_map(known).collect();
     let (name, _) = bills.first().filter(|_| bills.windows(2).all(|two| two[0].0 == two[1].0))?;
     let payer = name.parse().ok()?;
     let items = bills.iter().map(|(_, number)| bill_number(&payer, *number)).collect();
     Some(((payers[name].clone(), payer), items))
+}
+
+/// Banks change the case of what they pass on, so `ZED` may have been `zed` or `Zed`.
+fn spellings(name: &str) -> BTreeSet<String> {
+    let lower = name.to_lowercase();
+    let capital = lower.chars().take(1).flat_map(char::to_uppercase).chain(lower.chars().skip(1)).collect();
+    BTreeSet::from([name.to_owned(), lower, capital])
 }
 
 /// Bills that were taken over, by what their payers know them as: the name without `old-`, in its parts.
@@ -60,10 +70,8 @@ pub fn openings_cited(
     text: &str,
     openings: &BTreeMap<Vec<String>, Vec<Opening>>,
 ) -> Option<CitedBills> {
-    let parts = number_parts(text);
-    let numbers: BTreeSet<&[String]> = (1..=NUMBER_PARTS_MAX).flat_map(|size| parts.windows(size)).collect();
     let mut named: BTreeMap<(&str, &str), Vec<&Opening>> = BTreeMap::new();
-    for own in numbers.into_iter().filter_map(|number| openings.get(number)).flatten() {
+    for own in openings_named(text, openings) {
         if own.currency == entry.currency.as_str() {
             named.entry((&own.customer, &own.payer)).or_default().push(own);
         }
@@ -75,9 +83,54 @@ pub fn openings_cited(
     Some((payer_in(customer, payer).ok()?, items.iter().map(|own| own.name.clone()).collect()))
 }
 
+/// Whether a text names an old bill of another payer beside the bills of this one.
+pub fn names_another_payer(text: &str, payer: &AccountId, openings: &BTreeMap<Vec<String>, Vec<Opening>>) -> bool {
+    let own = format!("{payer}-").to_lowercase();
+    let rest: Vec<&str> = words_of(text).filter(|word| !word.to_lowercase().starts_with(&own)).collect();
+    openings_named(&rest.join(" "), openings).iter().any(|other| other.payer != payer.as_str())
+}
+
+fn openings_named<'o>(text: &str, openings: &'o BTreeMap<Vec<String>, Vec<Opening>>) -> Vec<&'o Opening> {
+    let parts = number_parts(text);
+    let numbers: BTreeSet<&[String]> = (1..=NUMBER_PARTS_MAX).flat_map(|size| parts.windows(size)).collect();
+    numbers.into_iter().filter_map(|number| openings.get(number)).flatten().collect()
+}
+
+fn words_of(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|own: char| own.is_whitespace() || ",;:/()#+".contains(own))
+}
+
+/// The payer's payment that an entry takes back, where the bank marks that as a return and names no payment. `taken`
+/// are those of other entries.
+pub async fn payment_reversed(
+    context: &Context,
+    (own, id): (&StatementEntry, &str),
+    (root, payer): (AccountId, AccountId),
+    taken: &BTreeSet<PaymentId>,
+) -> Result<Option<PaymentId>, ApiError> {
+    let amount = -(own.amount + own.fee);
+    let request = ListPayersRequest { customer: root.to_string(), payer: payer.to_string(), freshness: None };
+    let books = match context.client.list_payers(request).await.map_err(ApiError::of_client) {
+        Err(ApiError::Refused(_)) => return Ok(None),
+        books => books?.payers,
+    };
+
+    // Transfers of one amount are alike, but a debit's return also concerns its mandate.
+    let payments: Vec<Payment> = books.into_iter().flat_map(|own| own.payments).collect();
+    let is_open = |payment: &&Payment| {
+        let is_received = payment.route == Route::Bank.word() && payment.state == "received";
+        let has_amount = payment.amount.parse() == Ok(Money(amount)) && payment.currency == own.currency;
+        is_received && has_amount && payment.id.parse().is_ok_and(|id| !taken.contains(&id))
+    };
+    let open: Vec<&Payment> = payments.iter().filter(is_open).collect();
+    let is_clear = open.len() == 1 || open.iter().all(|own| own.instrument.is_empty());
+    let known = payments.iter().find(|payment| payment.entries.iter().any(|entry| entry == id));
+    Ok(known.or(open.last().copied().filter(|_| is_clear)).and_then(|payment| payment.id.parse().ok()))
+}
+
 /// Whatever in a text has the form of a bill's number. Banks break lines anywhere, so the word before it may be a part.
 fn bills_named(text: &str) -> Vec<(String, u64)> {
-    let words: Vec<&str> = text.split(|own: char| own.is_whitespace() || ",;:/()#+".contains(own)).collect();
+    let words: Vec<&str> = words_of(text).collect();
     let bills = words.iter().enumerate().filter_map(|(at, word)| {
         let (name, digits) = word.trim_end_matches('.').rsplit_once('-').filter(|(_, digits)| digits.len() >= 4)?;
         Some((words[..at].last().copied().unwrap_or_default(), name, digits.parse::<u64>().ok()?))
@@ -99,7 +152,7 @@ pub async fn payers_named(
         entries.iter().filter(|own| own.end_to_end.as_deref().is_none_or(|id| id.parse::<PaymentId>().is_err()));
     let names: BTreeSet<String> = foreign
         .flat_map(|own| bills_named(&own.text))
-        .flat_map(|(name, _)| [name.to_lowercase(), name])
+        .flat_map(|(name, _)| spellings(&name))
         .filter(|name| AccountId::new(name).is_ok())
         .collect();
     let mut payers = BTreeMap::new();
@@ -121,6 +174,7 @@ mod tests {
         let payers = ["Zed", "zed", "north", "far-north", "acme"].map(|name| (name.to_owned(), name.parse().unwrap()));
         for (text, found) in [
             ("Zed-0001", "Zed-0001"),
+            ("ZED-0001", ""),
             ("Invoice ACME-0002, acme-0001.", "acme-0002 acme-0001"),
             ("ac me-0001", "acme-0001"),
             ("for north-0001", "north-0001"),

@@ -1,4 +1,4 @@
-//! Bank statements. Each entry is recorded with the decision on where it goes, then its money is booked there, then it
+//! Bank statements. Each entry that `intake` has recorded gets a decision on where it goes, is booked there, and
 //! is finished. Every step is safe to repeat, and an entry that is not finished stands in the list of work. A person
 //! undoes a placement in three such steps.
 
@@ -8,33 +8,26 @@ use std::sync::Arc;
 use reckoner_client::proto::{
     self, ImportStatementReply, ImportStatementRequest, ListPaymentsRequest, PlaceEntryRequest,
 };
-use reckoner_shard::base::id::Slot;
+use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
-use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::books::action::{PayerAction, SlotAction};
 use reckoner_shard::books::bank_entry::{BankEntry, EntryStage, Placement, UndoStep};
-use reckoner_shard::books::day::Day;
-use reckoner_shard::books::ledger::{MEMORY_DAYS, PaymentId};
+use reckoner_shard::books::ledger::PaymentId;
 use reckoner_shard::books::payment::Route;
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::placement::slot_of;
 
-use super::bank_files;
 use super::books_wire::{needed, payer_in};
 use super::remittance::{self, CitedBills};
-use crate::bank::camt::{self, StatementEntry, StatementFile};
+use super::{bank_files, intake};
+use crate::bank::camt::{self, StatementEntry};
 use crate::bank::pain;
-use crate::bank::span::{self, EntryOrigin, StatementSpan};
 use crate::base::error::ApiError;
 use crate::base::workers;
-use crate::drive::provider_book::change_tables;
-use crate::gate::caller;
-use crate::peers::calls;
 use crate::routing::books::{self, BooksChange};
 use crate::routing::context::Context;
 use crate::routing::shard_client::{self, Freshness};
-use crate::tables::commerce::CommerceChange;
 
 /// Entries that are finished before the next are begun, so that an import that breaks off leaves few half booked.
 const ROUND_ENTRIES: usize = 256;
@@ -56,32 +49,35 @@ struct ImportResult {
 pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> Result<ImportStatementReply, ApiError> {
     let ImportStatementRequest { xml, new_account, further } = request;
     let read = workers::run(context.workers.as_ref(), move || camt::read(&xml)).await;
-    let StatementFile { entries: mut read, mut spans } =
-        read.map_err(|lost| ApiError::unavailable(lost.to_string()))?.map_err(ApiError::invalid)?;
-    calls::latest_map(context).await?;
-    if !new_account {
-        context.meta.state().commerce().check_accounts(&spans)?;
-    }
-
-    // A longer statement may show a known day in another form.
-    let (count, repeated) = (read.len(), span::repeated_days(&spans, &context.meta.state().commerce().statements));
-    spans.retain(|own| !repeated.contains(&own.mark()));
-    read.retain(|own| !repeated.contains(&own.statement));
-    if !further {
-        context.meta.state().commerce().check_twins(&spans)?;
-        for own in &spans {
-            drop_known(context, own, &mut read).await?;
-        }
-    }
-    let (recorded, mut new) = record(context, read, spans).await?;
+    let file = read.map_err(|lost| ApiError::unavailable(lost.to_string()))?.map_err(ApiError::invalid)?;
+    let count = file.entries.len();
+    let (recorded, mut new) = intake::record_file(context, file, new_account, further).await?;
     let (read, entries): (Vec<StatementEntry>, Vec<BankEntry>) = recorded.into_iter().unzip();
 
-    let bookings = decide(context, &read, entries).await?;
-
-    let mut results = Vec::with_capacity(bookings.len());
-    for round in bookings.chunks(ROUND_ENTRIES) {
-        results.extend(import_round(context, round).await?);
+    // Reversals come last, since what they take back may be in the same file.
+    let payers = remittance::payers_named(context, &read).await?;
+    let decided = decide(context, &read, entries, &payers).await?.into_iter().zip(&read);
+    let (reversals, others): (Vec<_>, Vec<_>) = decided
+        .partition(|(booking, own)| booking.entry.placement.is_none() && own.amount < 0 && own.return_code.is_some());
+    let (mut bookings, sources): (Vec<PlacedEntry>, Vec<&StatementEntry>) = others.into_iter().unzip();
+    let (mut results, mut taken) = (import_all(context, &bookings).await?, BTreeSet::new());
+    for (PlacedEntry { entry, .. }, own) in reversals {
+        let is_reversed = |(other, _): &(&&StatementEntry, &PlacedEntry)| {
+            let has_reference = own.reference.is_some() && other.reference == own.reference;
+            other.amount == -(own.amount + own.fee) && (has_reference || other.text == own.text)
+        };
+        let of_transfer = || match &sources.iter().zip(&bookings).find(is_reversed)?.1.entry.placement {
+            Some(Placement::Payer { root, payer }) => Some((root.clone(), payer.clone())),
+            _ => None,
+        };
+        let found = match remittance::bills_cited(&own.text, &payers).map(|bills| bills.0).or_else(of_transfer) {
+            Some(payer) => remittance::payment_reversed(context, (own, &entry.id), payer, &taken).await?,
+            None => None,
+        };
+        taken.extend(found);
+        bookings.push(if let Some(id) = found { to_payment(entry, id, true) } else { without_payer(entry, None) });
     }
+    results.extend(import_all(context, &bookings[results.len()..]).await?);
 
     // An import that broke off has left entries behind, which are new to whoever repeats it.
     let ended = bookings.iter().zip(&results).filter(|(_, result)| result.is_ended_now);
@@ -96,8 +92,8 @@ async fn decide(
     context: &Arc<Context>,
     read: &[StatementEntry],
     entries: Vec<BankEntry>,
+    payers: &BTreeMap<String, AccountId>,
 ) -> Result<Vec<PlacedEntry>, ApiError> {
-    let payers = remittance::payers_named(context, read).await?;
     let is_transfer = |own: &StatementEntry| own.amount > 0 && own.return_code.is_none();
     let mut bookings = Vec::with_capacity(read.len());
     for (own, entry) in read.iter().zip(entries) {
@@ -109,26 +105,45 @@ async fn decide(
             (Some(id), _) => to_payment(entry, id, own.return_code.is_some()),
             (None, Some(booking)) => booking,
             (None, None) if own.amount == 0 => without_payer(entry, Some(Placement::Other)),
-            (None, None) => match remittance::bills_cited(&own.text, &payers).filter(|_| is_transfer(own)) {
+            (None, None) => match remittance::bills_cited(&own.text, payers).filter(|_| is_transfer(own)) {
                 Some(bills) => to_payer(entry, bills),
                 None => without_payer(entry, None),
             },
         });
     }
 
-    // Only money that is left costs a walk over all payers.
-    let is_left =
-        |(booking, own): &(&mut PlacedEntry, &StatementEntry)| booking.entry.placement.is_none() && is_transfer(own);
-    let left: Vec<_> = bookings.iter_mut().zip(read).filter(is_left).collect();
-    if !left.is_empty() {
+    // A text may name bills that were taken over. Finding these costs a walk over all payers.
+    let is_by_text = |(booking, own): &(&mut PlacedEntry, &StatementEntry)| {
+        is_transfer(own) && matches!(booking.entry.placement, None | Some(Placement::Payer { .. }))
+    };
+    let transfers: Vec<_> = bookings.iter_mut().zip(read).filter(is_by_text).collect();
+    if !transfers.is_empty() {
         let openings = remittance::by_number(context.client.all_openings().await.map_err(ApiError::of_client)?);
-        for (booking, own) in left {
-            if let Some(bills) = remittance::openings_cited(&booking.entry, &own.text, &openings) {
-                *booking = to_payer(booking.entry.clone(), bills);
+        for (booking, own) in transfers {
+            let old = remittance::openings_cited(&booking.entry, &own.text, &openings);
+            let is_clear = match &booking.entry.placement {
+                Some(Placement::Payer { payer, .. }) => {
+                    old.as_ref().is_none_or(|((_, other), _)| other == payer)
+                        && !remittance::names_another_payer(&own.text, payer, &openings)
+                }
+                _ => true,
+            };
+            match old {
+                _ if !is_clear => *booking = without_payer(booking.entry.clone(), None),
+                Some(bills) => *booking = to_payer(booking.entry.clone(), bills),
+                None => (),
             }
         }
     }
     Ok(bookings)
+}
+
+async fn import_all(context: &Arc<Context>, bookings: &[PlacedEntry]) -> Result<Vec<ImportResult>, ApiError> {
+    let mut results = Vec::with_capacity(bookings.len());
+    for round in bookings.chunks(ROUND_ENTRIES) {
+        results.extend(import_round(context, round).await?);
+    }
+    Ok(results)
 }
 
 /// Books those of some entries that the books take, and leaves the others to a person.
@@ -149,93 +164,6 @@ async fn import_round(context: &Arc<Context>, round: &[PlacedEntry]) -> Result<V
         results[*at].is_ended_now = result == Ok(Done::Changed);
     }
     Ok(results)
-}
-
-/// Leaves out the entries of a day that earlier statements have shown in another form, as the balances prove.
-async fn drop_known(
-    context: &Arc<Context>,
-    own: &StatementSpan,
-    read: &mut Vec<StatementEntry>,
-) -> Result<(), ApiError> {
-    let (state, statement) = (context.meta.state(), own.mark());
-    let known = span::known_balances(own, &state.commerce().statements);
-    if known.is_empty() {
-        return Ok(());
-    }
-
-    // The transactions of an entry share the origin of its first.
-    let of_day: Vec<&StatementEntry> = read.iter().filter(|entry| entry.statement == statement).collect();
-    let find = |id: String| (slot_of(&id), SlotAction::FindEntry { id: id.into(), statement });
-    let found = books::change_all(context, of_day.iter().map(|entry| find(entry.key.id())).collect()).await?;
-    let mut entries: Vec<(i128, EntryOrigin)> = Vec::with_capacity(of_day.len());
-    for (entry, found) in of_day.iter().zip(found) {
-        let origin = match (entries.last().filter(|_| !entry.key.is_first()), found) {
-            (Some(before), _) => before.1,
-            (None, Ok(Done::Count(0))) => EntryOrigin::Another,
-            (None, Ok(_)) => EntryOrigin::Itself,
-            (None, Err(_)) => EntryOrigin::Nobody,
-        };
-        entries.push((entry.amount, origin));
-    }
-
-    let Some(prefix) = span::known_prefix(needed::<Money>("balance", &own.opening)?.0, &entries, &known) else {
-        let StatementSpan { day, opening, .. } = own;
-        let next = "import one that goes on from there, or with --further if all its entries are new";
-        let detail = format!("{day} is known from {opening} to {} with other entries; {next}", known.join(" and "));
-        return Err(Refusal::new(Reason::VersionConflict, detail).into());
-    };
-    let mut stays = entries[..prefix].iter().map(|own| own.1 != EntryOrigin::Nobody);
-    read.retain(|entry| entry.statement != statement || stays.next().unwrap_or(true));
-    Ok(())
-}
-
-/// Records statements and their entries. Answers each entry once, and the ids of those that are new.
-async fn record(
-    context: &Arc<Context>,
-    mut read: Vec<StatementEntry>,
-    spans: Vec<StatementSpan>,
-) -> Result<(Vec<(StatementEntry, BankEntry)>, BTreeSet<Box<str>>), ApiError> {
-    let today = Day::of(caller::now(context));
-    let mut entries: Vec<BankEntry> = read.iter().map(|own| entry_in(own, today)).collect::<Result<_, _>>()?;
-    let all = [&context.meta.state().commerce().statements[..], &spans].concat();
-    let apart: BTreeMap<u64, Vec<u64>> = spans.iter().map(|own| (own.mark(), own.apart(&all))).collect();
-
-    // An entry's first transaction finds its place, and the others follow.
-    let mut open: Vec<usize> = (0..read.len()).filter(|at| read[*at].key.is_first()).collect();
-    let (mut recorded, mut new) = (BTreeMap::new(), BTreeSet::new());
-    while !open.is_empty() {
-        let record = |at: &usize| {
-            let (entry, apart) = (entries[*at].clone(), apart[&read[*at].statement].clone());
-            (slot_of(&entry.id), SlotAction::RecordEntry { entry, apart })
-        };
-        let results = books::change_all(context, open.iter().map(record).collect()).await?;
-        for (at, result) in std::mem::take(&mut open).into_iter().zip(results) {
-            let is_first = read[at].key.is_first();
-            let others = read[at + 1..].iter().take_while(|own| is_first && !own.key.is_first()).count();
-            match result {
-                // It only looks like an entry of another statement.
-                Err(refusal) if refusal.reason == Reason::InUse => {
-                    for at in at..=at + others {
-                        read[at].key.move_on();
-                        entries[at].id = read[at].key.id().into();
-                    }
-                    open.push(at);
-                }
-
-                // One statement has shown its sum, the other its transactions. The first stands.
-                Err(refusal) if refusal.reason == Reason::VersionConflict => (),
-                result => {
-                    new.extend((result? == Done::Changed).then(|| entries[at].id.clone()));
-                    recorded.entry(entries[at].id.clone()).or_insert(at);
-                    open.extend(at + 1..=at + others);
-                }
-            }
-        }
-    }
-    change_tables(context, &CommerceChange::Statements(spans)).await?;
-
-    let all = read.into_iter().zip(entries).enumerate();
-    Ok((all.filter(|(at, (_, entry))| recorded.get(&entry.id) == Some(at)).map(|(_, own)| own).collect(), new))
 }
 
 pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result<proto::BankEntry, ApiError> {
@@ -387,13 +315,14 @@ async fn to_payments(context: &Context, entry: BankEntry, ids: &[String]) -> Res
     }
 
     let sum: i128 = payments.iter().map(signed).sum();
-    if sum.abs() != entry.amount.0.abs() {
+    let fee = if sum.abs() == entry.amount.0.abs() { Money::ZERO } else { entry.fee };
+    if sum.abs() != (entry.amount.0 + fee.0).abs() {
         let [sum, own] = [Money(sum), entry.amount].map(|amount| amount.in_currency(entry.currency));
         return Err(ApiError::invalid(format!("these payments come to {sum}, the entry to {own}; name all its parts")));
     }
 
     // The parts of a sum have moved already, and no other entry shows them.
-    let is_return = sum != entry.amount.0;
+    let is_return = sum != entry.amount.0 + fee.0;
     for own in payments.iter().filter(|own| !own.entries.iter().any(|known| *known == *entry.id)) {
         let has_moved = ["pending", "received", "paid", "returned"].contains(&own.state.as_str());
         let is_shown = if is_return { own.entries.len() > 1 } else { !own.entries.is_empty() };
@@ -402,7 +331,7 @@ async fn to_payments(context: &Context, entry: BankEntry, ids: &[String]) -> Res
             return Err(Refusal::new(Reason::InUse, format!("payment {} is {why}; name another", own.id)).into());
         }
     }
-    let changes = parts(&entry, &payments, if is_return { -1 } else { 1 });
+    let changes = parts(&entry, &payments, if is_return { -1 } else { 1 }, fee);
     Ok(PlacedEntry {
         entry: BankEntry { placement: Some(Placement::Payments(ids.into_iter().collect())), ..entry },
         changes,
@@ -415,11 +344,13 @@ fn signed(payment: &proto::Payment) -> i128 {
 }
 
 /// The notices that each of some payments is a part of an entry; with a sign below zero, that its return is.
-fn parts(entry: &BankEntry, payments: &[proto::Payment], sign: i128) -> Vec<BooksChange> {
+/// The first bears the fee.
+fn parts(entry: &BankEntry, payments: &[proto::Payment], sign: i128, mut fee: Money) -> Vec<BooksChange> {
     let part = |own: &proto::Payment| {
-        let (id, amount) = (own.id.parse().ok()?, (Money(sign * signed(own)), entry.currency));
+        let fee = std::mem::take(&mut fee);
+        let (id, amount) = (own.id.parse().ok()?, (Money(sign * signed(own) - fee.0), entry.currency));
         let (entry, return_code) = (entry.id.clone(), Some(entry.code.clone()));
-        Some(of_payment(id, PayerAction::BankNotice { id, entry, amount, return_code, fee: Money::ZERO }))
+        Some(of_payment(id, PayerAction::BankNotice { id, entry, amount, return_code, fee }))
     };
     payments.iter().filter_map(part).collect()
 }
@@ -460,43 +391,9 @@ async fn to_batch(
     });
     let Some((date, payments)) = by_day.pop_first().filter(|_| by_day.is_empty()) else { return Ok(None) };
 
-    let changes = parts(entry, &payments, 1);
+    let changes = parts(entry, &payments, 1, Money::ZERO);
     let placement = Some(Placement::Batch(file.into(), needed("day", &date)?));
     Ok(Some(PlacedEntry { entry: BankEntry { placement, ..entry.clone() }, changes }))
-}
-
-/// A statement with an entry that cannot be booked is refused as a whole, before anything is.
-fn entry_in(own: &StatementEntry, today: Day) -> Result<BankEntry, ApiError> {
-    let (day, oldest) = (Timestamp::of_date(own.day).map_or(Day(0), Day::of), today.plus(1 - MEMORY_DAYS));
-    if day < oldest || day > today.plus(1) {
-        return Err(ApiError::invalid(format!(
-            "an entry is of {}; import statements from {oldest} until today",
-            own.day
-        )));
-    }
-    let (amount, currency): (_, reckoner_shard::base::id::Currency) =
-        (Money(own.amount), needed("currency", &own.currency)?);
-    if amount.digits(currency).split('.').nth(1).map_or(0, str::len) > currency.minor_unit() as usize {
-        return Err(ApiError::invalid(format!("an entry of {amount} has more decimals than {currency}; ask the bank")));
-    }
-
-    // Whoever pays writes the text, and must not turn what a person reads beside it round.
-    let is_unseen = |own: char| own.is_control() || matches!(own, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    let text = [own.party.as_str(), own.text.as_str()].join(" ").trim().replace(is_unseen, " ").into();
-    let (id, code, fee) = (own.key.id().into(), own.return_code.clone().unwrap_or_default().into(), Money(own.fee));
-    let statement = own.statement;
-    Ok(BankEntry {
-        id,
-        statement,
-        day,
-        amount,
-        currency,
-        text,
-        code,
-        fee,
-        placement: None,
-        stage: EntryStage::Importing,
-    })
 }
 
 fn entry_out(entry: BankEntry, is_booked: bool) -> proto::BankEntry {

@@ -21,7 +21,7 @@ use reckoner_shard::machine::state::SlotData;
 
 use super::books_wire::{PAGE_ROWS, means_out, optional, payment_out, slots_from, token_after};
 use super::wire;
-use crate::bank::span;
+use crate::bank::span::{self, KnownSpan};
 use crate::base::error::ApiError;
 use crate::base::workers;
 use crate::gate::caller::{self, Caller};
@@ -199,10 +199,13 @@ fn of_cluster(commerce: &CommerceState) -> Vec<Task> {
     let gone = commerce.endpoints.iter().filter(|(_, own)| own.status == EndpointStatus::Gone);
     (commerce.is_held.then(|| held.to_owned()).into_iter().chain(problems))
         .map(|detail| task("reconcile", "", detail))
-        .chain(span::gaps(&commerce.statements).map(|own| {
-            let next = "import it, and then the later ones of its day again";
-            let detail = format!("no statement ends at {}, where that of {} begins; {next}", own.opening, own.day);
+        .chain(span::gaps(&commerce.statements).into_iter().map(|own| {
+            let detail = format!("none ends where {} begins; import the one before it", own.name());
             task("statement", &own.account, detail)
+        }))
+        .chain(commerce.statements.iter().filter(|own| !own.is_recorded).take(1).map(|KnownSpan { span, .. }| {
+            let detail = format!("the import of {} has not ended; if it broke off, repeat it", span.name());
+            task("statement", &span.account, detail)
         }))
         .chain(gone.map(|(name, _)| task("endpoint", name, "it has answered 410; put it again, or remove it")))
         .collect()

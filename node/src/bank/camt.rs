@@ -36,6 +36,8 @@ pub struct StatementEntry {
     /// Above zero, money came in.
     pub amount: i128,
     pub currency: String,
+    /// The bank's own, of the whole entry.
+    pub reference: Option<String>,
     pub end_to_end: Option<String>,
     /// The `PmtInfId`, only where the entry is one sum without single transactions.
     pub batch: Option<String>,
@@ -74,6 +76,11 @@ impl EntryKey {
         self.part == 0
     }
 
+    /// Whether its statement has another entry of its reference, day and amount.
+    pub fn has_equals(&self) -> bool {
+        self.equals > 1
+    }
+
     /// Moves on to the next place that no entry of its own statement takes, where another statement has this one.
     pub fn move_on(&mut self) {
         self.place += self.equals;
@@ -84,7 +91,7 @@ impl EntryKey {
 #[derive(Debug, Default)]
 pub struct StatementFile {
     pub entries: Vec<StatementEntry>,
-    /// One for each statement and day with entries.
+    /// One for each statement and day with entries, and for the day of a statement without any.
     pub spans: Vec<StatementSpan>,
 }
 
@@ -157,6 +164,7 @@ fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), S
     let currency = statement.text("Acct/Ccy").or_else(|| opening.first("Amt")?.currency.as_deref());
     let currency = currency.filter(|code| code.len() == 3 && code.bytes().all(|byte| byte.is_ascii_uppercase()));
     let currency = currency.ok_or("the account has no currency like EUR")?;
+    let closed_on = closing.text("Dt/Dt").or(closing.text("Dt/DtTm")).and_then(|day| read_day(day).ok());
     let (opening, closing) = (signed_amount(opening, currency)?, signed_amount(closing, currency)?);
 
     // Only booked entries move the balance.
@@ -185,21 +193,23 @@ fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), S
 
     // Statements that overlap have the same spans for the whole days that they share.
     let account = format!("{} {currency}", cut(account, 40));
-    let mut days: BTreeMap<Date, (i128, u64)> = BTreeMap::new();
-    for own in &entries {
-        let (sum, content) = days.entry(own.day).or_default();
-        *sum += own.amount;
-        *content = content.wrapping_add(short_hash(&format!("{:?} {} {}", own.key.hash, own.amount, own.text)));
+    let empty = |day, opening| {
+        let (account, references) = (account.clone(), Some(0));
+        StatementSpan { account, day, opening, closing: opening, turnover: 0, references, content: 0 }
+    };
+    let mut days: BTreeMap<Date, StatementSpan> = BTreeMap::new();
+    for parts in entries.chunk_by(|_, next| !next.key.is_first()) {
+        let (day, amount) = (parts[0].day, parts.iter().map(|own| own.amount).sum::<i128>());
+        let span = days.entry(day).or_insert_with(|| empty(day, keys.mornings[&day]));
+        (span.closing, span.turnover) = (span.closing + amount, span.turnover + amount.abs());
+        span.references = span.references.filter(|_| parts[0].reference.is_some()).map(|count| count + 1);
+        let hashes = parts.iter().map(|own| short_hash(&format!("{:?} {} {}", own.key.hash, own.amount, own.text)));
+        span.content = hashes.fold(span.content, u64::wrapping_add);
     }
-    let mut marks = BTreeMap::new();
-    for (day, (sum, content)) in days {
-        let morning = keys.mornings.get(&day).copied().unwrap_or_default();
-        let (opening, closing) = (amount_text(morning), amount_text(morning + sum));
-        let span = StatementSpan { account: account.clone(), day, opening, closing, content };
-        marks.insert(day, span.mark());
-        file.spans.push(span);
-    }
+    let marks: BTreeMap<Date, u64> = days.iter().map(|(day, span)| (*day, span.mark())).collect();
     entries.iter_mut().for_each(|own| (own.statement, own.key.equals) = (marks[&own.day], keys.equals[&own.key.hash]));
+    file.spans
+        .extend(days.into_values().chain(closed_on.filter(|_| entries.is_empty()).map(|day| empty(day, closing))));
     file.entries.extend(entries);
     Ok(())
 }
@@ -248,19 +258,20 @@ fn read_entry(entry: &Element, currency: &str, keys: &mut KeyMaker) -> Result<Ve
             }
             vec![part]
         }
-        _ => match split(&details, &sum)? {
+        _ => match split(entry, &details, &sum)? {
             Some(parts) => parts,
             None => vec![with_details(sum, entry, &details)],
         },
     };
     keys.assign(reference, day, amount, &mut parts);
+    parts.iter_mut().for_each(|own| own.reference = reference.map(|text| cut(text, NAME_BYTES_MAX).into()));
 
     // Whoever sends a transfer chooses its ids, so they prove nothing even where they look like ours.
     let is_transfer =
         |own: &Element| own.text("BkTxCd/Domn/Fmly/Cd").is_some_and(|own| TRANSFER_FAMILIES.contains(&own));
-    let has_details = parts.len() == details.len();
+    let has_details = parts.len() >= details.len();
     for (at, part) in parts.iter_mut().enumerate().filter(|(_, own)| own.amount > 0 && own.return_code.is_none()) {
-        if is_transfer(entry) || (has_details && is_transfer(details[at])) {
+        if is_transfer(entry) || (has_details && details.get(at).is_some_and(|own| is_transfer(own))) {
             (part.end_to_end, part.batch) = (None, None);
         }
     }
@@ -277,6 +288,7 @@ fn read_sum(entry: &Element, currency: &str) -> Result<StatementEntry, String> {
         day: read_day(day.ok_or_else(|| format!("the entry of {} has no day", amount_text(amount)))?)?,
         amount,
         currency: currency.into(),
+        reference: None,
         end_to_end: None,
         batch: None,
         return_code: return_code(entry),
@@ -321,8 +333,8 @@ fn with_details(mut sum: StatementEntry, entry: &Element, details: &[&Element]) 
     sum
 }
 
-/// The transactions of an entry, if there are several and their amounts add up to it.
-fn split(details: &[&Element], sum: &StatementEntry) -> Result<Option<Vec<StatementEntry>>, String> {
+/// The transactions of an entry, if there are several and their amounts add up to it, with or without stated charges.
+fn split(entry: &Element, details: &[&Element], sum: &StatementEntry) -> Result<Option<Vec<StatementEntry>>, String> {
     if details.len() < 2 {
         return Ok(None);
     }
@@ -334,7 +346,23 @@ fn split(details: &[&Element], sum: &StatementEntry) -> Result<Option<Vec<Statem
         let sign = sign(detail).unwrap_or(if sum.amount < 0 { -1 } else { 1 });
         parts.push(read_transaction(detail, sum, sign * amount)?);
     }
-    Ok((parts.iter().map(|part| part.amount).sum::<i128>() == sum.amount).then_some(parts))
+
+    let lacks = parts.iter().map(|part| part.amount).sum::<i128>() - sum.amount;
+    let charges: Vec<i128> = details.iter().map(|own| stated_charges(own, &sum.currency)).collect::<Result<_, _>>()?;
+    match () {
+        () if lacks == 0 => (),
+        () if lacks == charges.iter().sum::<i128>() => {
+            parts.iter_mut().zip(charges).for_each(|(part, fee)| (part.amount, part.fee) = (part.amount - fee, fee));
+        }
+
+        // Nobody says which transaction has cost how much, so the charge stands by itself.
+        () if lacks == stated_charges(entry, &sum.currency)? => {
+            let text = format!("charges of {} transactions", parts.len());
+            parts.push(StatementEntry { amount: -lacks, fee: 0, return_code: None, text, ..sum.clone() });
+        }
+        () => return Ok(None),
+    }
+    Ok(Some(parts))
 }
 
 fn read_transaction(detail: &Element, sum: &StatementEntry, amount: i128) -> Result<StatementEntry, String> {
@@ -465,6 +493,7 @@ mod tests {
         let transfer = "<BkTxCd><Domn><Fmly><Cd>RCDT</Cd></Fmly></Domn></BkTxCd>";
         let charges = "<Chrgs><Amt Ccy='EUR'>3</Amt></Chrgs>";
         let record = |is| format!("<Chrgs><Rcrd><Amt Ccy='EUR'>3</Amt><ChrgInclInd>{is}</ChrgInclInd></Rcrd></Chrgs>");
+        let returned = |sum, rest| detail("p", &(amount("Amt", sum) + code + rest));
         for (sum, rest, expected) in [
             ("200", batch.into(), "200.00 - b [-] 0.00"),
             ("200", two("120", "80"), "120.00 p1 - [-] 0.00, 80.00 p2 - [-] 0.00"),
@@ -483,6 +512,16 @@ mod tests {
             ("120", detail("p1", transfer), "120.00 - - [-] 0.00"),
             ("120", transfer.to_owned() + batch, "120.00 - - [-] 0.00"),
             ("120", transfer.to_owned() + &detail("p1", code), "120.00 p1 - [AM04] 0.00"),
+            (
+                "-176",
+                returned("-120", "") + &returned("-50", "") + &charges.repeat(2),
+                "-120.00 p - [AM04] 0.00, -50.00 p - [AM04] 0.00, -6.00 - - [-] 0.00",
+            ),
+            (
+                "-176",
+                returned("-120", charges) + &returned("-50", charges),
+                "-123.00 p - [AM04] 3.00, -53.00 p - [AM04] 3.00",
+            ),
             ("-5", "<RvslInd>true</RvslInd>".into(), "-5.00 - - [] 0.00"),
         ] {
             let entries = read(&file(sum, &entry(sum, "r", &rest))).unwrap();

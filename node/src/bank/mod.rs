@@ -1,9 +1,10 @@
 //! Bank files of ISO 20022: orders go out as `pain`, statements come in as `camt`.
 //!
-//! These modules only translate text. Files, banking days and the matching of entries to payments live elsewhere.
-//! Amounts are steps of 10^-12 of their currency.
+//! These modules translate text and tell which entries are new. Files, banking days and the matching of entries to
+//! payments live elsewhere. Amounts are steps of 10^-12 of their currency.
 
 pub mod camt;
+pub mod day_layout;
 pub mod pain;
 pub mod span;
 mod values;

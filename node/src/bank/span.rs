@@ -1,20 +1,39 @@
-//! What the days and balances of statements prove: which have no entry in common, and where one is missing.
+//! The part of an account's day that one statement shows, and where a statement is missing between days. How the
+//! statements of one day fit together is in `day_layout`.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use super::values::amount_text;
 
-/// From where to where a statement takes an account on one day.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// From where to where a statement takes an account on one day. Amounts are in steps of 10^-12.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatementSpan {
     /// With its currency.
     pub account: String,
     pub day: Date,
-    pub opening: String,
-    pub closing: String,
-    /// A hash of its entries, whatever their order.
+    pub opening: i128,
+    pub closing: i128,
+    /// The sum of its entries without their signs.
+    pub turnover: i128,
+    /// How many entries it has, where each has a reference of the bank.
+    pub references: Option<usize>,
+    /// A hash of its entries, whatever their order; 0 where it has none and only states a balance.
     pub content: u64,
+}
+
+/// A span that was imported, with its place among those of its day.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownSpan {
+    pub span: StatementSpan,
+    /// The turnover from the beginning of the day's first import to its own; below zero where it begins earlier.
+    pub start: i128,
+    /// So many of its day were imported before it.
+    pub rank: usize,
+    /// All its entries have been recorded.
+    pub is_recorded: bool,
 }
 
 impl StatementSpan {
@@ -25,168 +44,108 @@ impl StatementSpan {
 
     /// A number that stands for it.
     pub fn mark(&self) -> u64 {
-        let StatementSpan { account, day, opening, closing, content } = self;
+        let StatementSpan { account, day, opening, closing, content, .. } = self;
         short_hash(&format!("{account} {day} {opening} {closing} {content}"))
     }
 
-    fn is_of_day(&self, other: &StatementSpan) -> bool {
+    /// What a refusal or a task calls it.
+    pub fn name(&self) -> String {
+        format!("the statement of {} from {} to {}", self.day, amount_text(self.opening), amount_text(self.closing))
+    }
+
+    /// Whether both are of one account and day.
+    pub fn is_of_day(&self, other: &StatementSpan) -> bool {
         self.day == other.day && self.account == other.account
     }
 
-    /// Whether another statement has its day and balances, and other entries. It may be the same one in another form,
-    /// or a further one after the account has come back to the opening balance. Only a person knows.
-    pub fn is_twin_of(&self, other: &StatementSpan) -> bool {
-        *self == StatementSpan { content: self.content, ..other.clone() } && self.content != other.content
+    pub fn has_entries(&self) -> bool {
+        self.content != 0
     }
 
-    /// The marks of the statements that lead up to this one within its day, or go on from it.
-    /// The balances prove that these have none of its entries, however alike they look.
-    /// Its twins are among them, since a person has said so.
-    pub fn apart(&self, all: &[StatementSpan]) -> Vec<u64> {
-        // Statements that begin or end at the same balance overlap. One that ends where it began may be a whole day
-        // of an account that is emptied each evening, so its balances prove nothing.
-        let is_circle = |own: &StatementSpan| own.opening == own.closing;
-        let may_be_apart = |other: &&StatementSpan| {
-            let is_distinct = other.opening != self.opening && other.closing != self.closing;
-            other.is_of_day(self) && is_distinct && !is_circle(other) && !is_circle(self)
-        };
-        let chain = |is_next: &dyn Fn(&StatementSpan, &StatementSpan) -> bool| {
-            let (mut chain, mut at) = (vec![self], 0);
-            while let Some(own) = chain.get(at).copied() {
-                let next =
-                    all.iter().filter(may_be_apart).filter(|other| is_next(own, other) && !chain.contains(other));
-                chain.extend(next.collect::<Vec<_>>());
-                at += 1;
-            }
-            chain.into_iter().skip(1).map(StatementSpan::mark).collect::<Vec<u64>>()
-        };
-        let before = chain(&|own, other| other.closing == own.opening);
-        let after = chain(&|own, other| other.opening == own.closing);
-        [before, after, all.iter().filter(|other| self.is_twin_of(other)).map(StatementSpan::mark).collect()].concat()
+    /// Whether a known statement has its day and balances, and other entries of no less turnover. It may be the same
+    /// one in another form, or a further one after the account has come back to its opening. Only a person knows.
+    pub fn is_twin_of(&self, other: &StatementSpan) -> bool {
+        let has_balances = self.is_of_day(other) && (self.opening, self.closing) == (other.opening, other.closing);
+        has_balances && self != other && self.has_entries() && other.has_entries() && self.turnover <= other.turnover
     }
 }
 
 /// The marks of those days of a longer file that are known in another form. Such a day cannot be a further statement,
 /// unless the account has come back to its opening balance.
-pub fn repeated_days(new: &[StatementSpan], known: &[StatementSpan]) -> Vec<u64> {
+pub fn repeated_days(new: &[StatementSpan], known: &[KnownSpan]) -> Vec<u64> {
+    let known = || known.iter().map(|own| &own.span);
     let is_repeated = |own: &&StatementSpan| {
-        let mut of_day = known.iter().chain(new).filter(|other| other.is_of_day(own));
+        let mut of_day = known().chain(new).filter(|other| other.is_of_day(own));
         new.iter().any(|other| other.day != own.day)
-            && !known.contains(own)
-            && known.iter().any(|other| own.is_twin_of(other))
+            && known().all(|other| other != *own)
+            && known().any(|other| own.is_twin_of(other))
             && of_day.all(|other| other.closing != own.opening)
     };
     new.iter().filter(is_repeated).map(StatementSpan::mark).collect()
 }
 
-/// Which statement has recorded an entry of that id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EntryOrigin {
-    Nobody,
-    Itself,
-    Another,
-}
-
-/// The balances to which known statements have taken the account from where this one begins. There are none where the
-/// account may have come back to that balance, for this one may go on from there.
-pub fn known_balances<'s>(own: &StatementSpan, known: &'s [StatementSpan]) -> Vec<&'s str> {
-    // A recovery may have lost entries. Only earlier statements count, so each that comes again books what it did.
-    let earlier = known.iter().take_while(|other| *other != own);
-    let of_day: Vec<&StatementSpan> = earlier.filter(|other| other.is_of_day(own)).collect();
-    let mut reached: Vec<&str> = Vec::new();
-    while let Some(next) = of_day.iter().find(|other| {
-        (other.opening == own.opening || reached.contains(&&*other.opening)) && !reached.contains(&&*other.closing)
-    }) {
-        reached.push(&next.closing);
-    }
-    if of_day.iter().any(|other| other.closing == own.opening) { Vec::new() } else { reached }
-}
-
-/// How many of a day's first entries known statements have, in whatever form: those that lead from `opening` to one of
-/// the `known` balances. Zero where their ids tell all. `None` where ids and balances contradict each other.
-pub fn known_prefix(opening: i128, entries: &[(i128, EntryOrigin)], known: &[&str]) -> Option<usize> {
-    let balances = entries.iter().scan(opening, |balance, (amount, _)| {
-        *balance += amount;
-        Some(amount_text(*balance))
-    });
-    let balances: Vec<String> = balances.collect();
-    let end = known.iter().filter_map(|known| balances.iter().position(|own| own == known)).max();
-    if let Some(end) = end.filter(|end| entries[end + 1..].iter().all(|own| own.1 != EntryOrigin::Another)) {
-        return Some(end + 1);
+/// The statements before which another is missing. Wherever the known entries of an account begin, others must end at
+/// that balance, and each end serves once. The account's first statement has none before it.
+pub fn gaps(known: &[KnownSpan]) -> Vec<&StatementSpan> {
+    let mut accounts: BTreeMap<&str, BTreeMap<Date, Vec<&KnownSpan>>> = BTreeMap::new();
+    for own in known {
+        accounts.entry(&own.span.account).or_default().entry(own.span.day).or_default().push(own);
     }
 
-    // The bank may list them in another order.
-    let by_id: i128 = entries.iter().filter(|own| own.1 == EntryOrigin::Another).map(|own| own.0).sum();
-    let has_new = entries.iter().any(|own| own.1 == EntryOrigin::Nobody);
-    (!has_new || known.contains(&&*amount_text(opening + by_id))).then_some(0)
+    let mut gaps = Vec::new();
+    for days in accounts.into_values() {
+        let (beginnings, ends): (Vec<_>, Vec<_>) = days.into_values().map(loose_ends).unzip();
+        let (mut beginnings, mut ends) = (beginnings.concat().split_off(1), ends.concat());
+        ends.pop();
+
+        // An end of an earlier day is the usual one. Any other serves where the bank has dated an entry back or ahead.
+        for is_usual in [true, false] {
+            beginnings.retain(|own| {
+                let fits = |end: &&StatementSpan| end.closing == own.opening && (!is_usual || end.day < own.day);
+                ends.iter().rposition(fits).map(|at| ends.remove(at)).is_none()
+            });
+        }
+        gaps.extend(beginnings);
+    }
+    gaps
 }
 
-/// The statements before which another is missing: none of the others ends where they begin. The first of an account
-/// has none before it, and neither have those of its day that overlap another.
-pub fn gaps(spans: &[StatementSpan]) -> impl Iterator<Item = &StatementSpan> {
-    let follows = |own: &StatementSpan| {
-        spans.iter().any(|other| other.account == own.account && other != own && other.closing == own.opening)
+/// A new span and a known one of another day that may have the same entries: they begin or end at one balance, and the
+/// new ones make a gap. The first `count` of `all` are the known ones.
+pub fn redated(all: &[KnownSpan], count: usize) -> Option<(&StatementSpan, &StatementSpan)> {
+    let (known, new) = all.split_at(count);
+    let may_repeat = |(own, other): &(&StatementSpan, &StatementSpan)| {
+        let shares_end = own.opening == other.opening || own.closing == other.closing;
+        own.account == other.account && own.day != other.day && shares_end && own.has_entries() && other.has_entries()
     };
-    spans.iter().filter(move |own| {
-        let earlier = || spans.iter().take_while(|other| other != own).filter(|other| other.account == own.account);
-        let overlaps = |other: &StatementSpan| {
-            other != *own && other.is_of_day(own) && (other.opening == own.opening || other.closing == own.closing)
-        };
-        let is_second_start = || earlier().any(|other| !follows(other)) && !spans.iter().any(overlaps);
-        !follows(own) && (earlier().any(|other| other.day < own.day) || is_second_start())
-    })
+    let mut pairs = new.iter().flat_map(|own| known.iter().map(move |other| (&own.span, &other.span)));
+    pairs.find(may_repeat).filter(|_| gaps(all).len() > gaps(known).len())
+}
+
+/// Of the statements of one day, in the order of the day: those that begin, and those that end, where no other of them
+/// goes on. There is one of each at least.
+fn loose_ends(mut day: Vec<&KnownSpan>) -> (Vec<&StatementSpan>, Vec<&StatementSpan>) {
+    if day.iter().any(|own| own.span.has_entries()) {
+        day.retain(|own| own.span.has_entries());
+    }
+    day.sort_by_key(|own| (own.start, own.span.turnover));
+
+    // Each run of statements that touch or overlap has one beginning and one end.
+    let (mut runs, mut ends) = (Vec::<(&KnownSpan, &KnownSpan)>::new(), BTreeSet::new());
+    let end_of = |own: &KnownSpan| own.start + own.span.turnover;
+    for own in day {
+        let goes_on = |last: &KnownSpan| own.start < end_of(last) || ends.contains(&(own.start, own.span.opening));
+        match runs.last_mut().filter(|run| goes_on(run.1)) {
+            Some(run) if end_of(own) > end_of(run.1) => run.1 = own,
+            Some(_) => (),
+            None => runs.push((own, own)),
+        }
+        ends.insert((end_of(own), own.span.closing));
+    }
+    runs.into_iter().map(|(first, last)| (&first.span, &last.span)).unzip()
 }
 
 pub(super) fn short_hash(text: &str) -> u64 {
     let hash = blake3::hash(text.as_bytes());
     u64::from_le_bytes(std::array::from_fn(|at| hash.as_bytes()[at]))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn balances_tell_which_entries_are_known_in_another_form() {
-        use EntryOrigin::{Another, Nobody};
-        for (entries, known, prefix) in [
-            (&[(60, Nobody), (10, Nobody)][..], &["60.00"][..], Some(1)),
-            (&[(10, Another), (20, Nobody)], &["10.00", "30.00"], Some(2)),
-            (&[(10, Another), (20, Nobody), (-20, Nobody)], &["10.00"], Some(1)),
-            (&[(10, Nobody), (10, Another)], &["10.00"], Some(0)),
-            (&[(10, Another)], &["30.00"], Some(0)),
-            (&[(10, Nobody)], &["30.00"], None),
-            (&[(20, Nobody), (10, Nobody)], &["10.00"], None),
-        ] {
-            let entries: Vec<_> = entries.iter().map(|own| (own.0 * super::super::values::UNIT, own.1)).collect();
-            assert_eq!(known_prefix(0, &entries, known), prefix, "{entries:?}");
-        }
-    }
-
-    #[test]
-    fn statements_are_apart_where_one_leads_to_the_other_within_a_day() {
-        let span = |day, opening: &str, closing: &str| {
-            let day = jiff::civil::date(2026, 10, day);
-            StatementSpan {
-                account: "DE89 EUR".into(),
-                day,
-                opening: opening.into(),
-                closing: closing.into(),
-                content: 0,
-            }
-        };
-        let all = [span(19, "0", "5"), span(19, "5", "7"), span(19, "7", "0"), span(19, "0", "0"), span(20, "0", "5")];
-        let apart = |at: usize| {
-            let marks = all[at].apart(&all);
-            (0..all.len()).filter(|other| marks.contains(&all[*other].mark())).collect::<Vec<_>>()
-        };
-        assert_eq!([apart(0), apart(2), apart(4)], [vec![1, 2], vec![0, 1], vec![]]);
-        assert_eq!((known_balances(&all[0], &all[..2]).len(), known_balances(&all[3], &all[..2])), (0, vec!["5", "7"]));
-        let first_day = [span(19, "0", "3"), span(19, "4", "5"), span(19, "3", "4"), span(19, "0", "5")];
-        let missing = |some: &[usize]| gaps(&some.iter().map(|at| first_day[*at].clone()).collect::<Vec<_>>()).count();
-        assert_eq!([&[0, 1][..], &[0, 1, 2], &[1, 0, 2], &[0, 1, 3]].map(missing), [1, 0, 0, 0]);
-        let overlapping = [span(19, "0", "7"), span(19, "0", "5")];
-        assert_eq!(overlapping.each_ref().map(|own| known_balances(own, &overlapping)), [vec![], vec!["7"]]);
-        assert_eq!((apart(1), apart(3)), (vec![0, 2], vec![]), "the whole day has the entries of all its parts");
-    }
 }

@@ -7,7 +7,7 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{DAY, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::bank::span::StatementSpan;
+use crate::bank::span::{KnownSpan, StatementSpan};
 
 /// Each is looked at for every slot.
 pub const ENDPOINTS_MAX: usize = 100;
@@ -30,7 +30,7 @@ pub struct CommerceState {
     pub files: BTreeMap<String, BankFileRow>,
     /// The newest that were imported, so that one that is missing between them is seen. By day, and within a day in
     /// the order of their first import.
-    pub statements: Vec<StatementSpan>,
+    pub statements: Vec<KnownSpan>,
     /// The number of the last entry of the provider's book that the payers have.
     pub book_read: u64,
     /// Entries of that book that no payer could take.
@@ -98,7 +98,8 @@ pub enum CommerceChange {
         until: u64,
         problems: Vec<String>,
     },
-    Statements(Vec<StatementSpan>),
+    /// It is refused where another import has added a statement of their days since they were laid.
+    Statements(Vec<KnownSpan>),
     ReadBookAgain,
     Resume,
 }
@@ -133,7 +134,7 @@ impl CommerceState {
     /// Refuses statements of an account that is not ours, as far as earlier statements and bank files tell which are.
     pub fn check_accounts(&self, spans: &[StatementSpan]) -> Result<(), Refusal> {
         let of_files = self.files.values().filter_map(|own| Some(own.creditor.as_ref()?[1].as_str()));
-        let ours: BTreeSet<&str> = self.statements.iter().map(StatementSpan::iban).chain(of_files).collect();
+        let ours: BTreeSet<&str> = self.statements.iter().map(|own| own.span.iban()).chain(of_files).collect();
         let (Some(other), Some(own)) = (spans.iter().find(|span| !ours.contains(span.iban())), ours.first()) else {
             return Ok(());
         };
@@ -144,13 +145,11 @@ impl CommerceState {
 
     /// Refuses a new statement that may be a known one in another form.
     pub fn check_twins(&self, spans: &[StatementSpan]) -> Result<(), Refusal> {
-        let mut new = spans.iter().filter(|own| !self.statements.contains(own));
-        let Some(own) = new.find(|own| self.statements.iter().any(|known| own.is_twin_of(known))) else {
-            return Ok(());
-        };
-        let StatementSpan { day, opening, closing, .. } = own;
+        let known = || self.statements.iter().map(|own| &own.span);
+        let mut new = spans.iter().filter(|own| known().all(|known| known != *own));
+        let Some(own) = new.find(|own| known().any(|known| own.is_twin_of(known))) else { return Ok(()) };
         let next = "if this is that one in another form, leave it; if it is a further one, import it with --further";
-        let detail = format!("a statement of {day} from {opening} to {closing} came with other entries; {next}");
+        let detail = format!("{} came with other entries before; {next}", own.name());
         Err(Refusal::new(Reason::VersionConflict, detail))
     }
 
@@ -173,20 +172,31 @@ impl CommerceState {
                     self.problems.extend(is_new.then_some(problem));
                 }
             }
-            CommerceChange::Statements(spans) => {
-                for span in spans {
-                    let at = self.statements.partition_point(|own| own.day <= span.day);
-                    if !self.statements[..at].iter().rev().take_while(|own| own.day == span.day).any(|own| *own == span)
-                    {
-                        self.statements.insert(at, span);
-                    }
-                }
-                self.statements.drain(..self.statements.len().saturating_sub(STATEMENTS_MAX));
-            }
+            CommerceChange::Statements(spans) => self.statements = self.statements_with(spans)?,
             CommerceChange::ReadBookAgain => (self.book_read, self.problems) = (0, Vec::new()),
             CommerceChange::Resume => (self.is_held, self.problems) = (false, Vec::new()),
         }
         Ok(true)
+    }
+
+    fn statements_with(&self, spans: Vec<KnownSpan>) -> Result<Vec<KnownSpan>, Refusal> {
+        let mut all = self.statements.clone();
+        for new in spans {
+            let at = all.partition_point(|own| own.span.day <= new.span.day);
+            let of_date = all[..at].iter_mut().rev().take_while(|own| own.span.day == new.span.day);
+            let mut of_day: Vec<&mut KnownSpan> = of_date.filter(|own| own.span.is_of_day(&new.span)).collect();
+            if let Some(known) = of_day.iter_mut().find(|own| own.span == new.span) {
+                known.is_recorded |= new.is_recorded;
+                continue;
+            }
+            if of_day.len() != new.rank && !new.is_recorded {
+                let detail = format!("another statement of {} was imported meanwhile; repeat this one", new.span.day);
+                return Err(Refusal::new(Reason::VersionConflict, detail));
+            }
+            all.insert(at, new);
+        }
+        all.drain(..all.len().saturating_sub(STATEMENTS_MAX));
+        Ok(all)
     }
 
     fn put_endpoint(&mut self, name: String, row: EndpointRow) -> Result<bool, Refusal> {

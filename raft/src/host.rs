@@ -432,11 +432,6 @@ fn usable(
     Ok(newest)
 }
 
-/// With each so many bytes of its snapshot a group's log may grow once more, so that it reaches eight times the
-/// snapshot: snapshots then are a ninth of what is written (Ongaro's thesis, 5.1.2). The log's room on disk, and the
-/// time that a start needs for it, may ask for one sooner.
-const LARGE_SNAPSHOT_BYTES: u64 = 8 << 20;
-
 /// What the maintenance task remembers of a group between two looks.
 struct SnapshotHistory {
     since: Instant,
@@ -472,10 +467,9 @@ async fn keep(host: std::sync::Weak<Inner>) {
                 None => (FIRST_SNAPSHOT.min(limits.snapshot_interval), 1),
             };
             // No more time goes into snapshots than into what they save a start.
-            let log_bytes =
-                limits.snapshot_log_bytes * (1 + group.snapshot_bytes().unwrap_or(0) / LARGE_SNAPSHOT_BYTES);
+            let (log_bytes, replay) = limits.between_snapshots(group.snapshot_bytes().unwrap_or(0));
             let due = bytes >= log_bytes
-                || work >= limits.snapshot_work.max(record.took)
+                || work >= replay.max(record.took)
                 || record.since.elapsed() >= interval && bytes >= least
                 || pinned.contains(&group.id());
             if !due || group.status().role == Role::Stopped {

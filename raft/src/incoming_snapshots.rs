@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 use parking_lot::Mutex;
 
 use crate::refused_call::RefusedCall;
+use crate::store::pages::Tally;
 use crate::store::snapshot::SnapshotWriter;
 use crate::types::{GroupId, Vote};
 use crate::wire::proto::{self, RefusalCode};
@@ -16,7 +17,8 @@ pub(crate) struct Transfer {
     pub vote: Vote,
     pub manifest: proto::Manifest,
     pub writer: Box<dyn SnapshotWriter>,
-    pub next_page: u64,
+    /// Of the pages so far. At the end it must be what the manifest says.
+    pub tally: Tally,
 }
 
 /// The snapshots on their way in.

@@ -17,6 +17,7 @@ use crate::host::Host;
 use crate::incoming_snapshots::Transfer;
 use crate::machine::on_worker;
 use crate::refused_call::RefusedCall;
+use crate::store::pages::Tally;
 use crate::store::snapshot::StoredSnapshot;
 use crate::types::{GroupId, NodeId, Vote};
 use crate::wire;
@@ -148,7 +149,7 @@ impl Host {
         let (snapshots, bytes) = (config.snapshots.clone(), manifest.byte_count);
         let writer = on_worker(config.workers.as_ref(), move || snapshots.begin(group, bytes)).await?;
         let number = self.inner.transfers.numbers.fetch_add(1, Ordering::Relaxed);
-        let transfer = Transfer { number, vote, manifest, writer, next_page: 0 };
+        let transfer = Transfer { number, vote, manifest, writer, tally: Tally::default() };
         let replaced = self.inner.transfers.open.lock().insert(group, Some(transfer));
         drop(replaced);
         Ok(Answer::SnapshotReady(proto::SnapshotReady { transfer: number }))
@@ -156,7 +157,7 @@ impl Host {
 
     async fn take_pages(&self, group: GroupId, part: proto::SnapshotPages) -> Result<Answer, RefusedCall> {
         let mut transfer = self.inner.transfers.take(group, part.transfer)?;
-        if part.first != transfer.next_page || part.pages.len() != part.checksums.len() {
+        if part.first != transfer.tally.pages() || part.pages.len() != part.checksums.len() {
             return Err(RefusedCall(
                 RefusalCode::Malformed,
                 format!(
@@ -164,7 +165,7 @@ impl Host {
                     part.pages.len(),
                     part.first,
                     part.checksums.len(),
-                    transfer.next_page
+                    transfer.tally.pages()
                 ),
             ));
         }
@@ -173,11 +174,11 @@ impl Host {
                 if crc32c::crc32c(page) != *checksum {
                     return Err(io::Error::new(
                         io::ErrorKind::InvalidData,
-                        format!("page {} fails its checksum", transfer.next_page),
+                        format!("page {} fails its checksum", transfer.tally.pages()),
                     ));
                 }
                 transfer.writer.page(page)?;
-                transfer.next_page += 1;
+                transfer.tally.add(page);
             }
             Ok(transfer)
         })
@@ -211,9 +212,9 @@ impl Host {
         let transfer = self.inner.transfers.take(group, number)?;
         self.inner.transfers.end(group);
         let config = &self.inner.config;
-        let vote = transfer.vote;
-        let stored = on_worker(config.workers.as_ref(), move || transfer.writer.finish(transfer.manifest)).await?;
-        Ok((vote, stored))
+        let Transfer { vote, manifest, writer, tally, .. } = transfer;
+        let finish = move || tally.check(&manifest).and_then(|()| writer.finish(manifest));
+        Ok((vote, on_worker(config.workers.as_ref(), finish).await?))
     }
 }
 

@@ -88,12 +88,20 @@ impl Timings {
     }
 }
 
+/// With each so many bytes of its snapshot a group's log may grow once more, so that it reaches eight times the
+/// snapshot: snapshots then are a ninth of what is written (Ongaro's thesis, 5.1.2). The log's room on disk may ask for
+/// one sooner.
+const LARGE_SNAPSHOT_BYTES: u64 = 8 << 20;
+
+/// A large state takes seconds to restore, and may add so many times [`Limits::snapshot_work`] to that.
+const REPLAY_FACTOR_MAX: u64 = 4;
+
 /// What a node allows its groups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
     /// A snapshot is due when a group's log has grown by this many bytes since the last one; of a large state later.
     pub snapshot_log_bytes: u64,
-    /// ... or has taken so long to apply: a start applies it again, all groups of the node at once.
+    /// ... or has taken so long to apply, likewise: a start applies it again, all groups of the node at once.
     pub snapshot_work: Duration,
     /// A snapshot is due after this time where more came than a start reads in a moment.
     pub snapshot_interval: Duration,
@@ -124,11 +132,26 @@ impl Limits {
         let most = Self::default();
         Self { snapshot_log_bytes: (total / 160).clamp(1 << 20, most.snapshot_log_bytes), ..most }
     }
+
+    /// The bytes of log, and the time of applying them, after which a snapshot of `bytes` is followed by the next.
+    pub(crate) fn between_snapshots(&self, bytes: u64) -> (u64, Duration) {
+        let factor = 1 + bytes / LARGE_SNAPSHOT_BYTES;
+        let work = self.snapshot_work.saturating_mul(factor.min(REPLAY_FACTOR_MAX) as u32);
+        (self.snapshot_log_bytes.saturating_mul(factor), work)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_large_state_is_written_less_often() {
+        for (snapshot_mib, log_mib, seconds) in [(0, 64, 1), (7, 64, 1), (16, 192, 3), (400, 3_264, 4)] {
+            let between = Limits::default().between_snapshots(snapshot_mib << 20);
+            assert_eq!(between, (log_mib << 20, Duration::from_secs(seconds)), "{snapshot_mib} MiB");
+        }
+    }
 
     #[test]
     fn openraft_accepts_the_timings() {

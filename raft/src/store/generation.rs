@@ -18,7 +18,7 @@ use crate::formats::Formats;
 use crate::store::database::{Database, Entries};
 use crate::store::disk::Room;
 use crate::store::files;
-use crate::store::pages::{self, Tally};
+use crate::store::pages;
 use crate::store::snapshot::{FoundSnapshots, PageSource, SnapshotStore, SnapshotWriter, StoredSnapshot};
 use crate::types::GroupId;
 use crate::wire;
@@ -172,7 +172,8 @@ impl SnapshotStore for SledSnapshots {
             store: self.inner.clone(),
             database: Some(Database::open(&path, CACHE_BYTES, self.inner.room.clone())?),
             path: Some(path),
-            tally: Tally::default(),
+            pages: 0,
+            value: Vec::new(),
         }))
     }
 
@@ -271,7 +272,9 @@ struct Writer {
     database: Option<Database>,
     /// Present until finished.
     path: Option<PathBuf>,
-    tally: Tally,
+    pages: u64,
+    /// Room for a page behind its checksum, used again for each.
+    value: Vec<u8>,
 }
 
 impl Writer {
@@ -282,18 +285,16 @@ impl Writer {
 
 impl SnapshotWriter for Writer {
     fn page(&mut self, page: &[u8]) -> io::Result<()> {
-        let mut value = Vec::with_capacity(PAGE_HEADER_BYTES + page.len());
-        value.extend_from_slice(&crc32c::crc32c(page).to_le_bytes());
-        value.extend_from_slice(page);
-        let number = self.tally.pages();
-        self.database()?.insert_in(&tree_of(number), &number.to_be_bytes(), &value)?;
-        self.tally.add(page);
+        self.value.clear();
+        self.value.extend_from_slice(&crc32c::crc32c(page).to_le_bytes());
+        self.value.extend_from_slice(page);
+        self.database()?.insert_in(&tree_of(self.pages), &self.pages.to_be_bytes(), &self.value)?;
+        self.pages += 1;
         Ok(())
     }
 
     fn finish(mut self: Box<Self>, manifest: Manifest) -> io::Result<Arc<dyn StoredSnapshot>> {
         self.store.formats.check(manifest.format, "the snapshot")?;
-        self.tally.check(&manifest)?;
         let position = manifest.position.unwrap_or_default();
         // Last: a generation without it was not finished.
         self.database()?.insert(MANIFEST_KEY, &wire::record_out(&self.store.formats, &manifest))?;

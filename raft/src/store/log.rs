@@ -504,6 +504,7 @@ impl RaftLogStorage<Types> for GroupLog {
             while state.recent_first() <= through.index && !state.recent.is_empty() {
                 state.pop_front();
             }
+            state.recent.shrink_to_fit();
             state.purged = Some(through).max(state.purged);
             state.first = state.first.max(through.index + 1);
             if state.last.is_none_or(|last| last.index < through.index) {

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use crate::formats::Formats;
 use crate::store::disk::{self, Room, Space};
 use crate::store::journal::{Change, Done, Fatal, Journal, Record, StoredGroup};
-use crate::store::pages::{self, Tally};
+use crate::store::pages;
 use crate::store::snapshot::{FoundSnapshots, PageSource, SnapshotStore, SnapshotWriter, StoredSnapshot};
 use crate::types::GroupId;
 use crate::wire::proto::Manifest;
@@ -421,18 +421,15 @@ pub struct MemorySnapshots {
 
 struct MemoryWriter {
     pages: Vec<Bytes>,
-    tally: Tally,
 }
 
 impl SnapshotWriter for MemoryWriter {
     fn page(&mut self, page: &[u8]) -> io::Result<()> {
-        self.tally.add(page);
         self.pages.push(Bytes::copy_from_slice(page));
         Ok(())
     }
 
     fn finish(self: Box<Self>, manifest: Manifest) -> io::Result<Arc<dyn StoredSnapshot>> {
-        self.tally.check(&manifest)?;
         Ok(Arc::new(MemorySnapshot { manifest, pages: Arc::new(self.pages), corrupt: false }))
     }
 }
@@ -506,7 +503,7 @@ impl SnapshotStore for MemorySnapshots {
 
     fn begin(&self, group: GroupId, bytes: u64) -> io::Result<Box<dyn SnapshotWriter>> {
         Room::new(Arc::new(self.disk.clone()), 0).ask(bytes, &format!("a snapshot of group {group}"))?;
-        Ok(Box::new(MemoryWriter { pages: Vec::new(), tally: Tally::default() }))
+        Ok(Box::new(MemoryWriter { pages: Vec::new() }))
     }
 
     fn adopt(&self, group: GroupId, snapshot: &Arc<dyn StoredSnapshot>) -> io::Result<()> {

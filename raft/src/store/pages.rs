@@ -25,15 +25,13 @@ pub struct PageWriter {
     writer: Box<dyn SnapshotWriter>,
     format: u32,
     page: Vec<u8>,
-    pages: u64,
-    bytes: u64,
-    digest: blake3::Hasher,
+    tally: Tally,
 }
 
 impl PageWriter {
     /// Writes into `writer` chunks that have `format`.
     pub fn new(writer: Box<dyn SnapshotWriter>, format: u32) -> Self {
-        Self { writer, format, page: Vec::with_capacity(PAGE_BYTES), pages: 0, bytes: 0, digest: blake3::Hasher::new() }
+        Self { writer, format, page: Vec::with_capacity(PAGE_BYTES), tally: Tally::default() }
     }
 
     fn put_bytes(&mut self, mut bytes: &[u8]) -> io::Result<()> {
@@ -51,9 +49,7 @@ impl PageWriter {
 
     fn end_page(&mut self) -> io::Result<()> {
         self.writer.page(&self.page)?;
-        self.digest.update(&self.page);
-        self.pages += 1;
-        self.bytes += self.page.len() as u64;
+        self.tally.add(&self.page);
         self.page.clear();
         Ok(())
     }
@@ -63,14 +59,8 @@ impl PageWriter {
         if !self.page.is_empty() {
             self.end_page()?;
         }
-        let manifest = Manifest {
-            format: self.format,
-            page_count: self.pages,
-            byte_count: self.bytes,
-            digest: self.digest.finalize().as_bytes().to_vec().into(),
-            ..Manifest::default()
-        };
-        Ok((self.writer, manifest))
+        let (page_count, byte_count, digest) = self.tally.finish();
+        Ok((self.writer, Manifest { format: self.format, page_count, byte_count, digest, ..Manifest::default() }))
     }
 }
 

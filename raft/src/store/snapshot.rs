@@ -20,8 +20,10 @@ pub trait SnapshotWriter: Send {
 
     /// Writes the manifest and makes all of it durable. The snapshot is complete and not yet current.
     ///
+    /// Whoever gives the pages answers for the counts and the digest in `manifest`.
+    ///
     /// # Errors
-    /// The disk's, or a count or digest in `manifest` that is not what was written.
+    /// The disk's.
     fn finish(self: Box<Self>, manifest: Manifest) -> io::Result<Arc<dyn StoredSnapshot>>;
 }
 

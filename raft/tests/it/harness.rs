@@ -110,6 +110,7 @@ struct WiresState {
     cut: BTreeSet<NodeId>,
     snapshots_begun: usize,
     loses_leader_transfers: bool,
+    spoils_digests: bool,
     only_candidate: Option<NodeId>,
 }
 
@@ -134,6 +135,10 @@ impl Wires {
     pub fn lose_votes_but_of(&self, node: NodeId) {
         self.state.lock().only_candidate = Some(node);
     }
+    /// While that is on, a snapshot arrives with whole pages and the digest of other ones.
+    pub fn spoil_digests(&self, is_on: bool) {
+        self.state.lock().spoils_digests = is_on;
+    }
     pub fn snapshots_begun(&self) -> usize {
         self.state.lock().snapshots_begun
     }
@@ -145,13 +150,16 @@ impl Transport for Wires {
         to: NodeId,
         _address: &str,
         _lane: Lane,
-        request: PeerRequest,
+        mut request: PeerRequest,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<PeerReply, TransportError>> {
         let target = {
             let mut state = self.state.lock();
-            if matches!(request.call, Some(Call::SnapshotBegin(_))) {
+            if let Some(Call::SnapshotBegin(begin)) = &mut request.call {
                 state.snapshots_begun += 1;
+                if let Some(manifest) = begin.manifest.as_mut().filter(|_| state.spoils_digests) {
+                    manifest.digest = vec![0; manifest.digest.len()].into();
+                }
             }
             let from = NodeId(request.from);
             let is_lost = state.loses_leader_transfers && matches!(request.call, Some(Call::Transfer(_)));

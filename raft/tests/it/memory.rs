@@ -401,10 +401,15 @@ async fn a_lagging_follower_and_an_empty_one_get_a_snapshot() {
     for group in &connected {
         until("a purge", || group.status().purged).await;
     }
+
+    // A snapshot that is not the one of its manifest is refused, and comes again.
+    wires.spoil_digests(true);
     wires.heal(nodes[behind].id);
+    until("a third try", || (wires.snapshots_begun() >= 3).then_some(())).await;
+    assert!(nodes[behind].book(1).lines().len() <= 1 && groups[behind].status().snapshot.is_none());
+    wires.spoil_digests(false);
     let all: Vec<&Node> = nodes.iter().collect();
     same_books(&all, 32).await;
-    assert!(wires.snapshots_begun() > 0, "it was to need a snapshot");
 
     // A fourth node starts with nothing.
     let mut fourth = memory_node(4, &wires, MemoryDisk::new());

@@ -26,7 +26,7 @@ use crate::billing::year_terms::{BilledTerms, YearTerms};
 use crate::contract::balance::BalanceKey;
 use crate::placement::slot_of;
 use crate::pricing::document::Aggregation;
-use crate::usage::counter::{SideCell, SideKey, lane_of};
+use crate::usage::counter::{Counters, SideCell, SideKey, lane_of};
 use crate::usage::deduplication::Producer;
 use crate::usage::observation::{self, Entry, Join, Observation, entries_of, joined};
 use crate::usage::series::{Dimensions, SeriesKey};
@@ -359,6 +359,18 @@ impl View {
             if only.is_some_and(|id| *id != meter.id) {
                 continue;
             }
+
+            // Nearly every series is one sum, and a limit adds these up several times a second.
+            let Counters { lanes, buckets, late, .. } = &slot.counters;
+            let is_one_sum = buckets.of(series, ordinal).chain(late.of(series, ordinal)).next().is_none();
+            if is_one_sum && meter.join().is_none() {
+                let (value, records) = lanes[lane_of(ordinal)].read(series);
+                if in_memory && records > 0 {
+                    visit(slot, series, None, (SideCell { value, records }, SideCell::default()));
+                }
+                continue;
+            }
+
             let mut buckets: BTreeMap<Option<u16>, (SideCell, SideCell)> = BTreeMap::new();
             for (bucket, cell) in slot.counted(series, ordinal).into_iter().filter(|_| in_memory) {
                 buckets.entry(bucket).or_default().0 = cell;

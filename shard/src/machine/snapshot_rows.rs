@@ -357,7 +357,8 @@ pub(super) fn hierarchy_from_wire(hierarchy: &wire_state::Hierarchy) -> Result<H
 
 /// The bytes of a part: its format and its checksum come first.
 pub(super) fn with_checksum(message: &impl Message) -> Vec<u8> {
-    let mut bytes = vec![FORMAT, 0, 0, 0, 0];
+    let mut bytes = Vec::with_capacity(5 + message.encoded_len());
+    bytes.extend([FORMAT, 0, 0, 0, 0]);
     message.encode(&mut bytes).expect("a vector takes any number of bytes");
     let sum = crc32c::crc32c(&bytes[5..]);
     bytes[1..5].copy_from_slice(&sum.to_le_bytes());

@@ -19,7 +19,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use super::reconciler::{Reconcile, Wake};
-use super::watcher::{self, WatchKind, WatchMemory};
+use super::watcher::{self, LimitWatch, MoneyWatch};
 use super::webhooks::FailureStreak;
 use super::{errands, provider_book, webhooks};
 use crate::replica::payment_recall;
@@ -34,6 +34,10 @@ const LOOKS_MAX: usize = 8;
 /// Lanes of one endpoint and shard at once. An endpoint that hangs so leaves the others theirs.
 const LANES_MAX: usize = 8;
 
+/// A look visits every slot, so the next one waits four times as long as it took, within these bounds. Whoever woke it
+/// ends meanwhile, and others join in.
+const LOOK_PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(25));
+
 /// Work that has found nothing to do is not started again for so long.
 const IDLE_PAUSE: Duration = Duration::from_millis(100);
 
@@ -44,6 +48,8 @@ pub struct Bookkeeper {
     context: Arc<Context>,
     shards: BTreeMap<ShardId, ShardWork>,
     book: Job,
+    /// Before the next look.
+    pause: Duration,
 }
 
 /// What runs for one shard.
@@ -54,8 +60,8 @@ struct ShardWork {
     recalls: Job,
     lanes: BTreeMap<(Slot, u64), Job>,
     streaks: BTreeMap<u64, Arc<FailureStreak>>,
-    limits: (Job, Arc<Mutex<WatchMemory>>),
-    budgets: (Job, Arc<Mutex<WatchMemory>>),
+    limits: (Job, Arc<Mutex<LimitWatch>>),
+    budgets: (Job, Arc<Mutex<MoneyWatch>>),
     broken: Arc<Mutex<BTreeMap<Slot, Instant>>>,
     first: u16,
 }
@@ -101,13 +107,12 @@ impl Reconcile for Bookkeeper {
 
     fn begin(context: Arc<Context>) -> (Self, Wake) {
         let wake = Wake { asked: context.books_wake.clone(), tables: None };
-        (Self { context, shards: BTreeMap::new(), book: Job::default() }, wake)
+        (Self { context, shards: BTreeMap::new(), book: Job::default(), pause: LOOK_PAUSES.0 }, wake)
     }
 
     async fn look(&mut self) -> Duration {
-        // Whoever woke it ends meanwhile, and others join in.
-        sleep(Duration::from_millis(2)).await;
-        let context = &self.context;
+        sleep(self.pause).await;
+        let (context, begun) = (&self.context, Instant::now());
         let (state, interval) = (context.meta.state(), Duration::from_millis(context.config.cycle_interval_ms));
         if state.cluster() != Some(context.cluster) {
             return interval;
@@ -121,6 +126,7 @@ impl Reconcile for Bookkeeper {
         led.iter().for_each(|shard| _ = self.shards.entry(shard.id()).or_default());
         let looks = self.shards.values_mut().zip(&led).map(|(work, shard)| work.look(context, shard));
         join_all(looks).await;
+        self.pause = (4 * begun.elapsed()).clamp(LOOK_PAUSES.0, LOOK_PAUSES.1);
         interval
     }
 }
@@ -175,15 +181,15 @@ impl ShardWork {
 
     fn watch(&mut self, context: &Arc<Context>, shard: &Shard, watched: &[WatchedSlot]) {
         let (job, memory) = &mut self.limits;
-        memory.lock().with_limits = watched.iter().filter(|own| own.has_limits).copied().collect();
+        memory.lock().slots = watched.iter().filter(|own| own.has_limits).copied().collect();
         if job.is_idle() && watched.iter().any(|own| own.has_limits) {
             job.start(context, "limits", watcher::follow_limits(context.clone(), shard.clone(), memory.clone()));
         }
 
         let ((job, memory), turn) = (&mut self.budgets, Duration::from_millis(context.config.cycle_interval_ms));
-        let slots = if job.is_idle() { memory.lock().changed(WatchKind::Money, watched, turn) } else { Vec::new() };
+        let slots = if job.is_idle() { memory.lock().due(watched, turn) } else { Vec::new() };
         if !slots.is_empty() {
-            let look = watcher::look(context.clone(), shard.clone(), (WatchKind::Money, memory.clone()), slots);
+            let look = watcher::look_at_money(context.clone(), shard.clone(), memory.clone(), slots);
             job.start(context, "watches", look);
         }
     }

@@ -34,110 +34,129 @@ const LIMIT_INTERVAL: Duration = Duration::from_millis(200);
 /// A slot whose usage never pauses rests so long between two sums of its limits: one is still told within a second.
 const COUNTERS_REST: Duration = Duration::from_millis(400);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WatchKind {
-    Counters,
-    Money,
-}
-
-/// What a leader has looked at. A new one looks at everything once.
+/// How often each slot had been written to at its last look, and when that was. A new leader looks at all of them once.
 #[derive(Default)]
-pub struct WatchMemory {
-    /// How often each slot had been written to at its last look, and when that was.
-    slots: BTreeMap<Slot, (u64, Instant)>,
-    /// Of each slot, the records that its customers had then.
-    records: BTreeMap<Slot, BTreeMap<AccountId, u64>>,
-    /// The slots that have limits, as the bookkeeper last found them.
-    pub with_limits: Vec<WatchedSlot>,
+struct LastLooks(BTreeMap<Slot, (u64, Instant)>);
+
+/// What a leader knows of the slots with limits.
+#[derive(Default)]
+pub struct LimitWatch {
+    /// As the bookkeeper last found them.
+    pub slots: Vec<WatchedSlot>,
+    looks: LastLooks,
 }
 
-impl WatchMemory {
-    /// The slots that are to be looked at now.
-    pub fn changed(&self, kind: WatchKind, watched: &[WatchedSlot], turn: Duration) -> Vec<WatchedSlot> {
+/// What a leader has seen of the customers whose watches need a fold.
+#[derive(Default)]
+pub struct MoneyWatch {
+    looks: LastLooks,
+    /// Of each slot, the records that its customers had at its last look.
+    records: BTreeMap<Slot, BTreeMap<AccountId, u64>>,
+}
+
+impl LastLooks {
+    /// The slots that were written to since their last look, and have rested.
+    fn due(&self, watched: &[WatchedSlot], rest: Duration) -> Vec<WatchedSlot> {
         let is_due = |own: &&WatchedSlot| {
-            let rest = if kind == WatchKind::Counters { COUNTERS_REST } else { turn * MONEY_TURNS };
-            let is_rested = |at: &Instant| at.elapsed() >= rest;
-            self.slots.get(&own.slot).is_none_or(|(writes, at)| *writes != own.writes && is_rested(at))
+            self.0.get(&own.slot).is_none_or(|(writes, at)| *writes != own.writes && at.elapsed() >= rest)
         };
         watched.iter().filter(is_due).copied().collect()
+    }
+
+    fn note(&mut self, WatchedSlot { slot, writes, .. }: WatchedSlot) {
+        self.0.insert(slot, (writes, Instant::now()));
+    }
+}
+
+impl MoneyWatch {
+    /// The slots that are to be folded now, where the cycle clock takes `turn` for a turn.
+    pub fn due(&self, watched: &[WatchedSlot], turn: Duration) -> Vec<WatchedSlot> {
+        self.looks.due(watched, turn * MONEY_TURNS)
     }
 }
 
 /// Follows the slots with limits for as long as there are any. It asks about these alone, since it asks so often.
-pub async fn follow_limits(
-    context: Arc<Context>,
-    shard: Shard,
-    memory: Arc<Mutex<WatchMemory>>,
-) -> Result<bool, String> {
+pub async fn follow_limits(context: Arc<Context>, shard: Shard, watch: Arc<Mutex<LimitWatch>>) -> Result<bool, String> {
     loop {
-        let slots = memory.lock().with_limits.clone();
-        if slots.is_empty() || shard.reading().is_none_or(|time| !time.is_trusted) {
-            return Ok(false);
-        }
+        let slots = watch.lock().slots.clone();
+        let Some(time) = shard.reading().filter(|time| time.is_trusted && !slots.is_empty()) else { return Ok(false) };
         let slots = shard.inspect(move |state| state.watched_again(&slots)).await.map_err(|error| error.to_string())?;
-        let changed = memory.lock().changed(WatchKind::Counters, &slots, Duration::ZERO);
-        look(context.clone(), shard.clone(), (WatchKind::Counters, memory.clone()), changed).await?;
+        let due = watch.lock().looks.due(&slots, COUNTERS_REST);
+        for own in due {
+            let view = shard.view(Some(own.slot)).await.map_err(|error| error.to_string())?.view;
+            let now = shard.reading().map_or(time.now, |time| time.now);
+            let passed = workers::run(context.workers.as_ref(), move || limits_passed(&view, own.slot, now));
+            let actions = passed.await.map_err(|lost| lost.to_string())?;
+
+            // Webhooks tell of a limit at once.
+            if !actions.is_empty() {
+                propose(&context, &shard, own.slot, actions).await?;
+                context.books_wake.notify_one();
+            }
+            watch.lock().looks.note(own);
+        }
         sleep(LIMIT_INTERVAL).await;
     }
 }
 
-/// Looks at some slots, and proposes the readings that matter.
-pub async fn look(
+/// Folds the watched customers of some slots, and proposes the readings that matter.
+pub async fn look_at_money(
     context: Arc<Context>,
     shard: Shard,
-    (kind, memory): (WatchKind, Arc<Mutex<WatchMemory>>),
+    watch: Arc<Mutex<MoneyWatch>>,
     slots: Vec<WatchedSlot>,
 ) -> Result<bool, String> {
-    for WatchedSlot { slot, writes, .. } in slots {
+    for own in slots {
         let Some(now) = shard.reading().map(|time| time.now) else { break };
-        let view = shard.view(Some(slot)).await.map_err(|error| error.to_string())?.view;
-        let blobs = (kind == WatchKind::Money).then_some(context.catalogues.as_ref() as &dyn Blobs);
-        let (customers, mut commands, mut records) = (view.watched(slot, blobs, now), Vec::new(), BTreeMap::new());
-        for customer in customers {
+        let view = shard.view(Some(own.slot)).await.map_err(|error| error.to_string())?.view;
+        let (mut actions, mut records) = (Vec::new(), BTreeMap::new());
+        for customer in view.watched(own.slot, Some(context.catalogues.as_ref() as &dyn Blobs), now) {
             let root = customer.root.clone();
-            let known = memory.lock().records.get(&slot).and_then(|own| own.get(&root).copied());
-            match measure(&context, &view, customer, (kind, known), now).await {
-                Ok((count, actions)) => {
-                    commands.extend(actions.into_iter().map(|action| books::command(&context, (slot, action))));
+            let known = watch.lock().records.get(&own.slot).and_then(|counts| counts.get(&root).copied());
+            match measure(&context, &view, customer, known, now).await {
+                Ok((count, readings)) => {
+                    actions.extend(readings);
                     records.insert(root, count);
                 }
                 Err(why) => tracing::warn!(%root, why, "a watch cannot be looked at"),
             }
         }
-        for entry in commands.chunks(books::ENTRY_COMMANDS) {
-            shard.command(entry).await.map_err(|error| error.to_string())?;
-        }
+        propose(&context, &shard, own.slot, actions).await?;
 
-        // Webhooks tell of a limit at once.
-        if kind == WatchKind::Counters && !commands.is_empty() {
-            context.books_wake.notify_one();
-        }
-        let mut memory = memory.lock();
-        memory.slots.insert(slot, (writes, Instant::now()));
-        memory.records.insert(slot, records);
+        let mut watch = watch.lock();
+        watch.looks.note(own);
+        watch.records.insert(own.slot, records);
     }
     Ok(false)
+}
+
+async fn propose(context: &Context, shard: &Shard, slot: Slot, actions: Vec<SlotAction>) -> Result<(), String> {
+    let commands: Vec<_> = actions.into_iter().map(|action| books::command(context, (slot, action))).collect();
+    for entry in commands.chunks(books::ENTRY_COMMANDS) {
+        shard.command(entry).await.map_err(|error| error.to_string())?;
+    }
+    Ok(())
+}
+
+/// A customer's cycle of this moment, if that counts usage.
+fn running_cycle(view: &View, root: &AccountId, now: Timestamp) -> Result<Option<CycleId>, String> {
+    let cycle = view.hierarchy(root).map_err(|why| why.detail)?.calendar.cycle_at(now);
+    Ok(view.cycles(root).is_ok_and(|own| own.counting(now).any(|open| open == cycle)).then_some(cycle))
 }
 
 /// The records of a customer's running cycle, and the readings that are signals or that a burst is learned from.
 async fn measure(
     context: &Arc<Context>,
     view: &Arc<View>,
-    WatchedCustomer { root, watches, may_owe }: WatchedCustomer,
-    (kind, known): (WatchKind, Option<u64>),
+    WatchedCustomer { root, mut watches, may_owe }: WatchedCustomer,
+    known: Option<u64>,
     now: Timestamp,
 ) -> Result<(u64, Vec<SlotAction>), String> {
-    let cycle = view.hierarchy(&root).map_err(|why| why.detail)?.calendar.cycle_at(now);
-    let is_of_kind = |rule: &WatchRule| matches!(rule, WatchRule::Limit { .. }) == (kind == WatchKind::Counters);
-    let watches: Vec<_> = watches.into_iter().filter(|own| is_of_kind(&own.rule)).collect();
-    if watches.is_empty() || !view.cycles(&root).is_ok_and(|own| own.counting(now).any(|open| open == cycle)) {
+    watches.retain(|own| !matches!(own.rule, WatchRule::Limit { .. }));
+    let Some(cycle) = running_cycle(view, &root, now)?.filter(|_| !watches.is_empty()) else {
         return Ok((0, Vec::new()));
-    }
+    };
     let (of, name) = (view.clone(), root.clone());
-    if kind == WatchKind::Counters {
-        let passed = workers::run(context.workers.as_ref(), move || limits_passed(&of, &name, watches, (cycle, now)));
-        return Ok((0, passed.await.map_err(|lost| lost.to_string())??));
-    }
     let records = workers::run(context.workers.as_ref(), move || of.record_count(&name, cycle)).await;
     let records: u64 = records.map_err(|lost| lost.to_string())?.map_err(|why| why.detail)?;
 
@@ -162,23 +181,27 @@ async fn measure(
     Ok((records, actions))
 }
 
-/// The readings of those limits that are passed and not told yet.
-fn limits_passed(
-    view: &View,
-    root: &AccountId,
-    watches: Vec<Watch>,
-    (cycle, now): (CycleId, Timestamp),
-) -> Result<Vec<SlotAction>, String> {
-    let mut actions = Vec::new();
-    for mut watch in watches {
-        let WatchRule::Limit { meter, .. } = &watch.rule else { continue };
+/// The readings of a slot's limits that are passed and not told yet.
+fn limits_passed(view: &View, slot: Slot, now: Timestamp) -> Vec<SlotAction> {
+    let passed = |root: &AccountId, mut watch: Watch| {
+        let WatchRule::Limit { meter, .. } = &watch.rule else { return Ok(None) };
+        let Some(cycle) = running_cycle(view, root, now)? else { return Ok(None) };
         let total = view.meter_total(root, cycle, meter).map_err(|why| why.detail)?;
         let reading = Measurement { cycle, value: MeasuredValue::Counter(total) };
-        if !watch.observe(root, &reading, now).is_empty() {
-            actions.push(SlotAction::Observe { root: root.clone(), name: watch.name, reading });
+        let is_news = !watch.observe(root, &reading, now).is_empty();
+        Ok::<_, String>(is_news.then(|| SlotAction::Observe { root: root.clone(), name: watch.name, reading }))
+    };
+
+    let mut actions = Vec::new();
+    for WatchedCustomer { root, watches, .. } in view.watched(slot, None, now) {
+        for watch in watches {
+            match passed(&root, watch) {
+                Ok(action) => actions.extend(action),
+                Err(why) => tracing::warn!(%root, why, "a watch cannot be looked at"),
+            }
         }
     }
-    Ok(actions)
+    actions
 }
 
 /// What a cycle costs so far, and what each account's services are worth at list prices.

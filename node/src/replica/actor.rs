@@ -372,7 +372,9 @@ impl ActorState {
     }
 
     fn act(&mut self, effect: Effect, cut: &mut NewCuts) {
-        self.parts.wake.notify_one();
+        if !matches!(effect, Effect::BooksChanged) {
+            self.parts.wake.notify_one();
+        }
         match effect {
             Effect::CycleCut { slot, root, cycle } => cut.roots.push((slot, root, cycle)),
             Effect::PlainCut { slot } => cut.plain.push(slot),

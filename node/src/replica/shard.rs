@@ -44,14 +44,14 @@ pub struct Shard {
     group: Group,
     /// The group's status as it was last published: asked for with every batch, so it must cost nothing.
     status: watch::Receiver<Status>,
-    parts: Parts,
+    parts: Arc<Parts>,
     /// The last stamp that was given here, so that a clock that goes back does not show in the log.
     stamped: Arc<AtomicI64>,
 }
 
 impl Shard {
     pub fn new(id: ShardId, group: Group, parts: Parts) -> Self {
-        Self { id, status: group.watch(), group, parts, stamped: Arc::new(AtomicI64::new(i64::MIN)) }
+        Self { id, status: group.watch(), group, parts: parts.into(), stamped: Arc::new(AtomicI64::new(i64::MIN)) }
     }
 
     pub fn id(&self) -> ShardId {

@@ -11,7 +11,7 @@ use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::base::time::{HOUR, Timestamp};
 use reckoner_shard::books::bank_entry::EntryStage;
 use reckoner_shard::books::day::Day;
-use reckoner_shard::books::ledger::{ItemKey, PaymentId};
+use reckoner_shard::books::ledger::PaymentId;
 use reckoner_shard::books::page::{PageId, RECENT_DAYS};
 use reckoner_shard::books::payer::{PackedPayer, Payer, Queue};
 use reckoner_shard::books::payer_table::PayerKey;
@@ -35,11 +35,16 @@ const LATE_AFTER: i64 = HOUR;
 /// A page ends with the slot that takes it past so many payers, so that a rare row does not make a call long.
 const PAGE_PAYERS: usize = 100_000;
 
+/// Everybody in a queue stands in it by then.
+const EVER: Timestamp = Timestamp(i64::MAX);
+
 /// Which payers a list is of, and how much of their past.
 #[derive(Clone, Copy, Default)]
 struct PayerScope {
     /// Only those of the customer with this slot and number.
     home: Option<(Slot, u32)>,
+    /// Only those that stand in this queue.
+    queue: Option<Queue>,
     /// With the payments that have left memory since this day.
     pages_from: Option<Day>,
 }
@@ -67,7 +72,7 @@ pub async fn payments(
         () if file.is_empty() => Some(Day(0)),
         () => made_at.map(|at| Day::of(at).plus(RECENT_DAYS - 2)),
     };
-    let scope = PayerScope { home: id.map(PaymentId::home), pages_from };
+    let scope = PayerScope { home: id.map(PaymentId::home), queue: None, pages_from };
 
     let rows_of = move |customer: &AccountId, name: &AccountId, payer: Payer| {
         let payments =
@@ -85,8 +90,7 @@ pub async fn payments(
 
 pub async fn openings(context: &Arc<Context>, token: &str) -> Result<ListOpeningsReply, ApiError> {
     let rows_of = |customer: &AccountId, name: &AccountId, payer: Payer| {
-        let items = payer.ledger.items().iter().filter(|item| matches!(item.key, ItemKey::Opening(_)));
-        let rows = items.filter(|item| !item.unpaid().is_zero()).map(|item| Opening {
+        let rows = payer.unpaid_openings().map(|item| Opening {
             customer: customer.to_string(),
             payer: name.to_string(),
             name: item.key.name(name),
@@ -95,7 +99,8 @@ pub async fn openings(context: &Arc<Context>, token: &str) -> Result<ListOpening
         });
         rows.collect()
     };
-    let (openings, next_page_token) = page_of_payers(context, token, PayerScope::default(), rows_of).await?;
+    let scope = PayerScope { queue: Some(Queue::Opening), ..PayerScope::default() };
+    let (openings, next_page_token) = page_of_payers(context, token, scope, rows_of).await?;
     Ok(ListOpeningsReply { openings, next_page_token })
 }
 
@@ -103,7 +108,7 @@ pub async fn openings(context: &Arc<Context>, token: &str) -> Result<ListOpening
 async fn page_of_payers<Row: Send + 'static>(
     context: &Arc<Context>,
     token: &str,
-    PayerScope { home, pages_from }: PayerScope,
+    PayerScope { home, queue, pages_from }: PayerScope,
     rows_of: impl Fn(&AccountId, &AccountId, Payer) -> Vec<Row> + Send + Sync + 'static,
 ) -> Result<(Vec<Row>, String), ApiError> {
     let (view, slots) = slots_from(context, home.map_or(first_slot(token), |(slot, _)| Ok(slot.0))?).await?;
@@ -111,6 +116,9 @@ async fn page_of_payers<Row: Send + 'static>(
     for slot in slots.into_iter().take(if home.is_some() { 1 } else { usize::MAX }) {
         token = if home.is_some() { token } else { token_after(slot) };
         let Some(data) = view.slot(slot).filter(|data| data.books.has_payers()) else { continue };
+        if queue.is_some_and(|queue| data.books.queued(queue, EVER).next().is_none()) {
+            continue;
+        }
         let is_meant = move |key: &PayerKey| home.is_none_or(|(_, root)| key.0 == root);
 
         // Most lists need no page.
@@ -131,7 +139,12 @@ async fn page_of_payers<Row: Send + 'static>(
                 payer.recall(stored.remove(key).unwrap_or_default());
                 rows_of(data.roots[key.0].name(), &key.1, payer)
             };
-            data.books.payers(None).filter(|(key, _)| is_meant(key)).map(of_payer).collect()
+            let with_books = |key| Some((key, data.books.payer(key)?));
+            match (home, queue) {
+                (Some((_, root)), _) => data.books.payers_of(root).map(of_payer).collect(),
+                (None, Some(queue)) => data.books.queued(queue, EVER).filter_map(with_books).map(of_payer).collect(),
+                (None, None) => data.books.payers(None).map(of_payer).collect(),
+            }
         };
         let listed = workers::run(context.workers.as_ref(), list).await;
         let listed = listed.map_err(|lost| ApiError::unavailable(lost.to_string()))?;

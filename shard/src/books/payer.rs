@@ -52,7 +52,7 @@ pub struct Payer {
 pub struct PackedPayer<'a>(pub(crate) &'a [u8]);
 
 /// A time for each of [`Queue::ALL`].
-pub type QueueTimes = [Option<Timestamp>; 5];
+pub type QueueTimes = [Option<Timestamp>; 6];
 
 /// Who has to come to a payer. A slot keeps its payers in order of these times, so that nobody walks all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,6 +67,8 @@ pub enum Queue {
     Work,
     /// The leader, who brings its stored payments back.
     Recall,
+    /// A bank statement, whose transfers may name the unpaid bills that it was taken over with.
+    Opening,
 }
 
 /// A pause of collection and steps.
@@ -101,7 +103,8 @@ pub struct WaitingPurchase {
 }
 
 impl Queue {
-    pub const ALL: [Queue; 5] = [Queue::Look, Queue::Errand, Queue::BankFile, Queue::Work, Queue::Recall];
+    pub const ALL: [Queue; 6] =
+        [Queue::Look, Queue::Errand, Queue::BankFile, Queue::Work, Queue::Recall, Queue::Opening];
 }
 
 impl PackedPayer<'_> {
@@ -161,6 +164,11 @@ impl Payer {
     /// Adds to the used names; false where it is among them.
     pub(super) fn note_name(&mut self, hash: u64) -> bool {
         self.used_names.binary_search(&hash).map_err(|at| self.used_names.insert(at, hash)).is_err()
+    }
+
+    /// The bills that it was taken over with, and has not paid.
+    pub fn unpaid_openings(&self) -> impl Iterator<Item = &Item> {
+        self.ledger.items().iter().filter(|item| matches!(item.key, ItemKey::Opening(_)) && !item.unpaid().is_zero())
     }
 
     pub fn step(&self) -> &str {

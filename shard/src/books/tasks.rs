@@ -194,6 +194,7 @@ impl Payer {
         let file = self.payments.iter().filter(|own| own.waits_for_file()).map(|own| own.changed_at).min();
         let work = self.tasks(terms, today).iter().map(|(day, _)| *day).min();
         let recall = (!self.pages.is_empty() && self.has_free_money()).then_some(Day(0).start());
-        [look, errand, file, work.map(|day| clock.start_of(day)), recall]
+        let opening = self.unpaid_openings().next().map(|_| Day(0).start());
+        [look, errand, file, work.map(|day| clock.start_of(day)), recall, opening]
     }
 }

@@ -33,8 +33,12 @@ fn statement((day, opening): (&str, i64), entries: &[(&str, i64, &str)], off: i6
 async fn debits_go_out_and_statements_come_in() -> anyhow::Result<()> {
     let shop = Shop::open(3, 5, json!({})).await?;
     shop.bill(5).await?;
+    let account = "--debit DE89370400440532013000 --holder Müller --signed 2026-01-05";
+    for id in ["/M", "M/", "M//1"] {
+        let refused = shop.run(&format!("instruments add giro --customer c0 {account} --mandate {id}")).await;
+        assert!(refused.is_err(), "banks take no mandate {id}");
+    }
     for at in 0..3 {
-        let account = "--debit DE89370400440532013000 --holder Müller --signed 2026-01-05";
         shop.run(&format!("instruments add giro --customer c{at} {account} --mandate M-{at}")).await?;
     }
 
@@ -52,6 +56,8 @@ async fn debits_go_out_and_statements_come_in() -> anyhow::Result<()> {
     assert_eq!((file.payments, file.sum.as_str(), file.again), (3, "33.00", false));
     let orders = pain::read(&file.xml).map_err(anyhow::Error::msg)?.2;
     assert!(orders.iter().all(|own| own.day.to_string() == "2026-10-19"));
+    let refused = shop.client.put_bank_file(PutBankFileRequest { creditor: "Other".into(), ..request.clone() }).await;
+    assert!(refused.expect_err("the file has its creditor").to_string().contains("made with 'Shop'"));
     let other = shop.client.put_bank_file(PutBankFileRequest { name: "oct-2".into(), ..Default::default() }).await?;
     assert_eq!((other.payments, shop.work().await?.len()), (0, 0));
 
@@ -268,6 +274,28 @@ async fn statements_of_one_day_may_use_a_reference_again() -> anyhow::Result<()>
     for (account, balance) in [("Assets:Bank", "16.5"), ("Assets:Clearing:Bank", "-6.5"), ("Assets:Receivable", "0")] {
         assert_eq!(shop.account(account).await?, balance, "{account}");
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn equal_transfers_without_references_are_told_apart_by_their_statements() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 2, json!({})).await?;
+    shop.bill(1).await?;
+    let own = statement(("02", 0), &[("NONREF", 500, "<TxDtls><RmtInf><Ustrd>c0-0001</Ustrd></RmtInf></TxDtls>")], 0);
+    let [first, second] =
+        ["<Id>a<", "<Id>b<"].map(|id| ImportStatementRequest { xml: own.xml.replacen("<Id>1<", id, 1), ..own.clone() });
+    shop.client.import_statement(first.clone()).await?;
+    assert_eq!(shop.client.import_statement(second.clone()).await?.known, 1, "no second one fits the balances");
+
+    // The account is emptied, so the same transfer may have come once more.
+    shop.client.import_statement(statement(("02", 500), &[("1", -500, "")], 0)).await?;
+    let refusal = shop.client.import_statement(second.clone()).await.expect_err("it is a twin").to_string();
+    assert!(refusal.contains("another id") && refusal.contains("--further"), "{refusal}");
+    shop.client.import_statement(ImportStatementRequest { further: true, ..second.clone() }).await?;
+    for again in [first, second] {
+        assert_eq!(shop.client.import_statement(again).await?.known, 1);
+    }
+    assert_eq!(shop.account("Assets:Receivable").await?, "0");
     Ok(())
 }
 

@@ -105,6 +105,10 @@ async fn an_event_that_is_always_rejected_is_set_aside() -> anyhow::Result<()> {
         assert!(shop.client.put_endpoint(request.clone()).await.is_err(), "{url}");
         assert!(shop.client.put_endpoint(PutEndpointRequest { off: true, ..request }).await.is_err(), "{url}");
     }
+    let [name, url, customer] = ["typo", "http://127.0.0.1:9/", "c00"].map(String::from);
+    let refused = shop.client.put_endpoint(PutEndpointRequest { name, url, customer, ..Default::default() }).await;
+    assert!(refused.expect_err("there is no such customer").to_string().contains("c00"));
+
     let inbox = receiver(&shop, |body| if body.contains("bill.issued") { 400 } else { 200 }).await?;
     shop.bill(1).await?;
     shop.run("payments receive --customer c0 --amount 10 --reference cash").await?;

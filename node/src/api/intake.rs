@@ -17,7 +17,8 @@ use reckoner_shard::placement::slot_of;
 use super::books_wire::needed;
 use crate::bank::camt::{StatementEntry, StatementFile};
 use crate::bank::day_layout::{DayEntry, DayLayout, EntryOrigin};
-use crate::bank::span::{self, KnownSpan, StatementSpan};
+use crate::bank::repeats;
+use crate::bank::span::{KnownSpan, StatementSpan};
 use crate::base::error::ApiError;
 use crate::drive::provider_book::change_tables;
 use crate::gate::caller;
@@ -38,27 +39,21 @@ struct NewSpan {
 /// Records what is new in a file. A refusal has recorded nothing.
 pub async fn record_file(
     context: &Arc<Context>,
-    StatementFile { entries: mut read, mut spans }: StatementFile,
+    mut file: StatementFile,
     new_account: bool,
     further: bool,
 ) -> Result<RecordedEntries, ApiError> {
     calls::latest_map(context).await?;
     if !new_account {
-        context.meta.state().commerce().check_accounts(&spans)?;
+        context.meta.state().commerce().check_accounts(&file.spans)?;
     }
 
     // A balance of a day that cannot be imported would ask for statements for ever.
     let today = Day::of(caller::now(context));
-    spans.retain(|own| own.has_entries() || day_in(own.day, today).is_ok());
+    file.spans.retain(|own| own.has_entries() || day_in(own.day, today).is_ok());
 
-    // A longer statement may show a known day in another form.
-    let repeated = span::repeated_days(&spans, &context.meta.state().commerce().statements);
-    spans.retain(|own| !repeated.contains(&own.mark()));
-    read.retain(|own| !repeated.contains(&own.statement));
-    if !further {
-        context.meta.state().commerce().check_twins(&spans)?;
-    }
-    let (read, spans) = drop_known(context, read, &spans, further).await?;
+    repeats::sort_out(&mut file, &context.meta.state().commerce().statements, further).map_err(conflict)?;
+    let (read, spans) = drop_known(context, file.entries, &file.spans, further).await?;
     record(context, read, spans).await
 }
 
@@ -98,8 +93,7 @@ async fn drop_known(
         };
         let entries: Vec<DayEntry> = whole.iter().map(entry).collect();
 
-        let laid = layout.lay(&entries, is_further);
-        let (laid, is_known) = laid.map_err(|detail| Refusal::new(Reason::VersionConflict, detail))?;
+        let (laid, is_known) = layout.lay(&entries, is_further).map_err(conflict)?;
         let stays = |at: &usize| !is_known[*at] || entries[*at].origin == EntryOrigin::Itself;
         new.0.extend((0..whole.len()).filter(stays).flat_map(|at| whole[at].iter().cloned()));
         if known.iter().all(|own| own.span != *span) {
@@ -108,13 +102,14 @@ async fn drop_known(
         new.1.push(NewSpan { laid, apart });
     }
 
-    if let Some((own, other)) = span::redated(&known, count).filter(|_| !is_further) {
-        let next =
-            "if the bank has dated entries anew, leave it; else import what is missing before it, or use --further";
-        let detail = format!("{} may repeat {}; {next}", own.name(), other.name());
-        return Err(Refusal::new(Reason::VersionConflict, detail).into());
+    if !is_further {
+        repeats::check_dates(&known, count).map_err(conflict)?;
     }
     Ok(new)
+}
+
+fn conflict(detail: String) -> Refusal {
+    Refusal::new(Reason::VersionConflict, detail)
 }
 
 /// Records statements and their entries. The spans go first, so of two imports that race only one records anything.

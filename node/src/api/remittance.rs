@@ -24,7 +24,24 @@ const NUMBER_PARTS_MAX: usize = 6;
 /// A customer and its payer, and the names of some of that one's items.
 pub type CitedBills = ((AccountId, AccountId), Vec<String>);
 
-/// The bills that a text names, where they are of one payer.
+/// Bills that were taken over, by the parts of their numbers.
+pub type OpeningsByNumber = BTreeMap<Vec<String>, Vec<Opening>>;
+
+/// The bills that a transfer is for, ours or taken over. A text that may mean two payers finds none.
+pub fn bills_meant(
+    entry: &BankEntry,
+    text: &str,
+    payers: &BTreeMap<String, AccountId>,
+    openings: &OpeningsByNumber,
+) -> Option<CitedBills> {
+    let old = openings_cited(entry, text, openings);
+    let Some(ours) = bills_cited(text, payers) else { return old };
+    let (_, payer) = &ours.0;
+    let is_of_other = old.as_ref().is_some_and(|((_, other), _)| other != payer);
+    (!is_of_other && !names_another_payer(text, payer, openings)).then(|| old.unwrap_or(ours))
+}
+
+/// Our own bills that a text names, where they are of one payer.
 pub fn bills_cited(text: &str, payers: &BTreeMap<String, AccountId>) -> Option<CitedBills> {
     let known = |(name, number): (String, u64)| {
         let is_exact = payers.contains_key(&name);
@@ -45,9 +62,9 @@ fn spellings(name: &str) -> BTreeSet<String> {
     BTreeSet::from([name.to_owned(), lower, capital])
 }
 
-/// Bills that were taken over, by what their payers know them as: the name without `old-`, in its parts.
-pub fn by_number(openings: Vec<Opening>) -> BTreeMap<Vec<String>, Vec<Opening>> {
-    let mut all: BTreeMap<_, Vec<Opening>> = BTreeMap::new();
+/// Payers know a bill that was taken over by its name without `old-`.
+pub fn by_number(openings: Vec<Opening>) -> OpeningsByNumber {
+    let mut all = OpeningsByNumber::new();
     for own in openings {
         all.entry(number_parts(own.name.strip_prefix("old-").unwrap_or(&own.name))).or_default().push(own);
     }
@@ -65,11 +82,7 @@ fn number_parts(text: &str) -> Vec<String> {
 
 /// Another system's number may be any word, so money goes to a payer only where it is exactly what is unpaid of the
 /// named bills of that one payer.
-pub fn openings_cited(
-    entry: &BankEntry,
-    text: &str,
-    openings: &BTreeMap<Vec<String>, Vec<Opening>>,
-) -> Option<CitedBills> {
+fn openings_cited(entry: &BankEntry, text: &str, openings: &OpeningsByNumber) -> Option<CitedBills> {
     let mut named: BTreeMap<(&str, &str), Vec<&Opening>> = BTreeMap::new();
     for own in openings_named(text, openings) {
         if own.currency == entry.currency.as_str() {
@@ -84,13 +97,13 @@ pub fn openings_cited(
 }
 
 /// Whether a text names an old bill of another payer beside the bills of this one.
-pub fn names_another_payer(text: &str, payer: &AccountId, openings: &BTreeMap<Vec<String>, Vec<Opening>>) -> bool {
+fn names_another_payer(text: &str, payer: &AccountId, openings: &OpeningsByNumber) -> bool {
     let own = format!("{payer}-").to_lowercase();
     let rest: Vec<&str> = words_of(text).filter(|word| !word.to_lowercase().starts_with(&own)).collect();
     openings_named(&rest.join(" "), openings).iter().any(|other| other.payer != payer.as_str())
 }
 
-fn openings_named<'o>(text: &str, openings: &'o BTreeMap<Vec<String>, Vec<Opening>>) -> Vec<&'o Opening> {
+fn openings_named<'o>(text: &str, openings: &'o OpeningsByNumber) -> Vec<&'o Opening> {
     let parts = number_parts(text);
     let numbers: BTreeSet<&[String]> = (1..=NUMBER_PARTS_MAX).flat_map(|size| parts.windows(size)).collect();
     numbers.into_iter().filter_map(|number| openings.get(number)).flatten().collect()

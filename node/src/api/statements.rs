@@ -19,7 +19,7 @@ use reckoner_shard::machine::command::Done;
 use reckoner_shard::placement::slot_of;
 
 use super::books_wire::{needed, payer_in};
-use super::remittance::{self, CitedBills};
+use super::remittance::{self, CitedBills, OpeningsByNumber};
 use super::{bank_files, intake};
 use crate::bank::camt::{self, StatementEntry};
 use crate::bank::pain;
@@ -95,6 +95,11 @@ async fn decide(
     payers: &BTreeMap<String, AccountId>,
 ) -> Result<Vec<PlacedEntry>, ApiError> {
     let is_transfer = |own: &StatementEntry| own.amount > 0 && own.return_code.is_none();
+    let mut openings = OpeningsByNumber::new();
+    if read.iter().any(is_transfer) {
+        openings = remittance::by_number(context.client.all_openings().await.map_err(ApiError::of_client)?);
+    }
+
     let mut bookings = Vec::with_capacity(read.len());
     for (own, entry) in read.iter().zip(entries) {
         let batch = match own.batch.as_deref().and_then(pain::batch_of) {
@@ -105,35 +110,12 @@ async fn decide(
             (Some(id), _) => to_payment(entry, id, own.return_code.is_some()),
             (None, Some(booking)) => booking,
             (None, None) if own.amount == 0 => without_payer(entry, Some(Placement::Other)),
-            (None, None) => match remittance::bills_cited(&own.text, payers).filter(|_| is_transfer(own)) {
+            (None, None) if !is_transfer(own) => without_payer(entry, None),
+            (None, None) => match remittance::bills_meant(&entry, &own.text, payers, &openings) {
                 Some(bills) => to_payer(entry, bills),
                 None => without_payer(entry, None),
             },
         });
-    }
-
-    // A text may name bills that were taken over. Finding these costs a walk over all payers.
-    let is_by_text = |(booking, own): &(&mut PlacedEntry, &StatementEntry)| {
-        is_transfer(own) && matches!(booking.entry.placement, None | Some(Placement::Payer { .. }))
-    };
-    let transfers: Vec<_> = bookings.iter_mut().zip(read).filter(is_by_text).collect();
-    if !transfers.is_empty() {
-        let openings = remittance::by_number(context.client.all_openings().await.map_err(ApiError::of_client)?);
-        for (booking, own) in transfers {
-            let old = remittance::openings_cited(&booking.entry, &own.text, &openings);
-            let is_clear = match &booking.entry.placement {
-                Some(Placement::Payer { payer, .. }) => {
-                    old.as_ref().is_none_or(|((_, other), _)| other == payer)
-                        && !remittance::names_another_payer(&own.text, payer, &openings)
-                }
-                _ => true,
-            };
-            match old {
-                _ if !is_clear => *booking = without_payer(booking.entry.clone(), None),
-                Some(bills) => *booking = to_payer(booking.entry.clone(), bills),
-                None => (),
-            }
-        }
     }
     Ok(bookings)
 }

@@ -195,7 +195,7 @@ fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), S
     let account = format!("{} {currency}", cut(account, 40));
     let empty = |day, opening| {
         let (account, references) = (account.clone(), Some(0));
-        StatementSpan { account, day, opening, closing: opening, turnover: 0, references, content: 0 }
+        StatementSpan { account, day, opening, closing: opening, turnover: 0, references, content: 0, issue: None }
     };
     let mut days: BTreeMap<Date, StatementSpan> = BTreeMap::new();
     for parts in entries.chunk_by(|_, next| !next.key.is_first()) {
@@ -206,6 +206,8 @@ fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), S
         let hashes = parts.iter().map(|own| short_hash(&format!("{:?} {} {}", own.key.hash, own.amount, own.text)));
         span.content = hashes.fold(span.content, u64::wrapping_add);
     }
+    let issue = statement.text("Id").filter(|_| days.len() == 1).map(short_hash);
+    days.values_mut().filter(|span| span.references.is_none()).for_each(|span| span.issue = issue);
     let marks: BTreeMap<Date, u64> = days.iter().map(|(day, span)| (*day, span.mark())).collect();
     entries.iter_mut().for_each(|own| (own.statement, own.key.equals) = (marks[&own.day], keys.equals[&own.key.hash]));
     file.spans

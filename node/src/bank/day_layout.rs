@@ -206,7 +206,7 @@ mod tests {
             let (turnover, closing) = path_of(opening, &entries)[entries.len()];
             let references = entries.iter().all(|own| own.has_reference).then_some(entries.len());
             let (account, content) = ("DE89 EUR".to_owned(), if entries.is_empty() { 0 } else { content + 1 });
-            let span = StatementSpan { account, day, opening, closing, turnover, references, content };
+            let span = StatementSpan { account, day, opening, closing, turnover, references, content, issue: None };
 
             let Ok((laid, is_known)) = DayLayout::new(&span, &known).lay(&entries, text.starts_with('!')) else {
                 return "refused".to_owned();

@@ -6,6 +6,7 @@
 pub mod camt;
 pub mod day_layout;
 pub mod pain;
+pub mod repeats;
 pub mod span;
 mod values;
 mod xml;

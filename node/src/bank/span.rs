@@ -1,5 +1,5 @@
 //! The part of an account's day that one statement shows, and where a statement is missing between days. How the
-//! statements of one day fit together is in `day_layout`.
+//! statements of one day fit together is in `day_layout`, and which of them come again in `repeats`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +22,9 @@ pub struct StatementSpan {
     pub references: Option<usize>,
     /// A hash of its entries, whatever their order; 0 where it has none and only states a balance.
     pub content: u64,
+    /// A hash of its statement's id, where that shows this day alone and has an entry without a reference. Nothing
+    /// else tells it from a further statement with equal entries.
+    pub issue: Option<u64>,
 }
 
 /// A span that was imported, with its place among those of its day.
@@ -44,8 +47,8 @@ impl StatementSpan {
 
     /// A number that stands for it.
     pub fn mark(&self) -> u64 {
-        let StatementSpan { account, day, opening, closing, content, .. } = self;
-        short_hash(&format!("{account} {day} {opening} {closing} {content}"))
+        let StatementSpan { account, day, opening, closing, content, issue, .. } = self;
+        short_hash(&format!("{account} {day} {opening} {closing} {content} {}", issue.unwrap_or(0)))
     }
 
     /// What a refusal or a task calls it.
@@ -61,27 +64,6 @@ impl StatementSpan {
     pub fn has_entries(&self) -> bool {
         self.content != 0
     }
-
-    /// Whether a known statement has its day and balances, and other entries of no less turnover. It may be the same
-    /// one in another form, or a further one after the account has come back to its opening. Only a person knows.
-    pub fn is_twin_of(&self, other: &StatementSpan) -> bool {
-        let has_balances = self.is_of_day(other) && (self.opening, self.closing) == (other.opening, other.closing);
-        has_balances && self != other && self.has_entries() && other.has_entries() && self.turnover <= other.turnover
-    }
-}
-
-/// The marks of those days of a longer file that are known in another form. Such a day cannot be a further statement,
-/// unless the account has come back to its opening balance.
-pub fn repeated_days(new: &[StatementSpan], known: &[KnownSpan]) -> Vec<u64> {
-    let known = || known.iter().map(|own| &own.span);
-    let is_repeated = |own: &&StatementSpan| {
-        let mut of_day = known().chain(new).filter(|other| other.is_of_day(own));
-        new.iter().any(|other| other.day != own.day)
-            && known().all(|other| other != *own)
-            && known().any(|other| own.is_twin_of(other))
-            && of_day.all(|other| other.closing != own.opening)
-    };
-    new.iter().filter(is_repeated).map(StatementSpan::mark).collect()
 }
 
 /// The statements before which another is missing. Wherever the known entries of an account begin, others must end at
@@ -108,18 +90,6 @@ pub fn gaps(known: &[KnownSpan]) -> Vec<&StatementSpan> {
         gaps.extend(beginnings);
     }
     gaps
-}
-
-/// A new span and a known one of another day that may have the same entries: they begin or end at one balance, and the
-/// new ones make a gap. The first `count` of `all` are the known ones.
-pub fn redated(all: &[KnownSpan], count: usize) -> Option<(&StatementSpan, &StatementSpan)> {
-    let (known, new) = all.split_at(count);
-    let may_repeat = |(own, other): &(&StatementSpan, &StatementSpan)| {
-        let shares_end = own.opening == other.opening || own.closing == other.closing;
-        own.account == other.account && own.day != other.day && shares_end && own.has_entries() && other.has_entries()
-    };
-    let mut pairs = new.iter().flat_map(|own| known.iter().map(move |other| (&own.span, &other.span)));
-    pairs.find(may_repeat).filter(|_| gaps(all).len() > gaps(known).len())
 }
 
 /// Of the statements of one day, in the order of the day: those that begin, and those that end, where no other of them

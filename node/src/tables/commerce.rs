@@ -143,16 +143,6 @@ impl CommerceState {
         Err(Refusal::new(Reason::InvalidValue, detail))
     }
 
-    /// Refuses a new statement that may be a known one in another form.
-    pub fn check_twins(&self, spans: &[StatementSpan]) -> Result<(), Refusal> {
-        let known = || self.statements.iter().map(|own| &own.span);
-        let mut new = spans.iter().filter(|own| known().all(|known| known != *own));
-        let Some(own) = new.find(|own| known().any(|known| own.is_twin_of(known))) else { return Ok(()) };
-        let next = "if this is that one in another form, leave it; if it is a further one, import it with --further";
-        let detail = format!("{} came with other entries before; {next}", own.name());
-        Err(Refusal::new(Reason::VersionConflict, detail))
-    }
-
     /// Applies a change; false where it changes nothing.
     pub fn apply(&mut self, change: CommerceChange) -> Result<bool, Refusal> {
         match change {

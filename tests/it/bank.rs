@@ -1,5 +1,6 @@
 //! Direct debits leave in a file that can be asked for again, and statements book each entry once, however they come.
 
+use futures::future::try_join_all;
 use reckoner_client::proto::{ImportStatementRequest, PutBankFileRequest, PutOpeningRequest};
 use reckoner_node::bank::pain;
 use reckoner_tests::shop::{Shop, eventually};
@@ -433,6 +434,36 @@ async fn a_reversal_takes_its_transfer_back_and_a_text_of_two_payers_finds_none(
     let entries = [("D", 2_500, &*one), ("E", 1_800, &two), ("F", 1_100, &one)];
     let reply = shop.client.import_statement(statement(("04", 0), &entries, 0)).await?;
     assert_eq!(reply.entries.iter().map(|own| &*own.state).collect::<Vec<_>>(), ["unplaced", "unplaced", "placed"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_text_names_old_bills_beside_new_ones_and_a_reversal_finds_its_own_transfer() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 1, json!({})).await?;
+    shop.bill(1).await?;
+    shop.clock.go("2026-10-06");
+    for (name, amount, due) in [("old-4711", "70", "2026-08-15"), ("old-4712", "40", "2026-09-15")] {
+        let [customer, name, amount, due] = ["c0", name, amount, due].map(String::from);
+        shop.client.put_opening(PutOpeningRequest { customer, name, amount, due, ..Default::default() }).await?;
+    }
+    let text = |bills: &str, rest: &str| format!("<TxDtls>{rest}<RmtInf><Ustrd>{bills}</Ustrd></RmtInf></TxDtls>");
+    let unpaid = async || {
+        let all = shop.client.all_openings().await?;
+        anyhow::Ok(all.iter().map(|own| format!("{} {}", own.name, own.unpaid)).collect::<Vec<_>>())
+    };
+
+    // Both transfers are of 50: the bill of 10 with the old one of 40, and a part of the old one of 70.
+    let [first, second] = ["c0-0001 4712", "c0-0001 4711"].map(|bills| text(bills, ""));
+    let request = statement(("02", 0), &[("A", 5_000, &first)], 0);
+    let replies = try_join_all((0..8).map(|_| shop.client.import_statement(request.clone()))).await?;
+    assert_eq!(replies.iter().map(|own| own.entries.len()).sum::<usize>(), 1, "it is new to one of them");
+    assert_eq!(unpaid().await?, ["old-4711 70.00"]);
+    shop.client.import_statement(statement(("03", 5_000), &[("B", 5_000, &second)], 0)).await?;
+    assert_eq!(unpaid().await?, ["old-4711 20.00"]);
+
+    let back = text("c0-0001 4712", "<RtrInf><Rsn><Cd>AM05</Cd></Rsn></RtrInf>");
+    shop.client.import_statement(statement(("04", 10_000), &[("C", -5_000, &back)], 0)).await?;
+    assert_eq!(unpaid().await?, ["old-4711 20.00", "old-4712 40.00"]);
     Ok(())
 }
 

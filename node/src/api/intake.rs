@@ -1,7 +1,7 @@
 //! Takes the entries of a statement in, each once however often and in whatever form it comes. Where their money goes
 //! is the matter of `statements`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use reckoner_shard::base::money::Money;
@@ -27,8 +27,8 @@ use crate::routing::books;
 use crate::routing::context::Context;
 use crate::tables::commerce::CommerceChange;
 
-/// The entries that no other statement has, each once, and the ids of those that were recorded just now.
-pub type RecordedEntries = (Vec<(StatementEntry, BankEntry)>, BTreeSet<Box<str>>);
+/// The entries that no other statement has, each once.
+pub type RecordedEntries = Vec<(StatementEntry, BankEntry)>;
 
 /// A span of the file, with the marks of the statements that have none of its new entries.
 struct NewSpan {
@@ -126,7 +126,7 @@ async fn record(
 
     // An entry's first transaction finds its place, and the others follow.
     let mut open: Vec<usize> = (0..read.len()).filter(|at| read[*at].key.is_first()).collect();
-    let (mut recorded, mut new) = (BTreeMap::new(), BTreeSet::new());
+    let mut recorded = BTreeMap::new();
     while !open.is_empty() {
         let record = |at: &usize| {
             let (entry, apart) = (entries[*at].clone(), apart[&read[*at].statement].clone());
@@ -148,8 +148,8 @@ async fn record(
 
                 // One statement has shown its sum, the other its transactions. The first stands.
                 Err(refusal) if refusal.reason == Reason::VersionConflict => (),
-                result => {
-                    new.extend((result? == Done::Changed).then(|| entries[at].id.clone()));
+                Err(refusal) => return Err(refusal.into()),
+                Ok(_) => {
                     recorded.entry(entries[at].id.clone()).or_insert(at);
                     open.extend(at + 1..=at + others);
                 }
@@ -160,7 +160,7 @@ async fn record(
     change_tables(context, &CommerceChange::Statements(whole.collect())).await?;
 
     let all = read.into_iter().zip(entries).enumerate();
-    Ok((all.filter(|(at, (_, entry))| recorded.get(&entry.id) == Some(at)).map(|(_, own)| own).collect(), new))
+    Ok(all.filter(|(at, (_, entry))| recorded.get(&entry.id) == Some(at)).map(|(_, own)| own).collect())
 }
 
 fn day_in(date: jiff::civil::Date, today: Day) -> Result<Day, ApiError> {

@@ -1,5 +1,6 @@
 //! Finds the payer and the bills that the text of a transfer names. Booking it is the matter of `statements`.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use reckoner_client::proto::{ListPayersRequest, Opening, Payment};
@@ -35,10 +36,19 @@ pub fn bills_meant(
     openings: &OpeningsByNumber,
 ) -> Option<CitedBills> {
     let old = openings_cited(entry, text, openings);
-    let Some(ours) = bills_cited(text, payers) else { return old };
-    let (_, payer) = &ours.0;
-    let is_of_other = old.as_ref().is_some_and(|((_, other), _)| other != payer);
-    (!is_of_other && !names_another_payer(text, payer, openings)).then(|| old.unwrap_or(ours))
+    let Some(((root, payer), mut items)) = bills_cited(text, payers) else { return old };
+
+    let prefix = format!("{payer}-").to_lowercase();
+    let rest: Vec<&str> = words_of(text).filter(|word| !word.to_lowercase().starts_with(&prefix)).collect();
+    let beside = openings_named(&rest.join(" "), openings);
+    if beside.iter().any(|own| own.payer != payer.as_str()) {
+        return None;
+    }
+    if let Some(old) = old {
+        return Some(old).filter(|((_, other), _)| *other == payer);
+    }
+    items.extend(beside.iter().filter(|own| own.currency == entry.currency.as_str()).map(|own| own.name.clone()));
+    Some(((root, payer), items))
 }
 
 /// Our own bills that a text names, where they are of one payer.
@@ -62,17 +72,22 @@ fn spellings(name: &str) -> BTreeSet<String> {
     BTreeSet::from([name.to_owned(), lower, capital])
 }
 
-/// Payers know a bill that was taken over by its name without `old-`.
+/// Leaves out those whose number any text may have.
 pub fn by_number(openings: Vec<Opening>) -> OpeningsByNumber {
     let mut all = OpeningsByNumber::new();
     for own in openings {
-        all.entry(number_parts(own.name.strip_prefix("old-").unwrap_or(&own.name))).or_default().push(own);
+        all.entry(old_number(&own.name)).or_default().push(own);
     }
 
     // Texts are full of days, months and years.
     let is_date = |part: &str| part.parse().is_ok_and(|own: u32| own <= 31 || (2000..2100).contains(&own));
     all.retain(|parts, _| !parts.iter().all(|part| is_date(part)));
     all
+}
+
+/// Payers know a bill that was taken over by its name without `old-`.
+fn old_number(name: &str) -> Vec<String> {
+    number_parts(name.strip_prefix("old-").unwrap_or(name))
 }
 
 /// Banks change case and punctuation, so `RE-2025/17` is `re`, `2025` and `17`.
@@ -96,13 +111,6 @@ fn openings_cited(entry: &BankEntry, text: &str, openings: &OpeningsByNumber) ->
     Some((payer_in(customer, payer).ok()?, items.iter().map(|own| own.name.clone()).collect()))
 }
 
-/// Whether a text names an old bill of another payer beside the bills of this one.
-fn names_another_payer(text: &str, payer: &AccountId, openings: &OpeningsByNumber) -> bool {
-    let own = format!("{payer}-").to_lowercase();
-    let rest: Vec<&str> = words_of(text).filter(|word| !word.to_lowercase().starts_with(&own)).collect();
-    openings_named(&rest.join(" "), openings).iter().any(|other| other.payer != payer.as_str())
-}
-
 fn openings_named<'o>(text: &str, openings: &'o OpeningsByNumber) -> Vec<&'o Opening> {
     let parts = number_parts(text);
     let numbers: BTreeSet<&[String]> = (1..=NUMBER_PARTS_MAX).flat_map(|size| parts.windows(size)).collect();
@@ -118,7 +126,7 @@ fn words_of(text: &str) -> impl Iterator<Item = &str> {
 pub async fn payment_reversed(
     context: &Context,
     (own, id): (&StatementEntry, &str),
-    (root, payer): (AccountId, AccountId),
+    ((root, payer), bills): CitedBills,
     taken: &BTreeSet<PaymentId>,
 ) -> Result<Option<PaymentId>, ApiError> {
     let amount = -(own.amount + own.fee);
@@ -128,14 +136,27 @@ pub async fn payment_reversed(
         books => books?.payers,
     };
 
-    // Transfers of one amount are alike, but a debit's return also concerns its mandate.
     let payments: Vec<Payment> = books.into_iter().flat_map(|own| own.payments).collect();
     let is_open = |payment: &&Payment| {
         let is_received = payment.route == Route::Bank.word() && payment.state == "received";
         let has_amount = payment.amount.parse() == Ok(Money(amount)) && payment.currency == own.currency;
         is_received && has_amount && payment.id.parse().is_ok_and(|id| !taken.contains(&id))
     };
-    let open: Vec<&Payment> = payments.iter().filter(is_open).collect();
+    let mut open: Vec<&Payment> = payments.iter().filter(is_open).collect();
+
+    // The payment that was for the named bills comes before one that named none. One for other bills is not meant.
+    let parts = number_parts(&own.text);
+    let is_old = |item: &str| {
+        let number = old_number(item);
+        !number.is_empty() && parts.windows(number.len()).any(|window| window == number)
+    };
+    let named = |payment: &Payment| payment.covers.iter().filter(|item| bills.contains(item) || is_old(item)).count();
+    open.retain(|own| bills.is_empty() || own.covers.is_empty() || named(own) > 0);
+    let fit = |payment: &Payment| (named(payment), Reverse(payment.covers.len()));
+    let best = open.iter().map(|own| fit(own)).max();
+    open.retain(|own| Some(fit(own)) == best);
+
+    // The transfers that are left are alike, but a debit's return also concerns its mandate.
     let is_clear = open.len() == 1 || open.iter().all(|own| own.instrument.is_empty());
     let known = payments.iter().find(|payment| payment.entries.iter().any(|entry| entry == id));
     Ok(known.or(open.last().copied().filter(|_| is_clear)).and_then(|payment| payment.id.parse().ok()))

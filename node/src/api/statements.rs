@@ -42,7 +42,7 @@ struct PlacedEntry {
 #[derive(Clone, Copy, Default)]
 struct ImportResult {
     is_booked: bool,
-    /// No earlier import has booked it or left it to a person.
+    /// No other import has booked it or left it to a person.
     is_ended_now: bool,
 }
 
@@ -51,7 +51,7 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
     let read = workers::run(context.workers.as_ref(), move || camt::read(&xml)).await;
     let file = read.map_err(|lost| ApiError::unavailable(lost.to_string()))?.map_err(ApiError::invalid)?;
     let count = file.entries.len();
-    let (recorded, mut new) = intake::record_file(context, file, new_account, further).await?;
+    let recorded = intake::record_file(context, file, new_account, further).await?;
     let (read, entries): (Vec<StatementEntry>, Vec<BankEntry>) = recorded.into_iter().unzip();
 
     // Reversals come last, since what they take back may be in the same file.
@@ -66,12 +66,14 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
             let has_reference = own.reference.is_some() && other.reference == own.reference;
             other.amount == -(own.amount + own.fee) && (has_reference || other.text == own.text)
         };
-        let of_transfer = || match &sources.iter().zip(&bookings).find(is_reversed)?.1.entry.placement {
-            Some(Placement::Payer { root, payer }) => Some((root.clone(), payer.clone())),
+        let of_transfer = || match &sources.iter().zip(&bookings).find(is_reversed)?.1.changes[..] {
+            [(_, SlotAction::Payer { root, payer, action: PayerAction::Transfer { items, .. } })] => {
+                Some(((root.clone(), payer.clone()), items.clone()))
+            }
             _ => None,
         };
-        let found = match remittance::bills_cited(&own.text, &payers).map(|bills| bills.0).or_else(of_transfer) {
-            Some(payer) => remittance::payment_reversed(context, (own, &entry.id), payer, &taken).await?,
+        let found = match remittance::bills_cited(&own.text, &payers).or_else(of_transfer) {
+            Some(bills) => remittance::payment_reversed(context, (own, &entry.id), bills, &taken).await?,
             None => None,
         };
         taken.extend(found);
@@ -79,10 +81,8 @@ pub async fn import(context: &Arc<Context>, request: ImportStatementRequest) -> 
     }
     results.extend(import_all(context, &bookings[results.len()..]).await?);
 
-    // An import that broke off has left entries behind, which are new to whoever repeats it.
-    let ended = bookings.iter().zip(&results).filter(|(_, result)| result.is_ended_now);
-    new.extend(ended.map(|(own, _)| own.entry.id.clone()));
-    let new = bookings.into_iter().zip(results).filter(|(own, _)| new.contains(&own.entry.id));
+    // An entry is new to the one import that ends it, also where another has broken off or runs beside it.
+    let new = bookings.into_iter().zip(results).filter(|(_, result)| result.is_ended_now);
     let entries: Vec<_> = new.map(|(own, result)| entry_out(own.entry, result.is_booked)).collect();
     Ok(ImportStatementReply { known: (count - entries.len()) as u32, entries })
 }
@@ -135,15 +135,15 @@ async fn import_round(context: &Arc<Context>, round: &[PlacedEntry]) -> Result<V
         (0..round.len()).filter(|at| verdicts[*at].is_ok() && round[*at].entry.placement.is_some()).collect();
     let booked = book(context, &fitting.iter().map(|at| &round[*at]).collect::<Vec<_>>(), false).await?;
     let mut results = vec![ImportResult::default(); round.len()];
-    for (at, result) in fitting.into_iter().zip(booked) {
-        results[at] = ImportResult { is_booked: result.is_ok(), is_ended_now: result == Ok(Done::Changed) };
+    for (at, (result, is_ended_now)) in fitting.into_iter().zip(booked) {
+        results[at] = ImportResult { is_booked: result.is_ok(), is_ended_now };
     }
 
     let left: Vec<usize> = (0..round.len()).filter(|at| !results[*at].is_booked).collect();
     let leave =
         |at: &usize| (slot_of(&round[*at].entry.id), SlotAction::LeaveEntry { id: round[*at].entry.id.clone() });
     for (at, result) in left.iter().zip(books::change_all(context, left.iter().map(leave).collect()).await?) {
-        results[*at].is_ended_now = result == Ok(Done::Changed);
+        results[*at].is_ended_now |= result == Ok(Done::Changed);
     }
     Ok(results)
 }
@@ -180,7 +180,7 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
     if before != booking.entry.placement {
         dry_run(context, vec![&booking.changes]).await?.remove(0)?;
     }
-    book(context, &[&booking], true).await?.remove(0)?;
+    book(context, &[&booking], true).await?.remove(0).0?;
     Ok(entry_out(booking.entry, true))
 }
 
@@ -232,13 +232,13 @@ async fn dry_run(context: &Arc<Context>, lists: Vec<&[BooksChange]>) -> Result<V
     Ok(trials.iter().map(verdict).collect())
 }
 
-/// Takes recorded entries to their placements, and answers `Changed` for those that were not there yet. A placement
+/// Takes recorded entries to their placements, and answers for each whether this call has finished it. A placement
 /// that the books refuse is taken back.
 async fn book(
     context: &Arc<Context>,
     bookings: &[&PlacedEntry],
     by_hand: bool,
-) -> Result<Vec<Result<Done, Refusal>>, ApiError> {
+) -> Result<Vec<(Result<Done, Refusal>, bool)>, ApiError> {
     let of_entry = |own: &PlacedEntry, action| (slot_of(&own.entry.id), action);
     let place = |own: &PlacedEntry, placement| {
         of_entry(own, SlotAction::PlaceEntry { id: own.entry.id.clone(), placement, by_hand })
@@ -249,7 +249,7 @@ async fn book(
 
     let changes = decided.iter().flat_map(|at| bookings[*at].changes.iter().cloned()).collect();
     let mut booked = books::change_all(context, changes).await?.into_iter();
-    let mut ends = Vec::with_capacity(decided.len());
+    let (mut ends, mut finishes) = (Vec::with_capacity(decided.len()), BTreeMap::new());
     for at in decided {
         let own: Vec<_> = booked.by_ref().take(bookings[at].changes.len()).collect();
         let (booking, has_booked) = (bookings[at], own.iter().any(Result::is_ok));
@@ -261,13 +261,15 @@ async fn book(
 
         // Where a part was refused since the dry run, the list of work asks for the others to be undone.
         let id = booking.entry.id.clone();
+        finishes.insert(at, ends.len());
         ends.push(of_entry(booking, SlotAction::FinishEntry { id: id.clone() }));
         let in_part = booking.entry.placement.clone().filter(|_| results[at].is_err());
         let undo = in_part.map(|placement| SlotAction::UndoEntry { id, placement, step: UndoStep::Begin });
         ends.extend(undo.map(|action| of_entry(booking, action)));
     }
-    books::change_all(context, ends).await?;
-    Ok(results)
+    let ended = books::change_all(context, ends).await?;
+    let is_finished = |at| finishes.get(&at).is_some_and(|end| ended[*end] == Ok(Done::Changed));
+    Ok(results.into_iter().enumerate().map(|(at, result)| (result, is_finished(at))).collect())
 }
 
 fn without_payer(entry: BankEntry, placement: Option<Placement>) -> PlacedEntry {

@@ -227,8 +227,12 @@ impl Session<'_> {
         if let Some(known) = self.with_reference(reference)?.first() {
             let is_same = (known.direction, known.route, known.amount) == (Direction::In, route, amount.0)
                 && known.instrument.is_none();
+
+            // A payment that has come back covers what it had settled.
+            let is_covered = |name: &String| known.covers.contains(&ItemKey::owed(name, self.around.name));
+            let has_items = known.state != PaymentState::Received || names.iter().all(is_covered);
             return same_or_conflict(
-                is_same && amount.1.is_none_or(|own| own == known.currency),
+                is_same && has_items && amount.1.is_none_or(|own| own == known.currency),
                 taken(reference, known),
             );
         }

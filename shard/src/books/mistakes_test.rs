@@ -4,11 +4,11 @@ use super::action::PayerAction;
 use super::instrument::InstrumentState;
 use super::journal::RECEIVABLE;
 use super::payment::NoticeKind::{self, Received, Refused, Returned};
-use super::payment::RefusalClass::{Hard, Objected, Soft};
+use super::payment::RefusalClass::{Hard, Lost, Objected, Soft};
 use super::payment::{Dispute, Notice, Payment, PaymentState, Route};
 use super::reference::Reference;
 use super::session::BookedBill;
-use super::test_payer::{TestPayer, card, debit, euro, money};
+use super::test_payer::{TestPayer, card, debit, euro, money, names};
 use crate::base::payment_terms::FreeMoney;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
@@ -427,4 +427,43 @@ fn no_payback_is_asked_for_while_a_bill_is_contested() {
     assert_eq!(own.tasks(), ["contested"]);
     own.act(&PayerAction::Uphold { items: vec!["acme-0001".to_owned()] }).unwrap();
     assert_eq!(own.open(), "0001 50");
+}
+
+#[test]
+fn an_early_payment_on_request_is_followed_at_once_until_no_card_is_left() {
+    let mut own = TestPayer::on("2026-01-01");
+    own.act(&card("one")).unwrap();
+    own.act(&card("two")).unwrap();
+    own.bill("80", "2026-01-31");
+    own.act(&PayerAction::Pay { reference: "now".into(), items: Vec::new() }).unwrap();
+    for (at, (class, name)) in [(Lost, "one"), (Hard, "one"), (Hard, "two")].into_iter().enumerate() {
+        own.go("2026-01-01");
+        own.send();
+        assert_eq!(own.payer.payments[at].instrument.as_ref().map(|(name, _)| &**name), Some(name));
+        own.tell(at, Refused(class), "0");
+    }
+
+    // The request has ended, so a later card waits for the due day.
+    own.act(&card("three")).unwrap();
+    own.go("2026-01-30");
+    assert_eq!(own.last(), 2);
+    own.go("2026-01-31");
+    assert_eq!(own.last(), 3);
+}
+
+#[test]
+fn a_transfer_may_cite_the_credit_that_it_takes_off_and_a_receipt_keeps_its_items() {
+    let mut own = TestPayer::on("2026-01-01");
+    own.bill("80", "2026-01-10");
+    own.bill("100", "2026-01-20");
+    own.refund("20", 2);
+    let items = names(&["acme-0002", "acme-0003"]);
+    own.act(&PayerAction::Transfer { entry: "a".into(), amount: (money("80"), euro()), items }).unwrap();
+    assert_eq!(own.open(), "0001 80");
+
+    let mut receive = |item| {
+        let (reference, amount) = ("cash".into(), (money("10"), None));
+        own.act(&PayerAction::Receive { reference, route: Route::Bank, amount, items: names(&[item]) }).is_ok()
+    };
+    assert_eq!(["acme-0001", "acme-0001", "acme-0002"].map(&mut receive), [true, true, false]);
 }

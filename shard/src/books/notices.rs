@@ -334,8 +334,24 @@ impl Session<'_> {
             }
             RefusalClass::Objected | RefusalClass::Lost => (),
         }
+        if state == PaymentState::Refused && matches!(class, RefusalClass::Hard | RefusalClass::Lost) {
+            self.follow_request(&payment);
+        }
         if state == PaymentState::Refused && class != RefusalClass::Lost {
             self.watch_refused_cards();
+        }
+    }
+
+    /// Who has asked to pay gets the next try at once, even before the due day. That ends with the last instrument.
+    fn follow_request(&mut self, refused: &Payment) {
+        let (today, can_follow) = (self.today, self.payer.collector(refused.currency, self.today).is_some());
+        for key in &refused.covers {
+            let Some(item) = self.payer.ledger.get_mut(key).filter(|item| item.is_open()) else { continue };
+            if !can_follow {
+                item.next_try = item.next_try.map(|day| day.max(item.due));
+            } else if refused.reference.is_some() {
+                item.next_try = Some(today);
+            }
         }
     }
 

@@ -33,7 +33,14 @@ impl Session<'_> {
             let detail = format!("'{}' has {TRANSFERS_MAX} payments in its books; {next}", self.around.name);
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
-        let at = self.book_receipt(&Reference::Entry(entry.into()), Route::Bank, (amount, Some(currency)), names)?;
+
+        // Payers cite the credit documents that they have taken off. These are set off already.
+        let is_credit = |name: &String| match ItemKey::owed(name, self.around.name) {
+            ItemKey::Bill(number) => self.payer.ledger.get(&ItemKey::Credit(number)).is_some(),
+            _ => false,
+        };
+        let bills: Vec<String> = names.iter().filter(|name| !is_credit(name)).cloned().collect();
+        let at = self.book_receipt(&Reference::Entry(entry.into()), Route::Bank, (amount, Some(currency)), &bills)?;
         let link = EntryLink { id: entry.into(), is_return: false, before: PaymentState::Returned, fee: Money::ZERO };
         self.payer.payments[at].entries.push(link);
         Ok(())

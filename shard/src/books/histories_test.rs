@@ -2,6 +2,7 @@
 //! model that only adds up what the world did. `RECKONER_HISTORIES` says how many lives there are.
 
 use std::collections::BTreeMap;
+use std::panic::catch_unwind;
 
 use super::action::PayerAction;
 use super::day::Day;
@@ -173,7 +174,8 @@ fn live(seed: u64) {
 #[test]
 fn the_books_say_what_the_world_did() {
     let lives = std::env::var("RECKONER_HISTORIES").map_or(3_000, |count| count.parse().unwrap());
-    (0..lives).for_each(live);
+    let failed: Vec<u64> = (0..lives).filter(|seed| catch_unwind(|| live(*seed)).is_err()).take(5).collect();
+    assert!(failed.is_empty(), "the lives of the seeds {failed:?} have failed");
 }
 
 /// Of 100 payments 5 are refused and 1 comes back; of 1,000 one is disputed. Nobody types anything.

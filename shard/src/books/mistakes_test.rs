@@ -467,3 +467,29 @@ fn a_transfer_may_cite_the_credit_that_it_takes_off_and_a_receipt_keeps_its_item
     };
     assert_eq!(["acme-0001", "acme-0001", "acme-0002"].map(&mut receive), [true, true, false]);
 }
+
+#[test]
+fn a_payment_and_its_paybacks_are_forgotten_together() {
+    let mut own = TestPayer::on("2026-01-01");
+    own.act(&debit()).unwrap();
+    own.bill("80", "2026-01-20");
+    transfer(&mut own, "a", "80");
+    own.refund("80", 1);
+    own.pay_back("first", Some("30")).unwrap();
+    own.send();
+    own.tell(1, Received, "0");
+
+    // Nobody makes the bank file of the second payback for two years.
+    own.pay_back("second", None).unwrap();
+    own.go("2028-01-01");
+    own.bill("1", "2028-03-01");
+    own.look();
+    let states: Vec<PaymentState> = own.payer.payments.iter().map(|own| own.state).collect();
+    assert_eq!(states, [PaymentState::Received, PaymentState::Received, PaymentState::Planned]);
+
+    transfer(&mut own, "b", "1");
+    own.send();
+    own.tell(2, Received, "0");
+    own.go("2030-01-01");
+    assert_eq!((own.open(), own.payer.payments.len()), (String::new(), 0));
+}

@@ -2,6 +2,8 @@
 //! [`Session::finish`] then matches free money, drops what may no longer leave, lets the step fall and tells what is
 //! different: no action can forget one of these.
 
+use std::collections::BTreeSet;
+
 use super::day::Day;
 use super::event::{EventKind, PaymentSummary};
 use super::ledger::{Item, ItemKey, MEMORY_DAYS, PaymentId, total};
@@ -254,11 +256,15 @@ impl<'a> Session<'a> {
 
         let Payer { ledger, payments, pages, .. } = &mut self.payer;
         pages.retain(|page| page.ends_on() > today);
-        let is_free = |id| !ledger.free_of(id).is_zero();
-        payments.retain(|own| {
-            // What went back of a payment counts for as long as more could.
-            Day::of(own.changed_at) >= before || !own.has_ended() || is_free(own.id) || own.of.is_some_and(is_free)
-        });
+        let is_over =
+            |own: &Payment| Day::of(own.changed_at) < before && own.has_ended() && ledger.free_of(own.id).is_zero();
+        if payments.iter().any(is_over) {
+            // A payment and its paybacks leave together: a payback needs its source, and what went back of a payment
+            // counts for as long as more could.
+            let source = |own: &Payment| own.of.unwrap_or(own.id);
+            let staying: BTreeSet<PaymentId> = payments.iter().filter(|own| !is_over(own)).map(source).collect();
+            payments.retain(|own| staying.contains(&source(own)));
+        }
         ledger.forget(before, payments.iter().map(|own| own.id));
     }
 }

@@ -107,8 +107,15 @@ impl Session<'_> {
         }
         room(self.payer.instruments.len(), INSTRUMENTS_MAX, "instruments", "remove one")?;
 
+        // A new name does not make a card new: its scheme forbids another try after a hard refusal or within a limit.
+        let same = self.payer.instruments.iter().find(|own| own.means == *means);
+        if let Some(Instrument { name: known, state: InstrumentState::Dead, .. }) = same {
+            let detail = format!("'{name}' is the dead instrument '{known}'; add another one, or remove that first");
+            return Err(Refusal::new(Reason::InUse, detail));
+        }
         let (now, today, state) = (self.around.clock.now, self.today, InstrumentState::New);
-        let instrument = Instrument { name: name.into(), means: means.clone(), state, used: today, not_before: today };
+        let not_before = same.map_or(today, |own| own.not_before.max(today));
+        let instrument = Instrument { name: name.into(), means: means.clone(), state, used: today, not_before };
         self.events.push(EventKind::Instrument { name: name.into(), state: Some(state) });
         for item in self.payer.ledger.items_mut().iter_mut().filter(|item| item.is_open()) {
             // Whoever brings a new instrument wants it tried, also for bills whose retries are used up.

@@ -1,7 +1,7 @@
 //! Requests that come again after years, entries that were placed wrongly, and money that must not take a wrong way.
 
 use super::action::PayerAction;
-use super::instrument::InstrumentState;
+use super::instrument::{InstrumentState, Means};
 use super::journal::RECEIVABLE;
 use super::payment::NoticeKind::{self, Received, Refused, Returned};
 use super::payment::RefusalClass::{Hard, Lost, Objected, Soft};
@@ -492,4 +492,24 @@ fn a_payment_and_its_paybacks_are_forgotten_together() {
     own.tell(2, Received, "0");
     own.go("2030-01-01");
     assert_eq!((own.open(), own.payer.payments.len()), (String::new(), 0));
+}
+
+#[test]
+fn a_dead_card_is_dead_under_every_name() {
+    let named =
+        |name: &str| PayerAction::PutInstrument { name: name.into(), means: Means::Card { token: "one".into() } };
+    let mut own = paying(&named("first"));
+    own.act(&named("second")).unwrap();
+    own.tell(0, Refused(Hard), "0");
+    own.go("2026-02-20");
+    assert_eq!(own.last(), 0);
+    assert_eq!(own.act(&named("third")).unwrap_err().reason, Reason::InUse);
+
+    // The provider may have given the token a new card.
+    for name in ["first", "second"] {
+        own.act(&PayerAction::RemoveInstrument { name: name.into() }).unwrap();
+    }
+    own.act(&named("third")).unwrap();
+    own.go("2026-02-20");
+    assert_eq!(own.last(), 1);
 }

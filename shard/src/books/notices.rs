@@ -3,7 +3,7 @@
 
 use super::day::Day;
 use super::event::{EventKind, PaymentSummary};
-use super::instrument::{InstrumentState, Means};
+use super::instrument::{Instrument, InstrumentState, Means};
 use super::ledger::{Item, ItemKey, MEMORY_DAYS, PaymentId};
 use super::payer::Payer;
 use super::payment::{Direction, Dispute, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route, check_fee};
@@ -355,16 +355,18 @@ impl Session<'_> {
         }
     }
 
-    /// A dead instrument stays dead.
+    /// An answer is about the card or the account, under whichever names the payer has it. A dead one stays dead.
     fn set_instrument(&mut self, payment: &Payment, state: InstrumentState, not_before: Option<Day>) {
-        let instrument = self.payer.instruments.iter_mut().find(|own| payment.uses(&own.name, &own.means));
-        let Some(instrument) = instrument.filter(|own| own.state != InstrumentState::Dead) else { return };
-        if state == InstrumentState::Good {
-            instrument.used = self.today;
-        }
-        instrument.not_before = not_before.unwrap_or(instrument.not_before);
-        if std::mem::replace(&mut instrument.state, state) != state {
-            self.events.push(EventKind::Instrument { name: instrument.name.clone(), state: Some(state) });
+        let Some((_, means)) = &payment.instrument else { return };
+        let is_meant = |own: &&mut Instrument| own.means == *means && own.state != InstrumentState::Dead;
+        for instrument in self.payer.instruments.iter_mut().filter(is_meant) {
+            if state == InstrumentState::Good {
+                instrument.used = self.today;
+            }
+            instrument.not_before = not_before.unwrap_or(instrument.not_before);
+            if std::mem::replace(&mut instrument.state, state) != state {
+                self.events.push(EventKind::Instrument { name: instrument.name.clone(), state: Some(state) });
+            }
         }
     }
 }

@@ -1,6 +1,6 @@
 // Forms that change a row of a list or move money. They outlive their row, ask before they act, and act once.
 import { type ComponentChildren as Children, createContext } from "preact";
-import { useContext, useEffect, useRef, useState } from "preact/hooks";
+import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { may, newReference, type Operation } from "./api";
 import { Dialog, Form } from "./ui";
 
@@ -51,7 +51,12 @@ export function Confirmed(props: {
   const [reference] = useState(newReference);
   const [values, setValues] = useState<Values | undefined>(props.children ? undefined : {});
   const box = useRef<HTMLDivElement>(null);
-  useEffect(() => box.current?.querySelector<HTMLElement>(values ? ".review" : "input, select")?.focus(), [values]);
+
+  // The focus moves with the render. A moment later it would leave the field in which somebody has begun to type.
+  useLayoutEffect(
+    () => box.current?.querySelector<HTMLElement>(values ? ".review" : "input, select")?.focus(),
+    [values],
+  );
 
   // The second click of a double click on "Review" must not confirm.
   const ignoreDoubleClick = (event: MouseEvent) => values && event.detail > 1 && event.preventDefault();
@@ -71,7 +76,7 @@ export function Confirmed(props: {
           action={() => props.action(values, reference)}
           onBack={props.children ? () => setValues(undefined) : undefined}
         >
-          <p class="review" tabIndex={-1}>
+          <p class="review" tabIndex={-1} autofocus>
             {props.review(values)}
           </p>
         </Form>

@@ -161,7 +161,7 @@ describe("payments in the console", { skip }, () => {
     await page.getByLabel("IBAN").fill("DE02120300000000202051");
     await button(page, "Review").click();
     await button(page, "Make the file").click();
-    assert.match(await page.getByRole("dialog").locator(".notice").innerText(), /has 1 payment of 45\.00/);
+    assert.match(await page.getByRole("dialog").locator(".notice").innerText(), /has 1 payment of EUR\s45\.00/);
     const [file] = await Promise.all([page.waitForEvent("download"), button(page, "Download").click()]);
     assert.match((await (await file.createReadStream()).toArray()).join(""), new RegExp(`45\\.00.*${IBAN}`, "s"));
 

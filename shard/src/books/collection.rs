@@ -4,7 +4,7 @@
 use super::day::Day;
 use super::event::EventKind;
 use super::instrument::{Instrument, InstrumentState, Means};
-use super::ledger::{Item, ItemKey, total};
+use super::ledger::{Item, ItemKey, PaymentId, total};
 use super::payer::Payer;
 use super::payment::{Direction, Dispute, InstrumentCopy, Payment, PaymentState, RefusalClass, Route, UNDER_WAY_MAX};
 use super::reference::Reference;
@@ -98,12 +98,21 @@ impl Payer {
         self.ledger.currencies().into_iter().filter_map(in_currency).min()
     }
 
+    /// The paybacks that count against their sources: those under way, and those that have arrived.
+    fn paybacks(&self) -> impl Iterator<Item = &Payment> {
+        let has_gone = |own: &&Payment| own.state.is_under_way() || own.state == PaymentState::Received;
+        self.payments.iter().filter(|own| own.of.is_some()).filter(has_gone)
+    }
+
+    fn paid_back_of(&self, source: PaymentId) -> Money {
+        total(self.paybacks().filter(|own| own.of == Some(source)).map(|own| own.amount))
+    }
+
     /// How much of each payment can still go back, and how: those with free money first, then those whose bills a free
     /// credit is about, then the newest.
     fn returnable(&self, currency: Currency) -> Vec<(&Payment, Money, InstrumentCopy)> {
         let account = self.account_for(currency).map(|own| (own.name.clone(), own.means.clone()));
-        let has_gone = |own: &&Payment| own.state.is_under_way() || own.state == PaymentState::Received;
-        let gone: Vec<&Payment> = self.payments.iter().filter(|own| own.of.is_some()).filter(has_gone).collect();
+        let gone: Vec<&Payment> = self.paybacks().collect();
 
         let received = self.payments.iter().rev().filter(|own| own.state == PaymentState::Received);
         let received = received.filter(|own| own.direction == Direction::In && own.currency == currency);
@@ -291,8 +300,11 @@ impl Session<'_> {
         }
         if payment.direction == Direction::Out {
             let source = payment.of.and_then(|id| payer.payment(id));
-            return source
-                .is_some_and(|own| own.state == PaymentState::Received && own.dispute != Some(Dispute::Asked))
+            let is_there = |own: &Payment| own.state == PaymentState::Received && own.dispute != Some(Dispute::Asked);
+
+            // A payback that counted as refused may have arrived after all.
+            let is_enough = |own: &Payment| payer.paid_back_of(own.id) <= own.amount;
+            return source.is_some_and(|own| is_there(own) && is_enough(own))
                 && payer.promised(currency) <= payer.ledger.free(currency)
                 && payer.ledger.open(currency).all(|item| {
                     !matches!(item.key, ItemKey::Bill(_)) || item.booked >= payment.day || item.is_contested

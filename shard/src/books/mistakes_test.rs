@@ -513,3 +513,20 @@ fn a_dead_card_is_dead_under_every_name() {
     own.go("2026-02-20");
     assert_eq!(own.last(), 1);
 }
+
+#[test]
+fn a_second_payback_is_dropped_when_the_first_has_arrived_after_all() {
+    let mut own = TestPayer::on("2026-01-01");
+    own.act(&debit()).unwrap();
+    transfer(&mut own, "a", "80");
+    own.pay_back("first", None).unwrap();
+    own.send();
+    own.tell(1, Refused(Soft), "0");
+    own.pay_back("second", None).unwrap();
+
+    // Other money is free by now, so only what went back of the first transfer speaks against the second payback.
+    transfer(&mut own, "b", "100");
+    own.tell(1, Received, "0");
+    assert_eq!(own.payer.payments[2].state, PaymentState::Dropped);
+    assert_eq!(own.payer.spare(euro()), money("100"));
+}

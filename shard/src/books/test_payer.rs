@@ -303,10 +303,13 @@ impl TestPayer {
             let has_gone = |own: &&Payment| own.state.is_under_way() || own.state == PaymentState::Received;
             let back: Vec<&Payment> =
                 payments.iter().filter(|own| own.of == Some(source.id)).filter(has_gone).collect();
-            assert!(total(back.iter().map(|own| own.amount)) <= source.amount, "more goes back than came: {}", all());
-            let may_go =
-                source.state == PaymentState::Received || back.iter().all(|own| own.state != PaymentState::Planned);
-            assert!(may_go, "money goes back of a payment that has not come: {}", all());
+
+            // Each payback is planned first. After it has left, the world decides: one that was refused may arrive.
+            if back.iter().any(|own| own.state == PaymentState::Planned) {
+                let sum = total(back.iter().map(|own| own.amount));
+                assert!(sum <= source.amount, "more goes back than came: {}", all());
+                assert_eq!(source.state, PaymentState::Received, "money goes back that has not come: {}", all());
+            }
         }
         assert!(self.payer.under_way().windows(2).all(|two| two[0] != two[1]), "an item is in two payments: {}", all());
     }

@@ -22,6 +22,14 @@ struct Inbox {
 }
 
 async fn receiver(shop: &Shop, status: fn(&str) -> u16) -> anyhow::Result<Arc<Mutex<Inbox>>> {
+    let (inbox, url) = listen(status).await?;
+    let endpoint =
+        shop.client.put_endpoint(PutEndpointRequest { name: "erp".into(), url, ..Default::default() }).await?;
+    assert!(endpoint.secret.starts_with("whsec_"));
+    Ok(inbox)
+}
+
+async fn listen(status: fn(&str) -> u16) -> anyhow::Result<(Arc<Mutex<Inbox>>, String)> {
     let (listener, inbox) =
         (TcpListener::bind("127.0.0.1:0").await?, Arc::new(Mutex::new(Inbox { taken: Vec::new(), status, calls: 0 })));
     let url = format!("http://{}/hook", listener.local_addr()?);
@@ -46,10 +54,7 @@ async fn receiver(shop: &Shop, status: fn(&str) -> u16) -> anyhow::Result<Arc<Mu
             let _ = stream.write_all(format!("HTTP/1.1 {status} X\r\ncontent-length: 0\r\n\r\n").as_bytes()).await;
         }
     });
-    let endpoint =
-        shop.client.put_endpoint(PutEndpointRequest { name: "erp".into(), url, ..Default::default() }).await?;
-    assert!(endpoint.secret.starts_with("whsec_"));
-    Ok(inbox)
+    Ok((inbox, url))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -128,6 +133,33 @@ async fn an_event_that_is_always_rejected_is_set_aside() -> anyhow::Result<()> {
     inbox.lock().status = |_| 410;
     shop.run("payments receive --customer c0 --amount 1 --reference more").await?;
     eventually("its end", async || Ok((shop.work().await? == ["endpoint"]).then_some(()))).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replay_adds_to_what_an_endpoint_gets_and_passes_nothing_over() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 1, json!({ "steps": [] })).await?;
+    let receive = async |name: &str| {
+        shop.clock.pass(HOUR);
+        shop.run(&format!("payments receive --customer c0 --amount 1 --reference {name}")).await
+    };
+    receive("a").await?;
+    receive("b").await?;
+    shop.clock.pass(HOUR);
+    let (inbox, url) = listen(|_| 200).await?;
+    let endpoint = PutEndpointRequest { name: "erp".into(), url, ..Default::default() };
+    shop.client.put_endpoint(PutEndpointRequest { off: true, ..endpoint.clone() }).await?;
+    receive("c").await?;
+    receive("d").await?;
+
+    // Each event is a receipt. The first replay is of what still waits, the second of what is older than the endpoint.
+    let ids: Vec<String> = shop.events("*").await?.into_iter().map(|own| own.id).collect();
+    for (from, expected) in [(3, &[2, 3][..]), (1, &[2, 3, 1, 2, 3])] {
+        shop.client.replay(ReplayRequest { name: "erp".into(), from: ids[from].clone() }).await?;
+        shop.client.put_endpoint(endpoint.clone()).await?;
+        eventually("webhooks", async || Ok((inbox.lock().taken.len() >= expected.len()).then_some(()))).await?;
+        assert!(inbox.lock().taken.iter().map(|own| &own.0).eq(expected.iter().map(|at| &ids[*at])));
+    }
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

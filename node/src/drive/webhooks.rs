@@ -61,9 +61,15 @@ pub async fn turn(
     let state = context.meta.state();
     let Some(endpoint) = state.commerce().endpoints.values().find(|own| own.id == id) else { return Ok(false) };
     let lane = feed.lanes.get(&id).cloned().unwrap_or_default();
-    let since = if lane.is_replayed { Timestamp::FIRST } else { endpoint.since };
+
+    // Before the first event of a replay it gets what it would have got anyway, and a turn ends there.
+    let before_replay = lane.replayed_from.map_or(u64::MAX, |from| from.saturating_sub(1));
+    let (since, last) =
+        if lane.delivered < before_replay { (endpoint.since, before_replay) } else { (Timestamp::FIRST, u64::MAX) };
     let filter = EventFilter { since, types: &endpoint.types, customer: &endpoint.customer };
-    let run = feed::read(&context, (slot, &feed), lane.delivered, filter).await?;
+    let mut run = feed::read(&context, (slot, &feed), lane.delivered, filter).await?;
+    run.events.retain(|(number, _)| *number <= last);
+    run.read_to = run.read_to.min(last);
 
     let (mut progress, begun) = (LaneProgress { delivered: run.read_to, ..LaneProgress::default() }, Instant::now());
     for (at, (number, event)) in run.events.iter().enumerate() {

@@ -54,8 +54,8 @@ pub struct Lane {
     pub failure: Option<LaneFailure>,
     /// Events that the endpoint kept rejecting while it took others, each with its time.
     pub aside: Vec<(u64, Timestamp)>,
-    /// It was asked for events from before it was made.
-    pub is_replayed: bool,
+    /// From this number on it also gets the events from before it was made.
+    pub replayed_from: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -178,14 +178,11 @@ impl Feed {
         true
     }
 
-    /// Takes a lane back, so that it begins with the event of that number.
+    /// Takes a lane back, so that it has the event of that number and all later ones before it.
     pub fn replay(&mut self, endpoint: u64, from: u64) {
         let lane = Arc::make_mut(&mut self.lanes).entry(endpoint).or_default();
-        let before = from.saturating_sub(1);
-
-        // A lane that has not begun would pass over all that is older than its endpoint.
-        lane.delivered = if lane.delivered == 0 && !lane.is_replayed { before } else { lane.delivered.min(before) };
-        (lane.failure, lane.is_replayed) = (None, true);
+        (lane.delivered, lane.failure) = (lane.delivered.min(from.saturating_sub(1)), None);
+        lane.replayed_from = Some(lane.replayed_from.map_or(from, |own| own.min(from)));
         lane.aside.retain(|(number, _)| *number < from);
     }
 }

@@ -220,6 +220,16 @@ fn of_cluster(commerce: &CommerceState) -> Vec<Task> {
             let detail = format!("the import of {} has not ended; if it broke off, repeat it", span.name());
             task("statement", &span.account, detail)
         }))
+        .chain(commerce.files.iter().filter(|(_, own)| !own.is_complete && own.creditor.is_some()).map(
+            |(name, own)| {
+                let flag = if own.is_paybacks { " --paybacks" } else { "" };
+                task(
+                    "bank_file",
+                    name,
+                    format!("it is not finished; if that broke off, repeat 'bank file {name}{flag}'"),
+                )
+            },
+        ))
         .chain(gone.map(|(name, _)| task("endpoint", name, "it has answered 410; put it again, or remove it")))
         .collect()
 }
@@ -284,4 +294,22 @@ fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Op
         }
     }
     tasks
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tables::commerce::BankFileRow;
+
+    #[test]
+    fn a_file_that_broke_off_is_work_until_it_is_complete() {
+        let mut commerce = CommerceState::default();
+        for (name, is_complete) in [("monday", false), ("tuesday", true)] {
+            let creditor = Some(Default::default());
+            let row = BankFileRow { is_paybacks: true, made_at: Timestamp(0), creditor, is_complete };
+            commerce.files.insert(name.to_owned(), row);
+        }
+        let [task] = &of_cluster(&commerce)[..] else { panic!("one file is work") };
+        assert!(task.detail.ends_with("repeat 'bank file monday --paybacks'"), "{task:?}");
+    }
 }

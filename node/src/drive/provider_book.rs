@@ -65,7 +65,7 @@ pub async fn read_page(context: &Arc<Context>, after: u64) -> Result<BookProgres
         problems.push(format!("payment {id:.40} of {amount} by '{:.128}': {why:.300}", order.payer));
     };
     let is_restored = !context.meta.state().commerce().restores.is_empty();
-    for entry in page.entries.iter().filter(|entry| entry.at >= oldest) {
+    for entry in page.entries.iter().filter(|entry| entry.at.max(entry.order.deadline) >= oldest) {
         match changes_of(entry, is_restored) {
             Ok(changes) => entries.push((entry, changes)),
             Err(error) => problem(entry, &error.to_string()),
@@ -105,14 +105,17 @@ fn changes_of(BookEntry { at, order, answer, .. }: &BookEntry, is_restored: bool
     let (root, payer) = (AccountId::new(&order.customer)?, AccountId::new(&order.payer)?);
     let (id, amount) = (order.id.parse()?, (order.amount.parse()?, order.currency.parse()?));
     let direction = if order.direction == provider::Direction::In { Direction::In } else { Direction::Out };
-    let at = Timestamp(at.saturating_mul(SECOND)).check_range("time")?;
+
+    // An adapter may leave the time unset. The order then says on which day it was given.
+    let time = |second: i64| Timestamp(second.saturating_mul(SECOND)).check_range("time");
+    let (at, day) = if *at > 0 { (time(*at)?, time(*at)?) } else { (Timestamp(0), time(order.deadline)?) };
     let payment = Payment {
         route: Route::Provider,
         is_taken_in: is_restored,
         reference: order.reference.as_deref().map(Into::into),
         instrument: Some((order.instrument.as_str().into(), Means::Card { token: order.token.as_str().into() })),
         of: order.of.as_deref().map(str::parse).transpose()?,
-        ..Payment::new(id, direction, amount, Day::of(at))
+        ..Payment::new(id, direction, amount, Day::of(day))
     };
     let take_in = PayerAction::TakeIn { payment: Box::new(payment), covers: order.covers.clone() };
     let report = PayerAction::Report { id, notice: Notice { at, ..errands::notice_of(answer) }, by_hand: false };

@@ -59,7 +59,7 @@ impl Session<'_> {
             // These follow a payment on its way.
             PayerAction::Begin { id } => self.begin(*id),
             PayerAction::Report { id, notice, by_hand: true } => self.report_by_hand(*id, notice),
-            PayerAction::Report { id, notice, by_hand: false } => self.report(*id, notice, false),
+            PayerAction::Report { id, notice, by_hand: false } => self.report_by_provider(*id, notice),
             PayerAction::BankNotice { id, entry, amount, return_code, fee } => {
                 self.bank_notice((*id, entry), *amount, return_code.as_deref(), *fee)
             }
@@ -298,6 +298,10 @@ impl Session<'_> {
             return same_or_conflict(is_same && has_amount, taken(reference, first));
         }
 
+        if let Some(day) = self.payer.held_until(self.today).filter(|_| by_hand.is_none()) {
+            let detail = format!("a hold stops paybacks to '{}' until {day}; release it first", self.around.name);
+            return Err(Refusal::new(Reason::InUse, detail));
+        }
         self.use_reference(reference)?;
         let currency = self.currency_in(currency)?;
         let spare = self.payer.spare(currency);
@@ -305,15 +309,7 @@ impl Session<'_> {
             if by_hand.is_some() { spare } else { self.payer.may_go_back(currency, self.payer.room_for_payments()) };
         let amount = wanted.map_or(Ok((most, currency)), |own| self.amount_in((own, Some(currency))))?;
         if amount.0.is_zero() || amount.0 > most {
-            let (spare, most) = (spare.in_currency(currency), most.in_currency(currency));
-            let next = match self.payer.payments.iter().any(|own| own.dispute == Some(Dispute::Asked)) {
-                true => "wait for the end of the dispute, which may take that money back",
-                false => "add an account of the payer, or pay it outside and book that by hand",
-            };
-            return Err(invalid(match spare == most {
-                true => format!("'{}' has {spare} free and not on its way back; no more can go", self.around.name),
-                false => format!("{spare} are free, but only {most} can go back the way they came; {next}"),
-            }));
+            return Err(self.too_much_back(most, currency));
         }
         let Some(route) = by_hand else {
             self.plan_paybacks(amount, Some(reference));
@@ -325,6 +321,25 @@ impl Session<'_> {
         (payment.route, payment.reference) = (route, Some(reference.clone()));
         self.arrive(at);
         Ok(())
+    }
+
+    /// Says why no more than `most` can go back, and what would help.
+    fn too_much_back(&self, most: Money, currency: Currency) -> Refusal {
+        let Self { payer, around, .. } = self;
+        let (spare, most) = (payer.spare(currency).in_currency(currency), most.in_currency(currency));
+        if spare == most {
+            let is_planned = payer.last_payback(currency).is_some_and(|own| own.state == PaymentState::Planned);
+            let next = if is_planned { "a hold drops a payback that has not left" } else { "no more can go" };
+            return invalid(format!("'{}' has {spare} free and not on its way back; {next}", around.name));
+        }
+        let next = match () {
+            () if payer.payments.iter().any(|own| own.dispute == Some(Dispute::Asked)) => {
+                "wait for the end of the dispute, which may take that money back"
+            }
+            () if payer.account_for(currency).is_some() => "pay the rest outside and book that by hand",
+            () => "add an account of the payer, or pay it outside and book that by hand",
+        };
+        invalid(format!("{spare} are free, but only {most} can go back the way they came; {next}"))
     }
 
     fn write_off(&mut self, names: &[String]) -> Result<(), Refusal> {

@@ -111,7 +111,7 @@ impl Payer {
     /// How much of each payment can still go back, and how: those with free money first, then those whose bills a free
     /// credit is about, then the newest.
     fn returnable(&self, currency: Currency) -> Vec<(&Payment, Money, InstrumentCopy)> {
-        let account = self.account_for(currency).map(|own| (own.name.clone(), own.means.clone()));
+        let way_back = self.ways_back(currency);
         let gone: Vec<&Payment> = self.paybacks().collect();
 
         let received = self.payments.iter().rev().filter(|own| own.state == PaymentState::Received);
@@ -121,7 +121,7 @@ impl Payer {
             let gone = total(gone.iter().filter(|own| own.of == Some(payment.id)).map(|own| own.amount));
             Some(Money(payment.amount.0 - gone.0)).filter(|rest| rest.0 > 0)
         };
-        let all = received.filter_map(|own| Some((own, rest(own)?, own.instrument.clone().or(account.clone())?)));
+        let all = received.filter_map(|own| Some((own, rest(own)?, way_back(own)?)));
         let mut all: Vec<_> = all.collect();
         let mut credited: Vec<ItemKey> = self.free_credits(currency).flat_map(|(_, bills)| bills).collect();
         credited.sort();
@@ -137,8 +137,21 @@ impl Payer {
         free.map(|item| (item.rest, self.ledger.bills_of(item)))
     }
 
-    /// Where money goes back that came by no instrument.
-    fn account_for(&self, currency: Currency) -> Option<&Instrument> {
+    /// Says how a payment's money goes back: the way it came, or else to the payer's account.
+    fn ways_back(&self, currency: Currency) -> impl Fn(&Payment) -> Option<InstrumentCopy> {
+        // Whoever adds a closed account again says that it is open.
+        let alive = || self.instruments.iter().filter(|own| own.state != InstrumentState::Dead);
+        let closed = self.payments.iter().filter_map(Payment::closed_account);
+        let closed: Vec<&Means> = closed.filter(|own| !alive().any(|new| new.means.is_of_same_account(own))).collect();
+        let account = self.account_for(currency).map(|own| (own.name.clone(), own.means.clone()));
+        move |source| {
+            let is_open = |own: &InstrumentCopy| !closed.iter().any(|closed| closed.is_of_same_account(&own.1));
+            source.instrument.clone().filter(is_open).or_else(|| account.clone())
+        }
+    }
+
+    /// Where money goes back that came by no instrument, or from an account that is closed.
+    pub(super) fn account_for(&self, currency: Currency) -> Option<&Instrument> {
         let is_account = |own: &&Instrument| Route::of(&own.means) == Route::Bank && own.state != InstrumentState::Dead;
         self.instruments.iter().find(is_account).filter(|_| currency.as_str() == "EUR")
     }
@@ -146,9 +159,8 @@ impl Payer {
     /// The spare money that can go back in so many payments. What a payment has brought too much, or has paid of a
     /// bill that is credited, goes its own way or none: a transfer that left by a card would launder money.
     pub(super) fn may_go_back(&self, currency: Currency, payments: usize) -> Money {
-        let has_account = self.account_for(currency).is_some();
-        let has_no_way =
-            |own: &&Payment| own.dispute == Some(Dispute::Asked) || (own.instrument.is_none() && !has_account);
+        let way_back = self.ways_back(currency);
+        let has_no_way = |own: &&Payment| own.dispute == Some(Dispute::Asked) || way_back(own).is_none();
         let received = self.payments.iter().filter(|own| own.direction == Direction::In && own.currency == currency);
         let (without_way, with_way): (Vec<&Payment>, Vec<&Payment>) = received.partition(has_no_way);
         let of_credit = |(free, bills): (Money, Vec<ItemKey>)| {
@@ -161,10 +173,13 @@ impl Payer {
         Money((self.spare(currency).0 - stranded.0).max(0)).min(ways)
     }
 
+    pub(super) fn last_payback(&self, currency: Currency) -> Option<&Payment> {
+        self.payments.iter().rfind(|own| own.direction == Direction::Out && own.currency == currency)
+    }
+
     /// Whether the last money that should go back in a currency did not arrive.
     pub(super) fn has_failed_payback(&self, currency: Currency) -> bool {
-        let last = self.payments.iter().rfind(|own| own.direction == Direction::Out && own.currency == currency);
-        last.is_some_and(|own| own.failure.is_some())
+        self.last_payback(currency).is_some_and(|own| own.failure.is_some())
     }
 
     /// What the terms pay back now by themselves. After a failure that is left to a person.
@@ -295,7 +310,7 @@ impl Session<'_> {
     fn may_leave(&self, payment: &Payment) -> bool {
         let (payer, currency) = (&self.payer, payment.currency);
         let is_automatic = payment.reference.is_none();
-        if is_automatic && payer.held_until(self.today).is_some() {
+        if (is_automatic || payment.direction == Direction::Out) && payer.held_until(self.today).is_some() {
             return false;
         }
         if payment.direction == Direction::Out {
@@ -304,7 +319,8 @@ impl Session<'_> {
 
             // A payback that counted as refused may have arrived after all.
             let is_enough = |own: &Payment| payer.paid_back_of(own.id) <= own.amount;
-            return source.is_some_and(|own| is_there(own) && is_enough(own))
+            let has_way = |own: &Payment| payer.ways_back(currency)(own) == payment.instrument;
+            return source.is_some_and(|own| is_there(own) && is_enough(own) && has_way(own))
                 && payer.promised(currency) <= payer.ledger.free(currency)
                 && payer.ledger.open(currency).all(|item| {
                     !matches!(item.key, ItemKey::Bill(_)) || item.booked >= payment.day || item.is_contested

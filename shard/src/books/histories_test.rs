@@ -98,7 +98,7 @@ fn live(seed: u64) {
         let (name, amount): (Box<str>, _) = (format!("n{step}").into(), dice.amount());
         let items = vec![format!("acme-{:04}", 1 + dice.below(own.bills as usize + 1))];
         let (some, mut owes) = (if dice.below(2) == 0 { items.clone() } else { Vec::new() }, 0);
-        match dice.below(22) {
+        match dice.below(23) {
             0..=3 => owes = (own.book(amount, own.today().plus(dice.of(&[0, 14])), None), amount.0.0).1,
             4 => owes = (own.book((-amount.0, amount.1), own.today(), Some(own.bills)), -amount.0.0).1,
             5 => {
@@ -141,6 +141,16 @@ fn live(seed: u64) {
             11..=12 => own.until(own.today().plus(dice.of(&[0, 1, 3, 15, 40, 200]))),
             13..=14 => own.send(),
             15..=16 => misplace(&mut own, &mut dice, amount),
+            17 if dice.below(2) == 0 => _ = own.act(&PayerAction::RemoveInstrument { name: "giro".into() }),
+            17 => {
+                // A person gives the last failure another reason, which moves no money.
+                let Some(failed) = own.payer.payments.iter().rfind(|own| own.failure.is_some()) else { continue };
+                let code = dice.of(&["AM04", "AC04", "MD01", "MD06"]);
+                let kind =
+                    if failed.state == PaymentState::Refused { NoticeKind::Refused } else { NoticeKind::Returned };
+                let notice = Notice { code: code.into(), ..Notice::of(kind(RefusalClass::of_bank_code(code))) };
+                _ = own.act(&PayerAction::Report { id: failed.id, notice, by_hand: true });
+            }
             _ => {
                 // A payment takes a step, and one of its notices comes again.
                 let has_left = |own: &&Payment| !matches!(own.state, PaymentState::Planned | PaymentState::Dropped);

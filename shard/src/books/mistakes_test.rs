@@ -8,23 +8,13 @@ use super::payment::RefusalClass::{Hard, Lost, Objected, Soft};
 use super::payment::{Dispute, Notice, Payment, PaymentState, Route};
 use super::reference::Reference;
 use super::session::BookedBill;
-use super::test_payer::{TestPayer, card, debit, euro, money, names};
+use super::test_payer::{TestPayer, card, debit, euro, money, names, paying};
 use crate::base::payment_terms::FreeMoney;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
 
 const CLEARING: &str = "Assets:Clearing:Bank";
 const CHARGES: &str = "Expenses:PaymentCharges";
-
-/// A payer whose payment of a bill of 80 has left, on 20 January.
-fn paying(instrument: &PayerAction) -> TestPayer {
-    let mut own = TestPayer::on("2026-01-01");
-    own.act(instrument).unwrap();
-    own.bill("80", "2026-01-20");
-    own.go("2026-01-20");
-    own.send();
-    own
-}
 
 fn transfer(own: &mut TestPayer, entry: &str, amount: &str) {
     own.act(&PayerAction::Transfer { entry: entry.into(), amount: (money(amount), euro()), items: vec![] }).unwrap();

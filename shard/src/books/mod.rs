@@ -20,6 +20,7 @@ pub mod payer_table;
 pub mod payment;
 mod purchase;
 pub mod reference;
+mod reports;
 pub mod session;
 pub mod slot_books;
 mod stored_payments;
@@ -31,6 +32,8 @@ pub mod watch;
 mod histories_test;
 #[cfg(test)]
 mod mistakes_test;
+#[cfg(test)]
+mod reports_test;
 #[cfg(test)]
 mod stories_test;
 #[cfg(test)]

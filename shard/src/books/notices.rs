@@ -6,7 +6,7 @@ use super::event::{EventKind, PaymentSummary};
 use super::instrument::{Instrument, InstrumentState, Means};
 use super::ledger::{Item, ItemKey, MEMORY_DAYS, PaymentId};
 use super::payer::Payer;
-use super::payment::{Direction, Dispute, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route, check_fee};
+use super::payment::{Direction, Dispute, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route};
 use super::session::{AMOUNT_LIMIT, Session, invalid};
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
@@ -49,59 +49,6 @@ impl Session<'_> {
             self.set_state(*at, PaymentState::Pending);
         }
         meant.len() as u32
-    }
-
-    /// A bank's charge comes with its statement alone, or the clearing account would keep the difference.
-    pub(super) fn report_by_hand(&mut self, id: PaymentId, notice: &Notice) -> Result<(), Refusal> {
-        if notice.fee.is_some() && self.payer.payments[self.position(id)?].route == Route::Bank {
-            let next = "report it without a fee, and place an entry that is only a charge with --other";
-            return Err(invalid(format!("the charges of payment {id} are those that its statements show; {next}")));
-        }
-        self.report(id, notice, true)
-    }
-
-    pub(super) fn report(&mut self, id: PaymentId, notice: &Notice, by_hand: bool) -> Result<(), Refusal> {
-        let at = self.position(id)?;
-        let Payment { state, amount, currency, .. } = self.payer.payments[at];
-
-        // A fee that is no amount must not keep a provider's answer out.
-        let fee = match notice.fee.map_or(Ok(()), |fee| check_fee(fee, (amount, currency))) {
-            Ok(()) => notice.fee,
-            Err(why) if by_hand => return Err(invalid(why)),
-            Err(_) => None,
-        };
-
-        // A person's word must not race a call that is still open, and a person is told where it changes nothing.
-        let is_repeated = matches!(
-            (notice.outcome, state),
-            (NoticeKind::Received, PaymentState::Received)
-                | (NoticeKind::Refused(_), PaymentState::Refused)
-                | (NoticeKind::Returned(_), PaymentState::Returned)
-        );
-        let is_news = !(by_hand && state == PaymentState::Sending) && self.hear(at, notice);
-        if by_hand && !is_news && !is_repeated {
-            let next = "only one that has left can be received or refused, and only one that has come can be returned";
-            return Err(Refusal::new(Reason::VersionConflict, format!("payment {id} is {}; {next}", state.word())));
-        }
-
-        let payment = &mut self.payer.payments[at];
-        payment.is_return_confirmed |=
-            !by_hand && matches!((notice.outcome, payment.state), (NoticeKind::Returned(_), PaymentState::Returned));
-
-        // A person or a bank that states another fee for the same outcome corrects it.
-        if is_news || (by_hand && fee.is_some()) {
-            let fee = fee.unwrap_or(Money::ZERO);
-            let before = std::mem::replace(&mut self.payer.payments[at].fee, fee);
-            let amount = if is_news { fee } else { Money(fee.0 - before.0) };
-            self.tell_fee(at, amount);
-        }
-        Ok(())
-    }
-
-    /// Books a charge of a payment, or below zero takes one out.
-    pub(super) fn tell_fee(&mut self, at: usize, amount: Money) {
-        let Payment { id, route, currency, .. } = self.payer.payments[at];
-        self.events.extend((!amount.is_zero()).then_some(EventKind::Fee { payment: id, route, amount, currency }));
     }
 
     /// Takes in a payment that has left without these books knowing, where it says that it may be such a one.
@@ -151,7 +98,7 @@ impl Session<'_> {
     }
 
     /// Answers whether the notice told anything new.
-    fn hear(&mut self, at: usize, notice: &Notice) -> bool {
+    pub(super) fn hear(&mut self, at: usize, notice: &Notice) -> bool {
         use PaymentState::*;
         let Payment { state, dispute, direction, .. } = self.payer.payments[at];
 
@@ -174,7 +121,9 @@ impl Session<'_> {
                 // A payer may dispute again what we have won. Only the provider's times tell that from a late notice.
                 let last = self.payer.payments[at].disputed_at;
                 let is_again = dispute == Some(Dispute::Won) && next != Dispute::Won && notice.at > last;
-                if notice.at < last || (dispute.is_some_and(|now| now.rank() >= next.rank()) && !is_again) {
+                let is_older = notice.at != Timestamp(0) && notice.at < last;
+                self.payer.payments[at].disputed_at = last.max(notice.at);
+                if is_older || (dispute.is_some_and(|now| now.rank() >= next.rank()) && !is_again) {
                     return false;
                 }
                 if may_come {
@@ -184,12 +133,14 @@ impl Session<'_> {
                     (Dispute::Taken | Dispute::Lost, Received) => {
                         self.fail(at, Returned, RefusalClass::Objected, notice)
                     }
+                    (Dispute::Taken | Dispute::Lost, Returned) if dispute != Some(Dispute::Taken) => {
+                        self.change_reason(at, RefusalClass::Objected, notice)
+                    }
                     (Dispute::Won, Returned) if dispute == Some(Dispute::Taken) => self.arrive(at),
                     _ => (),
                 }
                 let payment = &mut self.payer.payments[at];
                 (payment.dispute, payment.changed_at) = (Some(next), self.around.clock.now);
-                payment.disputed_at = notice.at;
                 self.events.push(EventKind::Dispute(PaymentSummary::of(payment), next));
             }
             _ => return false,
@@ -231,8 +182,8 @@ impl Session<'_> {
     /// A payment has happened after all, so what followed from its failure ends: an objection, or a dead instrument.
     fn lift_failure(&mut self, at: usize) {
         let Payer { payments, ledger, instruments, .. } = &mut self.payer;
+        let payment = payments[at].clone();
         let Some((class, code)) = payments[at].failure.take() else { return };
-        let payment = &payments[at];
 
         // What the payer has objected to by another payment stays contested.
         if class == RefusalClass::Objected {
@@ -245,49 +196,41 @@ impl Session<'_> {
                 .filter(|item| is_lifted(&item.key))
                 .for_each(|item| item.is_contested = false);
         }
-        let instrument = instruments.iter_mut().find(|own| payment.uses(&own.name, &own.means));
-        if let Some(own) = instrument.filter(|own| own.state == InstrumentState::Dead)
-            && payment.route == Route::Bank
-            && ends_account(class, &code)
-        {
-            own.state = InstrumentState::Good;
-            self.events.push(EventKind::Instrument { name: own.name.clone(), state: Some(own.state) });
+        if payment.route == Route::Bank && ends_account(class, &code) {
+            let is_meant = |own: &&mut Instrument| own.state == InstrumentState::Dead && payment.speaks_for(&own.means);
+            for own in instruments.iter_mut().filter(is_meant) {
+                own.state = InstrumentState::Good;
+                self.events.push(EventKind::Instrument { name: own.name.clone(), state: Some(own.state) });
+            }
         }
     }
 
-    /// Takes back a return that a person has reported by mistake.
-    pub(super) fn undo_return(&mut self, id: PaymentId) -> Result<(), Refusal> {
-        let at = self.position(id)?;
-        let payment = &mut self.payer.payments[at];
-        let why = match (payment.state, payment.entry(true)) {
-            (PaymentState::Received, _) => return Ok(()),
-            (_, Some(entry)) => format!("came back by entry {}; use 'bank place --undo'", entry.id),
-            _ if payment.dispute.is_some() => "is disputed; only the provider ends that".to_owned(),
-            _ if payment.is_return_confirmed => {
-                "came back by the provider's word; book money that comes with 'payments receive'".to_owned()
-            }
-            _ if payment.is_undone() => "was undone with its entry; place that again".to_owned(),
-            (PaymentState::Returned, None) => {
-                let fee = std::mem::take(&mut payment.fee);
-                self.tell_fee(at, -fee);
-                self.arrive(at);
-                self.take_shortfall(at);
-                return Ok(());
-            }
-            (state, None) => format!("is {}, and has not come back", state.word()),
-        };
-        Err(Refusal::new(Reason::VersionConflict, format!("payment {id} {why}")))
+    /// Gives a failed payment another reason. What follows from that takes the place of what followed from the old one.
+    pub(super) fn change_reason(&mut self, at: usize, class: RefusalClass, notice: &Notice) {
+        let payment = &self.payer.payments[at];
+        let Some((old, code)) = &payment.failure else { return };
+
+        // A person may have acted on the same reason already, by upholding a bill.
+        let is_same = (*old, ends_account(*old, code)) == (class, ends_account(class, &notice.code));
+        let covers = payment.covers.clone();
+        if !is_same {
+            self.lift_failure(at);
+        }
+        self.payer.payments[at].failure = Some((class, notice.clean_code()));
+        if !is_same {
+            self.follow_failure(at, &covers, class, notice);
+        }
     }
 
     /// Takes a payment to `Refused` or `Returned`, and its items and its instrument to what the class says.
     pub(super) fn fail(&mut self, at: usize, state: PaymentState, class: RefusalClass, notice: &Notice) {
-        let (today, id) = (self.today, self.payer.payments[at].id);
-        let is_in = self.payer.payments[at].direction == Direction::In;
+        let Payment { id, direction, amount, currency, .. } = self.payer.payments[at];
+        let is_in = direction == Direction::In;
         let opened = if is_in { self.payer.ledger.take_back(id) } else { Vec::new() };
 
         // A bank file is written again from its payments, so these keep what they were for.
         let payment = &mut self.payer.payments[at];
-        payment.failure = Some((class, notice.code.chars().filter(|own| !own.is_control()).take(35).collect()));
+        payment.failure = Some((class, notice.clean_code()));
         if payment.file.is_none() && !opened.is_empty() {
             payment.covers.clone_from(&opened);
         }
@@ -299,21 +242,27 @@ impl Session<'_> {
                 self.restore_shortfall(own, AMOUNT_LIMIT);
             }
         }
-        let payment = self.payer.payments[at].clone();
+        let items = if state == PaymentState::Returned { opened } else { self.payer.payments[at].covers.clone() };
+        self.follow_failure(at, &items, class, notice);
+        if !is_in && state == PaymentState::Returned {
+            self.take_money(id, (amount, currency), &[ItemKey::Payback(id)]);
+        }
+    }
+
+    /// Takes the instrument of a failed payment, and the items that are open for it, to what the class says.
+    fn follow_failure(&mut self, at: usize, items: &[ItemKey], class: RefusalClass, notice: &Notice) {
+        let (today, payment) = (self.today, self.payer.payments[at].clone());
 
         // A card may refuse a payback for reasons of that one payment.
         if payment.route == Route::Bank && ends_account(class, &notice.code) {
             self.set_instrument(&payment, InstrumentState::Dead, None);
         }
-        if !is_in {
-            if state == PaymentState::Returned {
-                self.take_money(id, (payment.amount, payment.currency), &[ItemKey::Payback(id)]);
-            }
+        if payment.direction == Direction::Out {
             return;
         }
 
         let retry = &self.terms().retry;
-        for key in if state == PaymentState::Returned { &opened } else { &payment.covers } {
+        for key in items {
             let Some(item) = self.payer.ledger.get_mut(key).filter(|item| item.is_open()) else { continue };
             match class {
                 RefusalClass::Soft => {
@@ -334,10 +283,10 @@ impl Session<'_> {
             }
             RefusalClass::Objected | RefusalClass::Lost => (),
         }
-        if state == PaymentState::Refused && matches!(class, RefusalClass::Hard | RefusalClass::Lost) {
+        if payment.state == PaymentState::Refused && matches!(class, RefusalClass::Hard | RefusalClass::Lost) {
             self.follow_request(&payment);
         }
-        if state == PaymentState::Refused && class != RefusalClass::Lost {
+        if payment.state == PaymentState::Refused && class != RefusalClass::Lost {
             self.watch_refused_cards();
         }
     }
@@ -357,8 +306,7 @@ impl Session<'_> {
 
     /// An answer is about the card or the account, under whichever names the payer has it. A dead one stays dead.
     fn set_instrument(&mut self, payment: &Payment, state: InstrumentState, not_before: Option<Day>) {
-        let Some((_, means)) = &payment.instrument else { return };
-        let is_meant = |own: &&mut Instrument| own.means == *means && own.state != InstrumentState::Dead;
+        let is_meant = |own: &&mut Instrument| payment.speaks_for(&own.means) && own.state != InstrumentState::Dead;
         for instrument in self.payer.instruments.iter_mut().filter(is_meant) {
             if state == InstrumentState::Good {
                 instrument.used = self.today;

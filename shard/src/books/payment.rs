@@ -48,15 +48,25 @@ pub struct Payment {
     pub shortfall: Option<(ItemKey, Money)>,
     /// Why it was refused or returned, with the provider's or the bank's code.
     pub failure: Option<(RefusalClass, Box<str>)>,
-    /// The provider has told that it came back, and no person's word undoes that.
-    pub is_return_confirmed: bool,
     pub dispute: Option<Dispute>,
     /// The provider's time of the last step of its dispute.
     pub disputed_at: Timestamp,
-    /// What was booked with the latest notice, so that a person can correct it.
-    pub fee: Money,
+    /// What the provider and people have told of it. What statements have told is in its entries.
+    pub notes: Vec<OutcomeNote>,
     /// It was made by the cluster that this one was restored from.
     pub is_taken_in: bool,
+}
+
+/// An outcome that was told of a payment, however often and in whatever order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutcomeNote {
+    pub outcome: NoticeKind,
+    /// Of a dispute, whose steps may come again: the provider's time. Else zero.
+    pub at: Timestamp,
+    /// What is booked for this outcome; `None` until somebody states it.
+    pub fee: Option<Money>,
+    /// The provider has told it. Otherwise it is a person's word, which the provider overrules.
+    pub is_confirmed: bool,
 }
 
 /// An entry of a statement that shows a payment.
@@ -66,7 +76,7 @@ pub struct EntryLink {
     pub is_return: bool,
     /// Where the payment would stand without it.
     pub before: PaymentState,
-    /// What it has added to the charges; it may be below zero.
+    /// What it has added to the charges.
     pub fee: Money,
 }
 
@@ -162,6 +172,19 @@ pub fn check_fee(fee: Money, (amount, currency): (Money, Currency)) -> Result<()
 impl Notice {
     pub fn of(outcome: NoticeKind) -> Notice {
         Notice { outcome, code: "".into(), fee: None, until: None, at: Timestamp(0) }
+    }
+
+    /// Its code as the books keep it.
+    pub(super) fn clean_code(&self) -> Box<str> {
+        self.code.chars().filter(|own| !own.is_control()).take(35).collect()
+    }
+}
+
+impl NoticeKind {
+    /// Whether both tell the same, for whatever reasons.
+    pub(super) fn is_like(self, other: NoticeKind) -> bool {
+        use NoticeKind::{Refused, Returned};
+        self == other || matches!((self, other), (Refused(_), Refused(_)) | (Returned(_), Returned(_)))
     }
 }
 
@@ -271,10 +294,9 @@ impl Payment {
             entries,
             shortfall: None,
             failure,
-            is_return_confirmed: false,
             dispute,
             disputed_at: Timestamp(0),
-            fee: Money::ZERO,
+            notes: Vec::new(),
             is_taken_in,
         }
     }
@@ -293,6 +315,23 @@ impl Payment {
     /// The entry that shows it, or the one that shows its return.
     pub fn entry(&self, is_return: bool) -> Option<&EntryLink> {
         self.entries.iter().find(|own| own.is_return == is_return)
+    }
+
+    /// Whether the provider has told an outcome of some kind.
+    pub(super) fn is_confirmed(&self, is_meant: impl Fn(NoticeKind) -> bool) -> bool {
+        self.notes.iter().any(|own| own.is_confirmed && is_meant(own.outcome))
+    }
+
+    /// The account that it has found closed. Where the bank only objects to the mandate, the account is there.
+    pub(super) fn closed_account(&self) -> Option<&Means> {
+        let is_closed = matches!(&self.failure, Some((RefusalClass::Hard, code)) if !code.starts_with("MD"));
+        self.instrument.as_ref().map(|(_, means)| means).filter(|_| is_closed && self.route == Route::Bank)
+    }
+
+    /// Whether what became of it also holds for an instrument: under all names, and of a closed account all mandates.
+    pub(super) fn speaks_for(&self, means: &Means) -> bool {
+        self.instrument.as_ref().is_some_and(|own| own.1 == *means)
+            || self.closed_account().is_some_and(|own| own.is_of_same_account(means))
     }
 
     /// Whether a statement has shown it, and only a person's word says that it came back.

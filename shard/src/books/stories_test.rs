@@ -248,7 +248,7 @@ fn notices_count_by_their_rank_in_any_order() {
         (&[Received, Refused(Soft), Received][..], "", "0"),
         (&[taken, Received, taken], "0001 80 contested", "15"),
         (&[Received, taken, won, taken, Received, won], "", "15"),
-        (&[won, taken], "", "0"),
+        (&[won, taken], "", "15"),
         (&[Refused(Lost), Received], "", "0"),
     ] {
         let mut own = TestPayer::on("2026-10-01");

@@ -135,10 +135,12 @@ impl Payer {
 
             // A contested bill is decided first, and may take that money.
             let is_free = !self.spare(currency).is_zero() && !self.ledger.open(currency).any(|item| item.is_contested);
-            is_free && (self.has_failed_payback(currency) || has_no_way())
+            let is_dropped = |own: &Payment| own.state == PaymentState::Dropped && own.reference.is_some();
+            let is_unmet = terms.credit == FreeMoney::NextBill && self.last_payback(currency).is_some_and(is_dropped);
+            is_free && (self.has_failed_payback(currency) || is_unmet || has_no_way())
         };
         let is_stuck = self.pages.is_empty() && self.ledger.currencies().into_iter().any(is_stuck);
-        tasks.extend(is_stuck.then_some((Day(0), Task::Payback)));
+        tasks.extend(is_stuck.then_some((self.held_until(today).unwrap_or(Day(0)), Task::Payback)));
         tasks
     }
 

@@ -65,6 +65,16 @@ pub fn names(items: &[&str]) -> Vec<String> {
     items.iter().map(|name| name.to_string()).collect()
 }
 
+/// A payer whose payment of a bill of 80 has left, on 20 January.
+pub fn paying(instrument: &PayerAction) -> TestPayer {
+    let mut own = TestPayer::on("2026-01-01");
+    own.act(instrument).unwrap();
+    own.bill("80", "2026-01-20");
+    own.go("2026-01-20");
+    own.send();
+    own
+}
+
 impl TestPayer {
     pub fn on(today: &str) -> TestPayer {
         let (name, terms) = ("acme".parse().unwrap(), vec![serde_json::from_str(STANDARD).unwrap()]);

@@ -2,9 +2,9 @@
 
 use super::day::Day;
 use super::event::EventKind;
-use super::ledger::{ITEMS_MAX, ItemKey, PaymentId, PriorState, total};
+use super::ledger::{ITEMS_MAX, ItemKey, PaymentId, PriorState};
 use super::page::RECENT_DAYS;
-use super::payment::{Direction, EntryLink, Notice, NoticeKind, PaymentState, RefusalClass, Route};
+use super::payment::{Direction, EntryLink, Notice, NoticeKind, PaymentState, RefusalClass, Route, check_fee};
 use super::reference::Reference;
 use super::session::{Session, invalid};
 use crate::base::id::Currency;
@@ -85,17 +85,13 @@ impl Session<'_> {
         let code = return_code.unwrap_or_default();
         let outcome =
             if is_return { NoticeKind::Returned(RefusalClass::of_bank_code(code)) } else { NoticeKind::Received };
-        let (before, told) = (payment.state, self.events.len());
-        if is_return || payment.state != PaymentState::Returned {
-            self.report(
-                id,
-                &Notice { code: code.into(), fee: (!kept.is_zero()).then_some(kept), ..Notice::of(outcome) },
-                true,
-            )?;
+        check_fee(kept, (payment.amount, currency)).map_err(invalid)?;
+        let before = payment.state;
+        if is_return || before != PaymentState::Returned {
+            self.report_by_bank(at, &Notice { code: code.into(), ..Notice::of(outcome) })?;
         }
-        let fee_of = |event: &EventKind| if let EventKind::Fee { amount, .. } = event { *amount } else { Money::ZERO };
-        let fee = total(self.events[told..].iter().map(fee_of));
-        self.payer.payments[at].entries.push(EntryLink { id: entry.into(), is_return, before, fee });
+        self.tell_fee(at, kept);
+        self.payer.payments[at].entries.push(EntryLink { id: entry.into(), is_return, before, fee: kept });
         Ok(())
     }
 
@@ -109,7 +105,6 @@ impl Session<'_> {
                 let detail = format!("entry {other} is the return of payment {id}; undo that entry first");
                 return Err(Refusal::new(Reason::InUse, detail));
             }
-            payment.fee = Money((payment.fee.0 - link.fee.0).max(0));
             self.tell_fee(at, -link.fee);
 
             // A return may have come before the entry of the payment, which then stands for its arrival.

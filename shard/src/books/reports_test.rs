@@ -1,0 +1,162 @@
+//! People, providers and banks tell different things of one payment, in any order; and a payback's way may end.
+
+use super::action::PayerAction;
+use super::instrument::{BankAccount, InstrumentState, Means};
+use super::payer::Hold;
+use super::payment::Dispute::{Asked, Taken, Won};
+use super::payment::NoticeKind::{self, Dispute, Received, Refused, Returned};
+use super::payment::RefusalClass::{self, Hard, Soft};
+use super::payment::{Notice, PaymentState};
+use super::test_payer::{TestPayer, card, day, debit, euro, money, paying};
+use crate::base::money::Money;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::Timestamp;
+
+const CHARGES: &str = "Expenses:PaymentCharges";
+const OTHER_IBAN: &str = "FR1420041010050500013M02606";
+
+fn account(name: &str, iban: &str) -> PayerAction {
+    let account = BankAccount { iban: iban.into(), holder: "Acme".into(), mandate: None };
+    PayerAction::PutInstrument { name: name.into(), means: Means::Account(Box::new(account)) }
+}
+
+fn show(own: &mut TestPayer, at: usize, amount: &str, code: Option<&str>) {
+    let (id, entry, amount) = (own.payer.payments[at].id, format!("e{at}{amount}").into(), (money(amount), euro()));
+    let return_code = code.map(Into::into);
+    own.act(&PayerAction::BankNotice { id, entry, amount, return_code, fee: Money::ZERO }).unwrap();
+}
+
+fn report_return(own: &mut TestPayer, code: &str) -> Result<(), Refusal> {
+    let notice = Notice { code: code.into(), ..Notice::of(Returned(RefusalClass::of_bank_code(code))) };
+    own.act(&PayerAction::Report { id: own.payer.payments[0].id, notice, by_hand: true })
+}
+
+fn last_iban(own: &TestPayer) -> &str {
+    match &own.payer.payments[own.last()].instrument {
+        Some((_, Means::Account(account))) => &account.iban,
+        other => panic!("it goes by {other:?}"),
+    }
+}
+
+#[test]
+fn notices_come_to_the_same_books_in_every_order() {
+    let returned = [(Received, "1"), (Returned(Soft), "3")];
+    let disputed = [(Received, "1"), (Dispute(Asked), "2"), (Dispute(Taken), "15"), (Dispute(Won), "0")];
+    let disputed_twice = [(Dispute(Taken), "15"), (Dispute(Won), "0"), (Dispute(Taken), "20"), (Dispute(Won), "0")];
+    let stories: [(&[(NoticeKind, &str)], _); 3] =
+        [(&returned, ("0001 80", "4")), (&disputed, ("", "18")), (&disputed_twice, ("", "35"))];
+    for (story, (open, fees)) in stories {
+        let count = story.len();
+        let orders =
+            (0..count.pow(count as u32)).map(|all| (0..count).map(move |at| all / count.pow(at as u32) % count));
+        for order in orders.filter(|order| (0..count).all(|at| order.clone().any(|own| own == at))) {
+            let mut own = paying(&card("tok"));
+            for at in order.clone().chain(order.clone()) {
+                let (outcome, fee) = story[at];
+                let notice = Notice { fee: Some(money(fee)), at: Timestamp(1 + at as i64), ..Notice::of(outcome) };
+                own.act(&PayerAction::Report { id: own.payer.payments[0].id, notice, by_hand: false }).unwrap();
+            }
+            assert_eq!((&*own.open(), &*own.account(CHARGES)), (open, fees), "{:?}", order.collect::<Vec<_>>());
+        }
+    }
+}
+
+#[test]
+fn the_provider_states_a_fee_once_and_a_person_has_the_last_word_on_it() {
+    let mut own = paying(&card("tok"));
+    let notice = Notice::of(Received);
+    own.act(&PayerAction::Report { id: own.payer.payments[0].id, notice, by_hand: false }).unwrap();
+    own.tell(0, Received, "2");
+    own.report(0, Returned(Soft), Some("9"));
+    own.tell(0, Returned(Soft), "3");
+    assert_eq!(own.account(CHARGES), "5");
+
+    own.report(0, Returned(Soft), Some("4"));
+    own.tell(0, Returned(Soft), "3");
+    assert_eq!(own.account(CHARGES), "6");
+}
+
+#[test]
+fn the_providers_refusal_overrules_a_person_and_not_its_own_receipt() {
+    let mut own = paying(&card("tok"));
+    own.tell(0, NoticeKind::Accepted, "0");
+    own.report(0, Received, Some("2"));
+    own.tell(0, Refused(Hard), "0");
+    assert_eq!((&*own.open(), own.payer.payments[0].state), ("0001 80", PaymentState::Refused));
+    assert_eq!([own.account(CHARGES), own.account("Assets:Clearing:Provider")], ["0", "0"]);
+    assert_eq!(own.payer.instruments[0].state, InstrumentState::Dead);
+
+    let mut own = paying(&card("tok"));
+    own.tell(0, Received, "0");
+    own.tell(0, Refused(Hard), "0");
+    assert_eq!(own.open(), "");
+}
+
+#[test]
+fn the_reason_of_a_statement_or_the_provider_takes_the_place_of_a_persons() {
+    use InstrumentState::{Dead, Weak};
+    for (reported, shown, open, state) in [
+        ("", "MD06", "0001 80 contested", Weak),
+        ("AM04", "AC04", "0001 80", Dead),
+        ("MD06", "AM04", "0001 80", Weak),
+        ("AC04", "AM04", "0001 80", Weak),
+        ("AC04", "", "0001 80", Dead),
+    ] {
+        let mut own = paying(&debit());
+        show(&mut own, 0, "80", None);
+        report_return(&mut own, reported).unwrap();
+        show(&mut own, 0, "-80", Some(shown));
+        assert_eq!((&*own.open(), own.payer.instruments[0].state), (open, state), "{reported} {shown}");
+    }
+
+    // A person corrects a person, and not the provider.
+    let mut own = paying(&card("tok"));
+    own.tell(0, Received, "0");
+    for (code, open) in [("MD06", "0001 80 contested"), ("AM04", "0001 80")] {
+        report_return(&mut own, code).unwrap();
+        assert_eq!(own.open(), open);
+    }
+    own.tell(0, Dispute(Taken), "0");
+    assert_eq!(report_return(&mut own, "AM04").unwrap_err().reason, Reason::VersionConflict);
+    own.go("2026-03-01");
+    assert_eq!((&*own.open(), own.last()), ("0001 80 contested", 0));
+}
+
+#[test]
+fn a_payback_that_has_not_left_ends_with_its_account_or_by_a_hold_and_is_not_forgotten() {
+    let mut own = TestPayer::on("2026-01-01");
+    own.act(&debit()).unwrap();
+    own.transfer("500", &[]);
+    own.pay_back("first", None).unwrap();
+    own.act(&PayerAction::RemoveInstrument { name: "giro".into() }).unwrap();
+    assert_eq!(own.payer.payments[1].state, PaymentState::Dropped);
+    assert!(own.tasks().contains(&"payback"));
+
+    own.act(&account("giro", OTHER_IBAN)).unwrap();
+    own.pay_back("second", None).unwrap();
+    assert_eq!((last_iban(&own), own.tasks().contains(&"payback")), (OTHER_IBAN, false));
+
+    let hold = Hold { name: "fraud".into(), by: "me".into(), reason: "a call".into(), until: day("2026-01-05") };
+    own.act(&PayerAction::PutHold(hold)).unwrap();
+    assert_eq!((own.payer.payments[2].state, own.tasks().contains(&"payback")), (PaymentState::Dropped, false));
+    assert_eq!(own.pay_back("third", None).unwrap_err().reason, Reason::InUse);
+    own.go("2026-01-05");
+    assert!(own.tasks().contains(&"payback"));
+}
+
+#[test]
+fn no_payback_goes_to_a_closed_account_under_any_name() {
+    let mut own = paying(&debit());
+    own.act(&account("plain", "DE89370400440532013000")).unwrap();
+    show(&mut own, 0, "80", None);
+    own.refund("40", 1);
+    own.pay_back("first", None).unwrap();
+    own.send();
+    show(&mut own, 1, "40", Some("AC04"));
+    assert!(own.pay_back("second", None).is_err());
+
+    own.act(&PayerAction::RemoveInstrument { name: "giro".into() }).unwrap();
+    own.act(&account("new", OTHER_IBAN)).unwrap();
+    own.pay_back("second", None).unwrap();
+    assert_eq!(last_iban(&own), OTHER_IBAN);
+}

@@ -116,7 +116,7 @@ impl Payer {
 
         let received = self.payments.iter().rev().filter(|own| own.state == PaymentState::Received);
         let received = received.filter(|own| own.direction == Direction::In && own.currency == currency);
-        let received = received.filter(|own| own.dispute != Some(Dispute::Asked));
+        let received = received.filter(|own| own.dispute != Some(Dispute::Asked) && !self.is_advance(own.id));
         let rest = |payment: &Payment| {
             let gone = total(gone.iter().filter(|own| own.of == Some(payment.id)).map(|own| own.amount));
             Some(Money(payment.amount.0 - gone.0)).filter(|rest| rest.0 > 0)
@@ -162,6 +162,7 @@ impl Payer {
         let way_back = self.ways_back(currency);
         let has_no_way = |own: &&Payment| own.dispute == Some(Dispute::Asked) || way_back(own).is_none();
         let received = self.payments.iter().filter(|own| own.direction == Direction::In && own.currency == currency);
+        let received = received.filter(|own| !self.is_advance(own.id));
         let (without_way, with_way): (Vec<&Payment>, Vec<&Payment>) = received.partition(has_no_way);
         let of_credit = |(free, bills): (Money, Vec<ItemKey>)| {
             let paid = |by: &[&Payment]| total(by.iter().map(|own| self.ledger.paid_by(own.id, &bills)));
@@ -189,17 +190,10 @@ impl Payer {
             && self.held_until(today).is_none()
             && self.for_lost_items().next().is_none()
             && !self.payments.iter().any(|own| self.may_be_booked_twice(own));
-        match is_due && !self.has_failed_payback(currency) && self.advance_until().is_none_or(|day| day <= today) {
+        match is_due && !self.has_failed_payback(currency) {
             true => self.may_go_back(currency, usize::MAX),
             false => Money::ZERO,
         }
-    }
-
-    /// Money for a purchase comes a moment before its bill, and must not go back before this day.
-    pub(super) fn advance_until(&self) -> Option<Day> {
-        let is_advance =
-            |own: &&Payment| (own.direction, own.route) == (Direction::In, Route::Provider) && own.covers.is_empty();
-        self.payments.iter().rfind(is_advance).map(|own| Day::of(own.changed_at).plus(2))
     }
 
     /// Payments whose money is free because a restore has lost what they were for.
@@ -231,6 +225,7 @@ impl Session<'_> {
     /// Does what has come due.
     pub fn look(&mut self) {
         let (terms, today) = (self.terms(), self.today);
+        self.end_advances();
         for currency in self.payer.ledger.currencies() {
             self.settle(currency);
             let due = self.payer.collections(terms, currency, today).into_iter().filter(|own| own.plan_on <= today);
@@ -321,7 +316,7 @@ impl Session<'_> {
             let is_enough = |own: &Payment| payer.paid_back_of(own.id) <= own.amount;
             let has_way = |own: &Payment| payer.ways_back(currency)(own) == payment.instrument;
             return source.is_some_and(|own| is_there(own) && is_enough(own) && has_way(own))
-                && payer.promised(currency) <= payer.ledger.free(currency)
+                && payer.promised(currency) <= total(payer.sources(currency).map(|item| item.rest))
                 && payer.ledger.open(currency).all(|item| {
                     !matches!(item.key, ItemKey::Bill(_)) || item.booked >= payment.day || item.is_contested
                 });

@@ -166,21 +166,25 @@ impl Session<'_> {
             Some(_) => drop(self.payer.ledger.take_back(payment.id)),
             None => self.add_owed(Item::new(key.clone(), amount, self.today, self.today)),
         }
-        let free = self.payer.ledger.items().iter().filter(|item| !item.key.is_owed() && !item.rest.is_zero());
-        for source in
-            payment.of.map(ItemKey::Payment).into_iter().chain(free.map(|item| item.key.clone())).collect::<Vec<_>>()
-        {
+        let free = self.payer.sources(payment.currency).map(|item| item.key.clone());
+        for source in payment.of.map(ItemKey::Payment).into_iter().chain(free).collect::<Vec<_>>() {
             self.payer.ledger.apply(&source, std::slice::from_ref(&key), payment.amount, false);
         }
 
-        // A restore may have lost the money or the refund that it was of. The payer must not be charged for that.
+        // Nothing collects it where a restore may have lost what it was of, or where the payer has objected to that.
+        let source = payment.of.and_then(|id| self.payer.payment(id));
+        let is_objected = source.is_some_and(|own| matches!(own.failure, Some((RefusalClass::Objected, _))));
         if let Some(item) = self.payer.ledger.get_mut(&key) {
-            item.is_contested = payment.is_taken_in && item.is_open();
+            item.is_contested = (payment.is_taken_in || is_objected) && item.is_open();
         }
     }
 
     /// A payment has happened after all, so what followed from its failure ends: an objection, or a dead instrument.
     fn lift_failure(&mut self, at: usize) {
+        if self.payer.payments[at].failure.is_none() {
+            return;
+        }
+        let items = self.payer.items_of(&self.payer.payments[at]);
         let Payer { payments, ledger, instruments, .. } = &mut self.payer;
         let payment = payments[at].clone();
         let Some((class, code)) = payments[at].failure.take() else { return };
@@ -188,8 +192,7 @@ impl Session<'_> {
         // What the payer has objected to by another payment stays contested.
         if class == RefusalClass::Objected {
             let others = || payments.iter().filter(|own| matches!(own.failure, Some((RefusalClass::Objected, _))));
-            let is_lifted =
-                |key: &ItemKey| payment.covers.contains(key) && !others().any(|own| own.covers.contains(key));
+            let is_lifted = |key: &ItemKey| items.contains(key) && !others().any(|own| own.covers.contains(key));
             ledger
                 .items_mut()
                 .iter_mut()
@@ -212,13 +215,13 @@ impl Session<'_> {
 
         // A person may have acted on the same reason already, by upholding a bill.
         let is_same = (*old, ends_account(*old, code)) == (class, ends_account(class, &notice.code));
-        let covers = payment.covers.clone();
+        let items = self.payer.items_of(payment);
         if !is_same {
             self.lift_failure(at);
         }
         self.payer.payments[at].failure = Some((class, notice.clean_code()));
         if !is_same {
-            self.follow_failure(at, &covers, class, notice);
+            self.follow_failure(at, &items, class, notice);
         }
     }
 
@@ -316,6 +319,14 @@ impl Session<'_> {
                 self.events.push(EventKind::Instrument { name: instrument.name.clone(), state: Some(state) });
             }
         }
+    }
+}
+
+impl Payer {
+    /// The items that are owed while a payment has failed: what it was for, and what has gone back of it.
+    fn items_of(&self, payment: &Payment) -> Vec<ItemKey> {
+        let paybacks = self.payments.iter().filter(|own| own.of == Some(payment.id));
+        payment.covers.iter().cloned().chain(paybacks.map(|own| ItemKey::Payback(own.id))).collect()
     }
 }
 

@@ -11,7 +11,7 @@ use crate::base::hash::Hash;
 use crate::base::id::Currency;
 use crate::base::money::Money;
 use crate::base::payment_terms::{CLEAR, PaymentTerms};
-use crate::base::time::Timestamp;
+use crate::base::time::{CycleId, Timestamp};
 
 /// Holds of one payer.
 pub const HOLDS_MAX: usize = 100;
@@ -38,6 +38,8 @@ pub struct Payer {
     /// The steps that it has risen by, each with the day on which it was told. The last is where it stands.
     pub steps: Vec<(Box<str>, Day)>,
     pub purchase: Option<Box<WaitingPurchase>>,
+    /// Oldest first.
+    pub advances: Vec<Advance>,
     /// Payments that it ever had, so that no id comes twice.
     pub payment_count: u32,
     /// When instruments were last added, five at most. Removing one leaves its time here.
@@ -100,6 +102,16 @@ pub struct WaitingPurchase {
     pub payment: PaymentId,
     /// Then it is dropped.
     pub until: Timestamp,
+}
+
+/// The money of a purchase that has been made, while it waits for its bill. It is spent on nothing else.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Advance {
+    pub payment: PaymentId,
+    /// The next bill of this cycle or a later one has the purchase.
+    pub cycle: CycleId,
+    /// On this day it becomes ordinary free money, should no such bill come.
+    pub until: Day,
 }
 
 impl Queue {
@@ -202,9 +214,20 @@ impl Payer {
         total(self.payments.iter().filter(is_promise).filter(|own| own.currency == currency).map(|own| own.amount))
     }
 
-    /// Free money that is not promised back.
+    /// The items whose money is free and no advance.
+    pub(super) fn sources(&self, currency: Currency) -> impl Iterator<Item = &Item> {
+        let is_advance = |item: &Item| matches!(item.key, ItemKey::Payment(id) if self.is_advance(id));
+        let free = self.ledger.items().iter().filter(|item| !item.key.is_owed() && !item.rest.is_zero());
+        free.filter(move |item| item.currency == currency && !is_advance(item))
+    }
+
+    pub(super) fn is_advance(&self, payment: PaymentId) -> bool {
+        self.advances.iter().any(|own| own.payment == payment)
+    }
+
+    /// Free money that is no advance, and is not promised back.
     pub fn spare(&self, currency: Currency) -> Money {
-        Money((self.ledger.free(currency).0 - self.promised(currency).0).max(0))
+        Money((total(self.sources(currency).map(|item| item.rest)).0 - self.promised(currency).0).max(0))
     }
 
     /// Whether an item is a payback that waits for the money or the refund which a restore has lost.

@@ -2,11 +2,16 @@
 //! payment also makes the change. So no bill has to be credited where the card is refused.
 
 use super::event::EventKind;
-use super::payer::{Purchase, WaitingPurchase};
+use super::ledger::ItemKey;
+use super::payer::{Advance, Payer, Purchase, WaitingPurchase};
 use super::payment::{Direction, PaymentState, Route};
 use super::reference::Reference;
-use super::session::{Session, invalid};
+use super::session::{BookedBill, Session, invalid};
+use crate::base::calendar::Calendar;
 use crate::base::refusal::{Reason, Refusal};
+
+/// A purchase's bill comes at once, or else with the close of its cycle, for which this leaves a month.
+const ADVANCE_DAYS: i32 = 62;
 
 impl Purchase {
     /// The event that tells that it has come to nothing.
@@ -59,11 +64,35 @@ impl Session<'_> {
         self.events.extend(dropped.map(|own| own.purchase.dropped()));
     }
 
-    /// Takes a purchase out that has been paid, so that the machine makes its change.
-    pub fn take_paid_purchase(&mut self) -> Option<Purchase> {
+    /// Takes a purchase out that has been paid, so that the machine makes its change. Its money waits for its bill.
+    pub fn take_paid_purchase(&mut self, calendar: &Calendar) -> Option<WaitingPurchase> {
         self.drop_purchase();
         let payment = self.payer.payment(self.payer.purchase.as_ref()?.payment)?;
         let is_paid = payment.state == PaymentState::Received;
-        self.payer.purchase.take_if(|_| is_paid).map(|own| own.purchase)
+        let paid = *self.payer.purchase.take_if(|_| is_paid)?;
+        let (cycle, until) = (calendar.cycle_of(paid.purchase.from.start()), self.today.plus(ADVANCE_DAYS));
+        self.payer.advances.push(Advance { payment: paid.payment, cycle, until });
+        Some(paid)
+    }
+
+    /// The change of a paid purchase could not be made, so its money is free.
+    pub fn release_advance(&mut self, paid: &WaitingPurchase) {
+        self.payer.advances.retain(|own| own.payment != paid.payment);
+    }
+
+    /// Lets the advances settle a bill that has their purchases. What it does not need of them is free.
+    pub(super) fn use_advances(&mut self, bill: &BookedBill) {
+        let Payer { advances, ledger, .. } = &mut self.payer;
+        let currency_of = |own: &Advance| ledger.get(&ItemKey::Payment(own.payment)).map(|item| item.currency);
+        let is_billed = |own: &mut Advance| own.cycle <= bill.cycle && currency_of(own) == Some(bill.currency);
+        for own in advances.extract_if(.., is_billed).collect::<Vec<Advance>>() {
+            ledger.apply(&ItemKey::Payment(own.payment), &[ItemKey::Bill(bill.number)], bill.payable, false);
+        }
+    }
+
+    /// Ends the advances whose bill has not come, or whose money has gone.
+    pub(super) fn end_advances(&mut self) {
+        let Payer { advances, ledger, .. } = &mut self.payer;
+        advances.retain(|own| own.until > self.today && !ledger.free_of(own.payment).is_zero());
     }
 }

@@ -1,14 +1,17 @@
-//! People, providers and banks tell different things of one payment, in any order; and a payback's way may end.
+//! People, providers and banks tell different things of one payment, in any order; and money keeps to its purpose.
 
 use super::action::PayerAction;
 use super::instrument::{BankAccount, InstrumentState, Means};
-use super::payer::Hold;
+use super::payer::{Hold, Purchase};
 use super::payment::Dispute::{Asked, Taken, Won};
 use super::payment::NoticeKind::{self, Dispute, Received, Refused, Returned};
 use super::payment::RefusalClass::{self, Hard, Soft};
 use super::payment::{Notice, PaymentState};
-use super::test_payer::{TestPayer, card, day, debit, euro, money, paying};
+use super::session::BookedBill;
+use super::test_payer::{TestPayer, card, day, debit, euro, money, names, paying};
+use crate::base::calendar::Calendar;
 use crate::base::money::Money;
+use crate::base::payment_terms::FreeMoney;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
 
@@ -159,4 +162,60 @@ fn no_payback_goes_to_a_closed_account_under_any_name() {
     own.act(&account("new", OTHER_IBAN)).unwrap();
     own.pay_back("second", None).unwrap();
     assert_eq!(last_iban(&own), OTHER_IBAN);
+}
+
+#[test]
+fn what_went_back_of_an_objected_debit_is_contested_whichever_entry_comes_first() {
+    for order in [[(0, "-80", Some("MD06")), (1, "-30", None)], [(1, "-30", None), (0, "-80", Some("MD06"))]] {
+        let mut own = paying(&debit());
+        own.refund("30", 1);
+        show(&mut own, 0, "80", None);
+        own.pay_back("back", None).unwrap();
+        own.send();
+        order.into_iter().for_each(|(at, amount, code)| show(&mut own, at, amount, code));
+        own.go("2026-03-01");
+        assert_eq!((own.tasks(), own.last()), (vec!["contested"; 2], 1), "{order:?}");
+
+        own.act(&PayerAction::UndoEntry { entry: "e0-80".into() }).unwrap();
+        assert_eq!(own.open(), "", "{order:?}");
+    }
+}
+
+/// A payer that owes 40 from October, and has paid for a purchase of 40 on 10 December.
+fn having_bought(is_written_off: bool) -> TestPayer {
+    let mut own = TestPayer::on("2026-10-31");
+    (own.terms[0].credit, own.terms[0].collect) = (FreeMoney::PayBack, false);
+    own.act(&card("tok")).unwrap();
+    own.bill("40", "2026-11-14");
+    own.go("2026-12-10");
+    if is_written_off {
+        own.act(&PayerAction::WriteOff { items: names(&["acme-0001"]) }).unwrap();
+    }
+    let (id, action, from, due) = ("s".into(), "start".into(), own.today(), money("40"));
+    let purchase = Purchase { id, action, from, due, currency: euro(), contract: vec![], replaces: [0; 32] };
+    own.act(&PayerAction::Buy(purchase.into())).unwrap();
+    own.send();
+    let report = PayerAction::Report { id: own.payer.payments[0].id, notice: Notice::of(Received), by_hand: false };
+    own.change(|session| session.act(&report).map(|()| _ = session.take_paid_purchase(&Calendar::default()))).unwrap();
+    own
+}
+
+#[test]
+fn the_money_of_a_purchase_waits_for_its_own_bill() {
+    for (is_written_off, open) in [(false, "0001 40, 0002 40"), (true, "0002 40")] {
+        let mut own = having_bought(is_written_off);
+        own.go("2026-12-20");
+        for (number, cycle) in [(2, "2026-11"), (3, "2026-12")] {
+            let (cycle, day, due) = (cycle.parse().unwrap(), own.today(), own.today());
+            own.issue(BookedBill { number, cycle, payable: money("40"), currency: euro(), day, due, refunds: None });
+        }
+        assert_eq!((&*own.open(), own.last()), (open, 0));
+    }
+
+    // 62 days after 10 December it is free like any other.
+    let mut own = having_bought(false);
+    own.go("2027-02-09");
+    assert_eq!(own.open(), "0001 40, free 40");
+    own.go("2027-02-10");
+    assert_eq!(own.open(), "");
 }

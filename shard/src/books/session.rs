@@ -101,8 +101,9 @@ impl<'a> Session<'a> {
         if payable > Money::ZERO {
             self.add_owed(item(ItemKey::Bill(number), payable, due));
         } else if payable < Money::ZERO {
-            self.payer.ledger.add(Item { refunds, ..item(ItemKey::Credit(number), -payable, day) });
+            return self.payer.ledger.add(Item { refunds, ..item(ItemKey::Credit(number), -payable, day) });
         }
+        self.use_advances(&bill);
     }
 
     pub(super) fn add_owed(&mut self, item: Item) {
@@ -114,6 +115,8 @@ impl<'a> Session<'a> {
 
     /// Ends the change; answers the books as they are now, and what is to be told.
     pub fn finish(mut self) -> (Payer, Vec<EventKind>) {
+        self.end_advances();
+
         // A payback that is dropped frees money, and money that is matched may leave a collection without a reason.
         self.drop_stale(Direction::Out);
         for currency in self.payer.ledger.currencies() {
@@ -170,7 +173,8 @@ impl<'a> Session<'a> {
     pub(super) fn take_money(&mut self, id: PaymentId, amount: (Money, Currency), named: &[ItemKey]) {
         let key = ItemKey::Payment(id);
         self.payer.ledger.add(Item::new(key.clone(), amount, self.today, self.today));
-        let first = if named.is_empty() { self.exact(amount) } else { named.to_vec() };
+        let is_for_purchase = self.payer.purchase.as_ref().is_some_and(|own| own.payment == id);
+        let first = if named.is_empty() && !is_for_purchase { self.exact(amount) } else { named.to_vec() };
         for undoes in [false, true] {
             self.payer.ledger.apply(&key, &first, amount.0, undoes);
         }
@@ -208,15 +212,15 @@ impl<'a> Session<'a> {
         }
 
         let has_left = self.payer.covered_by(PaymentState::has_left);
-        let sorted = |is_meant: &dyn Fn(&Item) -> bool| {
-            let items = self.payer.ledger.items().iter().filter(|item| item.currency == currency && is_meant(item));
-            let mut items: Vec<&Item> = items.collect();
+        let sorted = |mut items: Vec<&Item>| {
             items.sort_by_key(|item| (has_left.binary_search(&item.key).is_ok(), item.due));
             items.into_iter().map(|item| item.key.clone()).collect::<Vec<ItemKey>>()
         };
-        let sources = sorted(&|item| !item.key.is_owed() && !item.rest.is_zero());
-        let open = sorted(&|item| item.is_open() && (!item.is_contested || self.payer.lacks_credit(item)));
-        let written_off = sorted(&|item| !item.written_off.is_zero());
+        let (payer, all) = (&self.payer, self.payer.ledger.items().iter().filter(|item| item.currency == currency));
+        let sources = sorted(payer.sources(currency).collect());
+        let open = payer.ledger.open(currency).filter(|item| !item.is_contested || payer.lacks_credit(item));
+        let (open, written_off) =
+            (sorted(open.collect()), sorted(all.filter(|item| !item.written_off.is_zero()).collect()));
 
         for (owed, undoes) in [(open, false), (written_off, true)] {
             let mut owed = &owed[..];

@@ -144,11 +144,12 @@ impl Payer {
         tasks
     }
 
-    /// Whether a person has booked a transfer, and an import another of that amount at about that time.
+    /// Whether a person has booked a transfer, and an import one at about that time which may be or contain it.
     pub(super) fn may_be_booked_twice(&self, payment: &Payment) -> bool {
         let is_alike = |own: &Payment| {
             matches!(own.reference, Some(Reference::Entry(_)))
-                && (own.state, own.amount, own.currency) == (PaymentState::Received, payment.amount, payment.currency)
+                && (own.state, own.currency) == (PaymentState::Received, payment.currency)
+                && own.amount >= payment.amount
                 && own.day.plus(PENDING_DAYS_MAX) >= payment.day
         };
         payment.is_unshown() && payment.direction == Direction::In && self.payments.iter().any(is_alike)
@@ -189,8 +190,8 @@ impl Payer {
         let forgets = forgets.into_iter().chain(self.pages.last().map(|page| page.ends_on()));
         let forgets = forgets.chain(self.stores_on(all_terms, today));
 
-        let advance = self.advance_until().filter(|day| *day > today && terms.credit == FreeMoney::PayBack);
-        let days = payments.chain(step).chain(forgets).chain(advance).chain(self.holds.iter().map(|hold| hold.until));
+        let ends = self.holds.iter().map(|hold| hold.until).chain(self.advances.iter().map(|own| own.until));
+        let days = payments.chain(step).chain(forgets).chain(ends);
         let look = days.map(|day| clock.start_of(day)).chain(self.purchase.as_ref().map(|own| own.until)).min();
         let errand = self.payments.iter().filter_map(Payment::errand_at).min();
         let file = self.payments.iter().filter(|own| own.waits_for_file()).map(|own| own.changed_at).min();

@@ -27,7 +27,7 @@ use crate::books::day::Day;
 use crate::books::event::EventKind;
 use crate::books::feed::FeedEntry;
 use crate::books::ledger::PaymentId;
-use crate::books::payer::{PackedPayer, Payer, Purchase, Queue};
+use crate::books::payer::{PackedPayer, Payer, Queue, WaitingPurchase};
 use crate::books::payer_table::PayerKey;
 use crate::books::session::{AMOUNT_LIMIT, BookedBill, PayerClock, Session, Surroundings};
 use crate::books::slot_books::{PlainItems, SlotBooks};
@@ -297,13 +297,13 @@ impl Bookkeeper<'_> {
         }
     }
 
-    /// A purchase that the action has paid for goes to `paid`, with its customer.
+    /// A purchase that the action has paid for goes to `paid`, with its payer.
     fn act(
         &self,
         data: &mut SlotData,
         key: &PayerKey,
         action: &PayerAction,
-        paid: &mut Option<(AccountId, Purchase)>,
+        paid: &mut Option<(PayerKey, WaitingPurchase)>,
     ) -> Result<bool, Refusal> {
         let (root, payer) = (&data.roots[key.0], &key.1);
         root.check_not_halted()?;
@@ -323,7 +323,7 @@ impl Bookkeeper<'_> {
         let catalogue = self.own_catalogue(data, key.0);
         let mut session = self.session(data, key, &catalogue);
         session.act(action)?;
-        *paid = session.take_paid_purchase().map(|purchase| (root.name().clone(), purchase));
+        *paid = session.take_paid_purchase(root.calendar()).map(|paid| (key.clone(), paid));
         Ok(self.commit(data, key, session.finish()))
     }
 
@@ -481,16 +481,26 @@ impl State {
             SlotAction::Observe { name, reading, .. } => keeper.observe(data, root, name, reading),
         };
 
-        // The contract may have changed since the purchase was priced. Its money is the payer's then.
-        if let Some((root, purchase)) = paid {
-            let done = self.put_contract(&purchase.contract, "", Some(&purchase.replaces));
-            self.tell(&root, if done.is_ok() { purchase.event() } else { purchase.dropped() });
-        }
+        paid.into_iter().for_each(|(key, paid)| self.make_purchase(command, &key, &paid));
         use SlotAction::{Payer, Replay, Watch};
         if is_changed && matches!(command.action, Payer { .. } | Replay { .. } | Watch { .. }) {
             effects.push(Effect::BooksChanged);
         }
         Ok(if is_changed { Done::Changed } else { Done::Unchanged })
+    }
+
+    /// Makes the change that a command has paid for. The contract may be another by now; the money is free then.
+    fn make_purchase(&mut self, command: &BooksCommand, key: &PayerKey, paid: &WaitingPurchase) {
+        let is_made = self.put_contract(&paid.purchase.contract, "", Some(&paid.purchase.replaces)).is_ok();
+        let (catalogues, blobs, now) = (&*self.catalogues, &self.compiled, self.stamp);
+        let keeper = Bookkeeper { catalogues, blobs, now, cluster: command.cluster };
+        let data = &mut self.slots[usize::from(command.slot.0)].as_mut().expect("the command has just changed it").data;
+
+        let (customer, purchase) = (data.roots[key.0].name().clone(), &paid.purchase);
+        data.books_mut().tell(now, Some(&customer), None, if is_made { purchase.event() } else { purchase.dropped() });
+        if !is_made {
+            keeper.update(data, key, |own| own.release_advance(paid));
+        }
     }
 
     /// Tells the feed of a customer's slot, which has just been written to.

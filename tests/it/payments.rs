@@ -8,6 +8,7 @@ use futures::future::try_join_all;
 use reckoner_client::backup::take::{BackupEvent, take};
 use reckoner_client::client::Client;
 use reckoner_client::proto::{ListPaymentsRequest, PayBackRequest, PayRequest, ReconcileRequest};
+use reckoner_node::bank::pain::{self, BankOrder, Creditor, FileKind};
 use reckoner_node::base::config::Config;
 use reckoner_node::base::datadir::DataDir;
 use reckoner_node::local;
@@ -17,6 +18,7 @@ use reckoner_node::outside::provider::{Answer, Outcome};
 use reckoner_node::outside::sandbox::{Faults, Sandbox};
 use reckoner_node::start::environment::Environment;
 use reckoner_shard::base::id::ShardId;
+use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{DAY, HOUR, MINUTE};
 use reckoner_tests::shop::{Shop, eventually};
 use serde_json::json;
@@ -166,6 +168,16 @@ async fn a_provider_that_is_away_is_asked_and_then_left_to_a_person() -> anyhow:
     check_paid_once(&shop.client, &shop.sandbox, 3).await
 }
 
+/// A bank file with one debit of the customer who has that payment.
+fn unknown_debit(other: &str) -> anyhow::Result<String> {
+    let (id, day) = (format!("{}00000000", &other[..19]), "2026-10-19".parse()?);
+    let [name, iban, holder] = ["Shop", "DE02120300000000202051", "Acme"].map(String::from);
+    let creditor = Creditor { name, iban: iban.clone(), bic: String::new(), id: "DE98ZZZ09999999999".into() };
+    let (mandate, text) = (Some(("M-1".into(), day)), "c0-0001".into());
+    let order = BankOrder { request: None, id, amount: Money::ONE.0, day, holder, iban, mandate, text };
+    Ok(pain::write("old", FileKind::Debits, "2026-10-15T00:00:00Z".parse()?, &creditor, &[order]))
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_backup_moves_no_money_before_it_is_reconciled() -> anyhow::Result<()> {
     let mut shop = Shop::open(1, 101, json!({})).await?;
@@ -185,6 +197,8 @@ async fn a_restored_backup_moves_no_money_before_it_is_reconciled() -> anyhow::R
     node.ready(Duration::from_secs(60)).await?;
     shop.client = Client::connect(&[node.address().to_owned()], local::administrator()).await?;
 
+    assert_eq!(shop.payer("c0").await?.instruments.len(), 1, "books are read before any entry is applied");
+
     // It believes that all 100 are due, and one more customer brings a card.
     shop.add_cards(100..101, "tok").await?;
     eventually("plans", async || Ok((count(&shop.client, "planned").await? == 101).then_some(()))).await?;
@@ -194,7 +208,14 @@ async fn a_restored_backup_moves_no_money_before_it_is_reconciled() -> anyhow::R
     assert_eq!((looked.taken_in, looked.held, looked.problems.len()), (100, true, 0));
     let payback = PayBackRequest { customer: "c0".into(), reference: "r".into(), ..Default::default() };
     assert!(shop.client.pay_back(payback).await.is_err_and(|why| why.to_string().contains("--resume")));
-    let resumed = shop.client.reconcile(ReconcileRequest { resume: true, ..Default::default() }).await?;
+
+    // A file with a debit from an account that nobody has here stops a later call too.
+    let bank_files = vec![unknown_debit(&shop.payer("c0").await?.payments[0].id)?];
+    assert!(!shop.client.reconcile(ReconcileRequest { bank_files, ..Default::default() }).await?.problems.is_empty());
+    let resume = ReconcileRequest { resume: true, ..Default::default() };
+    assert!(shop.client.reconcile(resume.clone()).await?.held);
+    assert_eq!(shop.work().await?, ["reconcile"; 2]);
+    let resumed = shop.client.reconcile(ReconcileRequest { despite: true, ..resume }).await?;
     assert_eq!((resumed.taken_in, resumed.held), (0, false));
     check_paid_once(&shop.client, &shop.sandbox, 101).await?;
     assert!(shop.work().await?.is_empty() && !shop.events("feed.restored").await?.is_empty());

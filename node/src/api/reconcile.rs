@@ -55,7 +55,7 @@ pub async fn run(context: &Arc<Context>, request: ReconcileRequest) -> Result<Re
 
     let state = context.meta.state();
     reply.problems.truncate(PROBLEMS_MAX);
-    reply.problems.extend(state.commerce().problems.iter().cloned());
+    reply.problems.extend(state.commerce().all_problems().cloned());
     if request.resume && (reply.problems.is_empty() || request.despite) {
         if let Some(at) = state.commerce().restores.last() {
             books::change_all(context, (0..SLOTS).map(|slot| (Slot(slot), SlotAction::Restored { at: *at })).collect())
@@ -78,12 +78,21 @@ async fn take_in_file(
     let (is_paybacks, made_at) = (kind == FileKind::Paybacks, caller::now(context));
     let row = BankFileRow { is_paybacks, made_at, creditor: None, is_complete: true };
     change_tables(context, &CommerceChange::PutFile(name.clone(), row)).await?;
+
+    // The tables remember a file until all of it is in, since the call that resumes need not name it.
+    let note = async |why: Option<String>| {
+        let problem = why.map(|why| format!("file {name} {why}, and has to be given again with --bank-file"));
+        change_tables(context, &CommerceChange::FileRead(name.clone(), problem)).await
+    };
+    note(Some("was not read to its end".to_owned())).await?;
+    let before = reply.problems.len();
     for (order, result) in orders.iter().zip(books::change_all(context, changes).await?) {
         reply.read += 1;
         reply.taken_in += u64::from(result == Ok(Done::Changed));
         reply.problems.extend(result.err().map(|why| format!("file {name}, {}: {}", order.holder, why.detail)));
     }
-    Ok(())
+    let (missing, all) = (reply.problems.len() - before, orders.len());
+    note((missing > 0).then(|| format!("has payments that the books lack ({missing} of {all})"))).await.map(drop)
 }
 
 fn take_in(file: &str, kind: FileKind, order: &BankOrder) -> anyhow::Result<BooksChange> {

@@ -60,10 +60,10 @@ const TABLE: [(&str, Confinement, &str); 33] = [
     ("BC", ByCustomer, "Payments.Pay"),
     ("B", ByCustomer, "Payments.SetPayer Payments.PutInstrument Payments.RemoveInstrument Payments.PutHold"),
     ("B", ByCustomer, "Payments.RemoveHold Payments.Receive Payments.PayBack Payments.ReportPayment"),
-    ("B", ByCustomer, "Payments.WriteOff Payments.Uphold Payments.PutOpening Events.PutWatch Events.RemoveWatch"),
+    ("B", ByCustomer, "Payments.WriteOff Payments.Uphold Events.PutWatch Events.RemoveWatch"),
     ("RBA", Closed, "Payments.ListPayments Payments.ListOpenings Payments.ListWork Events.ListEndpoints"),
     ("B", Closed, "Payments.Reconcile Payments.PutBankFile Payments.ImportStatement Payments.PlaceEntry"),
-    ("B", Closed, "Events.PutEndpoint Events.RemoveEndpoint Events.Replay"),
+    ("B", Closed, "Payments.PutOpening Events.PutEndpoint Events.RemoveEndpoint Events.Replay"),
     ("RBA", ByCustomer, "Events.ListWatches Events.ListEvents"),
     ("RBA", Closed, "Events.ListAllEvents Events.ExportJournal"),
 ];

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use reckoner_client::proto::BlobRequest;
 use reckoner_client::proto::documents_client::DocumentsClient;
+use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::state::Blobs as _;
 use tokio::time::timeout;
 
 use super::calls::{CALL_TIMEOUT, MESSAGE_BYTES_MAX};
@@ -22,6 +24,15 @@ pub async fn catalogue(resources: &Arc<Resources>, hash: &Hash) -> Result<(), St
     match loaded.map_err(|error| error.to_string())?.map_err(|error| error.to_string())? {
         Some(_) => Ok(()),
         None => Err("its document is not here".to_owned()),
+    }
+}
+
+/// Compiles the catalogues of a view. One that cannot be had is refused to the reader who needs it, and to no other.
+pub async fn catalogues_of(resources: &Arc<Resources>, view: &View) {
+    for version in view.catalogues.values().flatten() {
+        if resources.catalogues.catalogue(&version.hash).is_none() {
+            _ = catalogue(resources, &version.hash).await;
+        }
     }
 }
 

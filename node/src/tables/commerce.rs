@@ -35,6 +35,8 @@ pub struct CommerceState {
     pub book_read: u64,
     /// Entries of that book that no payer could take.
     pub problems: Vec<String>,
+    /// By the name of a bank file from before a restore: why not all its payments are taken in.
+    pub file_problems: BTreeMap<String, String>,
     /// When the cluster was restored or recovered, oldest first.
     pub restores: Vec<Timestamp>,
     /// No money leaves and no webhook is sent, for the cluster may not know what has happened since its backup.
@@ -98,6 +100,8 @@ pub enum CommerceChange {
         until: u64,
         problems: Vec<String>,
     },
+    /// A bank file from before a restore has a problem, or none any more.
+    FileRead(String, Option<String>),
     /// It is refused where another import has added a statement of their days since they were laid.
     Statements(Vec<KnownSpan>),
     ReadBookAgain,
@@ -123,6 +127,11 @@ impl CommerceState {
     pub fn restored(&self, at: Timestamp) -> CommerceState {
         let restores = self.restores.iter().copied().chain([at]).collect();
         CommerceState { book_read: 0, problems: Vec::new(), restores, is_held: true, ..self.clone() }
+    }
+
+    /// What keeps money from moving again, unless a person passes it over.
+    pub fn all_problems(&self) -> impl Iterator<Item = &String> {
+        self.problems.iter().chain(self.file_problems.values())
     }
 
     /// The generation in the id of an event: 1, or the second of the last restore before it. Two restores of one backup
@@ -162,9 +171,11 @@ impl CommerceState {
                     self.problems.extend(is_new.then_some(problem));
                 }
             }
+            CommerceChange::FileRead(name, Some(problem)) => drop(self.file_problems.insert(name, problem)),
+            CommerceChange::FileRead(name, None) => drop(self.file_problems.remove(&name)),
             CommerceChange::Statements(spans) => self.statements = self.statements_with(spans)?,
             CommerceChange::ReadBookAgain => (self.book_read, self.problems) = (0, Vec::new()),
-            CommerceChange::Resume => (self.is_held, self.problems) = (false, Vec::new()),
+            CommerceChange::Resume => (self.is_held, self.problems, self.file_problems) = Default::default(),
         }
         Ok(true)
     }

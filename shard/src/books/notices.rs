@@ -155,6 +155,7 @@ impl Session<'_> {
         let payment = self.payer.payments[at].clone();
         let amount = (payment.amount, payment.currency);
         if payment.direction == Direction::In {
+            self.keep_lost_advance(&payment);
             self.take_money(payment.id, amount, &payment.covers);
             return self.set_instrument(&payment, InstrumentState::Good, None);
         }

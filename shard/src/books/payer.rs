@@ -108,8 +108,8 @@ pub struct WaitingPurchase {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Advance {
     pub payment: PaymentId,
-    /// The next bill of this cycle or a later one has the purchase.
-    pub cycle: CycleId,
+    /// The next bill of this cycle or a later one has the purchase. `None`: a restore has lost the purchase.
+    pub cycle: Option<CycleId>,
     /// On this day it becomes ordinary free money, should no such bill come.
     pub until: Day,
 }

@@ -1,10 +1,11 @@
 //! A change of a subscription that waits for its money. The card is charged first, and the entry that reports the
 //! payment also makes the change. So no bill has to be credited where the card is refused.
 
+use super::day::Day;
 use super::event::EventKind;
 use super::ledger::ItemKey;
 use super::payer::{Advance, Payer, Purchase, WaitingPurchase};
-use super::payment::{Direction, PaymentState, Route};
+use super::payment::{Direction, Payment, PaymentState, Route};
 use super::reference::Reference;
 use super::session::{BookedBill, Session, invalid};
 use crate::base::calendar::Calendar;
@@ -12,6 +13,9 @@ use crate::base::refusal::{Reason, Refusal};
 
 /// A purchase's bill comes at once, or else with the close of its cycle, for which this leaves a month.
 const ADVANCE_DAYS: i32 = 62;
+
+/// So long the money of a purchase that a restore has lost waits for it to be made again.
+const LOST_DAYS: i32 = 14;
 
 impl Purchase {
     /// The event that tells that it has come to nothing.
@@ -23,6 +27,14 @@ impl Purchase {
     pub fn event(&self) -> EventKind {
         let Purchase { id, action, from, due, currency, .. } = self.clone();
         EventKind::Subscription { id, action, from, due, currency }
+    }
+}
+
+impl Payer {
+    /// The payments whose purchases a restore has lost, each with the day on which its money becomes free.
+    pub(super) fn lost_advances(&self) -> impl Iterator<Item = (&Payment, Day)> {
+        let lost = self.advances.iter().filter(|own| own.cycle.is_none());
+        lost.filter_map(|own| Some((self.payment(own.payment)?, own.until)))
     }
 }
 
@@ -66,13 +78,38 @@ impl Session<'_> {
 
     /// Takes a purchase out that has been paid, so that the machine makes its change. Its money waits for its bill.
     pub fn take_paid_purchase(&mut self, calendar: &Calendar) -> Option<WaitingPurchase> {
+        self.use_lost_advance();
         self.drop_purchase();
         let payment = self.payer.payment(self.payer.purchase.as_ref()?.payment)?;
         let is_paid = payment.state == PaymentState::Received;
         let paid = *self.payer.purchase.take_if(|_| is_paid)?;
         let (cycle, until) = (calendar.cycle_of(paid.purchase.from.start()), self.today.plus(ADVANCE_DAYS));
-        self.payer.advances.push(Advance { payment: paid.payment, cycle, until });
+        self.payer.advances.push(Advance { payment: paid.payment, cycle: Some(cycle), until });
         Some(paid)
+    }
+
+    /// Keeps the money of a purchase that these books have never had, and that has just come.
+    pub(super) fn keep_lost_advance(&mut self, payment: &Payment) {
+        if payment.is_taken_in
+            && payment.dispute.is_none()
+            && payment.covers.is_empty()
+            && matches!(payment.reference, Some(Reference::Subscription(_)))
+        {
+            self.payer.advances.push(Advance { payment: payment.id, cycle: None, until: self.today.plus(LOST_DAYS) });
+        }
+    }
+
+    /// A lost purchase that is made again takes its old money, and the new payment is dropped before it leaves.
+    fn use_lost_advance(&mut self) {
+        let payer = &self.payer;
+        let new = payer.purchase.as_ref().and_then(|own| payer.payment(own.payment));
+        let Some(new) = new.filter(|own| own.state == PaymentState::Planned) else { return };
+        let is_same = |old: &&Payment| (&old.reference, old.currency) == (&new.reference, new.currency);
+        let mut lost = payer.lost_advances().map(|own| own.0).filter(is_same);
+        let Some(old) = lost.find(|old| payer.ledger.free_of(old.id) >= new.amount).map(|old| old.id) else { return };
+        drop(lost);
+        self.payer.advances.retain(|own| own.payment != old);
+        self.payer.purchase.iter_mut().for_each(|own| own.payment = old);
     }
 
     /// The change of a paid purchase could not be made, so its money is free.
@@ -83,8 +120,10 @@ impl Session<'_> {
     /// Lets the advances settle a bill that has their purchases. What it does not need of them is free.
     pub(super) fn use_advances(&mut self, bill: &BookedBill) {
         let Payer { advances, ledger, .. } = &mut self.payer;
-        let currency_of = |own: &Advance| ledger.get(&ItemKey::Payment(own.payment)).map(|item| item.currency);
-        let is_billed = |own: &mut Advance| own.cycle <= bill.cycle && currency_of(own) == Some(bill.currency);
+        let is_billed = |own: &mut Advance| {
+            let item = ledger.get(&ItemKey::Payment(own.payment)).filter(|item| item.currency == bill.currency);
+            item.is_some_and(|item| own.cycle.map_or(item.rest == bill.payable, |cycle| cycle <= bill.cycle))
+        };
         for own in advances.extract_if(.., is_billed).collect::<Vec<Advance>>() {
             ledger.apply(&ItemKey::Payment(own.payment), &[ItemKey::Bill(bill.number)], bill.payable, false);
         }

@@ -6,7 +6,7 @@ use super::payer::{Hold, Purchase};
 use super::payment::Dispute::{Asked, Taken, Won};
 use super::payment::NoticeKind::{self, Dispute, Received, Refused, Returned};
 use super::payment::RefusalClass::{self, Hard, Soft};
-use super::payment::{Notice, PaymentState};
+use super::payment::{Notice, Payment, PaymentState};
 use super::session::BookedBill;
 use super::test_payer::{TestPayer, card, day, debit, euro, money, names, paying};
 use crate::base::calendar::Calendar;
@@ -181,6 +181,16 @@ fn what_went_back_of_an_objected_debit_is_contested_whichever_entry_comes_first(
     }
 }
 
+fn act_as_machine(own: &mut TestPayer, action: &PayerAction) {
+    own.change(|session| session.act(action).map(|()| _ = session.take_paid_purchase(&Calendar::default()))).unwrap();
+}
+
+fn buy(own: &mut TestPayer) {
+    let (id, action, from, due) = ("s".into(), "start".into(), own.today(), money("40"));
+    let purchase = Purchase { id, action, from, due, currency: euro(), contract: vec![], replaces: [0; 32] };
+    act_as_machine(own, &PayerAction::Buy(purchase.into()));
+}
+
 /// A payer that owes 40 from October, and has paid for a purchase of 40 on 10 December.
 fn having_bought(is_written_off: bool) -> TestPayer {
     let mut own = TestPayer::on("2026-10-31");
@@ -191,12 +201,10 @@ fn having_bought(is_written_off: bool) -> TestPayer {
     if is_written_off {
         own.act(&PayerAction::WriteOff { items: names(&["acme-0001"]) }).unwrap();
     }
-    let (id, action, from, due) = ("s".into(), "start".into(), own.today(), money("40"));
-    let purchase = Purchase { id, action, from, due, currency: euro(), contract: vec![], replaces: [0; 32] };
-    own.act(&PayerAction::Buy(purchase.into())).unwrap();
+    buy(&mut own);
     own.send();
     let report = PayerAction::Report { id: own.payer.payments[0].id, notice: Notice::of(Received), by_hand: false };
-    own.change(|session| session.act(&report).map(|()| _ = session.take_paid_purchase(&Calendar::default()))).unwrap();
+    act_as_machine(&mut own, &report);
     own
 }
 
@@ -218,4 +226,30 @@ fn the_money_of_a_purchase_waits_for_its_own_bill() {
     assert_eq!(own.open(), "0001 40, free 40");
     own.go("2027-02-10");
     assert_eq!(own.open(), "");
+}
+
+#[test]
+fn a_purchase_that_a_restore_has_lost_is_work_and_is_not_paid_again() {
+    let paid = having_bought(false).payer.payments.remove(0);
+    for is_repeated_first in [false, true] {
+        let mut own = TestPayer::on("2026-12-10");
+        own.act(&card("tok")).unwrap();
+        own.payer.payment_count = 7;
+        own.in_memory.payment_count = 7;
+        if is_repeated_first {
+            buy(&mut own);
+        }
+        let payment = Box::new(Payment { is_taken_in: true, notes: Vec::new(), ..paid.clone() });
+        act_as_machine(&mut own, &PayerAction::TakeIn { payment, covers: Vec::new() });
+        act_as_machine(&mut own, &PayerAction::Report { id: paid.id, notice: Notice::of(Received), by_hand: false });
+        if !is_repeated_first {
+            assert_eq!(own.tasks(), ["reconcile"]);
+            buy(&mut own);
+        }
+
+        own.bill("40", "2026-12-10");
+        own.go("2026-12-11");
+        assert_eq!((&*own.open(), own.tasks().len(), &own.payer.purchase), ("", 0, &None));
+        assert!(own.payer.payments.iter().all(|new| new.id == paid.id || new.state == PaymentState::Dropped));
+    }
 }

@@ -26,6 +26,8 @@ pub enum Task<'p> {
     Uncollected(&'p ItemKey),
     /// A payment is for an item that a restore has lost.
     LostItem(&'p Payment, &'p ItemKey),
+    /// A payment is for a change of a subscription that a restore has lost. Its money waits until that day.
+    LostPurchase(&'p Payment, Day),
     /// A payback is of money or a refund that a restore has lost.
     LostCredit(&'p Item),
     /// The step is due and is taken by hand, or the payer stands at it and it is the last.
@@ -62,6 +64,11 @@ impl Task<'_> {
             Task::LostItem(own, item) => {
                 let what = format!("paid {}, which was lost in a restore; issue or import it again", item.name(payer));
                 of_payment("reconcile", own, &what)
+            }
+            Task::LostPurchase(own, day) => {
+                let name = own.reference.as_ref().map(Reference::to_string).unwrap_or_default();
+                let next = format!("repeat that before {day}, when the money becomes free");
+                of_payment("reconcile", own, &format!("paid a change of {name}, which was lost in a restore; {next}"))
             }
             Task::LostCredit(item) => {
                 let next = "book that money or refund again, or collect it with 'payers uphold'";
@@ -110,6 +117,7 @@ impl Payer {
         let mut tasks: Vec<(Day, Task<'p>)> = self.payments.iter().filter_map(of_payment).collect();
 
         tasks.extend(self.for_lost_items().map(|(own, item)| (own.day, Task::LostItem(own, item))));
+        tasks.extend(self.lost_advances().map(|(own, until)| (own.day, Task::LostPurchase(own, until))));
 
         // While its dispute lasts, an item waits for that.
         let disputed = self.payments.iter().filter(|own| own.dispute == Some(Dispute::Taken));

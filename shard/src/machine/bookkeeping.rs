@@ -491,7 +491,8 @@ impl State {
 
     /// Makes the change that a command has paid for. The contract may be another by now; the money is free then.
     fn make_purchase(&mut self, command: &BooksCommand, key: &PayerKey, paid: &WaitingPurchase) {
-        let is_made = self.put_contract(&paid.purchase.contract, "", Some(&paid.purchase.replaces)).is_ok();
+        let done = self.put_contract(&paid.purchase.contract, "", Some(&paid.purchase.replaces));
+        let is_made = done.is_ok_and(|done| done != Done::Unchanged);
         let (catalogues, blobs, now) = (&*self.catalogues, &self.compiled, self.stamp);
         let keeper = Bookkeeper { catalogues, blobs, now, cluster: command.cluster };
         let data = &mut self.slots[usize::from(command.slot.0)].as_mut().expect("the command has just changed it").data;

@@ -41,6 +41,8 @@ pub struct View {
     /// Of the machine: what it does follows it.
     pub machine: u32,
     pub catalogues: Arc<BTreeMap<CatalogueName, Vec<CatalogueVersion>>>,
+    /// All of these were handed in compiled. After a snapshot that is so only from the next entry on.
+    pub is_loaded: bool,
     pub(super) pending: Arc<BTreeMap<Hash, PendingCatalogue>>,
     /// Of the producers that may write here.
     pub(super) epochs: Epochs,
@@ -92,6 +94,7 @@ impl State {
             stamp: self.stamp,
             machine: self.machine,
             catalogues: self.catalogues.clone(),
+            is_loaded: self.is_loaded,
             pending: self.pending.clone(),
             epochs: self.epochs.clone(),
             migrations: self.migrations.clone(),
@@ -195,6 +198,7 @@ impl View {
         View {
             identity: self.identity.clone(),
             catalogues: self.catalogues.clone(),
+            is_loaded: self.is_loaded,
             pending: self.pending.clone(),
             epochs: self.epochs.clone(),
             migrations: self.migrations.clone(),

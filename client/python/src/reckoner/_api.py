@@ -1406,7 +1406,8 @@ class Api:
         return decode(PayerReply, self._call("POST", "/v1/customers/{customer}/payers/{payer}/uphold", {"customer": customer, "payer": payer}, {}, {"items": items}))
 
     def payments_put_opening(self, customer: str | int, payer: str | int, name: str | int, *, amount: Decimal | None = None, currency: str | None = None, due: str | None = None) -> PayerReply:
-        """Takes over an open item, or free money, from another system. Roles: billing."""
+        """Takes over an open item, or free money, from another system. Its name may draw anybody's transfer, so a token
+        that is held to customers is refused. Roles: billing."""
         return decode(PayerReply, self._call("PUT", "/v1/customers/{customer}/payers/{payer}/openings/{name}", {"customer": customer, "payer": payer, "name": name}, {}, {"amount": amount, "currency": currency, "due": due}))
 
     def payments_list_payments(self, *, state: str | None = None, file: str | None = None, page_token: str | None = None, id: str | None = None) -> ListPaymentsReply:

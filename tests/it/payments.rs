@@ -168,6 +168,20 @@ async fn a_provider_that_is_away_is_asked_and_then_left_to_a_person() -> anyhow:
     check_paid_once(&shop.client, &shop.sandbox, 3).await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn books_are_read_from_a_snapshot_that_no_entry_follows() -> anyhow::Result<()> {
+    let mut shop = Shop::open(1, 1, json!({})).await?;
+    shop.add_cards(0..1, "tok").await?;
+    let shard = shop.cluster.node(1).and_then(|node| node.context().shards.get(ShardId(1))).expect("it has a replica");
+    shard.group().snapshot_now().await?;
+    drop(shard);
+    shop.cluster.kill(1).await;
+    shop.cluster.restart(1).await?;
+    shop.cluster.ready(Duration::from_secs(60)).await?;
+    assert_eq!(shop.payer("c0").await?.instruments.len(), 1);
+    Ok(())
+}
+
 /// A bank file with one debit of the customer who has that payment.
 fn unknown_debit(other: &str) -> anyhow::Result<String> {
     let (id, day) = (format!("{}00000000", &other[..19]), "2026-10-19".parse()?);
@@ -196,8 +210,6 @@ async fn a_restored_backup_moves_no_money_before_it_is_reconciled() -> anyhow::R
     let node = Node::open_in(config, local::secret(), data, listener, |own| Environment { clock, ..own }).await?;
     node.ready(Duration::from_secs(60)).await?;
     shop.client = Client::connect(&[node.address().to_owned()], local::administrator()).await?;
-
-    assert_eq!(shop.payer("c0").await?.instruments.len(), 1, "books are read before any entry is applied");
 
     // It believes that all 100 are due, and one more customer brings a card.
     shop.add_cards(100..101, "tok").await?;

@@ -153,6 +153,8 @@ async fn a_replay_adds_to_what_an_endpoint_gets_and_passes_nothing_over() -> any
 
     // Each event is a receipt. The first replay is of what still waits, the second of what is older than the endpoint.
     let ids: Vec<String> = shop.events("*").await?.into_iter().map(|own| own.id).collect();
+    let unknown = ReplayRequest { name: "erp".into(), from: ids[0].replace("_1_", "_2_") };
+    assert!(shop.client.replay(unknown).await.is_err());
     for (from, expected) in [(3, &[2, 3][..]), (1, &[2, 3, 1, 2, 3])] {
         shop.client.replay(ReplayRequest { name: "erp".into(), from: ids[from].clone() }).await?;
         shop.client.put_endpoint(endpoint.clone()).await?;

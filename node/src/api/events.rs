@@ -124,11 +124,15 @@ impl Events for EventsService {
     async fn replay(&self, request: Request<ReplayRequest>) -> Reply<Endpoint> {
         let ReplayRequest { name, from } = request.into_inner();
         let row = self.endpoint(&name).await?;
+        let state = self.0.meta.state();
+        let is_generation = |text: &str| text.parse().is_ok_and(|own| state.commerce().has_generation(own));
         let (slot, from) = match from.split('_').collect::<Vec<_>>()[..] {
-            ["evt", slot, _, number] => slot.parse().ok().filter(|slot| *slot < SLOTS).zip(number.parse().ok()),
+            ["evt", slot, generation, number] if is_generation(generation) => {
+                slot.parse().ok().filter(|slot| *slot < SLOTS).zip(number.parse().ok())
+            }
             _ => None,
         }
-        .ok_or_else(|| ApiError::invalid("from is the id of an event, like evt_17_1_5"))?;
+        .ok_or_else(|| ApiError::invalid("from is the id of an event of this cluster, like evt_17_1_5"))?;
         books::change(&self.0, (Slot(slot), SlotAction::Replay { endpoint: row.id, from })).await?;
         Ok(Response::new(endpoint_out(&name, &row)))
     }

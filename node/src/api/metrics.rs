@@ -105,7 +105,7 @@ fn cluster(page: &mut Page, context: &Context) {
     set(
         "reckoner_provider_problems",
         "entries of the provider's book that need a person",
-        commerce.problems.len() as f64,
+        commerce.book_problems.len() as f64,
     );
     set("reckoner_endpoints", "endpoints of webhooks", commerce.endpoints.len() as f64);
     set("reckoner_endpoints_max", "how many may be", ENDPOINTS_MAX as f64);

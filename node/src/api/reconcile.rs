@@ -39,7 +39,7 @@ pub async fn run(context: &Arc<Context>, request: ReconcileRequest) -> Result<Re
     let mut reply = ReconcileReply::default();
 
     // What was refused before may have been mended since.
-    if !context.meta.state().commerce().problems.is_empty() {
+    if !context.meta.state().commerce().book_problems.is_empty() {
         change_tables(context, &CommerceChange::ReadBookAgain).await?;
     }
     loop {
@@ -55,7 +55,7 @@ pub async fn run(context: &Arc<Context>, request: ReconcileRequest) -> Result<Re
 
     let state = context.meta.state();
     reply.problems.truncate(PROBLEMS_MAX);
-    reply.problems.extend(state.commerce().all_problems().cloned());
+    reply.problems.extend(state.commerce().problems().cloned());
     if request.resume && (reply.problems.is_empty() || request.despite) {
         if let Some(at) = state.commerce().restores.last() {
             books::change_all(context, (0..SLOTS).map(|slot| (Slot(slot), SlotAction::Restored { at: *at })).collect())

@@ -206,7 +206,7 @@ fn task(kind: &str, subject: impl Into<String>, detail: impl Into<String>) -> Ta
 fn of_cluster(commerce: &CommerceState) -> Vec<Task> {
     let held = "the cluster was restored, so no money leaves and no webhook is sent; use 'payments reconcile'";
     let problems = commerce
-        .all_problems()
+        .problems()
         .map(|own| format!("{own}; mend that and use 'payments reconcile', or pass it over with --resume --despite"));
     let gone = commerce.endpoints.iter().filter(|(_, own)| own.status == EndpointStatus::Gone);
     (commerce.is_held.then(|| held.to_owned()).into_iter().chain(problems))

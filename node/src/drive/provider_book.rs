@@ -65,7 +65,7 @@ pub async fn read_page(context: &Arc<Context>, after: u64) -> Result<BookProgres
         problems.push(format!("payment {id:.40} of {amount} by '{:.128}': {why:.300}", order.payer));
     };
     let is_restored = !context.meta.state().commerce().restores.is_empty();
-    for entry in page.entries.iter().filter(|entry| entry.at.max(entry.order.deadline) >= oldest) {
+    for entry in page.entries.iter().filter(|entry| is_younger(entry, oldest)) {
         match changes_of(entry, is_restored) {
             Ok(changes) => entries.push((entry, changes)),
             Err(error) => problem(entry, &error.to_string()),
@@ -100,24 +100,49 @@ fn check_fee_of(BookEntry { order, answer, .. }: &BookEntry) -> anyhow::Result<(
     check_fee(fee.parse()?, (order.amount.parse()?, order.currency.parse()?)).map_err(anyhow::Error::msg)
 }
 
+/// Whether the notice or its order is of a Unix second or later.
+fn is_younger(entry: &BookEntry, second: i64) -> bool {
+    entry.at.max(entry.order.deadline) >= second
+}
+
+/// The time of a notice and the day of its payment. An adapter may leave the time unset; the order then has the day.
+fn entry_times(BookEntry { at, order, .. }: &BookEntry) -> anyhow::Result<(Timestamp, Day)> {
+    let time = Timestamp(if *at > 0 { *at } else { order.deadline }.saturating_mul(SECOND)).check_range("time")?;
+    Ok((if *at > 0 { time } else { Timestamp(0) }, Day::of(time)))
+}
+
 /// The payment, for books that may not know it, and what became of it.
-fn changes_of(BookEntry { at, order, answer, .. }: &BookEntry, is_restored: bool) -> anyhow::Result<[BooksChange; 2]> {
+fn changes_of(entry: &BookEntry, is_restored: bool) -> anyhow::Result<[BooksChange; 2]> {
+    let BookEntry { order, answer, .. } = entry;
     let (root, payer) = (AccountId::new(&order.customer)?, AccountId::new(&order.payer)?);
     let (id, amount) = (order.id.parse()?, (order.amount.parse()?, order.currency.parse()?));
     let direction = if order.direction == provider::Direction::In { Direction::In } else { Direction::Out };
-
-    // An adapter may leave the time unset. The order then says on which day it was given.
-    let time = |second: i64| Timestamp(second.saturating_mul(SECOND)).check_range("time");
-    let (at, day) = if *at > 0 { (time(*at)?, time(*at)?) } else { (Timestamp(0), time(order.deadline)?) };
+    let (at, day) = entry_times(entry)?;
     let payment = Payment {
         route: Route::Provider,
         is_taken_in: is_restored,
         reference: order.reference.as_deref().map(Into::into),
         instrument: Some((order.instrument.as_str().into(), Means::Card { token: order.token.as_str().into() })),
         of: order.of.as_deref().map(str::parse).transpose()?,
-        ..Payment::new(id, direction, amount, Day::of(day))
+        ..Payment::new(id, direction, amount, day)
     };
     let take_in = PayerAction::TakeIn { payment: Box::new(payment), covers: order.covers.clone() };
     let report = PayerAction::Report { id, notice: Notice { at, ..errands::notice_of(answer) }, by_hand: false };
     Ok([take_in, report].map(|action| books::of_payer(&root, &payer, action)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_notice_without_a_time_has_the_day_of_its_order() {
+        let entry = r#"{"number": 7, "at": 0, "answer": {"outcome": "received"}, "order": {
+            "id": "p4e200001z48k10epweh7y7bsh4", "customer": "acme", "payer": "acme", "direction": "in", "amount": "1",
+            "currency": "EUR", "instrument": "visa", "token": "tok", "of": null, "deadline": 1798310404}}"#;
+        let entry: BookEntry = serde_json::from_str(entry).unwrap();
+        let (at, day) = entry_times(&entry).unwrap();
+        assert_eq!((at, day.to_string().as_str()), (Timestamp(0), "2026-12-26"));
+        assert!(is_younger(&entry, 1798310404) && !is_younger(&entry, 1798310405));
+    }
 }

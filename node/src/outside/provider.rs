@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderValue, Request, StatusCode};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::https::{Outbound, Target};
 
@@ -90,10 +90,10 @@ pub struct Answer {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub class: Option<RefusalClass>,
     /// The provider's own code, such as `51` or `AM04`.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[serde(default, deserialize_with = "code_in", skip_serializing_if = "String::is_empty")]
     pub code: String,
     /// What the provider charges for this, in the order's currency.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "text_in", skip_serializing_if = "Option::is_none")]
     pub fee: Option<String>,
     /// The Unix second at which a limit ends.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -227,6 +227,16 @@ impl Provider for HttpProvider {
     }
 }
 
+/// Reads any value as text, so that a code or a fee in the wrong form does not hide the outcome beside it.
+fn text_in<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    let value = Option::<serde_json::Value>::deserialize(from)?;
+    Ok(value.map(|own| own.as_str().map_or_else(|| own.to_string(), str::to_owned)))
+}
+
+fn code_in<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    text_in(from).map(Option::unwrap_or_default)
+}
+
 /// An id stands in a path as it is. One that could not be voided must not be sent either.
 pub(super) fn check_id(id: &str) -> Result<(), String> {
     let is_plain = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_');
@@ -249,6 +259,14 @@ mod tests {
         for url in ["http://10.0.0.1", "http://localhost.example", "https://pay.example?a", "pay.example"] {
             assert!(HttpProvider::new(url, None).is_err(), "{url}");
         }
+    }
+
+    #[test]
+    fn a_code_and_a_fee_may_be_numbers_or_null() {
+        let read = |rest: &str| serde_json::from_str::<Answer>(&format!(r#"{{"outcome":"received",{rest}}}"#)).unwrap();
+        let expected = Answer { code: "51".into(), fee: Some("0.35".into()), ..Answer::of(Outcome::Received) };
+        assert_eq!(read(r#""code":51,"fee":0.35"#), expected);
+        assert_eq!(read(r#""code":null,"fee":null"#), Answer::of(Outcome::Received));
     }
 
     #[tokio::test]

@@ -424,8 +424,12 @@ impl ActorState {
         self.parts.epochs.store(Arc::new(self.state.epochs().clone()));
         self.parts.completeness.replaced();
         self.note_halted();
-        let unbillable = self.state.view().unbillable().into_iter();
+        let view = self.state.view();
+        let unbillable = view.unbillable().into_iter();
         *self.parts.unbillable.lock() = unbillable.map(|(root, cycle, reason)| ((root, cycle), reason)).collect();
+
+        // Readers and drivers need the catalogues at once, and the next entry may be hours away.
+        blobs::catalogues_of(&self.parts.resources, &view).await;
         Ok(())
     }
 }

@@ -20,7 +20,6 @@ use super::context::Context;
 use crate::base::error::ApiError;
 use crate::base::internal::internal_client::InternalClient;
 use crate::base::internal::{ExecuteRequest, ReadIndexRequest};
-use crate::peers::blobs;
 use crate::peers::calls::{CALL_TIMEOUT, MESSAGE_BYTES_MAX, READ_PATIENCE, channel};
 use crate::peers::channel::PeerChannel;
 use crate::replica::actor::Read;
@@ -211,9 +210,6 @@ pub async fn read(
     if let Some(slot) = slot {
         // What left this shard may be older here than where it went.
         read.view.check_owned(slot)?;
-    }
-    if !read.view.is_loaded {
-        blobs::catalogues_of(context, &read.view).await;
     }
 
     // After a restore or a blank entry the machine's own last entry lies before what it contains.

@@ -34,7 +34,7 @@ pub struct CommerceState {
     /// The number of the last entry of the provider's book that the payers have.
     pub book_read: u64,
     /// Entries of that book that no payer could take.
-    pub problems: Vec<String>,
+    pub book_problems: Vec<String>,
     /// By the name of a bank file from before a restore: why not all its payments are taken in.
     pub file_problems: BTreeMap<String, String>,
     /// When the cluster was restored or recovered, oldest first.
@@ -126,18 +126,22 @@ impl CommerceState {
     /// The same after a restore or a recovery. The provider's book is read anew, for the shards may be older than this.
     pub fn restored(&self, at: Timestamp) -> CommerceState {
         let restores = self.restores.iter().copied().chain([at]).collect();
-        CommerceState { book_read: 0, problems: Vec::new(), restores, is_held: true, ..self.clone() }
+        CommerceState { book_read: 0, book_problems: Vec::new(), restores, is_held: true, ..self.clone() }
     }
 
     /// What keeps money from moving again, unless a person passes it over.
-    pub fn all_problems(&self) -> impl Iterator<Item = &String> {
-        self.problems.iter().chain(self.file_problems.values())
+    pub fn problems(&self) -> impl Iterator<Item = &String> {
+        self.book_problems.iter().chain(self.file_problems.values())
     }
 
     /// The generation in the id of an event: 1, or the second of the last restore before it. Two restores of one backup
     /// so give no id twice.
     pub fn generation(&self, at: Timestamp) -> i64 {
         self.restores.iter().rfind(|restore| **restore <= at).map_or(1, |restore| restore.0 / 1_000_000_000)
+    }
+
+    pub fn has_generation(&self, generation: i64) -> bool {
+        generation == 1 || self.restores.iter().any(|at| self.generation(*at) == generation)
     }
 
     /// Refuses statements of an account that is not ours, as far as earlier statements and bank files tell which are.
@@ -167,15 +171,15 @@ impl CommerceState {
             CommerceChange::BookRead { until, problems, .. } => {
                 self.book_read = until;
                 for problem in problems {
-                    let is_new = self.problems.len() < PROBLEMS_MAX && !self.problems.contains(&problem);
-                    self.problems.extend(is_new.then_some(problem));
+                    let is_new = self.book_problems.len() < PROBLEMS_MAX && !self.book_problems.contains(&problem);
+                    self.book_problems.extend(is_new.then_some(problem));
                 }
             }
             CommerceChange::FileRead(name, Some(problem)) => drop(self.file_problems.insert(name, problem)),
             CommerceChange::FileRead(name, None) => drop(self.file_problems.remove(&name)),
             CommerceChange::Statements(spans) => self.statements = self.statements_with(spans)?,
-            CommerceChange::ReadBookAgain => (self.book_read, self.problems) = (0, Vec::new()),
-            CommerceChange::Resume => (self.is_held, self.problems, self.file_problems) = Default::default(),
+            CommerceChange::ReadBookAgain => (self.book_read, self.book_problems) = (0, Vec::new()),
+            CommerceChange::Resume => (self.is_held, self.book_problems, self.file_problems) = Default::default(),
         }
         Ok(true)
     }

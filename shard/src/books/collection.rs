@@ -1,17 +1,17 @@
 //! What follows from the time: payments are planned, and steps rise. Nothing is scheduled, so nothing goes stale: each
-//! answer is computed from the books as they are.
+//! answer is computed from the books as they are. Money that goes back is in `payback.rs`.
 
 use super::day::Day;
 use super::event::EventKind;
 use super::instrument::{Instrument, InstrumentState, Means};
-use super::ledger::{Item, ItemKey, PaymentId, total};
+use super::ledger::{Item, ItemKey, total};
 use super::payer::Payer;
-use super::payment::{Direction, Dispute, InstrumentCopy, Payment, PaymentState, RefusalClass, Route, UNDER_WAY_MAX};
+use super::payment::{Direction, Payment, PaymentState, RefusalClass, Route, UNDER_WAY_MAX};
 use super::reference::Reference;
 use super::session::Session;
 use crate::base::id::Currency;
 use crate::base::money::Money;
-use crate::base::payment_terms::{CollectionStep, FreeMoney, PaymentTerms};
+use crate::base::payment_terms::{CollectionStep, PaymentTerms};
 
 /// Items of one payment, so that its events stay below 20 kB.
 pub(super) const COVERS_MAX: usize = 100;
@@ -52,6 +52,9 @@ impl Payer {
     pub(super) fn collections(&self, terms: &PaymentTerms, currency: Currency, today: Day) -> Vec<Collection<'_>> {
         let Some(instrument) = self.collector(currency, today).filter(|_| terms.collect) else { return Vec::new() };
         let earliest = self.allowed_on(instrument, today).max(self.held_until(today).unwrap_or(today));
+
+        // The money of a purchase that is overtaken becomes free, and then pays what would be collected now.
+        let earliest = earliest.max(today.plus(i32::from(self.purchase.is_some())));
         let under_way = self.under_way();
         let items = self.ledger.open(currency).filter(|own| !own.is_contested);
         let items = items.filter(|own| under_way.binary_search(&own.key).is_err());
@@ -96,110 +99,6 @@ impl Payer {
             Some(items[0].0.plus(step.after.0).max(enough.plus(1)))
         };
         self.ledger.currencies().into_iter().filter_map(in_currency).min()
-    }
-
-    /// The paybacks that count against their sources: those under way, and those that have arrived.
-    fn paybacks(&self) -> impl Iterator<Item = &Payment> {
-        let has_gone = |own: &&Payment| own.state.is_under_way() || own.state == PaymentState::Received;
-        self.payments.iter().filter(|own| own.of.is_some()).filter(has_gone)
-    }
-
-    fn paid_back_of(&self, source: PaymentId) -> Money {
-        total(self.paybacks().filter(|own| own.of == Some(source)).map(|own| own.amount))
-    }
-
-    /// How much of each payment can still go back, and how: those with free money first, then those whose bills a free
-    /// credit is about, then the newest.
-    fn returnable(&self, currency: Currency) -> Vec<(&Payment, Money, InstrumentCopy)> {
-        let way_back = self.ways_back(currency);
-        let gone: Vec<&Payment> = self.paybacks().collect();
-
-        let received = self.payments.iter().rev().filter(|own| own.state == PaymentState::Received);
-        let received = received.filter(|own| own.direction == Direction::In && own.currency == currency);
-        let received = received.filter(|own| own.dispute != Some(Dispute::Asked) && !self.is_advance(own.id));
-        let rest = |payment: &Payment| {
-            let gone = total(gone.iter().filter(|own| own.of == Some(payment.id)).map(|own| own.amount));
-            Some(Money(payment.amount.0 - gone.0)).filter(|rest| rest.0 > 0)
-        };
-        let all = received.filter_map(|own| Some((own, rest(own)?, way_back(own)?)));
-        let mut all: Vec<_> = all.collect();
-        let mut credited: Vec<ItemKey> = self.free_credits(currency).flat_map(|(_, bills)| bills).collect();
-        credited.sort();
-        let order = |id| (self.ledger.free_of(id).is_zero(), self.ledger.paid_by(id, &credited).is_zero());
-        all.sort_by_cached_key(|(own, ..)| order(own.id));
-        all
-    }
-
-    /// What is free of each credit document, and the bills that it is about, in order.
-    fn free_credits(&self, currency: Currency) -> impl Iterator<Item = (Money, Vec<ItemKey>)> {
-        let credits = self.ledger.items().iter().filter(|item| matches!(item.key, ItemKey::Credit(_)));
-        let free = credits.filter(move |item| item.currency == currency && !item.rest.is_zero());
-        free.map(|item| (item.rest, self.ledger.bills_of(item)))
-    }
-
-    /// Says how a payment's money goes back: the way it came, or else to the payer's account.
-    fn ways_back(&self, currency: Currency) -> impl Fn(&Payment) -> Option<InstrumentCopy> {
-        // Whoever adds a closed account again says that it is open.
-        let alive = || self.instruments.iter().filter(|own| own.state != InstrumentState::Dead);
-        let closed = self.payments.iter().filter_map(Payment::closed_account);
-        let closed: Vec<&Means> = closed.filter(|own| !alive().any(|new| new.means.is_of_same_account(own))).collect();
-        let account = self.account_for(currency).map(|own| (own.name.clone(), own.means.clone()));
-        move |source| {
-            let is_open = |own: &InstrumentCopy| !closed.iter().any(|closed| closed.is_of_same_account(&own.1));
-            source.instrument.clone().filter(is_open).or_else(|| account.clone())
-        }
-    }
-
-    /// Where money goes back that came by no instrument, or from an account that is closed.
-    pub(super) fn account_for(&self, currency: Currency) -> Option<&Instrument> {
-        let is_account = |own: &&Instrument| Route::of(&own.means) == Route::Bank && own.state != InstrumentState::Dead;
-        self.instruments.iter().find(is_account).filter(|_| currency.as_str() == "EUR")
-    }
-
-    /// The spare money that can go back in so many payments. What a payment has brought too much, or has paid of a
-    /// bill that is credited, goes its own way or none: a transfer that left by a card would launder money.
-    pub(super) fn may_go_back(&self, currency: Currency, payments: usize) -> Money {
-        let way_back = self.ways_back(currency);
-        let has_no_way = |own: &&Payment| own.dispute == Some(Dispute::Asked) || way_back(own).is_none();
-        let received = self.payments.iter().filter(|own| own.direction == Direction::In && own.currency == currency);
-        let received = received.filter(|own| !self.is_advance(own.id));
-        let (without_way, with_way): (Vec<&Payment>, Vec<&Payment>) = received.partition(has_no_way);
-        let of_credit = |(free, bills): (Money, Vec<ItemKey>)| {
-            let paid = |by: &[&Payment]| total(by.iter().map(|own| self.ledger.paid_by(own.id, &bills)));
-            Money((free.0 - paid(&with_way).0).max(0)).min(paid(&without_way))
-        };
-        let too_much = without_way.iter().map(|own| self.ledger.free_of(own.id));
-        let stranded = total(too_much.chain(self.free_credits(currency).map(of_credit)));
-        let ways = total(self.returnable(currency).iter().take(payments).map(|own| own.1));
-        Money((self.spare(currency).0 - stranded.0).max(0)).min(ways)
-    }
-
-    pub(super) fn last_payback(&self, currency: Currency) -> Option<&Payment> {
-        self.payments.iter().rfind(|own| own.direction == Direction::Out && own.currency == currency)
-    }
-
-    /// Whether the last money that should go back in a currency did not arrive.
-    pub(super) fn has_failed_payback(&self, currency: Currency) -> bool {
-        self.last_payback(currency).is_some_and(|own| own.failure.is_some())
-    }
-
-    /// What the terms pay back now by themselves. After a failure that is left to a person.
-    pub(super) fn payback_due(&self, terms: &PaymentTerms, currency: Currency, today: Day) -> Money {
-        let is_due = terms.credit == FreeMoney::PayBack
-            && self.pages.is_empty()
-            && self.held_until(today).is_none()
-            && self.for_lost_items().next().is_none()
-            && !self.payments.iter().any(|own| self.may_be_booked_twice(own));
-        match is_due && !self.has_failed_payback(currency) {
-            true => self.may_go_back(currency, usize::MAX),
-            false => Money::ZERO,
-        }
-    }
-
-    /// Payments whose money is free because a restore has lost what they were for.
-    pub(super) fn for_lost_items(&self) -> impl Iterator<Item = (&Payment, &ItemKey)> {
-        let taken_in = self.payments.iter().filter(|own| own.is_taken_in && !self.ledger.free_of(own.id).is_zero());
-        taken_in.filter_map(|own| Some((own, own.covers.iter().find(|key| self.ledger.get(key).is_none())?)))
     }
 
     pub(super) fn room_for_payments(&self) -> usize {
@@ -263,63 +162,22 @@ impl Session<'_> {
         self.set_state(at, PaymentState::Planned);
     }
 
-    /// Plans that an amount goes back, in as many payments as it came by.
-    pub(super) fn plan_paybacks(&mut self, (mut amount, currency): (Money, Currency), by: Option<&Reference>) {
-        if amount.is_zero() {
-            return;
-        }
-        let payer = &self.payer;
-        let unpromised = |id| {
-            let promised = payer.payments.iter().filter(|own| own.of == Some(id) && own.state.is_under_way());
-            Money((payer.ledger.free_of(id).0 - total(promised.map(|own| own.amount)).0).max(0))
-        };
-        let sources = payer.returnable(currency).into_iter().take(payer.room_for_payments());
-        let mut parts: Vec<_> = sources.map(|(own, rest, means)| (own.id, Money::ZERO, rest, means)).collect();
-
-        // Each payment takes its own free money back first, and then what refunds have freed.
-        for is_own in [true, false] {
-            for (of, part, rest, _) in &mut parts {
-                let more = Money(rest.0 - part.0).min(if is_own { unpromised(*of).min(amount) } else { amount });
-                (part.0, amount.0) = (part.0 + more.0, amount.0 - more.0);
-            }
-        }
-        for (of, part, _, instrument) in parts.into_iter().filter(|own| !own.1.is_zero()) {
-            let at = self.add_payment(Direction::Out, (part, currency), self.today);
-            let payment = &mut self.payer.payments[at];
-            (payment.route, payment.instrument) = (Route::of(&instrument.1), Some(instrument));
-            (payment.of, payment.reference) = (Some(of), by.cloned());
-            self.set_state(at, PaymentState::Planned);
-        }
-    }
-
     /// Drops planned payments that would not be planned now. So whatever leaves is exactly what was planned.
     pub(super) fn drop_stale(&mut self, direction: Direction) {
+        let may_leave = if direction == Direction::In { Self::may_be_collected } else { Self::may_be_paid_back };
         for at in (0..self.payer.payments.len()).rev() {
             let payment = &self.payer.payments[at];
-            if payment.state == PaymentState::Planned && payment.direction == direction && !self.may_leave(payment) {
+            if payment.state == PaymentState::Planned && payment.direction == direction && !may_leave(self, payment) {
                 self.set_state(at, PaymentState::Dropped);
             }
         }
     }
 
-    fn may_leave(&self, payment: &Payment) -> bool {
+    fn may_be_collected(&self, payment: &Payment) -> bool {
         let (payer, currency) = (&self.payer, payment.currency);
         let is_automatic = payment.reference.is_none();
-        if (is_automatic || payment.direction == Direction::Out) && payer.held_until(self.today).is_some() {
+        if is_automatic && (payer.held_until(self.today).is_some() || !self.terms().collect) {
             return false;
-        }
-        if payment.direction == Direction::Out {
-            let source = payment.of.and_then(|id| payer.payment(id));
-            let is_there = |own: &Payment| own.state == PaymentState::Received && own.dispute != Some(Dispute::Asked);
-
-            // A payback that counted as refused may have arrived after all.
-            let is_enough = |own: &Payment| payer.paid_back_of(own.id) <= own.amount;
-            let has_way = |own: &Payment| payer.ways_back(currency)(own) == payment.instrument;
-            return source.is_some_and(|own| is_there(own) && is_enough(own) && has_way(own))
-                && payer.promised(currency) <= total(payer.sources(currency).map(|item| item.rest))
-                && payer.ledger.open(currency).all(|item| {
-                    !matches!(item.key, ItemKey::Bill(_)) || item.booked >= payment.day || item.is_contested
-                });
         }
 
         let has_left = payer.covered_by(PaymentState::has_left);
@@ -329,7 +187,6 @@ impl Session<'_> {
         let is_purchase = payer.purchase.as_ref().is_some_and(|own| own.payment == payment.id);
         (is_purchase || total(items.map(asked_for(payment.reference.as_ref()))) == payment.amount)
             && payer.instruments.iter().any(is_usable)
-            && (self.terms().collect || !is_automatic)
     }
 
     /// Takes the payer to the next step of its terms.

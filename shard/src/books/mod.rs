@@ -15,6 +15,7 @@ pub mod journal;
 pub mod ledger;
 mod notices;
 pub mod page;
+mod payback;
 pub mod payer;
 pub mod payer_table;
 pub mod payment;
@@ -32,6 +33,10 @@ pub mod watch;
 mod histories_test;
 #[cfg(test)]
 mod mistakes_test;
+#[cfg(test)]
+mod payback_test;
+#[cfg(test)]
+mod purchase_test;
 #[cfg(test)]
 mod reports_test;
 #[cfg(test)]

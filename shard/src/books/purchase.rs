@@ -78,7 +78,7 @@ impl Session<'_> {
 
     /// Takes a purchase out that has been paid, so that the machine makes its change. Its money waits for its bill.
     pub fn take_paid_purchase(&mut self, calendar: &Calendar) -> Option<WaitingPurchase> {
-        self.use_lost_advance();
+        self.use_free_payment();
         self.drop_purchase();
         let payment = self.payer.payment(self.payer.purchase.as_ref()?.payment)?;
         let is_paid = payment.state == PaymentState::Received;
@@ -99,15 +99,19 @@ impl Session<'_> {
         }
     }
 
-    /// A lost purchase that is made again takes its old money, and the new payment is dropped before it leaves.
-    fn use_lost_advance(&mut self) {
+    /// A purchase takes the money of its lost self, or else of one payment that has enough to spare. The new payment is
+    /// then dropped before it leaves.
+    fn use_free_payment(&mut self) {
         let payer = &self.payer;
         let new = payer.purchase.as_ref().and_then(|own| payer.payment(own.payment));
         let Some(new) = new.filter(|own| own.state == PaymentState::Planned) else { return };
-        let is_same = |old: &&Payment| (&old.reference, old.currency) == (&new.reference, new.currency);
-        let mut lost = payer.lost_advances().map(|own| own.0).filter(is_same);
-        let Some(old) = lost.find(|old| payer.ledger.free_of(old.id) >= new.amount).map(|old| old.id) else { return };
-        drop(lost);
+        let lost = payer.lost_advances().map(|own| own.0).filter(|old| old.reference == new.reference);
+        let has_spare = payer.spare(new.currency) >= new.amount;
+        let spare = payer.payments.iter().filter(|old| has_spare && old.has_ended() && !payer.is_advance(old.id));
+        let is_enough = |old: &&Payment| {
+            (old.direction, old.currency) == (Direction::In, new.currency) && payer.ledger.free_of(old.id) >= new.amount
+        };
+        let Some(old) = lost.chain(spare).find(is_enough).map(|old| old.id) else { return };
         self.payer.advances.retain(|own| own.payment != old);
         self.payer.purchase.iter_mut().for_each(|own| own.payment = old);
     }

@@ -258,6 +258,13 @@ impl TestPayer {
         self.act(&PayerAction::Report { id, notice, by_hand: true }).unwrap();
     }
 
+    /// The same as an entry of a statement, with the code of a return.
+    pub fn show(&mut self, payment: usize, amount: &str, code: Option<&str>) {
+        let (id, entry) = (self.payer.payments[payment].id, format!("e{payment}{amount}").into());
+        let (amount, return_code) = ((money(amount), euro()), code.map(Into::into));
+        self.act(&PayerAction::BankNotice { id, entry, amount, return_code, fee: Money::ZERO }).unwrap();
+    }
+
     pub fn last(&self) -> usize {
         self.payer.payments.len() - 1
     }

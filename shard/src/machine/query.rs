@@ -41,8 +41,6 @@ pub struct View {
     /// Of the machine: what it does follows it.
     pub machine: u32,
     pub catalogues: Arc<BTreeMap<CatalogueName, Vec<CatalogueVersion>>>,
-    /// All of these were handed in compiled. After a snapshot that is so only from the next entry on.
-    pub is_loaded: bool,
     pub(super) pending: Arc<BTreeMap<Hash, PendingCatalogue>>,
     /// Of the producers that may write here.
     pub(super) epochs: Epochs,
@@ -94,7 +92,6 @@ impl State {
             stamp: self.stamp,
             machine: self.machine,
             catalogues: self.catalogues.clone(),
-            is_loaded: self.is_loaded,
             pending: self.pending.clone(),
             epochs: self.epochs.clone(),
             migrations: self.migrations.clone(),
@@ -198,7 +195,6 @@ impl View {
         View {
             identity: self.identity.clone(),
             catalogues: self.catalogues.clone(),
-            is_loaded: self.is_loaded,
             pending: self.pending.clone(),
             epochs: self.epochs.clone(),
             migrations: self.migrations.clone(),

@@ -1,0 +1,78 @@
+//! Money goes back by a way that is still open, and what becomes of it when its source comes back too.
+
+use super::action::PayerAction;
+use super::instrument::{BankAccount, Means};
+use super::payer::Hold;
+use super::payment::PaymentState;
+use super::test_payer::{TestPayer, day, debit, paying};
+use crate::base::refusal::Reason;
+
+const OTHER_IBAN: &str = "FR1420041010050500013M02606";
+
+fn account(name: &str, iban: &str) -> PayerAction {
+    let account = BankAccount { iban: iban.into(), holder: "Acme".into(), mandate: None };
+    PayerAction::PutInstrument { name: name.into(), means: Means::Account(Box::new(account)) }
+}
+
+fn last_iban(own: &TestPayer) -> &str {
+    match &own.payer.payments[own.last()].instrument {
+        Some((_, Means::Account(account))) => &account.iban,
+        other => panic!("it goes by {other:?}"),
+    }
+}
+
+#[test]
+fn a_payback_that_has_not_left_ends_with_its_account_or_by_a_hold_and_is_not_forgotten() {
+    let mut own = TestPayer::on("2026-01-01");
+    own.act(&debit()).unwrap();
+    own.transfer("500", &[]);
+    own.pay_back("first", None).unwrap();
+    own.act(&PayerAction::RemoveInstrument { name: "giro".into() }).unwrap();
+    assert_eq!(own.payer.payments[1].state, PaymentState::Dropped);
+    assert!(own.tasks().contains(&"payback"));
+
+    own.act(&account("giro", OTHER_IBAN)).unwrap();
+    own.pay_back("second", None).unwrap();
+    assert_eq!((last_iban(&own), own.tasks().contains(&"payback")), (OTHER_IBAN, false));
+
+    let hold = Hold { name: "fraud".into(), by: "me".into(), reason: "a call".into(), until: day("2026-01-05") };
+    own.act(&PayerAction::PutHold(hold)).unwrap();
+    assert_eq!((own.payer.payments[2].state, own.tasks().contains(&"payback")), (PaymentState::Dropped, false));
+    assert_eq!(own.pay_back("third", None).unwrap_err().reason, Reason::InUse);
+    own.go("2026-01-05");
+    assert!(own.tasks().contains(&"payback"));
+}
+
+#[test]
+fn no_payback_goes_to_a_closed_account_under_any_name() {
+    let mut own = paying(&debit());
+    own.act(&account("plain", "DE89370400440532013000")).unwrap();
+    own.show(0, "80", None);
+    own.refund("40", 1);
+    own.pay_back("first", None).unwrap();
+    own.send();
+    own.show(1, "40", Some("AC04"));
+    assert!(own.pay_back("second", None).is_err());
+
+    own.act(&PayerAction::RemoveInstrument { name: "giro".into() }).unwrap();
+    own.act(&account("new", OTHER_IBAN)).unwrap();
+    own.pay_back("second", None).unwrap();
+    assert_eq!(last_iban(&own), OTHER_IBAN);
+}
+
+#[test]
+fn what_went_back_of_an_objected_debit_is_contested_whichever_entry_comes_first() {
+    for order in [[(0, "-80", Some("MD06")), (1, "-30", None)], [(1, "-30", None), (0, "-80", Some("MD06"))]] {
+        let mut own = paying(&debit());
+        own.refund("30", 1);
+        own.show(0, "80", None);
+        own.pay_back("back", None).unwrap();
+        own.send();
+        order.into_iter().for_each(|(at, amount, code)| own.show(at, amount, code));
+        own.go("2026-03-01");
+        assert_eq!((own.tasks(), own.last()), (vec!["contested"; 2], 1), "{order:?}");
+
+        own.act(&PayerAction::UndoEntry { entry: "e0-80".into() }).unwrap();
+        assert_eq!(own.open(), "", "{order:?}");
+    }
+}

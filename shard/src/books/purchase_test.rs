@@ -1,0 +1,123 @@
+//! A change of a subscription that waits for its money is paid once, and that money keeps to its purpose.
+
+use super::action::PayerAction;
+use super::payer::Purchase;
+use super::payment::NoticeKind::Received;
+use super::payment::{Notice, Payment, PaymentState, Route};
+use super::session::{BookedBill, Session};
+use super::test_payer::{TestPayer, card, euro, money, names};
+use crate::base::calendar::Calendar;
+use crate::base::payment_terms::FreeMoney;
+
+fn act_as_machine(own: &mut TestPayer, action: &PayerAction) {
+    own.change(|session| session.act(action).map(|()| _ = session.take_paid_purchase(&Calendar::default()))).unwrap();
+}
+
+fn buy(own: &mut TestPayer) {
+    let (id, action, from, due) = ("s".into(), "start".into(), own.today(), money("40"));
+    let purchase = Purchase { id, action, from, due, currency: euro(), contract: vec![], replaces: [0; 32] };
+    act_as_machine(own, &PayerAction::Buy(purchase.into()));
+}
+
+/// A payer that owes 40 from October, and has paid for a purchase of 40 on 10 December.
+fn having_bought(is_written_off: bool) -> TestPayer {
+    let mut own = TestPayer::on("2026-10-31");
+    (own.terms[0].credit, own.terms[0].collect) = (FreeMoney::PayBack, false);
+    own.act(&card("tok")).unwrap();
+    own.bill("40", "2026-11-14");
+    own.go("2026-12-10");
+    if is_written_off {
+        own.act(&PayerAction::WriteOff { items: names(&["acme-0001"]) }).unwrap();
+    }
+    buy(&mut own);
+    own.send();
+    let report = PayerAction::Report { id: own.payer.payments[0].id, notice: Notice::of(Received), by_hand: false };
+    act_as_machine(&mut own, &report);
+    own
+}
+
+#[test]
+fn the_money_of_a_purchase_waits_for_its_own_bill() {
+    for (is_written_off, open) in [(false, "0001 40, 0002 40"), (true, "0002 40")] {
+        let mut own = having_bought(is_written_off);
+        own.go("2026-12-20");
+        for (number, cycle) in [(2, "2026-11"), (3, "2026-12")] {
+            let (cycle, day, due) = (cycle.parse().unwrap(), own.today(), own.today());
+            own.issue(BookedBill { number, cycle, payable: money("40"), currency: euro(), day, due, refunds: None });
+        }
+        assert_eq!((&*own.open(), own.last()), (open, 0));
+    }
+
+    // 62 days after 10 December it is free like any other.
+    let mut own = having_bought(false);
+    own.go("2027-02-09");
+    assert_eq!(own.open(), "0001 40, free 40");
+    own.go("2027-02-10");
+    assert_eq!(own.open(), "");
+}
+
+#[test]
+fn a_purchase_that_a_restore_has_lost_is_work_and_is_not_paid_again() {
+    let paid = having_bought(false).payer.payments.remove(0);
+    for is_repeated_first in [false, true] {
+        let mut own = TestPayer::on("2026-12-10");
+        own.act(&card("tok")).unwrap();
+        own.payer.payment_count = 7;
+        own.in_memory.payment_count = 7;
+        if is_repeated_first {
+            buy(&mut own);
+        }
+        let payment = Box::new(Payment { is_taken_in: true, notes: Vec::new(), ..paid.clone() });
+        act_as_machine(&mut own, &PayerAction::TakeIn { payment, covers: Vec::new() });
+        act_as_machine(&mut own, &PayerAction::Report { id: paid.id, notice: Notice::of(Received), by_hand: false });
+        if !is_repeated_first {
+            assert_eq!(own.tasks(), ["reconcile"]);
+            buy(&mut own);
+        }
+
+        own.bill("40", "2026-12-10");
+        own.go("2026-12-11");
+        assert_eq!((&*own.open(), own.tasks().len(), &own.payer.purchase), ("", 0, &None));
+        assert!(own.payer.payments.iter().all(|new| new.id == paid.id || new.state == PaymentState::Dropped));
+    }
+}
+
+#[test]
+fn a_purchase_takes_free_money_before_the_card() {
+    for (free, charged) in [("39", PaymentState::Planned), ("100", PaymentState::Dropped)] {
+        let mut own = TestPayer::on("2026-12-10");
+        own.act(&card("tok")).unwrap();
+        own.act(&PayerAction::Receive {
+            reference: "r".into(),
+            route: Route::Hand,
+            amount: (money(free), None),
+            items: vec![],
+        })
+        .unwrap();
+        buy(&mut own);
+        assert_eq!((own.payer.payments[1].state, own.payer.purchase.is_some()), (charged, free == "39"));
+    }
+}
+
+#[test]
+fn the_bill_of_a_change_that_overtakes_a_purchase_waits_for_that_money() {
+    let mut own = TestPayer::on("2026-12-10");
+    own.act(&card("tok")).unwrap();
+    buy(&mut own);
+    own.send();
+    own.bill("40", "2026-12-10");
+    own.go("2026-12-10");
+    assert_eq!(own.last(), 0);
+
+    // The machine finds the contract changed, and lets the money go.
+    let report = PayerAction::Report { id: own.payer.payments[0].id, notice: Notice::of(Received), by_hand: false };
+    let overtaken = |session: &mut Session<'_>| {
+        session.act(&report)?;
+        let paid = session.take_paid_purchase(&Calendar::default()).unwrap();
+        session.release_advance(&paid);
+        Ok(())
+    };
+    own.change(overtaken).unwrap();
+    own.go("2026-12-20");
+    assert_eq!((&*own.open(), own.last()), ("", 0));
+}

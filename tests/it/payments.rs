@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use reckoner_client::backup::take::{BackupEvent, take};
 use reckoner_client::client::Client;
-use reckoner_client::proto::{ListPaymentsRequest, PayBackRequest, PayRequest, ReconcileRequest};
+use reckoner_client::proto::{ListEventsRequest, ListPaymentsRequest, PayBackRequest, PayRequest, ReconcileRequest};
 use reckoner_node::bank::pain::{self, BankOrder, Creditor, FileKind};
 use reckoner_node::base::config::Config;
 use reckoner_node::base::datadir::DataDir;
@@ -230,7 +230,12 @@ async fn a_restored_backup_moves_no_money_before_it_is_reconciled() -> anyhow::R
     let resumed = shop.client.reconcile(ReconcileRequest { despite: true, ..resume }).await?;
     assert_eq!((resumed.taken_in, resumed.held), (0, false));
     check_paid_once(&shop.client, &shop.sandbox, 101).await?;
-    assert!(shop.work().await?.is_empty() && !shop.events("feed.restored").await?.is_empty());
+    assert!(shop.work().await?.is_empty());
+
+    // A reader that is far ahead of the backup hears of the restore first, and then of the payment again.
+    let request = ListEventsRequest { customer: "c0".into(), after: 1_000_000, ..Default::default() };
+    let types: Vec<String> = shop.client.all_events(request).await?.into_iter().map(|own| own.r#type).collect();
+    assert!(types[0] == "feed.restored" && types.contains(&"payment.received".to_owned()), "{types:?}");
     Ok(())
 }
 

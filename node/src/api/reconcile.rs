@@ -37,9 +37,11 @@ pub async fn run(context: &Arc<Context>, request: ReconcileRequest) -> Result<Re
         return Err(ApiError::invalid("this cluster was never restored, so it knows all its bank files"));
     }
     let mut reply = ReconcileReply::default();
+    tell_restore(context).await?;
 
     // What was refused before may have been mended since.
-    if !context.meta.state().commerce().book_problems.is_empty() {
+    let state = context.meta.state();
+    if state.commerce().has_passed_over || !state.commerce().book_problems.is_empty() {
         change_tables(context, &CommerceChange::ReadBookAgain).await?;
     }
     loop {
@@ -56,14 +58,22 @@ pub async fn run(context: &Arc<Context>, request: ReconcileRequest) -> Result<Re
     let state = context.meta.state();
     reply.problems.truncate(PROBLEMS_MAX);
     reply.problems.extend(state.commerce().problems().cloned());
+    reply.problems.extend(state.commerce().book_awaited.filter(|least| *least > 0).map(|least| {
+        let (read, next) = (state.commerce().book_read, "check the setting payment_provider of every node");
+        format!("the provider's book had {least} entries before the restore, and {read} are read; {next}")
+    }));
     if request.resume && (reply.problems.is_empty() || request.despite) {
-        if let Some(at) = state.commerce().restores.last() {
-            books::change_all(context, (0..SLOTS).map(|slot| (Slot(slot), SlotAction::Restored { at: *at })).collect())
-                .await?;
-        }
         change_tables(context, &CommerceChange::Resume).await?;
     }
     Ok(ReconcileReply { held: context.meta.state().commerce().is_held, ..reply })
+}
+
+/// Tells the feed of each slot that is in use, before it hears of the payments that are taken in.
+async fn tell_restore(context: &Arc<Context>) -> Result<(), ApiError> {
+    let state = context.meta.state();
+    let Some(at) = state.commerce().restores.last().filter(|_| state.commerce().is_held) else { return Ok(()) };
+    let changes = (0..SLOTS).map(|slot| (Slot(slot), SlotAction::Restored { at: *at }));
+    books::change_all(context, changes.collect()).await.map(drop)
 }
 
 async fn take_in_file(

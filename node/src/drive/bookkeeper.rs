@@ -143,7 +143,8 @@ impl ShardWork {
         let most = |id: u64| if self.streaks.get(&id).is_some_and(|own| own.is_down()) { 1 } else { LANES_MAX };
         let room = |id: u64| most(id).saturating_sub(self.lanes.keys().filter(|lane| lane.1 == id).count());
         let endpoints = commerce.endpoints.values().filter(|own| own.status == EndpointStatus::On && !commerce.is_held);
-        let may_pay = context.provider.is_some() && !commerce.is_held && self.errands.is_idle();
+        let is_held = commerce.is_held || commerce.book_awaited.is_some();
+        let may_pay = context.provider.is_some() && !is_held && self.errands.is_idle();
         let question = BooksQuestion {
             errands: if may_pay { books::ENTRY_COMMANDS } else { 0 },
             endpoints: endpoints.map(|own| (own.id, own.changed_at, room(own.id))).collect(),

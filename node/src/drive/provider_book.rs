@@ -53,6 +53,9 @@ pub async fn read_page(context: &Arc<Context>, after: u64) -> Result<BookProgres
     context.counts.provider_calls.with_label_values(&["book", if page.is_ok() { "taken" } else { "none" }]).inc();
     let page = page.map_err(|why| ApiError::unavailable(format!("the provider's book cannot be read: {why}")))?;
     let Some(until) = page.last else {
+        if context.meta.state().commerce().book_awaited.is_some_and(|least| least <= after) {
+            change_tables(context, &CommerceChange::BookEnded(after)).await?;
+        }
         return Ok(BookProgress::default());
     };
 

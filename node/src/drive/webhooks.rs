@@ -66,7 +66,11 @@ pub async fn turn(
     let before_replay = lane.replayed_from.map_or(u64::MAX, |from| from.saturating_sub(1));
     let (since, last) =
         if lane.delivered < before_replay { (endpoint.since, before_replay) } else { (Timestamp::FIRST, u64::MAX) };
-    let filter = EventFilter { since, types: &endpoint.types, customer: &endpoint.customer };
+
+    // Whatever types it has chosen, it may get some of them again after a restore.
+    let restored = (!endpoint.types.is_empty()).then(|| "feed.restored".to_owned());
+    let types: Vec<String> = endpoint.types.iter().cloned().chain(restored).collect();
+    let filter = EventFilter { since, types: &types, customer: &endpoint.customer };
     let mut run = feed::read(&context, (slot, &feed), lane.delivered, filter).await?;
     run.events.retain(|(number, _)| *number <= last);
     run.read_to = run.read_to.min(last);

@@ -83,6 +83,7 @@ pub async fn read(
         let events = match entry {
             _ if number <= after || entry.at() < filter.since => continue,
             FeedEntry::Event(event) => vec![event],
+            FeedEntry::Gap { .. } => continue,
             FeedEntry::PlainBills { .. } if !filter.wants_type("bill.issued") => continue,
             FeedEntry::PlainBills { cycle, page: hash, dues, .. } => {
                 page(resources, slot, cycle, hash).await?.bill_events(cycle, &dues).map_err(|why| why.detail)?

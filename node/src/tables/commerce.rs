@@ -33,8 +33,12 @@ pub struct CommerceState {
     pub statements: Vec<KnownSpan>,
     /// The number of the last entry of the provider's book that the payers have.
     pub book_read: u64,
+    /// After a restore no order leaves until the book is read to its end, which lies at this number at least.
+    pub book_awaited: Option<u64>,
     /// Entries of that book that no payer could take.
     pub book_problems: Vec<String>,
+    /// A person has passed such entries over. Their payers may take them by now.
+    pub has_passed_over: bool,
     /// By the name of a bank file from before a restore: why not all its payments are taken in.
     pub file_problems: BTreeMap<String, String>,
     /// When the cluster was restored or recovered, oldest first.
@@ -100,6 +104,8 @@ pub enum CommerceChange {
         until: u64,
         problems: Vec<String>,
     },
+    /// The book has nothing behind this number.
+    BookEnded(u64),
     /// A bank file from before a restore has a problem, or none any more.
     FileRead(String, Option<String>),
     /// It is refused where another import has added a statement of their days since they were laid.
@@ -126,7 +132,8 @@ impl CommerceState {
     /// The same after a restore or a recovery. The provider's book is read anew, for the shards may be older than this.
     pub fn restored(&self, at: Timestamp) -> CommerceState {
         let restores = self.restores.iter().copied().chain([at]).collect();
-        CommerceState { book_read: 0, book_problems: Vec::new(), restores, is_held: true, ..self.clone() }
+        let book_awaited = self.book_awaited.max(Some(self.book_read));
+        CommerceState { book_read: 0, book_awaited, book_problems: Vec::new(), restores, is_held: true, ..self.clone() }
     }
 
     /// What keeps money from moving again, unless a person passes it over.
@@ -178,8 +185,15 @@ impl CommerceState {
             CommerceChange::FileRead(name, Some(problem)) => drop(self.file_problems.insert(name, problem)),
             CommerceChange::FileRead(name, None) => drop(self.file_problems.remove(&name)),
             CommerceChange::Statements(spans) => self.statements = self.statements_with(spans)?,
-            CommerceChange::ReadBookAgain => (self.book_read, self.book_problems) = (0, Vec::new()),
-            CommerceChange::Resume => (self.is_held, self.book_problems, self.file_problems) = Default::default(),
+            CommerceChange::BookEnded(at) => return Ok(self.book_awaited.take_if(|least| *least <= at).is_some()),
+            CommerceChange::ReadBookAgain => {
+                (self.book_read, self.book_problems, self.has_passed_over) = Default::default()
+            }
+            CommerceChange::Resume => {
+                self.has_passed_over |= !self.book_problems.is_empty();
+                self.book_awaited = self.book_awaited.map(|_| 0);
+                (self.is_held, self.book_problems, self.file_problems) = Default::default();
+            }
         }
         Ok(true)
     }
@@ -237,5 +251,21 @@ impl CommerceState {
         }
         self.files.insert(name, row);
         Ok(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn orders_wait_for_the_end_of_the_book_even_after_a_resume() {
+        let mut state = CommerceState { book_read: 7, ..CommerceState::default() }.restored(Timestamp(1));
+        assert_eq!(state.restored(Timestamp(2)).book_awaited, Some(7));
+        assert_eq!(state.apply(CommerceChange::BookEnded(6)), Ok(false));
+        state.apply(CommerceChange::Resume).unwrap();
+        assert!(state.book_awaited.is_some());
+        state.apply(CommerceChange::BookEnded(6)).unwrap();
+        assert_eq!(state.book_awaited, None);
     }
 }

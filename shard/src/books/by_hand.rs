@@ -113,7 +113,8 @@ impl Session<'_> {
             let detail = format!("'{name}' is the dead instrument '{known}'; add another one, or remove that first");
             return Err(Refusal::new(Reason::InUse, detail));
         }
-        let (now, today, state) = (self.around.clock.now, self.today, InstrumentState::New);
+        let (now, today) = (self.around.clock.now, self.today);
+        let state = if self.payer.was_found_dead(means, today) { InstrumentState::Dead } else { InstrumentState::New };
         let not_before = same.map_or(today, |own| own.not_before.max(today));
         let instrument = Instrument { name: name.into(), means: means.clone(), state, used: today, not_before };
         self.events.push(EventKind::Instrument { name: name.into(), state: Some(state) });

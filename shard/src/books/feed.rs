@@ -1,5 +1,5 @@
-//! A slot's events, numbered from 1 without gaps, and how far each endpoint has them. The newest are in memory; older
-//! ones lie in pages beside the bills, which the feed names by hash.
+//! A slot's events, numbered from 1 with no gap but at a restore, and how far each endpoint has them. The newest are in
+//! memory; older ones lie in pages beside the bills, which the feed names by hash.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use super::day::Day;
 use super::event::Event;
 use crate::base::hash::Hash;
 use crate::base::packed::in_one_piece;
-use crate::base::time::{CycleId, Timestamp};
+use crate::base::time::{CycleId, SECOND, Timestamp};
 
 /// The tail becomes a page at this size: 4,096 slots then hold 64 MB at most, and a page is some 150 events.
 const TAIL_BYTES: usize = 16 << 10;
@@ -32,6 +32,11 @@ pub enum FeedEntry {
         cycle: CycleId,
         page: Hash,
         dues: Vec<(u32, Option<Day>)>,
+    },
+    /// So many numbers are left out, since the cluster may have used them before it was restored.
+    Gap {
+        at: Timestamp,
+        count: u64,
     },
 }
 
@@ -98,11 +103,12 @@ impl FeedEntry {
         match self {
             FeedEntry::Event(_) => 1,
             FeedEntry::PlainBills { dues, .. } => dues.iter().map(|(count, _)| u64::from(*count)).sum(),
+            FeedEntry::Gap { count, .. } => *count,
         }
     }
 
     pub fn at(&self) -> Timestamp {
-        let (FeedEntry::Event(Event { at, .. }) | FeedEntry::PlainBills { at, .. }) = self;
+        let (FeedEntry::Event(Event { at, .. }) | FeedEntry::PlainBills { at, .. } | FeedEntry::Gap { at, .. }) = self;
         *at
     }
 
@@ -145,9 +151,10 @@ impl Feed {
         Arc::make_mut(&mut self.pages).push(FeedPage { last: self.last, at, hash });
     }
 
-    /// The number from which events are of the cluster that was restored at an instant, or one before it. `None` where
-    /// that has been told.
-    pub fn note_restore(&mut self, at: Timestamp) -> Option<u64> {
+    /// Goes on above every number that the cluster can have used before it was restored at an instant, so that a reader
+    /// meets the next event wherever it stands. Answers the first number that was used again, or one before it; `None`
+    /// where that has been told.
+    pub fn note_restore(&mut self, at: Timestamp, now: Timestamp) -> Option<u64> {
         if self.restored_at.replace(at) == Some(at) {
             return None;
         }
@@ -155,7 +162,12 @@ impl Feed {
         let before = self.pages[..old_pages].last().map_or(0, |page| page.last);
         let tail = FeedEntry::read_all(&self.tail).unwrap_or_default();
         let old = tail.iter().take_while(|entry| entry.at() < at && old_pages == self.pages.len());
-        Some(before + old.map(FeedEntry::events).sum::<u64>() + 1)
+        let from = before + old.map(FeedEntry::events).sum::<u64>() + 1;
+
+        // No slot has an event each microsecond, so the microseconds since 1970 are ahead of its numbers.
+        let count = (at.0 / SECOND * 1_000_000).unsigned_abs().saturating_sub(self.last);
+        self.push(&FeedEntry::Gap { at: now, count });
+        Some(from)
     }
 
     /// Whether an endpoint is to be tried now. One that was changed since its last failure is, at once.

@@ -11,6 +11,12 @@ pub const INSTRUMENTS_MAX: usize = 20;
 /// A SEPA mandate lapses after 36 months without a debit.
 const MANDATE_DAYS: i32 = 1_096;
 
+/// The first letters of IBANs in the European Economic Area.
+const EEA: &str = "AT BE BG CY CZ DE DK EE ES FI FR GR HR HU IE IS IT LI LT LU LV MT NL NO PL PT RO SE SI SK";
+
+/// Those of the rest of SEPA, by the EPC's list of scheme countries of 2025. A debit there needs the holder's address.
+const SEPA_BEYOND_EEA: &str = "AD AL CH GB GI MC MD ME MK RS SM VA";
+
 /// One way to pay.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Instrument {
@@ -104,7 +110,18 @@ impl BankAccount {
     fn check(&self, today: Day) -> Result<(), String> {
         check_iban(&self.iban)?;
         check_name("holder", &self.holder).map_err(|error| error.to_string())?;
+        let country = &self.iban[..2];
+        if !EEA.contains(country) && !SEPA_BEYOND_EEA.contains(country) {
+            return Err(format!(
+                "SEPA reaches no account in {country}; its transfers are booked without an instrument"
+            ));
+        }
+
         let Some((id, signed)) = &self.mandate else { return Ok(()) };
+        if !EEA.contains(country) {
+            let next = "add a card, or the account for transfers alone";
+            return Err(format!("a debit in {country} needs the holder's address, which is not kept here; {next}"));
+        }
         let is_sepa = |own: u8| own.is_ascii_alphanumeric() || b"/-?:().,'+".contains(&own);
         if !(1..=35).contains(&id.len()) || !id.bytes().all(is_sepa) {
             return Err(format!("'{id:.40}' is no id of a mandate; use 1 to 35 letters, digits and /-?:().,'+"));

@@ -25,6 +25,7 @@ mod reports;
 pub mod session;
 pub mod slot_books;
 mod stored_payments;
+mod taken_in;
 pub mod tasks;
 mod transfers;
 pub mod watch;
@@ -41,5 +42,7 @@ mod purchase_test;
 mod reports_test;
 #[cfg(test)]
 mod stories_test;
+#[cfg(test)]
+mod taken_in_test;
 #[cfg(test)]
 mod test_payer;

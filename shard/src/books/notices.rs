@@ -4,10 +4,10 @@
 use super::day::Day;
 use super::event::{EventKind, PaymentSummary};
 use super::instrument::{Instrument, InstrumentState, Means};
-use super::ledger::{Item, ItemKey, MEMORY_DAYS, PaymentId};
+use super::ledger::{Item, ItemKey, PaymentId};
 use super::payer::Payer;
 use super::payment::{Direction, Dispute, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route};
-use super::session::{AMOUNT_LIMIT, Session, invalid};
+use super::session::{AMOUNT_LIMIT, Session};
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
@@ -51,46 +51,6 @@ impl Session<'_> {
         meant.len() as u32
     }
 
-    /// Takes in a payment that has left without these books knowing, where it says that it may be such a one.
-    pub(super) fn take_in(&mut self, payment: &Payment, covers: &[String]) -> Result<(), Refusal> {
-        let state = if payment.route == Route::Bank { PaymentState::Pending } else { PaymentState::Unknown(0) };
-        if let Ok(at) = self.position(payment.id) {
-            let known = &mut self.payer.payments[at];
-            if (known.direction, known.amount, known.currency) != (payment.direction, payment.amount, payment.currency)
-            {
-                return Err(invalid(format!("the books have it with {}", known.amount.in_currency(known.currency))));
-            }
-            if matches!(known.state, PaymentState::Planned | PaymentState::Dropped) {
-                (known.file, known.day) = (payment.file.clone(), payment.day);
-                self.set_state(at, state);
-            }
-            return Ok(());
-        }
-
-        if !payment.is_taken_in || payment.id.home().0 != self.around.home.0 {
-            let detail = format!("it is no payment of that payer here, or ended more than {MEMORY_DAYS} days ago");
-            return Err(Refusal::new(Reason::NotFound, detail));
-        }
-        self.amount_in((payment.amount, Some(payment.currency)))?;
-        let mut covers: Vec<ItemKey> = covers.iter().map(|name| ItemKey::owed(name, self.around.name)).collect();
-        covers.sort();
-        covers.dedup();
-        let mut payment = Payment { covers, ..payment.clone() };
-
-        // A bank file knows an instrument by its account alone.
-        if let Some((name, means @ Means::Account(_))) = &mut payment.instrument
-            && let Some(known) = self.payer.instruments.iter().find(|own| own.means.is_of_same_account(means))
-        {
-            (*name, *means) = (known.name.clone(), known.means.clone());
-        }
-        if let Some(reference) = payment.reference.as_ref().filter(|_| payment.direction == Direction::Out) {
-            self.payer.note_name(reference.hash());
-        }
-        self.payer.payments.push(payment);
-        self.set_state(self.payer.payments.len() - 1, state);
-        Ok(())
-    }
-
     pub(super) fn position(&self, id: PaymentId) -> Result<usize, Refusal> {
         let name = self.around.name;
         let missing = || Refusal::new(Reason::NotFound, format!("'{name}' has no payment {id}; see 'payers show'"));
@@ -129,6 +89,7 @@ impl Session<'_> {
                 if may_come {
                     self.arrive(at);
                 }
+                let is_returned = self.payer.payments[at].is_confirmed(|own| matches!(own, NoticeKind::Returned(_)));
                 match (next, self.payer.payments[at].state) {
                     (Dispute::Taken | Dispute::Lost, Received) => {
                         self.fail(at, Returned, RefusalClass::Objected, notice)
@@ -136,7 +97,7 @@ impl Session<'_> {
                     (Dispute::Taken | Dispute::Lost, Returned) if dispute != Some(Dispute::Taken) => {
                         self.change_reason(at, RefusalClass::Objected, notice)
                     }
-                    (Dispute::Won, Returned) if dispute == Some(Dispute::Taken) => self.arrive(at),
+                    (Dispute::Won, Returned) if dispute == Some(Dispute::Taken) && !is_returned => self.arrive(at),
                     _ => (),
                 }
                 let payment = &mut self.payer.payments[at];
@@ -155,7 +116,7 @@ impl Session<'_> {
         let payment = self.payer.payments[at].clone();
         let amount = (payment.amount, payment.currency);
         if payment.direction == Direction::In {
-            self.keep_lost_advance(&payment);
+            self.reserve_for_lost(&payment);
             self.take_money(payment.id, amount, &payment.covers);
             return self.set_instrument(&payment, InstrumentState::Good, None);
         }
@@ -233,10 +194,12 @@ impl Session<'_> {
         let opened = if is_in { self.payer.ledger.take_back(id) } else { Vec::new() };
 
         // A bank file is written again from its payments, so these keep what they were for.
+        let lost: Vec<ItemKey> = self.payer.lost_items_of(&self.payer.payments[at]).cloned().collect();
         let payment = &mut self.payer.payments[at];
         payment.failure = Some((class, notice.clean_code()));
         if payment.file.is_none() && !opened.is_empty() {
-            payment.covers.clone_from(&opened);
+            payment.covers = [&opened[..], &lost].concat();
+            payment.covers.sort();
         }
         self.set_state(at, state);
 
@@ -265,18 +228,7 @@ impl Session<'_> {
             return;
         }
 
-        let retry = &self.terms().retry;
-        for key in items {
-            let Some(item) = self.payer.ledger.get_mut(key).filter(|item| item.is_open()) else { continue };
-            match class {
-                RefusalClass::Soft => {
-                    let days = [0].into_iter().chain(retry.iter().map(|days| days.0));
-                    item.next_try = days.map(|days| item.due.plus(days)).find(|day| *day > today);
-                }
-                RefusalClass::Objected => item.is_contested = true,
-                RefusalClass::Hard | RefusalClass::Limit | RefusalClass::Lost => (),
-            }
-        }
+        self.follow_failure_of_items(items, class);
         match class {
             RefusalClass::Soft => self.set_instrument(&payment, InstrumentState::Weak, None),
             RefusalClass::Hard => self.set_instrument(&payment, InstrumentState::Dead, None),
@@ -292,6 +244,21 @@ impl Session<'_> {
         }
         if payment.state == PaymentState::Refused && class != RefusalClass::Lost {
             self.watch_refused_cards();
+        }
+    }
+
+    pub(super) fn follow_failure_of_items(&mut self, items: &[ItemKey], class: RefusalClass) {
+        let (retry, today) = (&self.terms().retry, self.today);
+        for key in items {
+            let Some(item) = self.payer.ledger.get_mut(key).filter(|item| item.is_open()) else { continue };
+            match class {
+                RefusalClass::Soft => {
+                    let days = [0].into_iter().chain(retry.iter().map(|days| days.0));
+                    item.next_try = days.map(|days| item.due.plus(days)).find(|day| *day > today);
+                }
+                RefusalClass::Objected => item.is_contested = true,
+                RefusalClass::Hard | RefusalClass::Limit | RefusalClass::Lost => (),
+            }
         }
     }
 

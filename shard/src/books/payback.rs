@@ -109,12 +109,6 @@ impl Payer {
             false => Money::ZERO,
         }
     }
-
-    /// Payments whose money is free because a restore has lost what they were for.
-    pub(super) fn for_lost_items(&self) -> impl Iterator<Item = (&Payment, &ItemKey)> {
-        let taken_in = self.payments.iter().filter(|own| own.is_taken_in && !self.ledger.free_of(own.id).is_zero());
-        taken_in.filter_map(|own| Some((own, own.covers.iter().find(|key| self.ledger.get(key).is_none())?)))
-    }
 }
 
 impl Session<'_> {

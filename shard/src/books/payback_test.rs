@@ -76,3 +76,18 @@ fn what_went_back_of_an_objected_debit_is_contested_whichever_entry_comes_first(
         assert_eq!(own.open(), "", "{order:?}");
     }
 }
+
+#[test]
+fn an_account_is_taken_for_what_a_bank_file_can_do_with_it() {
+    for (iban, expected) in [
+        (OTHER_IBAN, [true; 2]),
+        ("CH9300762011623852957", [true, false]),
+        ("BR1800360305000010009795493C1", [false; 2]),
+    ] {
+        let is_taken = |mandate| {
+            let account = BankAccount { iban: iban.into(), holder: "Acme".into(), mandate };
+            Means::Account(Box::new(account)).check(day("2026-01-01")).is_ok()
+        };
+        assert_eq!([None, Some(("M-1".into(), day("2026-01-01")))].map(is_taken), expected, "{iban}");
+    }
+}

@@ -104,14 +104,23 @@ pub struct WaitingPurchase {
     pub until: Timestamp,
 }
 
-/// The money of a purchase that has been made, while it waits for its bill. It is spent on nothing else.
+/// The money of a payment while it waits for what it has paid. It is spent on nothing else.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Advance {
     pub payment: PaymentId,
-    /// The next bill of this cycle or a later one has the purchase. `None`: a restore has lost the purchase.
-    pub cycle: Option<CycleId>,
-    /// On this day it becomes ordinary free money, should no such bill come.
+    pub purpose: AdvancePurpose,
+    /// On this day it becomes ordinary free money, should that not come.
     pub until: Day,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AdvancePurpose {
+    /// A purchase, which is on the next bill of this cycle.
+    Purchase(CycleId),
+    /// A purchase that a restore has lost.
+    LostPurchase,
+    /// Those of the payment's items that a restore has lost.
+    LostItems,
 }
 
 impl Queue {

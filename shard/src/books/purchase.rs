@@ -1,10 +1,9 @@
 //! A change of a subscription that waits for its money. The card is charged first, and the entry that reports the
 //! payment also makes the change. So no bill has to be credited where the card is refused.
 
-use super::day::Day;
 use super::event::EventKind;
 use super::ledger::ItemKey;
-use super::payer::{Advance, Payer, Purchase, WaitingPurchase};
+use super::payer::{Advance, AdvancePurpose, Payer, Purchase, WaitingPurchase};
 use super::payment::{Direction, Payment, PaymentState, Route};
 use super::reference::Reference;
 use super::session::{BookedBill, Session, invalid};
@@ -13,9 +12,6 @@ use crate::base::refusal::{Reason, Refusal};
 
 /// A purchase's bill comes at once, or else with the close of its cycle, for which this leaves a month.
 const ADVANCE_DAYS: i32 = 62;
-
-/// So long the money of a purchase that a restore has lost waits for it to be made again.
-const LOST_DAYS: i32 = 14;
 
 impl Purchase {
     /// The event that tells that it has come to nothing.
@@ -27,14 +23,6 @@ impl Purchase {
     pub fn event(&self) -> EventKind {
         let Purchase { id, action, from, due, currency, .. } = self.clone();
         EventKind::Subscription { id, action, from, due, currency }
-    }
-}
-
-impl Payer {
-    /// The payments whose purchases a restore has lost, each with the day on which its money becomes free.
-    pub(super) fn lost_advances(&self) -> impl Iterator<Item = (&Payment, Day)> {
-        let lost = self.advances.iter().filter(|own| own.cycle.is_none());
-        lost.filter_map(|own| Some((self.payment(own.payment)?, own.until)))
     }
 }
 
@@ -83,20 +71,9 @@ impl Session<'_> {
         let payment = self.payer.payment(self.payer.purchase.as_ref()?.payment)?;
         let is_paid = payment.state == PaymentState::Received;
         let paid = *self.payer.purchase.take_if(|_| is_paid)?;
-        let (cycle, until) = (calendar.cycle_of(paid.purchase.from.start()), self.today.plus(ADVANCE_DAYS));
-        self.payer.advances.push(Advance { payment: paid.payment, cycle: Some(cycle), until });
+        let purpose = AdvancePurpose::Purchase(calendar.cycle_of(paid.purchase.from.start()));
+        self.payer.advances.push(Advance { payment: paid.payment, purpose, until: self.today.plus(ADVANCE_DAYS) });
         Some(paid)
-    }
-
-    /// Keeps the money of a purchase that these books have never had, and that has just come.
-    pub(super) fn keep_lost_advance(&mut self, payment: &Payment) {
-        if payment.is_taken_in
-            && payment.dispute.is_none()
-            && payment.covers.is_empty()
-            && matches!(payment.reference, Some(Reference::Subscription(_)))
-        {
-            self.payer.advances.push(Advance { payment: payment.id, cycle: None, until: self.today.plus(LOST_DAYS) });
-        }
     }
 
     /// A purchase takes the money of its lost self, or else of one payment that has enough to spare. The new payment is
@@ -105,7 +82,7 @@ impl Session<'_> {
         let payer = &self.payer;
         let new = payer.purchase.as_ref().and_then(|own| payer.payment(own.payment));
         let Some(new) = new.filter(|own| own.state == PaymentState::Planned) else { return };
-        let lost = payer.lost_advances().map(|own| own.0).filter(|old| old.reference == new.reference);
+        let lost = payer.lost_purchases().map(|own| own.0).filter(|old| old.reference == new.reference);
         let has_spare = payer.spare(new.currency) >= new.amount;
         let spare = payer.payments.iter().filter(|old| has_spare && old.has_ended() && !payer.is_advance(old.id));
         let is_enough = |old: &&Payment| {
@@ -126,7 +103,11 @@ impl Session<'_> {
         let Payer { advances, ledger, .. } = &mut self.payer;
         let is_billed = |own: &mut Advance| {
             let item = ledger.get(&ItemKey::Payment(own.payment)).filter(|item| item.currency == bill.currency);
-            item.is_some_and(|item| own.cycle.map_or(item.rest == bill.payable, |cycle| cycle <= bill.cycle))
+            item.is_some_and(|item| match own.purpose {
+                AdvancePurpose::Purchase(cycle) => cycle == bill.cycle,
+                AdvancePurpose::LostPurchase => item.rest == bill.payable,
+                AdvancePurpose::LostItems => false,
+            })
         };
         for own in advances.extract_if(.., is_billed).collect::<Vec<Advance>>() {
             ledger.apply(&ItemKey::Payment(own.payment), &[ItemKey::Bill(bill.number)], bill.payable, false);

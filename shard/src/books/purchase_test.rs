@@ -38,10 +38,10 @@ fn having_bought(is_written_off: bool) -> TestPayer {
 
 #[test]
 fn the_money_of_a_purchase_waits_for_its_own_bill() {
-    for (is_written_off, open) in [(false, "0001 40, 0002 40"), (true, "0002 40")] {
+    for (is_written_off, open) in [(false, "0001 40, 0002 40, 0003 40"), (true, "0002 40, 0003 40")] {
         let mut own = having_bought(is_written_off);
         own.go("2026-12-20");
-        for (number, cycle) in [(2, "2026-11"), (3, "2026-12")] {
+        for (number, cycle) in [(2, "2026-11"), (3, "2027-01"), (4, "2026-12")] {
             let (cycle, day, due) = (cycle.parse().unwrap(), own.today(), own.today());
             own.issue(BookedBill { number, cycle, payable: money("40"), currency: euro(), day, due, refunds: None });
         }

@@ -100,3 +100,22 @@ fn the_reason_of_a_statement_or_the_provider_takes_the_place_of_a_persons() {
     own.go("2026-03-01");
     assert_eq!((&*own.open(), own.last()), ("0001 80 contested", 0));
 }
+
+#[test]
+fn a_dispute_that_is_won_does_not_undo_a_return() {
+    let mut own = paying(&card("tok"));
+    [Received, Returned(Soft), Dispute(Taken), Dispute(Won)].into_iter().for_each(|notice| own.tell(0, notice, "0"));
+    assert_eq!(own.payer.payments[0].state, PaymentState::Returned);
+}
+
+#[test]
+fn tries_without_an_end_become_work() {
+    let mut own = paying(&card("tok"));
+    (own.terms[0].steps, own.terms[0].retry) = (Vec::new(), Vec::new());
+    for (next, is_work) in [("2026-01-21", false), ("2026-02-18", false), ("2026-02-19", true)] {
+        own.tell(own.last(), Refused(RefusalClass::Limit), "0");
+        own.go(next);
+        own.send();
+        assert_eq!(own.tasks().contains(&"uncollected"), is_work, "{next}");
+    }
+}

@@ -107,10 +107,11 @@ impl<'a> Session<'a> {
     }
 
     pub(super) fn add_owed(&mut self, item: Item) {
-        if let Err(at) = self.told.binary_search_by(|own| own.0.cmp(&item.key)) {
-            self.told.insert(at, (item.key.clone(), item.rest, Money::ZERO));
-        }
+        let Err(at) = self.told.binary_search_by(|own| own.0.cmp(&item.key)) else { return };
+        let key = item.key.clone();
+        self.told.insert(at, (key.clone(), item.rest, Money::ZERO));
         self.payer.ledger.add(item);
+        self.catch_up(&key);
     }
 
     /// Ends the change; answers the books as they are now, and what is to be told.

@@ -1,9 +1,11 @@
 //! Who has to come to a payer next, and when: the machine, the provider's runner, a bank file or a person.
 
+use std::collections::BTreeSet;
+
 use super::day::Day;
 use super::ledger::{Item, ItemKey, MEMORY_DAYS};
 use super::payer::{Payer, QueueTimes};
-use super::payment::{Direction, Dispute, Payment, PaymentState, Route};
+use super::payment::{Direction, Dispute, Payment, PaymentState, RefusalClass, Route};
 use super::reference::Reference;
 use super::session::PayerClock;
 use crate::base::id::AccountId;
@@ -11,6 +13,9 @@ use crate::base::payment_terms::{FreeMoney, PaymentTerms};
 
 /// Banks return a debit within five banking days, so after twice as many days a statement must have shown it.
 const PENDING_DAYS_MAX: i32 = 10;
+
+/// So long after the last retry day a person hears of tries that go on in vain: a card scheme's longest limit.
+const ENDLESS_DAYS: i32 = 30;
 
 /// Something that only a person can do.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,11 +81,13 @@ impl Task<'_> {
                 ("reconcile", item.key.name(payer), format!("{amount} went back of what a restore has lost; {next}"))
             }
             Task::Contested(item) => {
-                let detail = "the payer objects; use 'payers uphold', 'payers write-off' or 'bills refund'";
-                ("contested", item.name(payer), detail.to_owned())
+                let refund = if matches!(item, ItemKey::Bill(_)) { ", or refund what is not refunded yet" } else { "" };
+                let detail = format!("the payer objects; use 'payers uphold' or 'payers write-off'{refund}");
+                ("contested", item.name(payer), detail)
             }
             Task::Uncollected(item) => {
-                let detail = "its payment failed and no try is left; use 'payments pay' or 'payers write-off'";
+                let detail =
+                    "its payments failed and no try is left or helps; use 'payments pay' or 'payers write-off'";
                 ("uncollected", item.name(payer), detail.to_owned())
             }
             Task::Step(step, false) => {
@@ -117,7 +124,7 @@ impl Payer {
         let mut tasks: Vec<(Day, Task<'p>)> = self.payments.iter().filter_map(of_payment).collect();
 
         tasks.extend(self.for_lost_items().map(|(own, item)| (own.day, Task::LostItem(own, item))));
-        tasks.extend(self.lost_advances().map(|(own, until)| (own.day, Task::LostPurchase(own, until))));
+        tasks.extend(self.lost_purchases().map(|(own, until)| (own.day, Task::LostPurchase(own, until))));
 
         // While its dispute lasts, an item waits for that.
         let disputed = self.payments.iter().filter(|own| own.dispute == Some(Dispute::Taken));
@@ -127,8 +134,8 @@ impl Payer {
         tasks.extend(contested.map(|item| (item.booked, of_item(item))));
 
         let uncollected = self.uncollected(terms, today).into_iter();
-        tasks
-            .extend(uncollected.map(|item| (self.held_until(today).unwrap_or(item.due), Task::Uncollected(&item.key))));
+        let unheld = |day: Day| self.held_until(today).map_or(day, |until| until.max(day));
+        tasks.extend(uncollected.map(|(day, item)| (unheld(day), Task::Uncollected(&item.key))));
 
         tasks.extend(self.terms.as_deref().filter(|name| *name != terms.name).map(|name| (Day(0), Task::Terms(name))));
         let by_hand = self.next_step(terms, today).filter(|(step, _)| step.by_hand);
@@ -163,20 +170,29 @@ impl Payer {
         payment.is_unshown() && payment.direction == Direction::In && self.payments.iter().any(is_alike)
     }
 
-    /// Open items whose payment has failed, and to which nothing will come by itself.
-    fn uncollected(&self, terms: &PaymentTerms, today: Day) -> Vec<&Item> {
+    /// Open items whose payment has failed, and to which nothing will come by itself, each with the day from which on
+    /// that is clear. Tries after a limit or a lost order have no end, so the time decides there.
+    fn uncollected(&self, terms: &PaymentTerms, today: Day) -> Vec<(Day, &Item)> {
         if !terms.steps.is_empty() {
             return Vec::new();
         }
-        let failed = self.payments.iter().filter(|own| own.failure.is_some() && !own.is_undone());
-        let mut failed: Vec<&ItemKey> = failed.flat_map(|own| &own.covers).collect();
-        failed.sort();
+        let failed_by = |is_meant: fn(RefusalClass) -> bool| {
+            let has_failed = |own: &&Payment| own.failure.as_ref().is_some_and(|(class, _)| is_meant(*class));
+            let failed = self.payments.iter().filter(has_failed).filter(|own| !own.is_undone());
+            failed.flat_map(|own| &own.covers).collect::<BTreeSet<&ItemKey>>()
+        };
+        let failed = failed_by(|_| true);
+        let endless = failed_by(|class| matches!(class, RefusalClass::Limit | RefusalClass::Lost));
         let planned = self.ledger.currencies().into_iter().flat_map(|own| self.collections(terms, own, today));
-        let mut coming: Vec<ItemKey> = planned.map(|own| own.item.key.clone()).chain(self.under_way()).collect();
-        coming.sort();
+        let coming: BTreeSet<ItemKey> = planned.map(|own| own.item.key.clone()).chain(self.under_way()).collect();
+
+        let last_retry = terms.retry.last().map_or(0, |days| i32::from(days.0));
+        let day = |item: &Item| match coming.contains(&item.key) {
+            true => endless.contains(&item.key).then(|| item.due.max(item.booked).plus(last_retry + ENDLESS_DAYS)),
+            false => failed.contains(&item.key).then_some(item.due),
+        };
         let open = self.ledger.items().iter().filter(|item| item.is_open() && !item.is_contested);
-        open.filter(|item| failed.binary_search(&&item.key).is_ok() && coming.binary_search(&item.key).is_err())
-            .collect()
+        open.filter_map(|item| Some((day(item)?, item))).collect()
     }
 
     /// From when on it stands in each queue, under all terms of its catalogue.

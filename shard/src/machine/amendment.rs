@@ -121,6 +121,11 @@ impl SubscriptionRequest {
             (SubscriptionRequest::Change(_, change), Some(known)) => {
                 known.changes.insert(known.changes.partition_point(|own| own.from <= day), change.clone());
             }
+            (SubscriptionRequest::End(..), Some(known)) if day <= known.from => {
+                let (began, next) = (known.from.date(), "end it with --from a later day, and refund what it has cost");
+                let detail = format!("subscription {id} begins on {began}, and lasts a day at least; {next}");
+                return Err(Refusal::new(Reason::InvalidValue, detail));
+            }
             (SubscriptionRequest::End(..), Some(known)) => known.to = Some(day),
             (_, None) => {
                 let detail =

@@ -474,7 +474,7 @@ impl State {
                 true
             }
             SlotAction::Restored { at } => {
-                let from = data.books_mut().feed.note_restore(*at);
+                let from = data.books_mut().feed.note_restore(*at, now);
                 from.map(|from| data.books_mut().tell(now, None, None, EventKind::FeedRestored { from })).is_some()
             }
             SlotAction::Watch { name, rule, .. } => keeper.watch(data, root, name, rule.as_ref())?,

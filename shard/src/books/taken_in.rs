@@ -1,0 +1,110 @@
+//! Payments that the cluster has made before it was restored. What they were for, and the instruments that they used,
+//! may be entered again only after they are taken in. The books end the same in either order.
+
+use super::day::Day;
+use super::instrument::Means;
+use super::ledger::{ItemKey, MEMORY_DAYS};
+use super::payer::{Advance, AdvancePurpose, Payer};
+use super::payment::{Direction, Payment, PaymentState, RefusalClass, Route};
+use super::reference::Reference;
+use super::session::{AMOUNT_LIMIT, Session, invalid};
+use crate::base::refusal::{Reason, Refusal};
+
+/// So long people have to enter again what a restore has lost.
+const LOST_DAYS: i32 = 14;
+
+impl Payer {
+    /// The items of a payment that a restore has lost.
+    pub(super) fn lost_items_of<'p>(&'p self, payment: &'p Payment) -> impl Iterator<Item = &'p ItemKey> {
+        payment.covers.iter().filter(|key| payment.is_taken_in && self.ledger.get(key).is_none())
+    }
+
+    /// Payments whose money is free because a restore has lost what they were for.
+    pub(super) fn for_lost_items(&self) -> impl Iterator<Item = (&Payment, &ItemKey)> {
+        let lost = self.payments.iter().filter_map(|own| Some((own, self.lost_items_of(own).next()?)));
+        lost.filter(|(own, _)| !self.ledger.free_of(own.id).is_zero())
+    }
+
+    /// The payments whose purchases a restore has lost, each with the day on which its money becomes free.
+    pub(super) fn lost_purchases(&self) -> impl Iterator<Item = (&Payment, Day)> {
+        let lost = self.advances.iter().filter(|own| own.purpose == AdvancePurpose::LostPurchase);
+        lost.filter_map(|own| Some((self.payment(own.payment)?, own.until)))
+    }
+
+    /// Whether a payment that was just taken in has found a card or an account dead.
+    pub(super) fn was_found_dead(&self, means: &Means, today: Day) -> bool {
+        self.payments.iter().rfind(|own| own.direction == Direction::In && own.speaks_for(means)).is_some_and(|own| {
+            own.is_taken_in
+                && matches!(own.failure, Some((RefusalClass::Hard, _)))
+                && today < Day::of(own.changed_at).plus(LOST_DAYS)
+        })
+    }
+}
+
+impl Session<'_> {
+    /// Takes in a payment that has left without these books knowing, where it says that it may be such a one.
+    pub(super) fn take_in(&mut self, payment: &Payment, covers: &[String]) -> Result<(), Refusal> {
+        let state = if payment.route == Route::Bank { PaymentState::Pending } else { PaymentState::Unknown(0) };
+        if let Ok(at) = self.position(payment.id) {
+            let known = &mut self.payer.payments[at];
+            if (known.direction, known.amount, known.currency) != (payment.direction, payment.amount, payment.currency)
+            {
+                return Err(invalid(format!("the books have it with {}", known.amount.in_currency(known.currency))));
+            }
+            if matches!(known.state, PaymentState::Planned | PaymentState::Dropped) {
+                (known.file, known.day) = (payment.file.clone(), payment.day);
+                self.set_state(at, state);
+            }
+            return Ok(());
+        }
+
+        if !payment.is_taken_in || payment.id.home().0 != self.around.home.0 {
+            let detail = format!("it is no payment of that payer here, or ended more than {MEMORY_DAYS} days ago");
+            return Err(Refusal::new(Reason::NotFound, detail));
+        }
+        self.amount_in((payment.amount, Some(payment.currency)))?;
+        let mut covers: Vec<ItemKey> = covers.iter().map(|name| ItemKey::owed(name, self.around.name)).collect();
+        covers.sort();
+        covers.dedup();
+        let mut payment = Payment { covers, ..payment.clone() };
+
+        // A bank file knows an instrument by its account alone.
+        if let Some((name, means @ Means::Account(_))) = &mut payment.instrument
+            && let Some(known) = self.payer.instruments.iter().find(|own| own.means.is_of_same_account(means))
+        {
+            (*name, *means) = (known.name.clone(), known.means.clone());
+        }
+        if let Some(reference) = payment.reference.as_ref().filter(|_| payment.direction == Direction::Out) {
+            self.payer.note_name(reference.hash());
+        }
+        self.payer.payments.push(payment);
+        self.set_state(self.payer.payments.len() - 1, state);
+        Ok(())
+    }
+
+    /// Lets the money of a payment that has just come wait for its items or its purchase, where these are lost.
+    pub(super) fn reserve_for_lost(&mut self, payment: &Payment) {
+        let is_purchase = payment.covers.is_empty() && matches!(payment.reference, Some(Reference::Subscription(_)));
+        let purpose = match () {
+            () if payment.is_taken_in && is_purchase && payment.dispute.is_none() => AdvancePurpose::LostPurchase,
+            () if self.payer.lost_items_of(payment).next().is_some() => AdvancePurpose::LostItems,
+            () => return,
+        };
+        self.payer.advances.push(Advance { payment: payment.id, purpose, until: self.today.plus(LOST_DAYS) });
+    }
+
+    /// Gives an item that is entered again what became of its payments meanwhile: their money, or their failure.
+    pub(super) fn catch_up(&mut self, key: &ItemKey) {
+        let meant = self.payer.payments.iter().filter(|own| own.is_taken_in && own.covers.contains(key));
+        for payment in meant.cloned().collect::<Vec<Payment>>() {
+            let key = std::slice::from_ref(key);
+            match payment.failure {
+                Some((class, _)) => self.follow_failure_of_items(key, class),
+                None => drop(self.payer.ledger.apply(&ItemKey::Payment(payment.id), key, AMOUNT_LIMIT, false)),
+            }
+            if self.payer.lost_items_of(&payment).next().is_none() {
+                self.payer.advances.retain(|own| own.payment != payment.id);
+            }
+        }
+    }
+}

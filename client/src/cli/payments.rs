@@ -88,8 +88,9 @@ pub enum PaymentsCommand {
         payment: String,
         #[command(flatten)]
         whose: PayerArguments,
-        /// What became of it; lost means that it never happened, and not_returned takes a return back
-        #[arg(long, value_parser = ["received", "refused", "returned", "lost", "not_returned"])]
+        /// What became of it; lost means that it never happened, not_returned takes a return back, and disputed
+        /// corrects the fee of its disputes
+        #[arg(long, value_parser = ["received", "refused", "returned", "lost", "not_returned", "disputed"])]
         outcome: String,
         /// The bank's code of a refusal or a return, such as AM04
         #[arg(long)]

@@ -9,7 +9,7 @@ use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::instrument::{BankAccount, Means};
 use reckoner_shard::books::payer;
-use reckoner_shard::books::payment::{Notice, NoticeKind, RefusalClass, Route};
+use reckoner_shard::books::payment::{Dispute, Notice, NoticeKind, RefusalClass, Route};
 use reckoner_shard::books::reference::Reference;
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::machine::query::View;
@@ -162,10 +162,14 @@ impl Payments for PaymentsService {
             "refused" => NoticeKind::Refused(RefusalClass::of_bank_code(&code)),
             "returned" => NoticeKind::Returned(RefusalClass::of_bank_code(&code)),
             "lost" => NoticeKind::Refused(RefusalClass::Lost),
+            "disputed" => NoticeKind::Dispute(Dispute::Taken),
             "not_returned" => {
                 return self.change(&caller, (&own.customer, &own.payer), PayerAction::UndoReturn { id }).await;
             }
-            _ => return Err(ApiError::invalid("outcome is received, refused, returned, lost or not_returned").into()),
+            _ => {
+                let words = "received, refused, returned, lost, not_returned or disputed";
+                return Err(ApiError::invalid(format!("outcome is {words}")).into());
+            }
         };
         let notice = Notice { code, fee: optional("fee", &own.fee)?, ..Notice::of(outcome) };
         let action = PayerAction::Report { id, notice, by_hand: true };

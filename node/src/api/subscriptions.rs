@@ -23,7 +23,7 @@ use reckoner_shard::contract::document::{ChangeDocument, Settle, SubscriptionDoc
 use reckoner_shard::contract::terms::Contract;
 use reckoner_shard::contract::timeline::timeline;
 use reckoner_shard::machine::amendment::{Amendment, SubscriptionRequest};
-use reckoner_shard::machine::command::{Command, CommandOutcome};
+use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::catalogue::Catalogue;
@@ -96,6 +96,7 @@ pub async fn change(
         match outcomes.into_iter().next() {
             Some(CommandOutcome::Refused(refusal)) if refusal.reason == Reason::VersionConflict => continue,
             Some(CommandOutcome::Refused(refusal)) => return Err(refusal.into()),
+            Some(CommandOutcome::Done(Done::Count(_))) => "changed".clone_into(&mut reply.verdict),
             _ => verdict.clone_into(&mut reply.verdict),
         }
         return Ok(reply);

@@ -330,7 +330,11 @@ impl Session<'_> {
         let (spare, most) = (payer.spare(currency).in_currency(currency), most.in_currency(currency));
         if spare == most {
             let is_planned = payer.last_payback(currency).is_some_and(|own| own.state == PaymentState::Planned);
-            let next = if is_planned { "a hold drops a payback that has not left" } else { "no more can go" };
+            let next = match payer.advances.iter().map(|own| own.until).max() {
+                Some(day) => format!("the rest waits for the bill that it has paid, until {day} at most"),
+                None if is_planned => "a hold drops a payback that has not left".to_owned(),
+                None => "no more can go".to_owned(),
+            };
             return invalid(format!("'{}' has {spare} free and not on its way back; {next}", around.name));
         }
         let next = match () {

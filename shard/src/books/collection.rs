@@ -76,12 +76,29 @@ impl Payer {
         planned.chain(self.collections(terms, currency, today).iter().map(|own| own.day)).min()
     }
 
-    /// The step that follows, and its day. Items that are under way lead to none.
+    /// The step that follows, and its day. Items that are under way, or only wait for a debit's notice, lead to none.
     pub fn next_step<'t>(&self, terms: &'t PaymentTerms, today: Day) -> Option<(&'t CollectionStep, Day)> {
         let step = terms.steps.get(self.steps.len())?;
         let after_last = self.steps.last().map(|(_, told)| told.plus(step.least.0));
-        let day = self.reached_on(step, terms, &self.under_way())?;
+        let mut ignored = self.under_way();
+        ignored.extend(self.waiting_for_notice(terms, today));
+        ignored.sort();
+        let day = self.reached_on(step, terms, &ignored)?;
         Some((step, [after_last, self.held_until(today)].into_iter().flatten().fold(day, Ord::max)))
+    }
+
+    /// The items that are due before a debit may take them, while nothing but that keeps it from them.
+    fn waiting_for_notice(&self, terms: &PaymentTerms, today: Day) -> Vec<ItemKey> {
+        let noticed = |item: &Item| item.booked.plus(terms.notice.0);
+        let waits = |own: &Collection<'_>| own.item.due < noticed(own.item) && own.day == noticed(own.item).banking();
+        let is_debited =
+            |own: &Currency| self.collector(*own, today).is_some_and(|by| Route::of(&by.means) == Route::Bank);
+        let currencies = self.ledger.currencies().into_iter().filter(is_debited);
+        currencies
+            .flat_map(|own| self.collections(terms, own, today))
+            .filter(waits)
+            .map(|own| own.item.key.clone())
+            .collect()
     }
 
     /// The first day on which an item is as old as a step asks, and enough is overdue in its currency.
@@ -184,7 +201,7 @@ impl Session<'_> {
         let items = payment.covers.iter().filter(|key| has_left.binary_search(key).is_err());
         let items = items.filter_map(|key| payer.ledger.get(key)).filter(|item| !item.is_contested);
         let is_usable = |own: &Instrument| payment.uses(&own.name, &own.means) && own.can_collect(currency, self.today);
-        let is_purchase = payer.purchase.as_ref().is_some_and(|own| own.payment == payment.id);
+        let is_purchase = payer.purchase.as_ref().is_some_and(|own| own.payment == Some(payment.id));
         (is_purchase || total(items.map(asked_for(payment.reference.as_ref()))) == payment.amount)
             && payer.instruments.iter().any(is_usable)
     }

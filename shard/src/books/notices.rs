@@ -89,7 +89,7 @@ impl Session<'_> {
                 if may_come {
                     self.arrive(at);
                 }
-                let is_returned = self.payer.payments[at].is_confirmed(|own| matches!(own, NoticeKind::Returned(_)));
+                let is_returned = self.payer.payments[at].is_confirmed(NoticeKind::is_return);
                 match (next, self.payer.payments[at].state) {
                     (Dispute::Taken | Dispute::Lost, Received) => {
                         self.fail(at, Returned, RefusalClass::Objected, notice)
@@ -116,7 +116,7 @@ impl Session<'_> {
         let payment = self.payer.payments[at].clone();
         let amount = (payment.amount, payment.currency);
         if payment.direction == Direction::In {
-            self.reserve_for_lost(&payment);
+            self.reserve_for_lost_items(&payment);
             self.take_money(payment.id, amount, &payment.covers);
             return self.set_instrument(&payment, InstrumentState::Good, None);
         }

@@ -99,15 +99,19 @@ pub struct Purchase {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WaitingPurchase {
     pub purchase: Purchase,
-    pub payment: PaymentId,
+    /// `None`: spare money pays it.
+    pub payment: Option<PaymentId>,
     /// Then it is dropped.
     pub until: Timestamp,
 }
 
-/// The money of a payment while it waits for what it has paid. It is spent on nothing else.
+/// Money that waits for what it has paid. It is spent on nothing else.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Advance {
-    pub payment: PaymentId,
+    /// `None`: so much of the free money, wherever that has come from.
+    pub payment: Option<PaymentId>,
+    pub amount: Money,
+    pub currency: Currency,
     pub purpose: AdvancePurpose,
     /// On this day it becomes ordinary free money, should that not come.
     pub until: Day,
@@ -223,7 +227,7 @@ impl Payer {
         total(self.payments.iter().filter(is_promise).filter(|own| own.currency == currency).map(|own| own.amount))
     }
 
-    /// The items whose money is free and no advance.
+    /// The items whose money is free, but for payments that are advances.
     pub(super) fn sources(&self, currency: Currency) -> impl Iterator<Item = &Item> {
         let is_advance = |item: &Item| matches!(item.key, ItemKey::Payment(id) if self.is_advance(id));
         let free = self.ledger.items().iter().filter(|item| !item.key.is_owed() && !item.rest.is_zero());
@@ -231,12 +235,14 @@ impl Payer {
     }
 
     pub(super) fn is_advance(&self, payment: PaymentId) -> bool {
-        self.advances.iter().any(|own| own.payment == payment)
+        self.advances.iter().any(|own| own.payment == Some(payment))
     }
 
     /// Free money that is no advance, and is not promised back.
     pub fn spare(&self, currency: Currency) -> Money {
-        Money((total(self.sources(currency).map(|item| item.rest)).0 - self.promised(currency).0).max(0))
+        let advances = self.advances.iter().filter(|own| own.payment.is_none() && own.currency == currency);
+        let bound = total(advances.map(|own| own.amount).chain([self.promised(currency)]));
+        Money((total(self.sources(currency).map(|item| item.rest)).0 - bound.0).max(0))
     }
 
     /// Whether an item is a payback that waits for the money or the refund which a restore has lost.

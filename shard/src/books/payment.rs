@@ -181,6 +181,10 @@ impl Notice {
 }
 
 impl NoticeKind {
+    pub(super) fn is_return(self) -> bool {
+        matches!(self, NoticeKind::Returned(_))
+    }
+
     /// Whether both tell the same, for whatever reasons.
     pub(super) fn is_like(self, other: NoticeKind) -> bool {
         use NoticeKind::{Refused, Returned};
@@ -348,6 +352,11 @@ impl Payment {
     /// Whether it was nothing but an entry, which has been undone. It never was the payer's, and nothing revives it.
     pub fn is_undone(&self) -> bool {
         matches!(self.reference, Some(Reference::Entry(_))) && self.entries.is_empty()
+    }
+
+    /// Whether it has come, and the payer has taken it back.
+    pub(super) fn is_objected(&self) -> bool {
+        self.state == PaymentState::Returned && matches!(self.failure, Some((RefusalClass::Objected, _)))
     }
 
     /// Whether nobody waits for news of it.

@@ -1,13 +1,15 @@
-//! A change of a subscription that waits for its money. The card is charged first, and the entry that reports the
-//! payment also makes the change. So no bill has to be credited where the card is refused.
+//! A change of a subscription that waits for its money. Unless spare money pays it, the card is charged first, and the
+//! entry that reports the payment also makes the change. So no bill has to be credited where the card is refused.
 
 use super::event::EventKind;
-use super::ledger::ItemKey;
+use super::ledger::{ItemKey, PaymentId};
 use super::payer::{Advance, AdvancePurpose, Payer, Purchase, WaitingPurchase};
 use super::payment::{Direction, Payment, PaymentState, Route};
 use super::reference::Reference;
 use super::session::{BookedBill, Session, invalid};
 use crate::base::calendar::Calendar;
+use crate::base::id::Currency;
+use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 
 /// A purchase's bill comes at once, or else with the close of its cycle, for which this leaves a month.
@@ -28,7 +30,6 @@ impl Purchase {
 
 impl Session<'_> {
     pub(super) fn buy(&mut self, purchase: &Purchase) -> Result<(), Refusal> {
-        let (name, today) = (self.around.name, self.today);
         match &self.payer.purchase {
             Some(known) if known.purchase.contract == purchase.contract => return Ok(()),
             Some(known) => {
@@ -39,6 +40,18 @@ impl Session<'_> {
             None => (),
         }
         let amount = self.amount_in((purchase.due, Some(purchase.currency)))?;
+        let reference = Reference::Subscription(purchase.id.clone());
+        let payment = match self.take_lost_payment(&reference, amount) {
+            None if self.payer.spare(amount.1) < amount.0 => Some(self.charge_card(reference, amount)?),
+            lost => lost,
+        };
+        let until = self.around.clock.in_a_day();
+        self.payer.purchase = Some(Box::new(WaitingPurchase { purchase: purchase.clone(), payment, until }));
+        Ok(())
+    }
+
+    fn charge_card(&mut self, reference: Reference, amount: (Money, Currency)) -> Result<PaymentId, Refusal> {
+        let (name, today) = (self.around.name, self.today);
         let card = self.payer.collector(amount.1, today).filter(|own| Route::of(&own.means) == Route::Provider);
         let card = card.ok_or_else(|| invalid(format!("the first instrument of '{name}' is no card; add one")))?;
         let instrument = (card.name.clone(), card.means.clone());
@@ -46,77 +59,102 @@ impl Session<'_> {
 
         let at = self.add_payment(Direction::In, amount, today);
         let payment = &mut self.payer.payments[at];
-        (payment.route, payment.instrument) = (Route::Provider, Some(instrument));
-        payment.reference = Some(Reference::Subscription(purchase.id.clone()));
-        let waiting =
-            WaitingPurchase { purchase: purchase.clone(), payment: payment.id, until: self.around.clock.in_a_day() };
-        self.payer.purchase = Some(Box::new(waiting));
+        (payment.route, payment.instrument, payment.reference) = (Route::Provider, Some(instrument), Some(reference));
         self.set_state(at, PaymentState::Planned);
-        Ok(())
+        Ok(self.payer.payments[at].id)
     }
 
     /// Drops a purchase whose payment has failed or is late. Money that comes for it after all is the payer's.
     pub(super) fn drop_purchase(&mut self) {
-        let payer = &mut self.payer;
-        let state = payer.purchase.as_ref().and_then(|own| payer.payment(own.payment)).map(|own| own.state);
-        let may_come = state.is_some_and(|state| state.is_under_way() || state == PaymentState::Received);
-        let dropped = payer.purchase.take_if(|own| !may_come || own.until <= self.around.clock.now);
-        self.events.extend(dropped.map(|own| own.purchase.dropped()));
+        let Some(waiting) = &self.payer.purchase else { return };
+        let may_come = self.payer.payment_of(waiting).is_some_and(|own| own.state.is_under_way());
+        if !(may_come || self.payer.has_paid(waiting)) || waiting.until <= self.around.clock.now {
+            self.events.extend(self.payer.purchase.take().map(|own| own.purchase.dropped()));
+        }
     }
 
     /// Takes a purchase out that has been paid, so that the machine makes its change. Its money waits for its bill.
     pub fn take_paid_purchase(&mut self, calendar: &Calendar) -> Option<WaitingPurchase> {
-        self.use_free_payment();
+        self.replace_planned_payment();
         self.drop_purchase();
-        let payment = self.payer.payment(self.payer.purchase.as_ref()?.payment)?;
-        let is_paid = payment.state == PaymentState::Received;
+        let is_paid = self.payer.has_paid(self.payer.purchase.as_ref()?);
         let paid = *self.payer.purchase.take_if(|_| is_paid)?;
-        let purpose = AdvancePurpose::Purchase(calendar.cycle_of(paid.purchase.from.start()));
-        self.payer.advances.push(Advance { payment: paid.payment, purpose, until: self.today.plus(ADVANCE_DAYS) });
+
+        let Purchase { from, due: amount, currency, .. } = paid.purchase;
+        let (purpose, until) =
+            (AdvancePurpose::Purchase(calendar.cycle_of(from.start())), self.today.plus(ADVANCE_DAYS));
+        self.payer.advances.push(Advance { payment: paid.payment, amount, currency, purpose, until });
         Some(paid)
     }
 
-    /// A purchase takes the money of its lost self, or else of one payment that has enough to spare. The new payment is
-    /// then dropped before it leaves.
-    fn use_free_payment(&mut self) {
-        let payer = &self.payer;
-        let new = payer.purchase.as_ref().and_then(|own| payer.payment(own.payment));
-        let Some(new) = new.filter(|own| own.state == PaymentState::Planned) else { return };
-        let lost = payer.lost_purchases().map(|own| own.0).filter(|old| old.reference == new.reference);
-        let has_spare = payer.spare(new.currency) >= new.amount;
-        let spare = payer.payments.iter().filter(|old| has_spare && old.has_ended() && !payer.is_advance(old.id));
-        let is_enough = |old: &&Payment| {
-            (old.direction, old.currency) == (Direction::In, new.currency) && payer.ledger.free_of(old.id) >= new.amount
-        };
-        let Some(old) = lost.chain(spare).find(is_enough).map(|old| old.id) else { return };
-        self.payer.advances.retain(|own| own.payment != old);
-        self.payer.purchase.iter_mut().for_each(|own| own.payment = old);
+    /// A purchase that was made again before its old payment was taken in takes that, and the new one is dropped.
+    fn replace_planned_payment(&mut self) {
+        let new = self.payer.purchase.as_ref().and_then(|own| self.payer.payment_of(own));
+        let Some(new) = new.filter(|own| own.state == PaymentState::Planned).cloned() else { return };
+        if let Some(old) = new.reference.and_then(|own| self.take_lost_payment(&own, (new.amount, new.currency))) {
+            self.payer.purchase.iter_mut().for_each(|own| own.payment = Some(old));
+        }
     }
 
-    /// The change of a paid purchase could not be made, so its money is free.
+    /// The change of the purchase that was just paid could not be made, so its money is free.
     pub fn release_advance(&mut self, paid: &WaitingPurchase) {
-        self.payer.advances.retain(|own| own.payment != paid.payment);
+        self.payer.advances.pop_if(|own| own.payment == paid.payment);
     }
 
     /// Lets the advances settle a bill that has their purchases. What it does not need of them is free.
     pub(super) fn use_advances(&mut self, bill: &BookedBill) {
-        let Payer { advances, ledger, .. } = &mut self.payer;
-        let is_billed = |own: &mut Advance| {
-            let item = ledger.get(&ItemKey::Payment(own.payment)).filter(|item| item.currency == bill.currency);
-            item.is_some_and(|item| match own.purpose {
-                AdvancePurpose::Purchase(cycle) => cycle == bill.cycle,
-                AdvancePurpose::LostPurchase => item.rest == bill.payable,
-                AdvancePurpose::LostItems => false,
-            })
+        let is_billed = |own: &mut Advance| match own.purpose {
+            _ if own.currency != bill.currency => false,
+            AdvancePurpose::Purchase(cycle) => cycle == bill.cycle,
+            AdvancePurpose::LostPurchase => own.amount == bill.payable,
+            AdvancePurpose::LostItems => false,
         };
-        for own in advances.extract_if(.., is_billed).collect::<Vec<Advance>>() {
-            ledger.apply(&ItemKey::Payment(own.payment), &[ItemKey::Bill(bill.number)], bill.payable, false);
+        let key = ItemKey::Bill(bill.number);
+        for advance in self.payer.advances.extract_if(.., is_billed).collect::<Vec<Advance>>() {
+            match advance.payment.and_then(|id| self.position(id).ok()) {
+                Some(at) => self.give_bill(at, &key),
+                None => self.pay_from_spare(&key, (advance.amount, advance.currency)),
+            }
         }
     }
 
-    /// Ends the advances whose bill has not come, or whose money has gone.
+    /// Makes a bill the one that a payment is for, whatever has become of that meanwhile.
+    fn give_bill(&mut self, at: usize, key: &ItemKey) {
+        let Payer { payments, ledger, .. } = &mut self.payer;
+        let payment = &mut payments[at];
+        if payment.state == PaymentState::Received {
+            ledger.apply(&ItemKey::Payment(payment.id), std::slice::from_ref(key), payment.amount, false);
+        } else if let Some(item) = ledger.get_mut(key).filter(|item| item.is_open()) {
+            item.is_contested |= payment.is_objected();
+            payment.covers = vec![key.clone()];
+        }
+    }
+
+    fn pay_from_spare(&mut self, key: &ItemKey, (amount, currency): (Money, Currency)) {
+        let mut left = amount.min(self.payer.spare(currency));
+        for source in self.payer.sources(currency).map(|item| item.key.clone()).collect::<Vec<ItemKey>>() {
+            left.0 -= self.payer.ledger.apply(&source, std::slice::from_ref(key), left, false).0;
+        }
+    }
+
+    /// Ends the advances whose bill has not come, or whose money has gone. An objection waits for the bill too.
     pub(super) fn end_advances(&mut self) {
-        let Payer { advances, ledger, .. } = &mut self.payer;
-        advances.retain(|own| own.until > self.today && !ledger.free_of(own.payment).is_zero());
+        let mut advances = std::mem::take(&mut self.payer.advances);
+        let is_open = |own: &Payment| own.state.has_left() || own.is_objected();
+        let stands = |id| !self.payer.ledger.free_of(id).is_zero() || self.payer.payment(id).is_some_and(is_open);
+        advances.retain(|own| own.until > self.today && own.payment.is_none_or(stands));
+        self.payer.advances = advances;
+    }
+}
+
+impl Payer {
+    fn payment_of(&self, waiting: &WaitingPurchase) -> Option<&Payment> {
+        self.payment(waiting.payment?)
+    }
+
+    /// What the payer has objected to before a restore had paid the purchase then, and its bill will be contested.
+    fn has_paid(&self, waiting: &WaitingPurchase) -> bool {
+        let has_come = |own: &Payment| own.state == PaymentState::Received || (own.is_taken_in && own.is_objected());
+        waiting.payment.is_none() || self.payment_of(waiting).is_some_and(has_come)
     }
 }

@@ -1,9 +1,11 @@
 //! A change of a subscription that waits for its money is paid once, and that money keeps to its purpose.
 
 use super::action::PayerAction;
+use super::ledger::PaymentId;
 use super::payer::Purchase;
-use super::payment::NoticeKind::Received;
-use super::payment::{Notice, Payment, PaymentState, Route};
+use super::payment::Dispute::{Lost, Taken, Won};
+use super::payment::NoticeKind::{self, Dispute, Received};
+use super::payment::{Notice, Payment, PaymentState};
 use super::session::{BookedBill, Session};
 use super::test_payer::{TestPayer, card, euro, money, names};
 use crate::base::calendar::Calendar;
@@ -11,6 +13,12 @@ use crate::base::payment_terms::FreeMoney;
 
 fn act_as_machine(own: &mut TestPayer, action: &PayerAction) {
     own.change(|session| session.act(action).map(|()| _ = session.take_paid_purchase(&Calendar::default()))).unwrap();
+}
+
+fn tell(own: &mut TestPayer, id: PaymentId, notices: &[NoticeKind]) {
+    for outcome in notices {
+        act_as_machine(own, &PayerAction::Report { id, notice: Notice::of(*outcome), by_hand: false });
+    }
 }
 
 fn buy(own: &mut TestPayer) {
@@ -59,44 +67,65 @@ fn the_money_of_a_purchase_waits_for_its_own_bill() {
 #[test]
 fn a_purchase_that_a_restore_has_lost_is_work_and_is_not_paid_again() {
     let paid = having_bought(false).payer.payments.remove(0);
-    for is_repeated_first in [false, true] {
+
+    // What the provider has told when the purchase is made again, what it tells later, and what is open then.
+    let rows: [(&[NoticeKind], &[NoticeKind], _); 4] = [
+        (&[Received], &[], ""),
+        (&[NoticeKind::Accepted], &[Received], ""),
+        (&[Received, Dispute(Taken)], &[], "0001 40 contested"),
+        (&[Received, Dispute(Taken)], &[Dispute(Won)], ""),
+    ];
+    for ((before, after, open), is_repeated_first) in rows.into_iter().flat_map(|row| [(row, false), (row, true)]) {
         let mut own = TestPayer::on("2026-12-10");
         own.act(&card("tok")).unwrap();
-        own.payer.payment_count = 7;
-        own.in_memory.payment_count = 7;
+        (own.payer.payment_count, own.in_memory.payment_count) = (7, 7);
         if is_repeated_first {
             buy(&mut own);
         }
         let payment = Box::new(Payment { is_taken_in: true, notes: Vec::new(), ..paid.clone() });
         act_as_machine(&mut own, &PayerAction::TakeIn { payment, covers: Vec::new() });
-        act_as_machine(&mut own, &PayerAction::Report { id: paid.id, notice: Notice::of(Received), by_hand: false });
+        tell(&mut own, paid.id, before);
         if !is_repeated_first {
-            assert_eq!(own.tasks(), ["reconcile"]);
+            assert!(own.tasks().contains(&"reconcile"));
             buy(&mut own);
         }
 
+        tell(&mut own, paid.id, after);
         own.bill("40", "2026-12-10");
-        own.go("2026-12-11");
-        assert_eq!((&*own.open(), own.tasks().len(), &own.payer.purchase), ("", 0, &None));
+        own.go("2026-12-12");
+        assert_eq!((&*own.open(), &own.payer.purchase, own.payer.advances.len()), (open, &None, 0), "{before:?}");
         assert!(own.payer.payments.iter().all(|new| new.id == paid.id || new.state == PaymentState::Dropped));
     }
 }
 
 #[test]
-fn a_purchase_takes_free_money_before_the_card() {
-    for (free, charged) in [("39", PaymentState::Planned), ("100", PaymentState::Dropped)] {
-        let mut own = TestPayer::on("2026-12-10");
-        own.act(&card("tok")).unwrap();
-        own.act(&PayerAction::Receive {
-            reference: "r".into(),
-            route: Route::Hand,
-            amount: (money(free), None),
-            items: vec![],
-        })
-        .unwrap();
-        buy(&mut own);
-        assert_eq!((own.payer.payments[1].state, own.payer.purchase.is_some()), (charged, free == "39"));
+fn a_purchase_whose_money_is_charged_back_before_its_bill_is_contested() {
+    for (end, open) in [(Lost, "0002 350 contested"), (Won, "0002 310")] {
+        let mut own = having_bought(true);
+        let id = own.payer.payments[0].id;
+        tell(&mut own, id, &[Dispute(Taken)]);
+        own.bill("350", "2026-12-10");
+        tell(&mut own, id, &[Dispute(end)]);
+        assert_eq!(own.open(), open);
     }
+}
+
+#[test]
+fn a_purchase_takes_what_it_costs_of_spare_money_before_the_card() {
+    let mut own = TestPayer::on("2026-12-10");
+    own.transfer("30", &[]);
+    own.refund("70", 9);
+    buy(&mut own);
+    assert_eq!((own.payer.spare(euro()), own.last(), &own.payer.purchase), (money("60"), 0, &None));
+
+    let opening = PayerAction::Opening { name: "old".into(), amount: (money("100"), None), due: None };
+    own.act(&opening).unwrap();
+    own.bill("40", "2026-12-20");
+    assert_eq!(own.open(), "old 40");
+
+    own.act(&card("tok")).unwrap();
+    buy(&mut own);
+    assert_eq!(own.payer.payments[1].state, PaymentState::Planned);
 }
 
 #[test]

@@ -25,6 +25,11 @@ impl Session<'_> {
             _ => self.correct_reason(at, notice),
         }
         let is_news = self.hear(at, notice);
+        if is_news && matches!(notice.outcome, NoticeKind::Dispute(Dispute::Taken | Dispute::Lost)) {
+            // What a person has reported as a return was this, so its fee is not booked beside the provider's.
+            let is_hearsay = |own: &&mut OutcomeNote| !own.is_confirmed && own.outcome.is_return();
+            self.payer.payments[at].notes.iter_mut().filter(is_hearsay).for_each(|own| own.outcome = notice.outcome);
+        }
         if notice.outcome != NoticeKind::Silent && (is_news || self.payer.payments[at].notes.len() < NOTES_MAX) {
             self.note(at, notice, fee, true);
         }
@@ -42,6 +47,11 @@ impl Session<'_> {
         }
         notice.fee.map_or(Ok(()), |fee| check_fee(fee, (payment.amount, payment.currency))).map_err(invalid)?;
 
+        if matches!(notice.outcome, NoticeKind::Dispute(_)) {
+            return self.correct_dispute_fee(at, notice.fee);
+        }
+
+        let is_charged_back = payment.is_charged_back() && !payment.is_confirmed(NoticeKind::is_return);
         match (&payment.failure, payment.other_reason(notice)) {
             (Some((known, _)), Some(class)) if payment.is_failure_confirmed() && class != *known => {
                 let (known, next) = (known.word(), "report it without a code, or leave it as it is");
@@ -52,7 +62,28 @@ impl Session<'_> {
             _ => self.correct_reason(at, notice),
         }
         self.hear_or_refuse(at, notice)?;
+        if notice.outcome.is_return() && is_charged_back {
+            return notice.fee.map_or(Ok(()), |fee| self.correct_dispute_fee(at, Some(fee)));
+        }
         self.note(at, notice, notice.fee, false);
+        Ok(())
+    }
+
+    /// Sets what all steps of a payment's disputes so far have cost together.
+    fn correct_dispute_fee(&mut self, at: usize, fee: Option<Money>) -> Result<(), Refusal> {
+        let payment = &mut self.payer.payments[at];
+        let steps = payment.notes.iter_mut().filter(|own| matches!(own.outcome, NoticeKind::Dispute(_)));
+        let steps: Vec<&mut OutcomeNote> = steps.collect();
+        let Some(fee) = fee.filter(|_| !steps.is_empty()) else {
+            let rule = "only the provider tells of a dispute, and `disputed` corrects its fee";
+            return Err(invalid(format!("{rule}; name a fee, of a payment that 'payers show' has as disputed")));
+        };
+
+        let before = total(steps.iter().filter_map(|own| own.fee));
+        for (position, step) in steps.into_iter().enumerate() {
+            step.fee = Some(if position == 0 { fee } else { Money::ZERO });
+        }
+        self.tell_fee(at, Money(fee.0 - before.0));
         Ok(())
     }
 
@@ -91,17 +122,16 @@ impl Session<'_> {
     pub(super) fn undo_return(&mut self, id: PaymentId) -> Result<(), Refusal> {
         let at = self.position(id)?;
         let payment = &self.payer.payments[at];
-        let is_return = |outcome| matches!(outcome, NoticeKind::Returned(_));
         let why = match (payment.state, payment.entry(true)) {
             (PaymentState::Received, _) => return Ok(()),
             (_, Some(entry)) => format!("came back by entry {}; use 'bank place --undo'", entry.id),
-            _ if payment.dispute.is_some() => "is disputed; only the provider ends that".to_owned(),
-            _ if payment.is_confirmed(is_return) => {
+            _ if payment.is_charged_back() => "is disputed; only the provider ends that".to_owned(),
+            _ if payment.is_confirmed(NoticeKind::is_return) => {
                 "came back by the provider's word; book money that comes with 'payments receive'".to_owned()
             }
             _ if payment.is_undone() => "was undone with its entry; place that again".to_owned(),
             (PaymentState::Returned, None) => {
-                self.drop_notes(at, |own| is_return(own.outcome));
+                self.drop_notes(at, |own| own.outcome.is_return());
                 self.arrive(at);
                 self.take_shortfall(at);
                 return Ok(());
@@ -146,6 +176,10 @@ impl Session<'_> {
 }
 
 impl Payment {
+    fn is_charged_back(&self) -> bool {
+        matches!(self.dispute, Some(Dispute::Taken | Dispute::Lost))
+    }
+
     /// Whether only a person says that the provider has moved its money.
     fn is_arrival_hearsay(&self) -> bool {
         let has_moved = |outcome| !matches!(outcome, NoticeKind::Accepted | NoticeKind::Refused(_));

@@ -119,3 +119,37 @@ fn tries_without_an_end_become_work() {
         assert_eq!(own.tasks().contains(&"uncollected"), is_work, "{next}");
     }
 }
+
+#[test]
+fn a_chargeback_has_one_fee_whoever_tells_it_and_a_person_may_correct_that() {
+    let mut own = paying(&card("tok"));
+    own.tell(0, Received, "1");
+    own.report(0, Returned(Soft), Some("12"));
+    own.tell(0, Dispute(Taken), "15");
+    assert_eq!(own.account(CHARGES), "16");
+    own.report(0, Returned(Soft), Some("10"));
+    assert_eq!(own.account(CHARGES), "11");
+
+    own.tell(0, Dispute(Won), "2");
+    own.report(0, Dispute(Taken), Some("0"));
+    own.tell(0, Dispute(Taken), "15");
+    assert_eq!((&*own.account(CHARGES), &*own.open()), ("1", ""));
+
+    // A return that is reported after the dispute's end is a person's word like any other.
+    own.report(0, Returned(Soft), None);
+    own.act(&PayerAction::UndoReturn { id: own.payer.payments[0].id }).unwrap();
+    assert_eq!(own.open(), "");
+}
+
+#[test]
+fn no_step_comes_while_a_debit_waits_for_its_notice() {
+    let mut own = TestPayer::on("2026-01-05");
+    own.act(&debit()).unwrap();
+    own.bill("80", "2026-01-06");
+    own.go("2026-01-19");
+    own.send();
+    assert!(own.steps().is_empty());
+    own.tell(0, Refused(Hard), "0");
+    own.go("2026-01-19");
+    assert_eq!(own.steps(), ["01-19 reminded"]);
+}

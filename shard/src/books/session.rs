@@ -175,7 +175,7 @@ impl<'a> Session<'a> {
         let key = ItemKey::Payment(id);
         self.payer.ledger.add(Item::new(key.clone(), amount, self.today, self.today));
         let is_for_purchase =
-            self.payer.is_advance(id) || self.payer.purchase.as_ref().is_some_and(|own| own.payment == id);
+            self.payer.is_advance(id) || self.payer.purchase.as_ref().is_some_and(|own| own.payment == Some(id));
         let first = if named.is_empty() && !is_for_purchase { self.exact(amount) } else { named.to_vec() };
         for undoes in [false, true] {
             self.payer.ledger.apply(&key, &first, amount.0, undoes);

@@ -73,8 +73,8 @@ impl Payer {
     fn storable(&self, terms: &[PaymentTerms], today: Day) -> Option<(usize, Vec<ItemKey>)> {
         let is_old = |day| self.leaves_on(day, terms) <= today;
         let may_leave = |item: &&Item| item.is_settled() && is_old(item.booked);
-        let mut count =
-            self.payments.iter().take_while(|own| own.has_ended() && is_old(Day::of(own.changed_at))).count();
+        let is_over = |own: &&Payment| own.has_ended() && is_old(Day::of(own.changed_at)) && !self.is_advance(own.id);
+        let mut count = self.payments.iter().take_while(is_over).count();
         if (count == 0 && !self.ledger.items().iter().any(|item| may_leave(&item))) || self.has_free_money() {
             return None;
         }

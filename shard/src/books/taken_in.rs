@@ -3,11 +3,13 @@
 
 use super::day::Day;
 use super::instrument::Means;
-use super::ledger::{ItemKey, MEMORY_DAYS};
+use super::ledger::{ItemKey, MEMORY_DAYS, PaymentId};
 use super::payer::{Advance, AdvancePurpose, Payer};
 use super::payment::{Direction, Payment, PaymentState, RefusalClass, Route};
 use super::reference::Reference;
 use super::session::{AMOUNT_LIMIT, Session, invalid};
+use crate::base::id::Currency;
+use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 
 /// So long people have to enter again what a restore has lost.
@@ -28,7 +30,7 @@ impl Payer {
     /// The payments whose purchases a restore has lost, each with the day on which its money becomes free.
     pub(super) fn lost_purchases(&self) -> impl Iterator<Item = (&Payment, Day)> {
         let lost = self.advances.iter().filter(|own| own.purpose == AdvancePurpose::LostPurchase);
-        lost.filter_map(|own| Some((self.payment(own.payment)?, own.until)))
+        lost.filter_map(|own| Some((self.payment(own.payment?)?, own.until)))
     }
 
     /// Whether a payment that was just taken in has found a card or an account dead.
@@ -77,20 +79,39 @@ impl Session<'_> {
         if let Some(reference) = payment.reference.as_ref().filter(|_| payment.direction == Direction::Out) {
             self.payer.note_name(reference.hash());
         }
+        if payment.covers.is_empty() && matches!(payment.reference, Some(Reference::Subscription(_))) {
+            self.reserve(&payment, AdvancePurpose::LostPurchase);
+        }
         self.payer.payments.push(payment);
         self.set_state(self.payer.payments.len() - 1, state);
         Ok(())
     }
 
-    /// Lets the money of a payment that has just come wait for its items or its purchase, where these are lost.
-    pub(super) fn reserve_for_lost(&mut self, payment: &Payment) {
-        let is_purchase = payment.covers.is_empty() && matches!(payment.reference, Some(Reference::Subscription(_)));
-        let purpose = match () {
-            () if payment.is_taken_in && is_purchase && payment.dispute.is_none() => AdvancePurpose::LostPurchase,
-            () if self.payer.lost_items_of(payment).next().is_some() => AdvancePurpose::LostItems,
-            () => return,
-        };
-        self.payer.advances.push(Advance { payment: payment.id, purpose, until: self.today.plus(LOST_DAYS) });
+    /// Lets the money of a payment that has just come wait for those of its items that are lost.
+    pub(super) fn reserve_for_lost_items(&mut self, payment: &Payment) {
+        if self.payer.lost_items_of(payment).next().is_some() {
+            self.reserve(payment, AdvancePurpose::LostItems);
+        }
+    }
+
+    fn reserve(&mut self, &Payment { id, amount, currency, .. }: &Payment, purpose: AdvancePurpose) {
+        let until = self.today.plus(LOST_DAYS);
+        self.payer.advances.push(Advance { payment: Some(id), amount, currency, purpose, until });
+    }
+
+    /// Hands the payment of a lost purchase to that purchase, once the provider has told what became of it.
+    pub(super) fn take_lost_payment(
+        &mut self,
+        name: &Reference,
+        (amount, currency): (Money, Currency),
+    ) -> Option<PaymentId> {
+        let is_told =
+            |own: &Payment| matches!(own.state, PaymentState::Pending | PaymentState::Received) || own.is_objected();
+        let is_meant = |own: &&Payment| own.reference.as_ref() == Some(name) && own.currency == currency;
+        let lost = self.payer.lost_purchases().map(|own| own.0).filter(is_meant);
+        let id = lost.filter(|own| own.amount >= amount && is_told(own)).min_by_key(|own| own.amount)?.id;
+        self.payer.advances.retain(|own| own.payment != Some(id));
+        Some(id)
     }
 
     /// Gives an item that is entered again what became of its payments meanwhile: their money, or their failure.
@@ -103,7 +124,7 @@ impl Session<'_> {
                 None => drop(self.payer.ledger.apply(&ItemKey::Payment(payment.id), key, AMOUNT_LIMIT, false)),
             }
             if self.payer.lost_items_of(&payment).next().is_none() {
-                self.payer.advances.retain(|own| own.payment != payment.id);
+                self.payer.advances.retain(|own| own.payment != Some(payment.id));
             }
         }
     }

@@ -72,7 +72,7 @@ impl Task<'_> {
             }
             Task::LostPurchase(own, day) => {
                 let name = own.reference.as_ref().map(Reference::to_string).unwrap_or_default();
-                let next = format!("repeat that before {day}, when the money becomes free");
+                let next = format!("if it was made, repeat it alone before {day}, when the money becomes free");
                 of_payment("reconcile", own, &format!("paid a change of {name}, which was lost in a restore; {next}"))
             }
             Task::LostCredit(item) => {

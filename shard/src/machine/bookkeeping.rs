@@ -481,12 +481,17 @@ impl State {
             SlotAction::Observe { name, reading, .. } => keeper.observe(data, root, name, reading),
         };
 
+        let is_bought = paid.is_some() && matches!(command.action, Payer { action: PayerAction::Buy(_), .. });
         paid.into_iter().for_each(|(key, paid)| self.make_purchase(command, &key, &paid));
         use SlotAction::{Payer, Replay, Watch};
         if is_changed && matches!(command.action, Payer { .. } | Replay { .. } | Watch { .. }) {
             effects.push(Effect::BooksChanged);
         }
-        Ok(if is_changed { Done::Changed } else { Done::Unchanged })
+        Ok(match () {
+            () if is_bought => Done::Count(1),
+            () if is_changed => Done::Changed,
+            () => Done::Unchanged,
+        })
     }
 
     /// Makes the change that a command has paid for. The contract may be another by now; the money is free then.

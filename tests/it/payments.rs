@@ -182,6 +182,24 @@ async fn books_are_read_from_a_snapshot_that_no_entry_follows() -> anyhow::Resul
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_order_that_hangs_holds_up_no_other() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 6, json!({})).await?;
+    shop.bill(6).await?;
+    shop.add_cards(0..6, "tok").await?;
+    shop.sandbox.set_faults(Faults { delay_answers: 100, delay_ms: 60_000, ..Faults::default() });
+
+    // Some of six customers share a shard, and a call is given up after 20 seconds.
+    let begun = std::time::Instant::now();
+    for at in 0..6 {
+        shop.run(&format!("payments pay --customer c{at} --reference now")).await?;
+        eventually("its order", async || Ok((shop.sandbox.paid() > at).then_some(()))).await?;
+    }
+    assert!(begun.elapsed() < Duration::from_secs(19), "{:?}", begun.elapsed());
+    assert!(shop.sandbox.payments().iter().all(|own| own.sends == 1));
+    Ok(())
+}
+
 /// A bank file with one debit of the customer who has that payment.
 fn unknown_debit(other: &str) -> anyhow::Result<String> {
     let (id, day) = (format!("{}00000000", &other[..19]), "2026-10-19".parse()?);

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use reckoner_client::proto::{ReconcileReply, ReconcileRequest};
-use reckoner_shard::base::id::Slot;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::books::action::{PayerAction, SlotAction};
@@ -13,7 +12,6 @@ use reckoner_shard::books::instrument::{BankAccount, Means};
 use reckoner_shard::books::payment::{Direction, Payment, Route};
 use reckoner_shard::books::reference::Reference;
 use reckoner_shard::machine::command::Done;
-use reckoner_shard::placement::SLOTS;
 
 use crate::bank::pain::{self, BankOrder, FileKind};
 use crate::base::error::ApiError;
@@ -37,7 +35,6 @@ pub async fn run(context: &Arc<Context>, request: ReconcileRequest) -> Result<Re
         return Err(ApiError::invalid("this cluster was never restored, so it knows all its bank files"));
     }
     let mut reply = ReconcileReply::default();
-    tell_restore(context).await?;
 
     // What was refused before may have been mended since.
     let state = context.meta.state();
@@ -66,14 +63,6 @@ pub async fn run(context: &Arc<Context>, request: ReconcileRequest) -> Result<Re
         change_tables(context, &CommerceChange::Resume).await?;
     }
     Ok(ReconcileReply { held: context.meta.state().commerce().is_held, ..reply })
-}
-
-/// Tells the feed of each slot that is in use, before it hears of the payments that are taken in.
-async fn tell_restore(context: &Arc<Context>) -> Result<(), ApiError> {
-    let state = context.meta.state();
-    let Some(at) = state.commerce().restores.last().filter(|_| state.commerce().is_held) else { return Ok(()) };
-    let changes = (0..SLOTS).map(|slot| (Slot(slot), SlotAction::Restored { at: *at }));
-    books::change_all(context, changes.collect()).await.map(drop)
 }
 
 async fn take_in_file(

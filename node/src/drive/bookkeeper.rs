@@ -2,7 +2,7 @@
 //! and starts a task for it, so a slow provider or receiver holds up neither a shard nor anything else here. It keeps
 //! nothing that the next leader would miss.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,12 +12,15 @@ use reckoner_client::task;
 use reckoner_raft::error::Error;
 use reckoner_shard::base::id::{ShardId, Slot};
 use reckoner_shard::base::refusal::Reason;
+use reckoner_shard::base::time::Timestamp;
 use reckoner_shard::books::action::SlotAction;
+use reckoner_shard::books::ledger::PaymentId;
 use reckoner_shard::machine::books_query::{BooksQuestion, WatchedSlot};
 use reckoner_shard::machine::command::{CommandOutcome, Done};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
+use super::errands::OpenErrands;
 use super::reconciler::{Reconcile, Wake};
 use super::watcher::{self, LimitWatch, MoneyWatch};
 use super::webhooks::FailureStreak;
@@ -56,7 +59,9 @@ pub struct Bookkeeper {
 #[derive(Default)]
 struct ShardWork {
     looks: Job,
-    errands: Job,
+    /// Each with the payments that it has not brought further yet.
+    errands: Vec<(Job, OpenErrands)>,
+    restores: Job,
     recalls: Job,
     lanes: BTreeMap<(Slot, u64), Job>,
     streaks: BTreeMap<u64, Arc<FailureStreak>>,
@@ -144,9 +149,16 @@ impl ShardWork {
         let room = |id: u64| most(id).saturating_sub(self.lanes.keys().filter(|lane| lane.1 == id).count());
         let endpoints = commerce.endpoints.values().filter(|own| own.status == EndpointStatus::On && !commerce.is_held);
         let is_held = commerce.is_held || commerce.book_awaited.is_some();
-        let may_pay = context.provider.is_some() && !is_held && self.errands.is_idle();
+
+        // A few calls that hang keep no other payment waiting.
+        self.errands.retain(|(job, _)| !job.is_idle());
+        let running: BTreeSet<PaymentId> = self.errands.iter().flat_map(|(_, open)| open.lock().clone()).collect();
+        let may_pay = context.provider.is_some() && !is_held && running.len() < errands::CALLS_MAX;
+        let restored_at = commerce.restores.last().copied();
         let question = BooksQuestion {
             errands: if may_pay { books::ENTRY_COMMANDS } else { 0 },
+            running,
+            restored_at,
             endpoints: endpoints.map(|own| (own.id, own.changed_at, room(own.id))).collect(),
             busy: self.lanes.keys().copied().collect(),
             first: self.first,
@@ -164,7 +176,13 @@ impl ShardWork {
             );
         }
         if !due.errands.is_empty() {
-            self.errands.start(context, "payments", errands::run(context.clone(), shard.clone(), due.errands));
+            let (mut job, open) = (Job::default(), OpenErrands::default());
+            open.lock().extend(due.errands.iter().map(|own| own.payment.id));
+            job.start(context, "payments", errands::run(context.clone(), shard.clone(), due.errands, open.clone()));
+            self.errands.push((job, open));
+        }
+        if let Some(at) = restored_at.filter(|_| !due.restores.is_empty() && self.restores.is_idle()) {
+            self.restores.start(context, "feeds", tell_restore(context.clone(), shard.clone(), due.restores, at));
         }
         if !due.recalls.is_empty() && self.recalls.is_idle() {
             let (own, shard) = (context.clone(), shard.clone());
@@ -194,6 +212,12 @@ impl ShardWork {
             job.start(context, "watches", look);
         }
     }
+}
+
+async fn tell_restore(context: Arc<Context>, shard: Shard, slots: Vec<Slot>, at: Timestamp) -> Result<bool, Error> {
+    let command = |slot| books::command(&context, (slot, SlotAction::Restored { at }));
+    let commands: Vec<_> = slots.into_iter().take(books::ENTRY_COMMANDS).map(command).collect();
+    Ok(shard.command(&commands).await?.0.contains(&CommandOutcome::Done(Done::Changed)))
 }
 
 async fn looks(

@@ -2,13 +2,16 @@
 //! other payment without an answer is voided at the provider, which either tells what became of it or makes sure that
 //! nothing ever will. So none happens twice and none is forgotten, whoever dies in between.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::{StreamExt as _, stream};
+use parking_lot::Mutex;
 use reckoner_raft::error::Error;
 use reckoner_shard::base::time::{SECOND, Timestamp};
 use reckoner_shard::books::action::PayerAction;
 use reckoner_shard::books::instrument::Means;
+use reckoner_shard::books::ledger::PaymentId;
 use reckoner_shard::books::payment::{Direction, Dispute, Notice, NoticeKind, PaymentState, RefusalClass};
 use reckoner_shard::machine::books_query::Errand;
 use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
@@ -18,17 +21,20 @@ use crate::replica::shard::Shard;
 use crate::routing::books;
 use crate::routing::context::Context;
 
-/// Calls of one shard to the provider at once.
-const CALLS_MAX: usize = 64;
+/// The payments of a run that it has not reported yet.
+pub type OpenErrands = Arc<Mutex<BTreeSet<PaymentId>>>;
+
+/// Calls of one run at once. A shard begins another run while fewer are open, so it makes under twice as many.
+pub const CALLS_MAX: usize = 64;
 
 /// A payment is begun within so many seconds of its `Begin`, or not at all.
 const BEGIN_SECONDS: i64 = 60;
 
 /// Takes errands to their reports; answers whether anything has changed.
-pub async fn run(context: Arc<Context>, shard: Shard, errands: Vec<Errand>) -> Result<bool, Error> {
+pub async fn run(context: Arc<Context>, shard: Shard, errands: Vec<Errand>, open: OpenErrands) -> Result<bool, Error> {
     let (Some(provider), Some(time)) = (&context.provider, shard.reading()) else { return Ok(false) };
     let command = |own: &Errand, action| books::command(&context, books::of_payer(&own.customer, &own.payer, action));
-    let (planned, open): (Vec<Errand>, Vec<Errand>) =
+    let (planned, doubtful): (Vec<Errand>, Vec<Errand>) =
         errands.into_iter().partition(|own| own.payment.state == PaymentState::Planned);
 
     let begins: Vec<Command> =
@@ -38,7 +44,7 @@ pub async fn run(context: Arc<Context>, shard: Shard, errands: Vec<Errand>) -> R
         planned.into_iter().zip(outcomes).filter(|(_, outcome)| *outcome == CommandOutcome::Done(Done::Changed));
     let deadline = time.now.0 / SECOND + BEGIN_SECONDS;
     let calls: Vec<(Errand, Option<i64>)> =
-        begun.map(|(own, _)| (own, Some(deadline))).chain(open.into_iter().map(|own| (own, None))).collect();
+        begun.map(|(own, _)| (own, Some(deadline))).chain(doubtful.into_iter().map(|own| (own, None))).collect();
 
     // Answers are reported as they come, so that one slow call keeps none of the others open.
     let call = |(errand, deadline): (Errand, Option<i64>)| {
@@ -58,11 +64,14 @@ pub async fn run(context: Arc<Context>, shard: Shard, errands: Vec<Errand>) -> R
         stream::iter(calls).map(call).buffer_unordered(CALLS_MAX).ready_chunks(books::ENTRY_COMMANDS).boxed();
     let mut is_done = false;
     while let Some(answers) = answers.next().await {
+        let ids: Vec<PaymentId> = answers.iter().map(|(_, own)| own.payment.id).collect();
         let report = |(notice, own): (Notice, Errand)| {
             command(&own, PayerAction::Report { id: own.payment.id, notice, by_hand: false })
         };
         let (outcomes, _) = shard.command(&answers.into_iter().map(report).collect::<Vec<_>>()).await?;
         is_done |= outcomes.contains(&CommandOutcome::Done(Done::Changed));
+        let reported = ids.iter().zip(outcomes).filter(|(_, outcome)| matches!(outcome, CommandOutcome::Done(_)));
+        reported.for_each(|(id, _)| _ = open.lock().remove(id));
     }
     Ok(is_done)
 }

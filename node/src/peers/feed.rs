@@ -9,6 +9,7 @@ use reckoner_shard::books::event::Event;
 use reckoner_shard::books::feed::{Feed, FeedEntry};
 use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::history::HistoryPage;
+use reckoner_shard::placement::slot_of;
 
 use super::contents;
 use super::resources::Resources;
@@ -68,6 +69,10 @@ pub async fn read(
     after: u64,
     filter: EventFilter<'_>,
 ) -> Result<EventRun, String> {
+    if !filter.customer.is_empty() && slot_of(filter.customer) != slot {
+        return Ok(EventRun { read_to: feed.last, ..EventRun::default() });
+    }
+
     let at = feed.pages.partition_point(|page| page.last <= after || page.at < filter.since);
     let mut number = feed.pages[..at].last().map_or(0, |page| page.last);
     let entries = match feed.pages.get(at) {

@@ -275,9 +275,8 @@ impl Session<'_> {
         }
         room(self.payer.payments.len(), ITEMS_MAX, "payments in its books", "wait until old ones leave them")?;
 
-        let at = self.add_payment(Direction::In, amount, self.today);
-        let payment = &mut self.payer.payments[at];
-        (payment.route, payment.reference, payment.covers) = (route, Some(reference.clone()), named);
+        let at = self.add_booking(Direction::In, amount, (route, reference));
+        self.payer.payments[at].covers = named;
         self.arrive(at);
         self.payer.payments[at].covers.sort();
         self.take_shortfall(at);
@@ -317,9 +316,7 @@ impl Session<'_> {
             return Ok(());
         };
         room(self.payer.payments.len(), ITEMS_MAX, "payments in its books", "wait until old ones leave them")?;
-        let at = self.add_payment(Direction::Out, amount, self.today);
-        let payment = &mut self.payer.payments[at];
-        (payment.route, payment.reference) = (route, Some(reference.clone()));
+        let at = self.add_booking(Direction::Out, amount, (route, reference));
         self.arrive(at);
         Ok(())
     }

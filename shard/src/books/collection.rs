@@ -142,6 +142,7 @@ impl Session<'_> {
     pub fn look(&mut self) {
         let (terms, today) = (self.terms(), self.today);
         self.end_advances();
+        self.drop_stale(Direction::Out);
         for currency in self.payer.ledger.currencies() {
             self.settle(currency);
             let due = self.payer.collections(terms, currency, today).into_iter().filter(|own| own.plan_on <= today);

@@ -151,6 +151,12 @@ impl Feed {
         Arc::make_mut(&mut self.pages).push(FeedPage { last: self.last, at, hash });
     }
 
+    /// Whether it has events, and none of the restore at an instant. A feed that begins later has to tell of it too:
+    /// the restore may have lost an earlier one whole.
+    pub fn lacks_restore(&self, at: Timestamp) -> bool {
+        self.last > 0 && self.restored_at != Some(at)
+    }
+
     /// Goes on above every number that the cluster can have used before it was restored at an instant, so that a reader
     /// meets the next event wherever it stands. Answers the first number that was used again, or one before it; `None`
     /// where that has been told.

@@ -78,10 +78,11 @@ pub struct Ledger(Vec<Item>);
 const BASE32: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 
 impl PaymentId {
-    /// The id of a payer's payment of that count. `cluster` is another after each restore, so no id comes twice.
-    pub fn new((slot, root): (Slot, u32), cluster: u128, payer: &AccountId, count: u32) -> PaymentId {
+    /// The id of a payer's payment of that count. `series` is the hash of its reference, or else the cluster's id,
+    /// which is another after each restore. So no id names two payments.
+    pub fn new((slot, root): (Slot, u32), series: u128, payer: &AccountId, count: u32) -> PaymentId {
         let mut hasher = blake3::Hasher::new();
-        hasher.update(&cluster.to_le_bytes()).update(&count.to_le_bytes()).update(payer.as_str().as_bytes());
+        hasher.update(&series.to_le_bytes()).update(&count.to_le_bytes()).update(payer.as_str().as_bytes());
         let mut hash = [0; 16];
         hasher.finalize_xof().fill(&mut hash);
         let home = u128::from(slot.0) << 24 | u128::from(root & 0xff_ffff);

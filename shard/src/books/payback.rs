@@ -40,6 +40,16 @@ impl Payer {
         all
     }
 
+    /// The free money of each payback that has come back, and the items that it was taken from.
+    pub(super) fn returned_paybacks(&self, currency: Currency) -> Vec<(ItemKey, Vec<ItemKey>)> {
+        let returned = self.payments.iter().filter(|own| own.direction == Direction::Out && own.currency == currency);
+        let items = |own: &Payment| {
+            let bills = own.of.and_then(|id| self.payment(id)).into_iter().flat_map(|source| source.covers.clone());
+            (ItemKey::Payment(own.id), [ItemKey::Payback(own.id)].into_iter().chain(bills).collect())
+        };
+        returned.filter(|own| !self.ledger.free_of(own.id).is_zero()).map(items).collect()
+    }
+
     /// What is free of each credit document, and the bills that it is about, in order.
     fn free_credits(&self, currency: Currency) -> impl Iterator<Item = (Money, Vec<ItemKey>)> {
         let credits = self.ledger.items().iter().filter(|item| matches!(item.key, ItemKey::Credit(_)));
@@ -141,17 +151,23 @@ impl Session<'_> {
         }
     }
 
-    /// Whether a planned payback would still be planned. A bill that is older than it takes the money first.
+    /// Whether a planned payback would still be planned. A bill takes the money first if it is older, is overdue, or
+    /// is about to be collected.
     pub(super) fn may_be_paid_back(&self, payback: &Payment) -> bool {
         let (payer, currency) = (&self.payer, payback.currency);
         let Some(source) = payback.of.and_then(|id| payer.payment(id)) else { return false };
-        let is_older_bill = |item: &Item| matches!(item.key, ItemKey::Bill(_)) && item.booked < payback.day;
+        let collections = payer.collections(self.terms(), currency, self.today);
+        let is_first = |item: &Item| {
+            let is_older_bill = matches!(item.key, ItemKey::Bill(_)) && item.booked < payback.day;
+            is_older_bill || item.is_overdue(self.today)
+        };
 
         // A payback that counted as refused may have arrived after all.
         payer.paid_back()[&source.id] <= source.amount
             && payer.held_until(self.today).is_none()
             && payer.way_back(currency)(source) == payback.instrument
             && payer.promised(currency) <= total(payer.sources(currency).map(|item| item.rest))
-            && !payer.ledger.open(currency).any(|item| is_older_bill(item) && !item.is_contested)
+            && !payer.ledger.open(currency).any(|item| !item.is_contested && is_first(item))
+            && collections.iter().all(|own| own.plan_on > self.today)
     }
 }

@@ -5,6 +5,7 @@ use super::instrument::{BankAccount, Means};
 use super::payer::Hold;
 use super::payment::PaymentState;
 use super::test_payer::{TestPayer, day, debit, paying};
+use crate::base::payment_terms::FreeMoney;
 use crate::base::refusal::Reason;
 
 const OTHER_IBAN: &str = "FR1420041010050500013M02606";
@@ -89,5 +90,35 @@ fn an_account_is_taken_for_what_a_bank_file_can_do_with_it() {
             Means::Account(Box::new(account)).check(day("2026-01-01")).is_ok()
         };
         assert_eq!([None, Some(("M-1".into(), day("2026-01-01")))].map(is_taken), expected, "{iban}");
+    }
+}
+
+#[test]
+fn a_refund_that_has_come_back_closes_its_bill_again() {
+    for order in [[(0, "-80", "MD06"), (1, "80", "MS03")], [(1, "80", "MS03"), (0, "-80", "MD06")]] {
+        let mut own = paying(&debit());
+        own.show(0, "80", None);
+        own.refund("80", 1);
+        own.pay_back("back", None).unwrap();
+        own.send();
+        own.show(1, "-80", None);
+        order.into_iter().for_each(|(at, amount, code)| own.show(at, amount, Some(code)));
+        assert_eq!((&*own.open(), own.tasks().len()), ("", 0), "{order:?}");
+    }
+}
+
+#[test]
+fn a_payback_that_has_not_left_pays_a_bill_before_that_is_collected_or_leads_to_a_step() {
+    for instrument in [account("plain", OTHER_IBAN), debit()] {
+        let mut own = TestPayer::on("2026-01-01");
+        own.terms[0].credit = FreeMoney::PayBack;
+        own.act(&instrument).unwrap();
+        own.transfer("200", &[]);
+        own.go("2026-01-02");
+        own.bill("50", "2026-01-20");
+        own.go("2026-03-01");
+        let planned = own.payer.payments.iter().filter(|own| own.state == PaymentState::Planned);
+        assert_eq!(planned.map(|own| own.amount.to_string()).collect::<Vec<_>>(), ["150"]);
+        assert_eq!((&*own.open(), own.steps().len()), ("free 150", 0));
     }
 }

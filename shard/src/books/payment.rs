@@ -306,7 +306,7 @@ impl Payment {
     }
 
     /// From when on the provider is to be called about it: to send it where it is planned, else to ask. Whoever finds
-    /// it in `Sending` has not sent it, for a runner reports its own calls before it looks again.
+    /// it in `Sending` has not sent it, for a leader leaves out those whose calls it has open.
     pub fn errand_at(&self) -> Option<Timestamp> {
         let wait = match self.state {
             PaymentState::Planned | PaymentState::Sending => 0,

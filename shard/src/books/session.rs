@@ -9,7 +9,8 @@ use super::event::{EventKind, PaymentSummary};
 use super::ledger::{Item, ItemKey, MEMORY_DAYS, PaymentId, total};
 use super::page::{PageId, StoredPayments};
 use super::payer::Payer;
-use super::payment::{Direction, Payment, PaymentState};
+use super::payment::{Direction, Payment, PaymentState, Route};
+use super::reference::Reference;
 use crate::base::id::{AccountId, Currency, Slot};
 use crate::base::money::Money;
 use crate::base::payment_terms::PaymentTerms;
@@ -161,6 +162,23 @@ impl<'a> Session<'a> {
         self.payer.payments.len() - 1
     }
 
+    /// Adds a payment that has happened outside. Its id follows from its reference, so it is the same when it is booked
+    /// again after a restore. Only an entry that was undone has several.
+    pub(super) fn add_booking(
+        &mut self,
+        direction: Direction,
+        amount: (Money, Currency),
+        by: (Route, &Reference),
+    ) -> usize {
+        let (Surroundings { name, home, .. }, (route, reference)) = (self.around, by);
+        let earlier = self.payer.payments.iter().filter(|own| own.reference.as_ref() == Some(reference)).count();
+        let at = self.add_payment(direction, amount, self.today);
+        let payment = &mut self.payer.payments[at];
+        payment.id = PaymentId::new(home, reference.hash().into(), name, earlier as u32);
+        (payment.route, payment.reference) = (route, Some(reference.clone()));
+        at
+    }
+
     /// Takes a payment to a state. Receivers are not told of the moments in which a provider is being asked.
     pub(super) fn set_state(&mut self, at: usize, state: PaymentState) {
         let payment = &mut self.payer.payments[at];
@@ -203,11 +221,15 @@ impl<'a> Session<'a> {
             return;
         }
 
-        // A credit first closes its own bills, even if they are contested, written off or opened again later.
+        // A credit first closes its own bills, even if they are contested, written off or opened again later. So does
+        // one that had gone back and has returned.
+        let returned = self.payer.returned_paybacks(currency);
         let ledger = &mut self.payer.ledger;
         let credits = ledger.items().iter().filter(|item| item.currency == currency && !item.rest.is_zero());
         let credits = credits.filter(|item| matches!(item.key, ItemKey::Credit(_)));
-        for (key, bills) in credits.map(|item| (item.key.clone(), ledger.bills_of(item))).collect::<Vec<_>>() {
+        for (key, bills) in
+            credits.map(|item| (item.key.clone(), ledger.bills_of(item))).chain(returned).collect::<Vec<_>>()
+        {
             for undoes in [false, true] {
                 spare.0 -= ledger.apply(&key, &bills, spare, undoes).0;
             }

@@ -57,3 +57,17 @@ fn money_waits_two_weeks_for_an_item_that_nobody_enters_again() {
     own.go("2026-02-03");
     assert_eq!(own.open(), "old 470, 0001 80");
 }
+
+#[test]
+fn what_is_booked_again_has_its_old_id_in_any_order() {
+    let ids = |references: [&str; 2]| {
+        let mut own = TestPayer::on("2026-01-20");
+        for reference in references {
+            let (reference, amount) = (reference.into(), (money("1"), None));
+            own.act(&PayerAction::Receive { reference, route: payment::Route::Hand, amount, items: vec![] }).unwrap();
+        }
+        [0, 1].map(|at| own.payer.payments[at].id)
+    };
+    let ([a, b], again) = (ids(["a", "b"]), ids(["b", "a"]));
+    assert!(a != b && again == [b, a]);
+}

@@ -12,7 +12,7 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{DAY, Timestamp};
 use crate::books::day::Day;
 use crate::books::feed::Feed;
-use crate::books::ledger::total;
+use crate::books::ledger::{PaymentId, total};
 use crate::books::payer::{PackedPayer, Payer, Queue};
 use crate::books::payer_table::PayerKey;
 use crate::books::payment::{Direction, Payment, PaymentState};
@@ -27,6 +27,8 @@ const RECALLS_MAX: usize = 256;
 pub struct BooksDue {
     /// Slots for which a look has something to do.
     pub looks: Vec<Slot>,
+    /// Slots whose feeds have not told of the last restore.
+    pub restores: Vec<Slot>,
     pub errands: Vec<Errand>,
     /// Payers whose stored payments are to come back, those of one slot together.
     pub recalls: Vec<(Slot, PayerKey)>,
@@ -57,6 +59,10 @@ pub struct WatchedSlot {
 pub struct BooksQuestion {
     /// So many errands at most.
     pub errands: usize,
+    /// Payments whose errands are being run already.
+    pub running: BTreeSet<PaymentId>,
+    /// When the cluster was last restored.
+    pub restored_at: Option<Timestamp>,
     /// Each with its id, the time of its last change, and how many of its lanes are wanted.
     pub endpoints: Vec<(u64, Timestamp, usize)>,
     /// Lanes that are being served already.
@@ -98,6 +104,8 @@ impl State {
                 continue;
             }
             due.looks.extend(keeper.is_look_due(data).then_some(slot));
+            let is_untold = asked.restored_at.is_some_and(|at| books.feed.lacks_restore(at));
+            due.restores.extend(is_untold.then_some(slot));
 
             let recalls = books.queued(Queue::Recall, now).filter(|key| data.roots[key.0].check_not_halted().is_ok());
             due.recalls.extend(recalls.take(RECALLS_MAX - due.recalls.len()).map(|key| (slot, key.clone())));
@@ -105,6 +113,7 @@ impl State {
             let payers = books.queued(Queue::Errand, now).filter(|key| data.roots[key.0].check_not_halted().is_ok());
             let errands = payers.flat_map(|key| {
                 let payments = books.payer(key).into_iter().flat_map(|payer| payer.unpack().payments);
+                let payments = payments.filter(|own| !asked.running.contains(&own.id));
                 payments.filter(|own| own.errand_at().is_some_and(|at| at <= now)).map(move |own| (key, own))
             });
             due.errands.extend(errands.take(asked.errands - due.errands.len()).map(|(key, payment)| Errand {
@@ -114,7 +123,11 @@ impl State {
             }));
 
             for (id, changed_at, room) in &mut endpoints {
-                if *room > 0 && books.feed.is_due(*id, *changed_at, now) && !asked.busy.contains(&(slot, *id)) {
+                if *room > 0
+                    && !is_untold
+                    && books.feed.is_due(*id, *changed_at, now)
+                    && !asked.busy.contains(&(slot, *id))
+                {
                     *room -= 1;
                     due.lanes.push((slot, *id, books.feed.clone()));
                 }

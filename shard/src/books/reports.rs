@@ -28,7 +28,9 @@ impl Session<'_> {
         if is_news && matches!(notice.outcome, NoticeKind::Dispute(Dispute::Taken | Dispute::Lost)) {
             // What a person has reported as a return was this, so its fee is not booked beside the provider's.
             let is_hearsay = |own: &&mut OutcomeNote| !own.is_confirmed && own.outcome.is_return();
-            self.payer.payments[at].notes.iter_mut().filter(is_hearsay).for_each(|own| own.outcome = notice.outcome);
+            for own in self.payer.payments[at].notes.iter_mut().filter(is_hearsay) {
+                (own.outcome, own.at) = (notice.outcome, notice.at);
+            }
         }
         if notice.outcome != NoticeKind::Silent && (is_news || self.payer.payments[at].notes.len() < NOTES_MAX) {
             self.note(at, notice, fee, true);

@@ -142,6 +142,18 @@ fn a_chargeback_has_one_fee_whoever_tells_it_and_a_person_may_correct_that() {
 }
 
 #[test]
+fn a_second_chargeback_has_its_own_fee_after_a_person_has_told_the_first() {
+    let mut own = paying(&card("tok"));
+    own.tell(0, Received, "0");
+    own.report(0, Returned(Soft), Some("15"));
+    for (at, step, fee) in [(1, Taken, "15"), (2, Won, "0"), (3, Taken, "20")] {
+        let notice = Notice { fee: Some(money(fee)), at: Timestamp(at), ..Notice::of(Dispute(step)) };
+        own.act(&PayerAction::Report { id: own.payer.payments[0].id, notice, by_hand: false }).unwrap();
+    }
+    assert_eq!(own.account(CHARGES), "35");
+}
+
+#[test]
 fn no_step_comes_while_a_debit_waits_for_its_notice() {
     let mut own = TestPayer::on("2026-01-05");
     own.act(&debit()).unwrap();

@@ -145,6 +145,7 @@ impl Session<'_> {
         self.drop_stale(Direction::Out);
         for currency in self.payer.ledger.currencies() {
             self.settle(currency);
+            self.drop_stale(Direction::In);
             let due = self.payer.collections(terms, currency, today).into_iter().filter(|own| own.plan_on <= today);
             let mut due: Vec<(Day, ItemKey)> = due.map(|own| (own.day, own.item.key.clone())).collect();
             due.sort();

@@ -96,7 +96,7 @@ pub async fn change(
         match outcomes.into_iter().next() {
             Some(CommandOutcome::Refused(refusal)) if refusal.reason == Reason::VersionConflict => continue,
             Some(CommandOutcome::Refused(refusal)) => return Err(refusal.into()),
-            Some(CommandOutcome::Done(Done::Count(_))) => "changed".clone_into(&mut reply.verdict),
+            Some(CommandOutcome::Done(Done::Bought)) => "changed".clone_into(&mut reply.verdict),
             _ => verdict.clone_into(&mut reply.verdict),
         }
         return Ok(reply);

@@ -488,7 +488,7 @@ impl State {
             effects.push(Effect::BooksChanged);
         }
         Ok(match () {
-            () if is_bought => Done::Count(1),
+            () if is_bought => Done::Bought,
             () if is_changed => Done::Changed,
             () => Done::Unchanged,
         })

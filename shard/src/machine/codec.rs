@@ -463,6 +463,7 @@ fn outcome_to_wire(outcome: &CommandOutcome) -> wire::CommandOutcome {
         CommandOutcome::Refused(refusal) => OutcomeKind::Refused(refusal_to_wire(refusal)),
         CommandOutcome::Done(Done::Unchanged) => OutcomeKind::Unchanged(wire::Empty {}),
         CommandOutcome::Done(Done::Count(count)) => OutcomeKind::Count(*count),
+        CommandOutcome::Done(Done::Bought) => OutcomeKind::Bought(wire::Empty {}),
         CommandOutcome::Done(Done::Changed) => OutcomeKind::Changed(wire::Empty {}),
         CommandOutcome::Done(Done::Producer { epoch, file }) => {
             OutcomeKind::Producer(wire::ProducerOpened { epoch: *epoch, file: file.as_ref().map(file_to_wire) })
@@ -483,6 +484,7 @@ fn outcome_from_wire(outcome: wire::CommandOutcome) -> Result<CommandOutcome, St
         OutcomeKind::Refused(refusal) => return Ok(CommandOutcome::Refused(refusal_from_wire(refusal)?)),
         OutcomeKind::Unchanged(_) => Done::Unchanged,
         OutcomeKind::Count(count) => Done::Count(count),
+        OutcomeKind::Bought(_) => Done::Bought,
         OutcomeKind::Changed(_) => Done::Changed,
         OutcomeKind::Producer(opened) => {
             Done::Producer { epoch: opened.epoch, file: opened.file.as_ref().map(file_from_wire).transpose()? }

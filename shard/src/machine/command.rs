@@ -259,6 +259,8 @@ pub enum Done {
     },
     /// So many things were changed.
     Count(u32),
+    /// A purchase did not have to wait: its money was there, and its change is made.
+    Bought,
 }
 
 /// What a batch of usage came to. A segment that is not listed was accepted wholly and in time, defined nothing, and

@@ -304,7 +304,7 @@ pub struct CommandOutcomes {
 
 #[derive(Clone, PartialEq, Message)]
 pub struct CommandOutcome {
-    #[prost(oneof = "command_outcome::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "command_outcome::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub kind: Option<command_outcome::Kind>,
 }
 
@@ -325,6 +325,8 @@ pub mod command_outcome {
         Enrolled(super::EnrolmentVerdicts),
         #[prost(uint32, tag = "7")]
         Count(u32),
+        #[prost(message, tag = "8")]
+        Bought(super::Empty),
     }
 }
 

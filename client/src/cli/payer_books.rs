@@ -222,12 +222,12 @@ fn heading(Payer { payer, terms, step, next_step, next_step_on, .. }: &Payer) ->
 }
 
 fn balances(balances: Vec<Balance>, out: &Out) {
-    let row = |Balance { currency, balance, overdue, free, next_payment_on }| {
-        vec![currency, balance, overdue, free, next_payment_on]
+    let row = |Balance { currency, balance, overdue, free, reserved, next_payment_on }| {
+        vec![currency, balance, overdue, free, reserved, next_payment_on]
     };
     section(
-        &["currency", "balance", "overdue", "free", "next payment"],
-        &[1, 2, 3],
+        &["currency", "balance", "overdue", "free", "reserved", "next payment"],
+        &[1, 2, 3, 4],
         balances.into_iter().map(row),
         out,
     );

@@ -23,7 +23,7 @@ as_json! {
     PayersReply: payers;
     PayerReply: verdict payer;
     Payer: customer payer terms step next_step next_step_on balances items payments instruments holds;
-    Balance: currency balance overdue free next_payment_on;
+    Balance: currency balance overdue free reserved next_payment_on;
     Item: name kind currency amount open day due state;
     Payment: id customer payer direction route amount currency state day instrument covers class code dispute
         reference file of account entries;

@@ -8,7 +8,6 @@ use reckoner_client::proto;
 use reckoner_shard::base::id::{AccountId, Slot};
 use reckoner_shard::books::day::Day;
 use reckoner_shard::books::instrument::{Instrument, Means};
-use reckoner_shard::books::payer::Payer;
 use reckoner_shard::books::payment::Payment;
 use reckoner_shard::books::reference::Reference;
 use reckoner_shard::machine::books_query::PayerBooks;
@@ -66,7 +65,7 @@ fn text(value: Option<impl Display>) -> String {
 
 pub fn payer_out(books: &PayerBooks) -> proto::Payer {
     let PayerBooks { customer, name, payer, catalogue, today } = books;
-    let (terms, under_way, today) = (payer.terms_of(&catalogue.terms), payer.under_way(), *today);
+    let (terms, state_of, today) = (payer.terms_of(&catalogue.terms), payer.item_states(*today), *today);
     let next_step = payer.next_step(terms, today);
 
     let currencies = Some(payer.ledger.currencies()).filter(|all| !all.is_empty());
@@ -74,7 +73,8 @@ pub fn payer_out(books: &PayerBooks) -> proto::Payer {
         currency: currency.to_string(),
         balance: payer.ledger.balance(currency).digits(currency),
         overdue: payer.overdue(currency, today).digits(currency),
-        free: payer.ledger.free(currency).digits(currency),
+        free: payer.spare(currency).digits(currency),
+        reserved: payer.reserved(currency).digits(currency),
         next_payment_on: text(payer.next_payment_on(terms, currency, today)),
     });
 
@@ -88,7 +88,7 @@ pub fn payer_out(books: &PayerBooks) -> proto::Payer {
         open: item.rest.digits(item.currency),
         day: item.booked.to_string(),
         due: text(item.key.is_owed().then_some(item.due)),
-        state: Payer::state_of(item, &under_way, today).to_owned(),
+        state: state_of(item).to_owned(),
     });
 
     let holds = payer.holds.iter().filter(|hold| hold.until > today).map(|hold| proto::Hold {

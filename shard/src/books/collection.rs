@@ -141,11 +141,8 @@ impl Session<'_> {
     /// Does what has come due.
     pub fn look(&mut self) {
         let (terms, today) = (self.terms(), self.today);
-        self.end_advances();
-        self.drop_stale(Direction::Out);
+        self.match_money();
         for currency in self.payer.ledger.currencies() {
-            self.settle(currency);
-            self.drop_stale(Direction::In);
             let due = self.payer.collections(terms, currency, today).into_iter().filter(|own| own.plan_on <= today);
             let mut due: Vec<(Day, ItemKey)> = due.map(|own| (own.day, own.item.key.clone())).collect();
             due.sort();
@@ -181,15 +178,8 @@ impl Session<'_> {
         self.set_state(at, PaymentState::Planned);
     }
 
-    /// Drops planned payments that would not be planned now. So whatever leaves is exactly what was planned.
-    pub(super) fn drop_stale(&mut self, direction: Direction) {
-        let may_leave = if direction == Direction::In { Self::may_be_collected } else { Self::may_be_paid_back };
-        for at in (0..self.payer.payments.len()).rev() {
-            let payment = &self.payer.payments[at];
-            if payment.state == PaymentState::Planned && payment.direction == direction && !may_leave(self, payment) {
-                self.set_state(at, PaymentState::Dropped);
-            }
-        }
+    pub(super) fn drop_stale_collections(&mut self) {
+        self.drop_planned(Direction::In, Self::may_be_collected);
     }
 
     fn may_be_collected(&self, payment: &Payment) -> bool {

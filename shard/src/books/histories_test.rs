@@ -1,5 +1,6 @@
 //! Random lives of payers. The test payer checks the invariants after every change; here the books are compared with a
-//! model that only adds up what the world did. `RECKONER_HISTORIES` says how many lives there are.
+//! model that only adds up what the world did. `RECKONER_HISTORIES` says how many lives there are, or gives their
+//! seeds as `500..900`.
 
 use std::collections::BTreeMap;
 use std::panic::catch_unwind;
@@ -183,8 +184,10 @@ fn live(seed: u64) {
 
 #[test]
 fn the_books_say_what_the_world_did() {
-    let lives = std::env::var("RECKONER_HISTORIES").map_or(3_000, |count| count.parse().unwrap());
-    let failed: Vec<u64> = (0..lives).filter(|seed| catch_unwind(|| live(*seed)).is_err()).take(5).collect();
+    let lives = std::env::var("RECKONER_HISTORIES").unwrap_or("3000".to_owned());
+    let (first, end) = lives.split_once("..").unwrap_or(("0", &lives));
+    let seeds = first.parse().unwrap()..end.parse().unwrap();
+    let failed: Vec<u64> = seeds.filter(|seed| catch_unwind(|| live(*seed)).is_err()).take(5).collect();
     assert!(failed.is_empty(), "the lives of the seeds {failed:?} have failed");
 }
 

@@ -31,6 +31,8 @@ mod transfers;
 pub mod watch;
 
 #[cfg(test)]
+mod collection_test;
+#[cfg(test)]
 mod histories_test;
 #[cfg(test)]
 mod mistakes_test;

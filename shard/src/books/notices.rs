@@ -15,7 +15,7 @@ use crate::base::time::Timestamp;
 impl Session<'_> {
     /// Lets a planned payment leave for the provider.
     pub(super) fn begin(&mut self, id: PaymentId) -> Result<(), Refusal> {
-        self.drop_stale(Direction::In);
+        self.drop_stale_collections();
         let at = self.position(id)?;
         let Payment { state, route, .. } = self.payer.payments[at];
         if (state, route) != (PaymentState::Planned, Route::Provider) {
@@ -28,7 +28,10 @@ impl Session<'_> {
 
     /// Puts planned payments into a bank file; answers how many. A debit moves on where its day is too near by now.
     pub fn file(&mut self, name: &str, direction: Direction, planned_before: Timestamp, most: u32) -> u32 {
-        self.drop_stale(direction);
+        match direction {
+            Direction::In => self.drop_stale_collections(),
+            Direction::Out => self.drop_stale_paybacks(),
+        }
         let is_meant =
             |own: &Payment| own.waits_for_file() && own.direction == direction && own.changed_at < planned_before;
         let meant = (0..self.payer.payments.len()).filter(|at| is_meant(&self.payer.payments[*at]));

@@ -151,12 +151,24 @@ impl Session<'_> {
         }
     }
 
-    /// Whether a planned payback would still be planned. A bill takes the money first if it is older, is overdue, or
-    /// is about to be collected.
-    pub(super) fn may_be_paid_back(&self, payback: &Payment) -> bool {
+    pub(super) fn drop_stale_paybacks(&mut self) {
+        let (payer, terms, today) = (&self.payer, self.terms(), self.today);
+        if !payer.payments.iter().any(|own| (own.direction, own.state) == (Direction::Out, PaymentState::Planned)) {
+            return;
+        }
+
+        // A bill that is about to be collected takes the money first.
+        let mut collected = payer.ledger.currencies();
+        collected.retain(|currency| payer.collections(terms, *currency, today).iter().any(|own| own.plan_on <= today));
+        self.drop_planned(Direction::Out, |own, back| {
+            !collected.contains(&back.currency) && own.may_be_paid_back(back)
+        });
+    }
+
+    /// Whether a planned payback would still be planned. A bill takes the money first if it is older or overdue.
+    fn may_be_paid_back(&self, payback: &Payment) -> bool {
         let (payer, currency) = (&self.payer, payback.currency);
         let Some(source) = payback.of.and_then(|id| payer.payment(id)) else { return false };
-        let collections = payer.collections(self.terms(), currency, self.today);
         let is_first = |item: &Item| {
             let is_older_bill = matches!(item.key, ItemKey::Bill(_)) && item.booked < payback.day;
             is_older_bill || item.is_overdue(self.today)
@@ -168,6 +180,5 @@ impl Session<'_> {
             && payer.way_back(currency)(source) == payback.instrument
             && payer.promised(currency) <= total(payer.sources(currency).map(|item| item.rest))
             && !payer.ledger.open(currency).any(|item| !item.is_contested && is_first(item))
-            && collections.iter().all(|own| own.plan_on > self.today)
     }
 }

@@ -245,6 +245,11 @@ impl Payer {
         Money((total(self.sources(currency).map(|item| item.rest)).0 - bound.0).max(0))
     }
 
+    /// The rest of the money that settles nothing yet.
+    pub fn reserved(&self, currency: Currency) -> Money {
+        Money(self.ledger.free(currency).0 - self.spare(currency).0)
+    }
+
     /// Whether an item is a payback that waits for the money or the refund which a restore has lost.
     pub(super) fn lacks_credit(&self, item: &Item) -> bool {
         let is_taken_in = |id| self.payment(id).is_some_and(|own| own.is_taken_in);
@@ -255,11 +260,15 @@ impl Payer {
         total(self.ledger.open(currency).filter(|item| item.is_overdue(today)).map(|item| item.rest))
     }
 
-    /// What people call the state of an item. `under_way` is what [`Payer::under_way`] answers.
-    pub fn state_of(item: &Item, under_way: &[ItemKey], today: Day) -> &'static str {
-        match () {
+    /// Says what people call the state of each item. Money is reserved where none of it can be spent.
+    pub fn item_states(&self, today: Day) -> impl Fn(&Item) -> &'static str {
+        let (under_way, mut with_spare) = (self.under_way(), self.ledger.currencies());
+        with_spare.retain(|currency| !self.spare(*currency).is_zero());
+        move |item| match () {
             () if item.rest.is_zero() && item.written_off.is_zero() => "settled",
             () if item.rest.is_zero() => "written_off",
+            () if matches!(item.key, ItemKey::Payment(id) if self.is_advance(id)) => "reserved",
+            () if !item.key.is_owed() && !with_spare.contains(&item.currency) => "reserved",
             () if !item.key.is_owed() => "free",
             () if item.is_contested => "contested",
             () if under_way.binary_search(&item.key).is_ok() => "under_way",

@@ -150,3 +150,26 @@ fn the_bill_of_a_change_that_overtakes_a_purchase_waits_for_that_money() {
     own.go("2026-12-20");
     assert_eq!((&*own.open(), own.last()), ("", 0));
 }
+
+#[test]
+fn the_look_that_drops_a_purchase_collects_what_has_waited_for_it() {
+    let mut own = TestPayer::on("2026-12-10");
+    own.act(&card("tok")).unwrap();
+    buy(&mut own);
+    own.bill("25", "2026-12-10");
+    own.now = own.today().plus(1).start();
+    own.look();
+    let payments: Vec<_> = own.payer.payments.iter().map(|own| (own.amount, own.state)).collect();
+    assert_eq!(payments, [(money("40"), PaymentState::Dropped), (money("25"), PaymentState::Planned)]);
+}
+
+#[test]
+fn money_that_waits_for_its_bill_is_reserved_and_not_free() {
+    let mut own = having_bought(false);
+    own.transfer("45", &[]);
+    let (payer, items) = (&own.payer, own.payer.ledger.items());
+    let mut states: Vec<_> = items.iter().map(payer.item_states(own.today())).collect();
+    states.sort_unstable();
+    assert_eq!(states, ["free", "reserved", "settled"]);
+    assert_eq!((payer.spare(euro()), payer.reserved(euro())), (money("5"), money("40")));
+}

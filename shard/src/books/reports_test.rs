@@ -109,18 +109,6 @@ fn a_dispute_that_is_won_does_not_undo_a_return() {
 }
 
 #[test]
-fn tries_without_an_end_become_work() {
-    let mut own = paying(&card("tok"));
-    (own.terms[0].steps, own.terms[0].retry) = (Vec::new(), Vec::new());
-    for (next, is_work) in [("2026-01-21", false), ("2026-02-18", false), ("2026-02-19", true)] {
-        own.tell(own.last(), Refused(RefusalClass::Limit), "0");
-        own.go(next);
-        own.send();
-        assert_eq!(own.tasks().contains(&"uncollected"), is_work, "{next}");
-    }
-}
-
-#[test]
 fn a_chargeback_has_one_fee_whoever_tells_it_and_a_person_may_correct_that() {
     let mut own = paying(&card("tok"));
     own.tell(0, Received, "1");
@@ -151,17 +139,4 @@ fn a_second_chargeback_has_its_own_fee_after_a_person_has_told_the_first() {
         own.act(&PayerAction::Report { id: own.payer.payments[0].id, notice, by_hand: false }).unwrap();
     }
     assert_eq!(own.account(CHARGES), "35");
-}
-
-#[test]
-fn no_step_comes_while_a_debit_waits_for_its_notice() {
-    let mut own = TestPayer::on("2026-01-05");
-    own.act(&debit()).unwrap();
-    own.bill("80", "2026-01-06");
-    own.go("2026-01-19");
-    own.send();
-    assert!(own.steps().is_empty());
-    own.tell(0, Refused(Hard), "0");
-    own.go("2026-01-19");
-    assert_eq!(own.steps(), ["01-19 reminded"]);
 }

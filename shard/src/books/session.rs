@@ -3,6 +3,7 @@
 //! different: no action can forget one of these.
 
 use std::collections::BTreeSet;
+use std::mem::replace;
 
 use super::day::Day;
 use super::event::{EventKind, PaymentSummary};
@@ -117,17 +118,7 @@ impl<'a> Session<'a> {
 
     /// Ends the change; answers the books as they are now, and what is to be told.
     pub fn finish(mut self) -> (Payer, Vec<EventKind>) {
-        self.end_advances();
-
-        // A payback that is dropped frees money, and money that is matched may leave a collection without a reason.
-        self.drop_stale(Direction::Out);
-        for currency in self.payer.ledger.currencies() {
-            self.settle(currency);
-        }
-        self.tell_items();
-        self.drop_purchase();
-        self.drop_stale(Direction::In);
-        self.drop_purchase();
+        self.match_money();
         self.fall();
         self.forget();
 
@@ -143,6 +134,33 @@ impl<'a> Session<'a> {
             payer.queued = payer.queues(terms, clock);
         }
         ((payer, events), stored)
+    }
+
+    /// Lets free money settle what is open, and drops what may no longer leave. The order matters: a payback that is
+    /// dropped frees money, and money that is matched may leave a collection without a reason.
+    pub(super) fn match_money(&mut self) {
+        self.end_advances();
+        self.drop_stale_paybacks();
+        for currency in self.payer.ledger.currencies() {
+            self.settle(currency);
+        }
+        self.tell_items();
+
+        // A purchase and its payment end together, whichever of them ends first.
+        self.drop_purchase();
+        self.drop_stale_collections();
+        self.drop_purchase();
+    }
+
+    /// Drops the planned payments that would not be planned now, the newest first. So whatever leaves is exactly what
+    /// was planned.
+    pub(super) fn drop_planned(&mut self, direction: Direction, may_leave: impl Fn(&Self, &Payment) -> bool) {
+        for at in (0..self.payer.payments.len()).rev() {
+            let payment = &self.payer.payments[at];
+            if payment.state == PaymentState::Planned && payment.direction == direction && !may_leave(self, payment) {
+                self.set_state(at, PaymentState::Dropped);
+            }
+        }
     }
 
     /// Takes stored payments back in. They stay for some days, since whatever needed them may come again.
@@ -259,8 +277,9 @@ impl<'a> Session<'a> {
 
     /// Tells of every item that was written off, settled or opened since it was last told of.
     fn tell_items(&mut self) {
-        for (key, rest, written_off) in std::mem::take(&mut self.told) {
-            let item = self.payer.ledger.get(&key).expect("an item that is owed leaves only after it was told of");
+        for (key, rest, written_off) in &mut self.told {
+            let item = self.payer.ledger.get(key).expect("an item that is owed leaves only after it was told of");
+            let (rest, written_off) = (replace(rest, item.rest), replace(written_off, item.written_off));
             let (currency, amount) = (item.currency, Money(item.written_off.0 - written_off.0));
             if !amount.is_zero() {
                 self.events.push(EventKind::WriteOff { item: key.clone(), amount, currency, is_charge: false });
@@ -268,9 +287,12 @@ impl<'a> Session<'a> {
             match (rest.is_zero(), item.rest.is_zero()) {
                 _ if matches!(key, ItemKey::Payback(_)) && item.rest.is_zero() => (),
                 (false, true) => {
-                    self.events.push(EventKind::BillSettled { item: key, is_written_off: !item.written_off.is_zero() });
+                    let is_written_off = !item.written_off.is_zero();
+                    self.events.push(EventKind::BillSettled { item: key.clone(), is_written_off });
                 }
-                (true, false) => self.events.push(EventKind::BillOpened { item: key, open: item.rest, currency }),
+                (true, false) => {
+                    self.events.push(EventKind::BillOpened { item: key.clone(), open: item.rest, currency })
+                }
                 _ => (),
             }
         }

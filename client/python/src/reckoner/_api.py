@@ -889,6 +889,7 @@ class Balance:
     overdue: Decimal
     free: Decimal
     next_payment_on: str
+    reserved: Decimal
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -5,18 +5,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use reckoner_client::backup::take::{BackupEvent, take};
 use reckoner_client::client::Client;
 use reckoner_client::proto::{ListEventsRequest, ListPaymentsRequest, PayBackRequest, PayRequest, ReconcileRequest};
 use reckoner_node::bank::pain::{self, BankOrder, Creditor, FileKind};
-use reckoner_node::base::config::Config;
-use reckoner_node::base::datadir::DataDir;
-use reckoner_node::local;
-use reckoner_node::node::{Node, listen};
-use reckoner_node::offline::restore::restore;
 use reckoner_node::outside::provider::{Answer, Outcome};
 use reckoner_node::outside::sandbox::{Faults, Sandbox};
-use reckoner_node::start::environment::Environment;
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{DAY, HOUR, MINUTE};
@@ -215,19 +208,10 @@ async fn a_restored_backup_moves_no_money_before_it_is_reconciled() -> anyhow::R
     let mut shop = Shop::open(1, 101, json!({})).await?;
     shop.bill(101).await?;
     shop.add_cards(0..100, "tok").await?;
-    let (backup, data_dir) = (shop.folder.path().join("backup"), shop.folder.path().join("restored"));
-    take(&shop.client, &backup, Duration::from_secs(60), &mut |_: BackupEvent| ()).await?;
+    shop.back_up().await?;
     shop.clock.go("2026-10-17");
     check_paid_once(&shop.client, &shop.sandbox, 100).await?;
-    shop.cluster.kill(1).await;
-
-    let listener = listen(&Config { listen: "127.0.0.1:0".into(), ..Config::default() }, &local::secret()).await?;
-    restore(&backup, &data_dir, &listener.address.to_string(), &mut |_| ())?;
-    let (data, clock) = (DataDir::open(&data_dir)?, shop.clock.clone());
-    let config = Config { data_dir, listen: listener.address.to_string(), ..shop.settings.clone() };
-    let node = Node::open_in(config, local::secret(), data, listener, |own| Environment { clock, ..own }).await?;
-    node.ready(Duration::from_secs(60)).await?;
-    shop.client = Client::connect(&[node.address().to_owned()], local::administrator()).await?;
+    shop.restore().await?;
 
     // It believes that all 100 are due, and one more customer brings a card.
     shop.add_cards(100..101, "tok").await?;
@@ -254,6 +238,30 @@ async fn a_restored_backup_moves_no_money_before_it_is_reconciled() -> anyhow::R
     let request = ListEventsRequest { customer: "c0".into(), after: 1_000_000, ..Default::default() };
     let types: Vec<String> = shop.client.all_events(request).await?.into_iter().map(|own| own.r#type).collect();
     assert!(types[0] == "feed.restored" && types.contains(&"payment.received".to_owned()), "{types:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_payment_that_was_passed_over_is_taken_in_once_its_customer_is_there() -> anyhow::Result<()> {
+    let mut shop = Shop::open(1, 1, json!({})).await?;
+    let customer = shop.file("late.csv", "customer,since\nlate,2026-09-01\n")?;
+    let books = "customer,name,amount,due,kind,token\nlate,old-1,25.00,2026-09-15,,\nlate,visa,,,card,tok\n";
+    let create = format!("accounts import {customer} --catalogue shop --close manual");
+    let import = format!("payers import -f {}", shop.file("books.csv", books)?);
+    shop.back_up().await?;
+    shop.run(&create).await?;
+    shop.run(&import).await?;
+    eventually("the payment", async || Ok(shop.events("bill.settled").await?.pop())).await?;
+
+    shop.restore().await?;
+    let resumed = shop.client.reconcile(ReconcileRequest { resume: true, despite: true, ..Default::default() }).await?;
+    assert_eq!((resumed.problems.len(), resumed.held), (1, false));
+
+    shop.run(&create).await?;
+    assert!(shop.client.reconcile(ReconcileRequest::default()).await?.problems.is_empty());
+    shop.run(&import).await?;
+    let late = shop.payer("late").await?;
+    assert_eq!((late.payments.len(), &*late.balances[0].balance, shop.sandbox.payments().len()), (1, "0.00", 1));
     Ok(())
 }
 

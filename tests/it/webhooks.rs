@@ -58,6 +58,21 @@ async fn listen(status: fn(&str) -> u16) -> anyhow::Result<(Arc<Mutex<Inbox>>, S
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_endpoint_hears_of_a_restore_whatever_it_has_chosen() -> anyhow::Result<()> {
+    let (mut shop, (inbox, url)) = (Shop::open(1, 2, json!({})).await?, listen(|_| 200).await?);
+    let (name, customer, types) = ("erp".into(), "c0".into(), vec!["payment.*".to_owned()]);
+    shop.client.put_endpoint(PutEndpointRequest { name, url, customer, types, ..Default::default() }).await?;
+    shop.add_cards(0..2, "tok").await?;
+    shop.back_up().await?;
+    shop.restore().await?;
+
+    shop.run("payments reconcile --resume").await?;
+    let (_, body) = eventually("a webhook", async || Ok(inbox.lock().taken.first().cloned())).await?;
+    assert!(body.contains("feed.restored"), "{body}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_receiver_that_was_down_for_days_gets_everything_in_order() -> anyhow::Result<()> {
     let mut shop = Shop::open(3, 20, json!({})).await?;
     let inbox = receiver(&shop, |_| 503).await?;

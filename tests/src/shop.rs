@@ -7,12 +7,17 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use reckoner_client::backup::take::{BackupEvent, take};
 use reckoner_client::client::Client;
 use reckoner_client::proto::{Event, ListEventsRequest, ListPayersRequest, Payer, PutInstrumentRequest};
 use reckoner_node::base::clock::{Clock, SystemClock};
 use reckoner_node::base::config::Config;
-use reckoner_node::local::{LocalCluster, LocalConfig};
+use reckoner_node::base::datadir::DataDir;
+use reckoner_node::local::{self, LocalCluster, LocalConfig};
+use reckoner_node::node::{Node, listen};
+use reckoner_node::offline::restore::restore;
 use reckoner_node::outside::sandbox::{self, Faults, Sandbox, SandboxArguments};
+use reckoner_node::start::environment::Environment;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{SECOND, Timestamp};
 use reckoner_shard::placement::slot_of;
@@ -35,6 +40,8 @@ pub struct Shop {
     pub clock: Arc<TurnedClock>,
     pub settings: Config,
     pub folder: TempDir,
+    /// The one node of the cluster that has taken the first one's place.
+    restored: Option<Node>,
 }
 
 impl Clock for TurnedClock {
@@ -86,7 +93,7 @@ impl Shop {
         let config =
             LocalConfig { nodes, clock: Some(clock.clone()), settings: settings.clone(), ..LocalConfig::default() };
         let cluster = LocalCluster::start(config).await?;
-        let shop = Shop { client: cluster.client(), cluster, sandbox, clock, settings, folder };
+        let shop = Shop { client: cluster.client(), cluster, sandbox, clock, settings, folder, restored: None };
 
         let mut standard = json!({
             "name": "standard", "retry": ["3d", "15d"],
@@ -114,6 +121,27 @@ impl Shop {
         Ok(shop)
     }
 
+    pub async fn back_up(&self) -> anyhow::Result<()> {
+        take(&self.client, &self.folder.path().join("backup"), PATIENCE, &mut |_: BackupEvent| ()).await?;
+        Ok(())
+    }
+
+    /// Kills a cluster of one node, and goes on with its backup.
+    pub async fn restore(&mut self) -> anyhow::Result<()> {
+        self.cluster.kill(1).await;
+        let listener = listen(&Config { listen: "127.0.0.1:0".into(), ..Config::default() }, &local::secret()).await?;
+        let (data_dir, listen) = (self.folder.path().join("restored"), listener.address.to_string());
+        restore(&self.folder.path().join("backup"), &data_dir, &listen, &mut |_| ())?;
+
+        let (data, clock) = (DataDir::open(&data_dir)?, self.clock.clone());
+        let config = Config { data_dir, listen, ..self.settings.clone() };
+        let node = Node::open_in(config, local::secret(), data, listener, |own| Environment { clock, ..own }).await?;
+        node.ready(PATIENCE).await?;
+        self.client = Client::connect(&[node.address().to_owned()], local::administrator()).await?;
+        self.restored = Some(node);
+        Ok(())
+    }
+
     /// Writes a file, and answers its path.
     pub fn file(&self, name: &str, text: &str) -> anyhow::Result<String> {
         let path = self.folder.path().join(name);
@@ -123,7 +151,8 @@ impl Shop {
 
     /// Runs a command line that has to succeed.
     pub async fn run(&self, line: &str) -> anyhow::Result<()> {
-        let exit = reckoner(&self.cluster.endpoints().join(","), line).await;
+        let restored = self.restored.as_ref().map(|node| node.address().to_owned());
+        let exit = reckoner(&restored.unwrap_or_else(|| self.cluster.endpoints().join(",")), line).await;
         ensure!(exit as u8 == 0, "{line}: {exit:?}");
         Ok(())
     }

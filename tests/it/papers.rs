@@ -16,6 +16,8 @@ use reckoner_client::invoice::summary::{SumKind, summary};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::billing::bill::{BillBody, LineKind};
 use reckoner_shard::billing::codec::{body_hash, encode};
+use reckoner_shard::billing::kind::Refund;
+use reckoner_shard::billing::refund::refund;
 use reckoner_tests::customer::life::bills_of;
 
 /// How many in the quick suite.
@@ -45,14 +47,40 @@ fn every_paper_comes_to_the_payable() {
         }
     }
 
-    use LineKind::{Credit, Discount, Fee, Prepaid, Refund, Shortfall, Tax, TrueUp};
-    assert!([Credit, Discount, Fee, Prepaid, Refund, Shortfall, Tax, TrueUp].iter().all(|kind| met.contains(kind)));
+    use LineKind::{Credit, Discount, Fee, Prepaid, Shortfall, Tax, TrueUp};
+    assert!(
+        [Credit, Discount, Fee, Prepaid, LineKind::Refund, Shortfall, Tax, TrueUp]
+            .iter()
+            .all(|kind| met.contains(kind))
+    );
     for dataset in datasets.into_iter().chain([Dataset::BillingPeriod]) {
         let Some(folder) = &folder else { break };
         let last = totals.last_piece(dataset).map(Piece::into_bytes);
         let parts = [dataset.columns().map(csv_header), files.remove(&dataset), last];
         std::fs::write(Path::new(folder).join(dataset.file_name()), parts.map(Option::unwrap_or_default).concat())
             .unwrap();
+    }
+}
+
+#[test]
+fn the_refunds_of_a_whole_bill_have_all_its_taxes() {
+    let taxes = |invoice: &Invoice| -> i128 {
+        summary(invoice).unwrap().iter().filter(|own| own.is_tax()).map(|own| own.amount.0).sum()
+    };
+    let seller = Arc::new(Seller::default());
+    let is_plain = |own: &BillBody| own.refund.is_none() && own.balances.is_empty() && own.already_refunded.is_zero();
+    let bills = (0..).flat_map(bills_of).filter(is_plain).map(|body| invoice_of(1, body, &seller));
+    for bill in bills.filter(|own| taxes(own) > 0 && own.body.payable > Money::ZERO).take(20) {
+        let (unit, mut refunds) = (10_i128.pow(12 - bill.body.currency.minor_unit()), Vec::new());
+        let (payer, amount) = (bill.body.payer.clone(), Money((bill.body.payable.0 / unit / 7 + 1) * unit));
+        let asked = Refund { payer, number: 1, amount, reason: String::new(), reference: String::new() };
+        while let Some(next) = refund(&bill.body, &refunds, &BTreeMap::new(), &asked) {
+            refunds.push(next);
+        }
+
+        let refunded = || Some(Box::new(invoice_of(1, bill.body.clone(), &seller)));
+        let of_bill = |body| Invoice { refunds: refunded(), ..invoice_of(2, body, &seller) };
+        assert_eq!(refunds.into_iter().map(|own| taxes(&of_bill(own))).sum::<i128>(), -taxes(&bill));
     }
 }
 

@@ -66,11 +66,11 @@ pub fn summary(invoice: &Invoice) -> Result<Vec<Sum>, Error> {
     }
 
     // A refund is one amount. It has the taxes in it that its bill has, and so has what comes off a later bill for it.
-    let take_taxes = |gross: Sum, of: &[Sum], sums: &mut Vec<Sum>| {
+    // It takes those that the refunds up to it have together, less those of the ones `before`, so no cent stays.
+    let take_taxes = |gross: Sum, before: i128, of: &[Sum], sums: &mut Vec<Sum>| {
         let whole: i128 = of.iter().map(|own| own.amount.0).sum();
-        let share = |own: Money| {
-            Money(rounded(multiply_divide(own.0, gross.amount.0, whole, Rounding::HalfUp).unwrap_or_default()))
-        };
+        let part = |own: Money, of| rounded(multiply_divide(own.0, of, whole, Rounding::HalfUp).unwrap_or_default());
+        let share = |own: Money| Money(part(own, before + gross.amount.0) - part(own, before));
         let mut net = gross.clone();
         for tax in of.iter().filter(|own| own.is_tax() && whole != 0) {
             let part = Sum { kind: tax.kind.clone(), amount: share(tax.amount), base: share(tax.base) };
@@ -79,13 +79,14 @@ pub fn summary(invoice: &Invoice) -> Result<Vec<Sum>, Error> {
         }
         add(sums, net);
     };
-    if let Some(refunded) = &invoice.refunds {
+    if let Some((refunded, refund)) = invoice.refunds.as_ref().zip(body.refund.as_ref()) {
+        let before = refund.left.0 - body.payable.0 - refunded.body.payable.0;
         for gross in std::mem::take(&mut sums) {
-            take_taxes(gross, &summary(refunded)?, &mut sums);
+            take_taxes(gross, before, &summary(refunded)?, &mut sums);
         }
     }
     if !body.already_refunded.is_zero() {
-        take_taxes(Sum::of(SumKind::AlreadyRefunded, body.already_refunded), &sums.clone(), &mut sums);
+        take_taxes(Sum::of(SumKind::AlreadyRefunded, body.already_refunded), 0, &sums.clone(), &mut sums);
     }
 
     let rest = Money(body.payable.0 - sums.iter().map(|own| own.amount.0).sum::<i128>());

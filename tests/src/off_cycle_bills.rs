@@ -197,7 +197,14 @@ impl DifferentialTest {
         let of_cycle = of_payer.total() - numbers.iter().map(back).total();
         let known = self.ledger.roots.get_mut(root).expect("a known root");
         let given_back = known.given_back(&facts);
-        let expected = exact(&amount).min(left.min(of_cycle - &given_back));
+        let is_own = |other: &&BillBody| other.refund.as_ref().is_some_and(|own| own.number == bill.number);
+        let mut alone = facts_of(&billed, cycle, &others.iter().filter(is_own).cloned().collect::<Vec<_>>());
+        let set_off = others.iter().filter(|own| own.payable.0 > 0).flat_map(|own| &own.balances);
+        for own in set_off.filter(|own| own.change.0 < 0) {
+            let lower = |charged: &mut Exact| *charged += exact(&own.change.to_string());
+            alone.all.returnable.entry(own.key.to_string()).and_modify(lower);
+        }
+        let expected = exact(&amount).min((left - known.given_back(&alone)).min(of_cycle - &given_back));
         let noted = match expected > Exact::ZERO {
             true => known.refund(&facts, &expected),
             false => BTreeMap::new(),

@@ -7,20 +7,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::bill::Source;
 use super::input::{FoldError, FoldInput};
 use super::rating_input::IdleSeries;
-use super::returned::{EarlierPayment, ReturnedPart};
+use super::returned::{EarlierPayment, ReturnedPart, Successor};
 use super::tallies::Tallies;
 use super::usage_stage::{ChargePart, ChargeReason, PricedSeries};
 use crate::account::tree::Account;
 use crate::base::id::{AccountId, GroupName, SkuId};
-use crate::base::money::{Money, RATE_SCALE, Rate, SCALE};
+use crate::base::money::{Money, RATE_SCALE, Rate, SCALE, checked_sum};
 use crate::base::time::{Period, Timestamp};
-use crate::base::wide::power_of_ten;
+use crate::base::wide::{Rounding, multiply_divide, power_of_ten};
 use crate::contract::balance::BalanceKey;
-use crate::contract::subscription::{ScheduledFee, Subscriber, Subscription};
+use crate::contract::subscription::{ScheduledFee, SubscribedItem, Subscriber, Subscription};
 use crate::contract::terms::Contract;
 use crate::pricing::active::Span;
 use crate::pricing::catalogue::{Fee, MeterIndex, SkuIndex};
-use crate::pricing::document_fee::{FeePeriod, Prorate};
+use crate::pricing::document_fee::{FeeDue, FeePeriod, Prorate};
 use crate::pricing::fee::FeePart;
 use crate::usage::series::SeriesKey;
 
@@ -217,17 +217,47 @@ pub(super) fn fees<'a>(
     let mut stage =
         FeeStage { input, tallies, series: series.collect(), given_back: BTreeMap::new(), fees: Fees::default() };
     let days = ClauseDays::of(input, contract);
+    let overflow = |own: &Subscription| FoldError::Overflow { what: format!("the fee of subscription {}", own.id) };
+    let mut all = Vec::new();
     for subscription in &contract.subscriptions {
         let fee = subscription.fee(input.catalogue, &input.hierarchy.calendar);
         let (Some(fee), Some(taker)) = (fee, taker(input, subscription)) else { continue };
-        let overflow = || FoldError::Overflow { what: format!("the fee of subscription {}", subscription.id) };
-        let parts = due(input, contract, subscription, &fee, taker.entry).ok_or_else(overflow)?;
-        let own = SubscribedFee { subscription, id: fee.id, fee: fee.fee, taker };
-        for part in &parts {
-            stage.add(&own, part, days.time_of(part, &parts)).ok_or_else(overflow)?;
+        let parts = due(input, contract, subscription, &fee, taker.entry).ok_or_else(|| overflow(subscription))?;
+        all.push(SubscribedFee { subscription, id: fee.id, fee: fee.fee, taker, parts });
+    }
+
+    for of_plan in all.chunk_by(|one, next| one.plan().is_some() && one.plan() == next.plan()) {
+        for own in of_plan {
+            for part in &own.parts {
+                let at = days.time_of(part, &own.parts);
+                stage.add(own, part, at, of_plan).ok_or_else(|| overflow(own.subscription))?;
+            }
         }
     }
     Ok(stage.fees)
+}
+
+/// What takes the place of a part that comes back, of which a payer gets `back`: what the fees of its plan that begin
+/// with it or later in the cycle charge ahead for that time. Both are compared at their list prices.
+fn successor(
+    input: &FoldInput<'_>,
+    of_plan: &[SubscribedFee<'_>],
+    returned: &FeePart,
+    (payer, back): (&AccountId, Money),
+) -> Option<Successor> {
+    let since = returned.part.from.max(input.period().from);
+    let is_new = |own: &&SubscribedFee<'_>| {
+        own.subscription.span.from >= since && own.fee.due == FeeDue::Advance && own.fee.period != FeePeriod::Once
+    };
+    let new = of_plan.iter().filter(is_new).filter(|own| own.taker.payer == payer).flat_map(|own| &own.parts);
+    let new: Vec<&FeePart> = new.filter(|part| part.of.from < returned.of.until).collect();
+    let last = new.iter().rfind(|part| part.amount > Money::ZERO)?;
+
+    let old = of_plan.iter().flat_map(|own| &own.parts).filter(|part| part.returned.is_some());
+    let (old, new) = (-checked_sum(old.map(|part| part.amount))?, checked_sum(new.iter().map(|part| part.amount))?);
+    let share = multiply_divide(back.0, new.0.clamp(0, old.0.max(1)), old.0.max(1), Rounding::Down)?;
+    let refunded = BalanceKey::paid_ahead("", last.part, payer, None).refunded();
+    Some(Successor { refunded, amount: input.catalogue.rounding.of_line(Money(share))?.min(back) })
 }
 
 /// A fee and who subscribes to it.
@@ -236,6 +266,16 @@ struct SubscribedFee<'a> {
     id: SkuId,
     fee: Fee,
     taker: Taker<'a>,
+    /// What is due of it in the cycle.
+    parts: Vec<FeePart>,
+}
+
+impl SubscribedFee<'_> {
+    /// The subscription to a plan that it is a fee of. The fees of one follow each other in a contract.
+    fn plan(&self) -> Option<&str> {
+        let (plan, _) = self.subscription.id.as_str().rsplit_once('/')?;
+        matches!(self.subscription.what, SubscribedItem::PlanFee(_)).then_some(plan)
+    }
 }
 
 /// Why a series stands for a fee, whose it is, and when.
@@ -258,7 +298,13 @@ struct FeeStage<'s, 'a> {
 }
 
 impl<'a> FeeStage<'_, 'a> {
-    fn add(&mut self, own: &SubscribedFee<'a>, part: &FeePart, at: Timestamp) -> Option<()> {
+    fn add(
+        &mut self,
+        own: &SubscribedFee<'a>,
+        part: &FeePart,
+        at: Timestamp,
+        of_plan: &[SubscribedFee<'a>],
+    ) -> Option<()> {
         let (fee, subscription) = (own.id.clone(), own.subscription.id.clone());
         let source = Source::Fee { fee, subscription: subscription.clone(), of: part.of, part: part.part };
         let rounding = &self.input.catalogue.rounding;
@@ -289,7 +335,8 @@ impl<'a> FeeStage<'_, 'a> {
                 let BalanceKey { period, payer, .. } = &payment.balance;
                 charges.insert(BalanceKey::paid_ahead(of.as_str(), (*period)?, payer.as_ref()?, None), payment.payer);
             }
-            self.fees.returned.push(ReturnedPart { item, source, of, payment, amount });
+            let successor = own.plan().and_then(|_| successor(self.input, of_plan, part, (payment.payer, amount)));
+            self.fees.returned.push(ReturnedPart { item, source, of, payment, amount, successor });
         }
         charges.iter().try_for_each(|(charge, payer)| self.tallies.take_back(charge, payer, |tally| unused.of(tally)))
     }

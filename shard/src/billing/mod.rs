@@ -40,6 +40,7 @@ pub mod pro_forma;
 mod rating_input;
 mod records;
 pub mod refund;
+mod refunded_taxes;
 pub mod return_stage;
 pub mod returned;
 pub mod stage;

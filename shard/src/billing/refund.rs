@@ -10,6 +10,7 @@ use super::bill::{BalanceChange, BillBody, Line, RefundedBill, Source};
 use super::codec::{body_hash, encode};
 use super::kind::Refund;
 use super::paid_terms::taxes_of;
+use super::refunded_taxes::RefundedTaxes;
 use crate::base::money::{Money, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide};
 use crate::contract::balance::{BalanceKey, BalanceKind};
@@ -21,18 +22,20 @@ pub const ALREADY_REFUNDED: &str = "already refunded";
 /// Amounts by balance.
 type Balances = BTreeMap<BalanceKey, Money>;
 
-/// The refund of a bill, in its currency: cut to what the bill's payable leaves after earlier refunds, and to what all
-/// bills that its payer has of the cycle leave after theirs and after what bills of other cycles have given back.
+/// The refund of a bill, in its currency: cut to what the bill's payable leaves after its earlier refunds and after
+/// what other bills have given back of it, and to what all bills that its payer has of the cycle leave in the same way.
 /// `others`: those of the cycle but this one, corrections and refunds. `posted`: what all bills and refunds have
 /// posted. `None` where nothing is left.
 pub fn refund(billed: &BillBody, others: &[BillBody], posted: &Balances, asked: &Refund) -> Option<BillBody> {
     let of = body_hash(&encode(billed));
     let of_bill = |own: &&BillBody| own.refund.as_ref().is_some_and(|own| own.body == of && own.number == asked.number);
     // Refunds are below zero.
-    let back = checked_sum(others.iter().filter(of_bill).map(|own| own.payable))?;
-    let of_cycle =
-        checked_sum(others.iter().map(|own| own.payable))?.checked_sub(given_back(billed, others, posted)?)?;
-    let left = billed.payable.checked_add(back.min(of_cycle))?;
+    let beside = |others: Vec<&BillBody>, posted| {
+        checked_sum(others.iter().map(|own| own.payable))?.checked_sub(given_back(billed, &others, posted)?)
+    };
+    let before_set_off = with_set_off(posted, others)?;
+    let of_bill = beside(others.iter().filter(of_bill).collect(), &before_set_off)?;
+    let left = billed.payable.checked_add(of_bill.min(beside(others.iter().collect(), posted)?))?;
     let amount = asked.amount.min(left);
     if amount <= Money::ZERO {
         return None;
@@ -74,16 +77,28 @@ pub fn refund(billed: &BillBody, others: &[BillBody], posted: &Balances, asked: 
     })
 }
 
+/// The balances with what bills of the cycle have taken off them and set against their own charges. That lowers what
+/// those bills leave for refunds, so it must not count for the bill that charged it too. `None` on overflow.
+fn with_set_off(posted: &Balances, others: &[BillBody]) -> Option<Balances> {
+    let mut balances = posted.clone();
+    let changes = others.iter().filter(|own| own.payable > Money::ZERO).flat_map(|own| &own.balances);
+    for own in changes.filter(can_return).filter(|own| own.change < Money::ZERO) {
+        let sum = balances.entry(own.key.clone()).or_default();
+        *sum = sum.checked_sub(own.change)?;
+    }
+    Some(balances)
+}
+
 /// Whether other bills may give a part of it back by themselves.
 fn can_return(own: &&BalanceChange) -> bool {
     matches!(own.key.kind, BalanceKind::PaidAhead | BalanceKind::PoolPaid | BalanceKind::Shortfall)
 }
 
-/// What bills of other cycles have given back, in money and with its taxes, of what a payer was billed for a cycle.
-/// `None` on overflow.
-fn given_back(billed: &BillBody, others: &[BillBody], posted: &Balances) -> Option<Money> {
+/// What further bills have given back, in money and with its taxes, of what some bills of a cycle have charged.
+/// `others` has the refunds of these too. `None` on overflow.
+fn given_back(billed: &BillBody, others: &[&BillBody], posted: &Balances) -> Option<Money> {
     let (refunds, bills): (Vec<&BillBody>, Vec<&BillBody>) =
-        std::iter::once(billed).chain(others).partition(|own| own.refund.is_some());
+        std::iter::once(billed).chain(others.iter().copied()).partition(|own| own.refund.is_some());
     let mut charged = Balances::new();
     for own in bills.iter().flat_map(|own| &own.balances).filter(can_return) {
         let sum = charged.entry(own.key.clone()).or_default();
@@ -146,13 +161,15 @@ fn noted(billed: &BillBody, amount: Money, posted: &Balances) -> Option<Vec<Bala
     let worth = multiply_divide(amount.0, untaxed(billed)?.0, billed.payable.0, Rounding::HalfUp)?;
     let mut left = worth.max(0);
     let mut noted = Vec::new();
+    let change_of =
+        |(key, change)| BalanceChange { before: posted.get(&key).copied().unwrap_or_default(), key, change };
     for (key, open) in open {
         let change = Money(open.0.min(left));
         left -= change.0;
-        if !change.is_zero() {
-            let before = posted.get(&key).copied().unwrap_or_default();
-            noted.push(BalanceChange { key, before, change });
-        }
+        noted.extend((!change.is_zero()).then(|| change_of((key, change))));
+    }
+    for own in noted.clone() {
+        noted.extend(RefundedTaxes::of_refund(billed, &own, posted)?.balances(&own.key).map(change_of));
     }
     Some(noted)
 }

@@ -2,16 +2,17 @@
 //! costs less by now. It comes back as it was paid: to a credit or a prepayment what these had paid, the rest in money,
 //! without what refunds paid back before. What was paid is noted in `payments.rs`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::bill::{Line, Source};
 use super::input::FoldInput;
 use super::paid_terms::{AT_RATE_OF_THEN, exchange_difference, exchange_of, taxes_of};
 use super::refund::{ALREADY_REFUNDED, PostedBalances};
-use super::returned::{EarlierPayment, ReturnedCharge, ReturnedPart};
+use super::refunded_taxes::RefundedTaxes;
+use super::returned::{EarlierPayment, ReturnedCharge, ReturnedPart, Successor};
 use super::usage_stage::{ChargePart, Draw, PricedSeries};
 use crate::base::id::{AccountId, ClauseId};
-use crate::base::money::Money;
+use crate::base::money::{Money, checked_sum};
 use crate::contract::balance::{BalanceKey, BalanceKind};
 use crate::pricing::order::Stage;
 
@@ -69,10 +70,17 @@ pub(super) fn add(charges: &mut ReturnedLines, item: usize, source: Source, amou
 fn already_refunded(input: &FoldInput<'_>, parts: &[ReturnedPart<'_>]) -> Option<BTreeMap<BalanceKey, Money>> {
     let posted = PostedBalances { before: &input.balances, later: &input.drawn_later, own: &input.drawn };
     let mut returned: BTreeMap<BalanceKey, (Money, Money)> = BTreeMap::new();
-    for ReturnedPart { payment, amount, .. } in parts.iter().filter(|part| part.payment.by.is_none()) {
-        let (back, given) = returned.entry(payment.balance.refunded()).or_default();
+    let mut payments = BTreeSet::new();
+    for ReturnedPart { payment, amount, successor, .. } in parts.iter().filter(|part| part.payment.by.is_none()) {
+        // A fee for the same whole period has the same balance, which then does not show what earlier bills met.
+        let refunded = payment.balance.refunded();
+        let is_shown = successor.as_ref().is_none_or(|own| own.refunded != refunded);
+        let is_first = payments.insert(&payment.balance);
+        let (back, given) = returned.entry(refunded).or_default();
         *back = back.checked_add(*amount)?;
-        *given = given.checked_add(posted.given_back(&payment.balance))?;
+        if is_shown && is_first {
+            *given = given.checked_add(posted.given_back(&payment.balance))?;
+        }
     }
     let refunded = |(key, sums): (BalanceKey, (Money, Money))| {
         let refunded = input.catalogue.rounding.of_line(posted.refunded_of(&key, sums)?)?;
@@ -111,13 +119,13 @@ impl ReturnsTo {
 
 impl<'a> ReturnStage<'_, 'a> {
     fn add(&mut self, part: ReturnedPart<'a>) -> Option<()> {
-        let ReturnedPart { item, source, of, payment, amount: back } = part;
+        let ReturnedPart { item, source, of, payment, amount: back, successor } = part;
         if let Some(item) = item {
             add(&mut self.charges, item, source, -back.0)?;
         }
         match &payment.by {
             Some(by) => self.put_back(item, &payment, by, back),
-            None => self.pay_back(item, &payment, of, back),
+            None => self.pay_back(item, &payment, of, (back, successor)),
         }
     }
 
@@ -139,15 +147,24 @@ impl<'a> ReturnStage<'_, 'a> {
     }
 
     /// What was paid in money comes back in money, without what refunds paid back before.
-    fn pay_back(&mut self, item: Option<usize>, payment: &EarlierPayment<'a>, of: ClauseId, back: Money) -> Option<()> {
+    fn pay_back(
+        &mut self,
+        item: Option<usize>,
+        payment: &EarlierPayment<'a>,
+        of: ClauseId,
+        (back, successor): (Money, Option<Successor>),
+    ) -> Option<()> {
         let EarlierPayment { payer, balance, .. } = payment;
         let (input, used) = (self.input, self.used);
         let left = self.refunded.entry(balance.refunded()).or_default();
-        let refunded = back.min(*left);
-        *left = left.checked_sub(refunded)?;
-        self.settle(item, ReturnsTo { stage: Stage::Usage, clause: of, text: ALREADY_REFUNDED }, -back, refunded)?;
-        self.take_off(payer, balance.refunded(), refunded);
+        let met = back.min(*left);
+        *left = left.checked_sub(met)?;
+        self.take_off(payer, balance.refunded(), met);
         self.take_off(payer, balance.clone(), back);
+
+        let service = item.map_or("", |item| &used[item].series.dimensions.service);
+        let refunded = self.keep_refunded(payment, service, met, successor)?;
+        self.settle(item, ReturnsTo { stage: Stage::Usage, clause: of, text: ALREADY_REFUNDED }, -back, refunded)?;
 
         // The rest is worth what was paid, and its taxes come with it.
         let terms = &input.balances;
@@ -159,10 +176,44 @@ impl<'a> ReturnStage<'_, 'a> {
             self.settle(item, end, -rest, -more)?;
             rest = rest.checked_add(more)?;
         }
-        let service = item.map_or("", |item| &used[item].series.dimensions.service);
         let taxes = taxes_of(terms, balance);
         self.returns.in_money.push(ReturnedCharge { payer, service: service.into(), amount: rest, taxes });
         Some(())
+    }
+
+    /// Answers what is kept of the refunds that a payment has `met`; the rest passes to the fee that takes its place.
+    /// Both go with the taxes that the refunds had.
+    fn keep_refunded(
+        &mut self,
+        EarlierPayment { payer, balance, .. }: &EarlierPayment<'a>,
+        service: &str,
+        met: Money,
+        successor: Option<Successor>,
+    ) -> Option<Money> {
+        if met.is_zero() {
+            return Some(met);
+        }
+        let (key, posted) = (balance.refunded(), [&self.input.balances, &self.input.drawn_later]);
+        let whole = checked_sum(posted.iter().filter_map(|own| own.get(&key).copied()))?.max(met);
+        let (others, own) = (RefundedTaxes::read(posted, &key)?, taxes_of(posted[0], balance));
+        others.share(met, whole)?.balances(&key).for_each(|(key, amount)| self.take_off(payer, key, amount));
+
+        let passed = successor.as_ref().map_or(Money::ZERO, |own| met.min(own.amount));
+        if let Some(Successor { refunded, .. }) = successor {
+            let mut taxes = others.share(passed, whole)?;
+            taxes.add(passed.checked_sub(taxes.amount)?, &own)?;
+            let all = taxes.balances(&refunded).chain([(refunded.clone(), passed)]);
+            all.for_each(|(key, amount)| self.take_off(payer, key, -amount));
+        }
+
+        let kept = met.checked_sub(passed)?;
+        let RefundedTaxes { amount, bases } = others.share(kept, whole)?;
+        for (amount, taxes) in bases.into_iter().map(|(tax, base)| (-base, vec![tax])).chain([(amount, own)]) {
+            let amount = self.input.catalogue.rounding.of_line(Money(amount.0.abs()))?.0 * amount.0.signum();
+            let charge = ReturnedCharge { payer, service: service.into(), amount: Money(amount), taxes };
+            self.returns.in_money.extend((amount != 0).then_some(charge));
+        }
+        Some(kept)
     }
 
     /// Adds to the line that says where a part of what comes back goes.

@@ -27,6 +27,16 @@ pub struct ReturnedPart<'a> {
     pub payment: EarlierPayment<'a>,
     /// Above zero, as a line has it.
     pub amount: Money,
+    pub successor: Option<Successor>,
+}
+
+/// A fee that takes the place of one that comes back. The service goes on, so a refund of it stays with the customer,
+/// and counts when the new fee comes back.
+pub struct Successor {
+    /// The balance of what refunds have paid back of the new fee.
+    pub refunded: BalanceKey,
+    /// How much of what comes back is charged again; at most all of it.
+    pub amount: Money,
 }
 
 /// A tax that a charge was paid with.
@@ -43,7 +53,7 @@ pub struct PaidTax {
 pub struct ReturnedCharge<'a> {
     pub payer: &'a AccountId,
     pub service: Box<str>,
-    /// Without taxes; below zero only where a shortfall grows.
+    /// Without taxes; below zero where a shortfall grows, or a refund has paid these taxes back.
     pub amount: Money,
     pub taxes: Vec<PaidTax>,
 }

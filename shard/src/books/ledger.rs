@@ -54,12 +54,21 @@ pub struct Item {
     pub next_try: Option<Day>,
     /// The payer objects to it: nothing collects it, and it leads to no step.
     pub is_contested: bool,
-    /// Of a credit document: the number of the bill that it pays back of.
-    pub refunds: Option<u64>,
+    /// Of a credit document that does more than correct its own cycle.
+    pub reverses: Option<Reversal>,
     /// Of a bill or a credit document.
     pub cycle: Option<CycleId>,
     /// Of a payment, which may come back: what it settles, and how that stood before.
     pub matches: Vec<(ItemKey, Money, PriorState)>,
+}
+
+/// What a credit document takes back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reversal {
+    /// It refunds the bill of this number.
+    Bill(u64),
+    /// It gives back what these cycles have charged, such as the unused time of a fee.
+    Cycles(Box<[CycleId]>),
 }
 
 /// How an item stood before a payment settled it, and stands again if that comes back.
@@ -176,7 +185,7 @@ impl Item {
             due,
             next_try,
             is_contested: false,
-            refunds: None,
+            reverses: None,
             cycle: None,
             matches,
         }
@@ -253,10 +262,16 @@ impl Ledger {
         total(self.0.iter().filter(|item| item.currency == currency && !item.key.is_owed()).map(|item| item.rest))
     }
 
-    /// The bills that a credit document is about: the one that it refunds, or else those of the cycle that it corrects.
+    /// The bills that a credit document is about: the one that it refunds, or else those of its cycle and of the
+    /// cycles whose charges it gives back.
     pub(super) fn bills_of(&self, credit: &Item) -> Vec<ItemKey> {
-        let of_cycle = self.0.iter().filter(|item| item.key.is_owed() && item.cycle == credit.cycle);
-        credit.refunds.map_or_else(|| of_cycle.map(|item| item.key.clone()).collect(), |own| vec![ItemKey::Bill(own)])
+        let others = match &credit.reverses {
+            Some(Reversal::Bill(number)) => return vec![ItemKey::Bill(*number)],
+            Some(Reversal::Cycles(cycles)) => &cycles[..],
+            None => &[],
+        };
+        let is_meant = |item: &&Item| item.cycle == credit.cycle || item.cycle.is_some_and(|own| others.contains(&own));
+        self.0.iter().filter(|item| item.key.is_owed()).filter(is_meant).map(|item| item.key.clone()).collect()
     }
 
     /// What one payment has brought that settles nothing.

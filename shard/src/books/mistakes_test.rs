@@ -3,6 +3,7 @@
 use super::action::PayerAction;
 use super::instrument::{InstrumentState, Means};
 use super::journal::RECEIVABLE;
+use super::ledger::Reversal;
 use super::payment::NoticeKind::{self, Received, Refused, Returned};
 use super::payment::RefusalClass::{Hard, Lost, Objected, Soft};
 use super::payment::{Dispute, Notice, Payment, PaymentState, Route};
@@ -248,13 +249,17 @@ fn a_credit_closes_the_bill_that_it_is_about() {
     own.go("2026-02-01");
     own.bill("60", "2026-03-01");
     let (day, payable) = (own.today(), money("-30"));
-    let correction = BookedBill { number: 9, cycle: january, payable, currency: euro(), day, due: day, refunds: None };
-    own.issue(correction);
+    let correction = BookedBill { number: 9, cycle: january, payable, currency: euro(), day, due: day, reverses: None };
+    own.issue(correction.clone());
     assert_eq!(own.open(), "0001 50 contested, 0002 60");
+
+    let (cycle, reverses) = (own.now.cycle(), Some(Reversal::Cycles([january].into())));
+    own.issue(BookedBill { number: 10, cycle, payable: money("-5"), reverses, ..correction });
+    assert_eq!(own.open(), "0001 45 contested, 0002 60");
 
     own.act(&PayerAction::WriteOff { items: vec!["acme-0001".into()] }).unwrap();
     own.refund("20", 1);
-    assert_eq!([own.open(), own.account("Expenses:BadDebt")], ["0002 60", "30"]);
+    assert_eq!([own.open(), own.account("Expenses:BadDebt")], ["0002 60", "25"]);
 }
 
 #[test]

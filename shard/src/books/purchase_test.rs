@@ -51,7 +51,7 @@ fn the_money_of_a_purchase_waits_for_its_own_bill() {
         own.go("2026-12-20");
         for (number, cycle) in [(2, "2026-11"), (3, "2027-01"), (4, "2026-12")] {
             let (cycle, day, due) = (cycle.parse().unwrap(), own.today(), own.today());
-            own.issue(BookedBill { number, cycle, payable: money("40"), currency: euro(), day, due, refunds: None });
+            own.issue(BookedBill { number, cycle, payable: money("40"), currency: euro(), day, due, reverses: None });
         }
         assert_eq!((&*own.open(), own.last()), (open, 0));
     }

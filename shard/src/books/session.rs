@@ -7,7 +7,7 @@ use std::mem::replace;
 
 use super::day::Day;
 use super::event::{EventKind, PaymentSummary};
-use super::ledger::{Item, ItemKey, MEMORY_DAYS, PaymentId, total};
+use super::ledger::{Item, ItemKey, MEMORY_DAYS, PaymentId, Reversal, total};
 use super::page::{PageId, StoredPayments};
 use super::payer::Payer;
 use super::payment::{Direction, Payment, PaymentState, Route};
@@ -43,7 +43,7 @@ pub struct Surroundings<'a> {
 }
 
 /// A bill as the books see it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BookedBill {
     pub number: u64,
     pub cycle: CycleId,
@@ -52,8 +52,7 @@ pub struct BookedBill {
     pub currency: Currency,
     pub day: Day,
     pub due: Day,
-    /// The number of the bill that it pays back of.
-    pub refunds: Option<u64>,
+    pub reverses: Option<Reversal>,
 }
 
 /// A change that is under way.
@@ -98,12 +97,15 @@ impl<'a> Session<'a> {
 
     /// Books a bill, or below zero a credit document.
     pub fn book(&mut self, bill: BookedBill) {
-        let BookedBill { number, cycle, payable, currency, day, due, refunds } = bill;
+        let BookedBill { number, cycle, payable, currency, day, due, .. } = bill;
         let item = |key, amount, due| Item { cycle: Some(cycle), ..Item::new(key, (amount, currency), day, due) };
         if payable > Money::ZERO {
             self.add_owed(item(ItemKey::Bill(number), payable, due));
         } else if payable < Money::ZERO {
-            return self.payer.ledger.add(Item { refunds, ..item(ItemKey::Credit(number), -payable, day) });
+            return self
+                .payer
+                .ledger
+                .add(Item { reverses: bill.reverses, ..item(ItemKey::Credit(number), -payable, day) });
         }
         self.use_advances(&bill);
     }

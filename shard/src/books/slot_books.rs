@@ -92,7 +92,7 @@ impl PlainItems {
         let (_, number, minor) = self.bills[self.bills.binary_search_by_key(&root, |bill| bill.0).ok()?];
         let (currency, day, due) = (self.currency, self.day, self.due);
         let payable = Money(i128::from(minor) * power_of_ten(SCALE - currency.minor_unit()));
-        Some(BookedBill { number: number.into(), cycle: self.cycle, payable, currency, day, due, refunds: None })
+        Some(BookedBill { number: number.into(), cycle: self.cycle, payable, currency, day, due, reverses: None })
     }
 }
 

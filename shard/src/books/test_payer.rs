@@ -8,7 +8,7 @@ use super::day::Day;
 use super::event::{Event, EventKind};
 use super::instrument::{BankAccount, Means};
 use super::journal::RECEIVABLE;
-use super::ledger::{ItemKey, total};
+use super::ledger::{ItemKey, Reversal, total};
 use super::page::{PageId, StoredPayments};
 use super::payer::{PackedPayer, Payer, Queue};
 use super::payment::{Direction, Notice, NoticeKind, Payment, PaymentState, Route};
@@ -25,7 +25,7 @@ pub const STANDARD: &str = r#"{"name": "standard", "retry": ["3d", "15d", "29d",
         {"id": "given_up", "after": "120d", "least": "30d", "by_hand": true}]}"#;
 
 pub struct TestPayer {
-    name: AccountId,
+    pub name: AccountId,
     pub terms: Vec<PaymentTerms>,
     pub payer: Payer,
     /// The same payer as a node has it, and the pages of its payments.
@@ -134,7 +134,8 @@ impl TestPayer {
     fn change_both(&mut self, work: &dyn Fn(&mut Session<'_>) -> Result<(), Refusal>) -> Result<(), Refusal> {
         // Nothing of a newcomer leaves memory.
         let mut for_ever = self.terms.clone();
-        for_ever[0].newcomer = Some(NewcomerRule { within: Days(u16::MAX), may_owe: Money::ZERO });
+        let rule = NewcomerRule { within: Days(u16::MAX), may_owe: Money::ZERO };
+        for_ever.iter_mut().take(1).for_each(|own| own.newcomer = Some(rule));
         let mut whole = Session::new(self.payer.clone(), self.around(&for_ever));
         let result = work(&mut whole);
         let (payer, events) = if result.is_ok() { whole.finish() } else { Default::default() };
@@ -176,7 +177,7 @@ impl TestPayer {
     pub fn book(&mut self, (payable, currency): (Money, Currency), due: Day, refunds: Option<u64>) {
         self.bills += 1;
         let (number, day, cycle) = (self.bills, self.today(), self.now.cycle());
-        self.issue(BookedBill { number, cycle, payable, currency, day, due, refunds });
+        self.issue(BookedBill { number, cycle, payable, currency, day, due, reverses: refunds.map(Reversal::Bill) });
     }
 
     pub fn issue(&mut self, bill: BookedBill) {
@@ -190,7 +191,7 @@ impl TestPayer {
                 currency,
                 due: Some(due),
             });
-            session.book(bill);
+            session.book(bill.clone());
             Ok(())
         };
         self.change(book).unwrap();

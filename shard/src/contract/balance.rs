@@ -89,6 +89,9 @@ pub enum BalanceKind {
     Allowance,
     /// What a minimum has filled up, and later cycles have not had back yet.
     CarriedOver,
+    /// What of `Refunded` went back with other taxes than its fee has, as `*`, and beside that the base of each of
+    /// these taxes. A base is below zero where a refund has taken back a tax that its bill had returned.
+    RefundedBase,
 }
 
 /// What a clause of a contract year counts of a charge. Where a share of the charge comes back, that share of the tally
@@ -101,7 +104,7 @@ pub struct Tally {
 }
 
 /// The names in files and on the wire.
-const KINDS: [(BalanceKind, &str); 36] = [
+const KINDS: [(BalanceKind, &str); 37] = [
     (BalanceKind::Credit, "credit"),
     (BalanceKind::Discount, "discount"),
     (BalanceKind::Prepayment, "prepayment"),
@@ -138,6 +141,7 @@ const KINDS: [(BalanceKind, &str); 36] = [
     (BalanceKind::LaterAmount, "later_amount"),
     (BalanceKind::Allowance, "allowance"),
     (BalanceKind::CarriedOver, "carried_over"),
+    (BalanceKind::RefundedBase, "refunded_base"),
 ];
 
 /// What was paid for something of which a part may come back, in money, by a credit and by a prepayment: for a fee in
@@ -201,7 +205,7 @@ impl BalanceKey {
     pub fn is_of_catalogue(&self) -> bool {
         use BalanceKind::{ExchangeRate, PoolBilled, PoolRepriced, Refunded, RefundedUse, Tally, TaxShare};
         POOL_PROGRESS.iter().chain(PAYMENTS.iter().flatten()).any(|kind| *kind == self.kind)
-            || self.kind == BalanceKind::Allowance
+            || matches!(self.kind, BalanceKind::Allowance | BalanceKind::RefundedBase)
             || matches!(self.kind, PoolBilled | PoolRepriced | Refunded | RefundedUse | TaxShare | ExchangeRate | Tally)
     }
 
@@ -259,6 +263,15 @@ impl BalanceKey {
         };
         let (paid, of) = self.of.split_once('/')?;
         Some((unescaped(paid), Some(BalanceKey::new(by, &unescaped(of)))))
+    }
+
+    /// The cycle whose bills have asked for this money, where later bills may give it back.
+    pub fn charged_in(&self) -> Option<CycleId> {
+        match self.kind {
+            BalanceKind::PaidAhead | BalanceKind::PoolPaid => Some(self.period?.from.cycle()),
+            BalanceKind::Shortfall => Some(Timestamp(self.period?.until.0.saturating_sub(1)).cycle()),
+            _ => None,
+        }
     }
 
     /// The balance of the share of a tax that this charge was paid with.
@@ -352,11 +365,11 @@ impl BalanceKey {
 }
 
 /// A name as a part of a key: slashes would end it.
-fn escaped(name: &str) -> String {
+pub(crate) fn escaped(name: &str) -> String {
     name.replace('%', "%25").replace('/', "%2F")
 }
 
-fn unescaped(name: &str) -> String {
+pub(crate) fn unescaped(name: &str) -> String {
     name.replace("%2F", "/").replace("%25", "%")
 }
 

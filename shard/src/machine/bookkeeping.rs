@@ -26,7 +26,7 @@ use crate::books::action::{BooksCommand, PayerAction, SlotAction};
 use crate::books::day::Day;
 use crate::books::event::EventKind;
 use crate::books::feed::FeedEntry;
-use crate::books::ledger::PaymentId;
+use crate::books::ledger::{PaymentId, Reversal};
 use crate::books::payer::{PackedPayer, Payer, Queue, WaitingPurchase};
 use crate::books::payer_table::PayerKey;
 use crate::books::session::{AMOUNT_LIMIT, BookedBill, PayerClock, Session, Surroundings};
@@ -52,9 +52,8 @@ pub(super) struct NewBills {
     pub cycle: CycleId,
     pub kind: Kind,
     pub inputs: Inputs,
-    /// The number of the bill that they pay back of.
-    pub refunds: Option<u64>,
-    pub bills: Vec<(IssuedBill, Money)>,
+    /// Each with what it asks for, and below zero what it takes back.
+    pub bills: Vec<(IssuedBill, Money, Option<Reversal>)>,
 }
 
 /// A bill of a plain customer that goes into the page that is being filled.
@@ -157,9 +156,9 @@ impl Bookkeeper<'_> {
 
     /// Tells the feed of a hierarchy's bills, and books them. They are due on the day that they print.
     pub fn book(&self, data: &mut SlotData, new: NewBills) {
-        let NewBills { root, cycle, kind, inputs, refunds, bills } = new;
+        let NewBills { root, cycle, kind, inputs, bills } = new;
         let (customer, mut parties) = (data.roots[root].name().clone(), None);
-        for (IssuedBill { payer, currency, number, issued_at, .. }, payable) in bills {
+        for (IssuedBill { payer, currency, number, issued_at, .. }, payable, reverses) in bills {
             let (key, day) = ((root, payer), Day::of(data.roots[root].calendar().local(issued_at)));
             let due = (payable.0.saturating_abs() < AMOUNT_LIMIT.0 && self.is_booked(data, &key)).then(|| {
                 let parties = parties.get_or_insert_with(|| parties_of(data, root, &inputs));
@@ -171,7 +170,7 @@ impl Bookkeeper<'_> {
             data.books_mut().tell(self.now, Some(&customer), Some(&key.1), event);
             if let Some(due) = due {
                 self.update(data, &key, |own| {
-                    own.book(BookedBill { number, cycle, payable, currency, day, due, refunds })
+                    own.book(BookedBill { number, cycle, payable, currency, day, due, reverses })
                 });
             }
         }
@@ -196,7 +195,7 @@ impl Bookkeeper<'_> {
             let Some(minor) = PlainItems::minor(*payable, *currency).filter(|_| data.books.payer(&key).is_none())
             else {
                 let (number, payable, currency) = ((*number).into(), *payable, *currency);
-                with_books.push((key, BookedBill { number, cycle, payable, currency, day, due, refunds: None }));
+                with_books.push((key, BookedBill { number, cycle, payable, currency, day, due, reverses: None }));
                 continue;
             };
             let look_at = self.first_step_at(data, *root, due);

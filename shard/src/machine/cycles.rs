@@ -1,5 +1,6 @@
 //! The steps of a close, as commands: cut, then billed. The rules are those of `billing::cycle`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::bookkeeping::{Bookkeeper, NewBills};
@@ -8,11 +9,14 @@ use super::command::{BilledRoot, Done, Effect};
 use super::compact::compact_if_idle;
 use super::state::{LiveSlot, SlotData, State, unknown_root};
 use crate::base::id::{AccountId, Slot};
+use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::billing_run::BillingRunResult;
-use crate::billing::cycle::{CutRequest, CycleBills, Cycles, Inputs, OffCycleBills, Phase};
+use crate::billing::cycle::{CutRequest, CycleBills, Cycles, Inputs, IssuedBill, OffCycleBills, Phase};
 use crate::billing::kind::{Cause, Kind};
+use crate::books::ledger::Reversal;
+use crate::contract::balance::BalanceKey;
 use crate::pricing::document::LevelRecords;
 
 impl State {
@@ -139,8 +143,21 @@ fn newest_bills(cycles: &Cycles, root: u32, billed: &BilledRoot) -> Option<NewBi
             (bills, Kind::Anniversary, Inputs::clone(&cut.inputs), None)
         }
     };
-    let bills = bills.iter().cloned().zip(billed.payables.iter().copied()).collect();
-    Some(NewBills { root, cycle: billed.cycle, kind, inputs, refunds, bills })
+    let new = |(bill, payable): (&IssuedBill, &Money)| {
+        let given_back = || (*payable < Money::ZERO).then(|| given_back(billed, &bill.payer))?;
+        (bill.clone(), *payable, refunds.map(Reversal::Bill).or_else(given_back))
+    };
+    let bills = bills.iter().zip(&billed.payables).map(new).collect();
+    Some(NewBills { root, cycle: billed.cycle, kind, inputs, bills })
+}
+
+/// The other cycles of whose charges a payer's new bill gives something back.
+fn given_back(billed: &BilledRoot, payer: &AccountId) -> Option<Reversal> {
+    let lowered = billed.postings.iter().filter(|own| own.amount < Money::ZERO).map(|own| &own.balance);
+    let of_payer = lowered.filter(|key| key.payer.as_ref().is_none_or(|own| own == payer));
+    let cycles: BTreeSet<CycleId> =
+        of_payer.filter_map(BalanceKey::charged_in).filter(|cycle| *cycle != billed.cycle).collect();
+    (!cycles.is_empty()).then(|| Reversal::Cycles(cycles.into_iter().collect()))
 }
 
 fn not_cut_alone(billed: &BilledRoot) -> Refusal {

@@ -98,6 +98,8 @@ mod own_rules_test;
 #[cfg(test)]
 mod plain_test;
 #[cfg(test)]
+mod plan_returns_test;
+#[cfg(test)]
 mod random_usage_test;
 #[cfg(test)]
 mod refused_charges_test;

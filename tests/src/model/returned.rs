@@ -79,10 +79,12 @@ pub fn give_back(
 ) -> ReturnedCharges {
     // A refund does not say what it was for: all that comes back of its bill is counted together.
     let mut sums: BTreeMap<String, (Exact, Exact)> = BTreeMap::new();
-    for part in parts.iter().filter(|part| paid_by(&part.balance).is_none()) {
+    for (at, part) in parts.iter().enumerate().filter(|(_, part)| paid_by(&part.balance).is_none()) {
         let sum = sums.entry(refunds::refunded(&part.balance)).or_insert_with(|| (whole(0), whole(0)));
         sum.0 += &part.amount;
-        sum.1 -= refunds::of(others.own, &part.balance);
+        if parts[..at].iter().all(|earlier| earlier.balance != part.balance) {
+            sum.1 -= refunds::of(others.own, &part.balance);
+        }
     }
     let mut all_kept: BTreeMap<String, Exact> = BTreeMap::new();
     for (refunds, (back, given)) in sums {

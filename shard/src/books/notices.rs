@@ -6,7 +6,7 @@ use super::event::{EventKind, PaymentSummary};
 use super::instrument::{Instrument, InstrumentState, Means};
 use super::ledger::{Item, ItemKey, PaymentId};
 use super::payer::Payer;
-use super::payment::{Direction, Dispute, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route};
+use super::payment::{Direction, Dispute, NOTES_MAX, Notice, NoticeKind, Payment, PaymentState, RefusalClass, Route};
 use super::session::{AMOUNT_LIMIT, Session};
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
@@ -81,14 +81,10 @@ impl Session<'_> {
             NoticeKind::Dispute(next)
                 if direction == Direction::In && (may_come || matches!(state, Received | Returned)) =>
             {
-                // A payer may dispute again what we have won. Only the provider's times tell that from a late notice.
-                let last = self.payer.payments[at].disputed_at;
-                let is_again = dispute == Some(Dispute::Won) && next != Dispute::Won && notice.at > last;
-                let is_older = notice.at != Timestamp(0) && notice.at < last;
-                self.payer.payments[at].disputed_at = last.max(notice.at);
-                if is_older || (dispute.is_some_and(|now| now.rank() >= next.rank()) && !is_again) {
-                    return false;
-                }
+                let payment = &mut self.payer.payments[at];
+                let (next, was_charged_back) = (payment.dispute_with(next, notice.at), payment.is_charged_back());
+                payment.disputed_at = payment.disputed_at.max(notice.at);
+                let Some(next) = next.filter(|next| Some(*next) != dispute) else { return false };
                 if may_come {
                     self.arrive(at);
                 }
@@ -100,7 +96,7 @@ impl Session<'_> {
                     (Dispute::Taken | Dispute::Lost, Returned) if dispute != Some(Dispute::Taken) => {
                         self.change_reason(at, RefusalClass::Objected, notice)
                     }
-                    (Dispute::Won, Returned) if dispute == Some(Dispute::Taken) && !is_returned => self.arrive(at),
+                    (Dispute::Won | Dispute::Asked, Returned) if was_charged_back && !is_returned => self.arrive(at),
                     _ => (),
                 }
                 let payment = &mut self.payer.payments[at];
@@ -312,7 +308,41 @@ const SEPA_AMOUNT_MAX: Money = Money(99_999_999_999 * (Money::ONE.0 / 100));
 /// No limit that a provider states keeps an instrument for longer.
 const LIMIT_DAYS_MAX: i32 = 60;
 
+impl Payment {
+    pub(super) fn is_charged_back(&self) -> bool {
+        matches!(self.dispute, Some(Dispute::Taken | Dispute::Lost))
+    }
+
+    /// Where its dispute stands once a step of that time is known. A late one takes its place among the noted ones.
+    fn dispute_with(&self, step: Dispute, at: Timestamp) -> Option<Dispute> {
+        if at == Timestamp(0) || at >= self.disputed_at {
+            return step.after(self.dispute, at > self.disputed_at);
+        }
+
+        let noted = self.notes.iter().filter_map(|own| match own.outcome {
+            NoticeKind::Dispute(step) => Some((own.at, step)),
+            _ => None,
+        });
+        let mut steps: Vec<(Timestamp, Dispute)> = noted.chain([(at, step)]).collect();
+        steps.sort_by_key(|(at, _)| *at);
+
+        // The notes tell its story only where none is missing, and each has a time.
+        if self.notes.len() >= NOTES_MAX || steps[0].0 == Timestamp(0) {
+            return self.dispute;
+        }
+        let follow = |(now, last), (at, step): (Timestamp, Dispute)| (step.after(now, at > last), at);
+        steps.into_iter().fold((None, Timestamp(0)), follow).0
+    }
+}
+
 impl Dispute {
+    /// Where a dispute stands after this step. A payer may dispute again what we have won; only the provider's times
+    /// tell that from a notice that is repeated.
+    fn after(self, now: Option<Dispute>, is_later: bool) -> Option<Dispute> {
+        let is_again = now == Some(Dispute::Won) && is_later;
+        now.filter(|now| now.rank() >= self.rank() && !is_again).or(Some(self))
+    }
+
     /// Won and lost are both final.
     fn rank(self) -> u8 {
         (self as u8).min(Dispute::Won as u8)

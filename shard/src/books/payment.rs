@@ -14,6 +14,9 @@ use crate::base::wide::power_of_ten;
 /// Payments of one payer that are planned or have no final answer.
 pub const UNDER_WAY_MAX: usize = 100;
 
+/// Notes of one payment: enough for seven disputes. Beyond them a fee counts only where its notice is news.
+pub(super) const NOTES_MAX: usize = 32;
+
 /// After each silence the provider is asked again so much later: at once, soon, and then daily for a week.
 const ASK_AFTER: [i64; 11] = [0, MINUTE, 5 * MINUTE, HOUR, DAY, DAY, DAY, DAY, DAY, DAY, DAY];
 

@@ -3,14 +3,13 @@
 
 use super::event::EventKind;
 use super::ledger::{PaymentId, total};
-use super::payment::{Dispute, Notice, NoticeKind, OutcomeNote, Payment, PaymentState, RefusalClass, Route, check_fee};
+use super::payment::{
+    Dispute, NOTES_MAX, Notice, NoticeKind, OutcomeNote, Payment, PaymentState, RefusalClass, Route, check_fee,
+};
 use super::session::{Session, invalid};
 use crate::base::money::Money;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
-
-/// Notes of one payment: enough for seven disputes. Beyond them a fee counts only where its notice is news.
-const NOTES_MAX: usize = 32;
 
 impl Session<'_> {
     pub(super) fn report_by_provider(&mut self, id: PaymentId, notice: &Notice) -> Result<(), Refusal> {
@@ -178,10 +177,6 @@ impl Session<'_> {
 }
 
 impl Payment {
-    fn is_charged_back(&self) -> bool {
-        matches!(self.dispute, Some(Dispute::Taken | Dispute::Lost))
-    }
-
     /// Whether only a person says that the provider has moved its money.
     fn is_arrival_hearsay(&self) -> bool {
         let has_moved = |outcome| !matches!(outcome, NoticeKind::Accepted | NoticeKind::Refused(_));

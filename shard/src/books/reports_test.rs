@@ -2,7 +2,7 @@
 
 use super::action::PayerAction;
 use super::instrument::InstrumentState;
-use super::payment::Dispute::{Asked, Taken, Won};
+use super::payment::Dispute::{Asked, Lost, Taken, Won};
 use super::payment::NoticeKind::{self, Dispute, Received, Refused, Returned};
 use super::payment::RefusalClass::{self, Hard, Soft};
 use super::payment::{Notice, PaymentState};
@@ -22,9 +22,17 @@ fn notices_come_to_the_same_books_in_every_order() {
     let returned = [(Received, "1"), (Returned(Soft), "3")];
     let disputed = [(Received, "1"), (Dispute(Asked), "2"), (Dispute(Taken), "15"), (Dispute(Won), "0")];
     let disputed_twice = [(Dispute(Taken), "15"), (Dispute(Won), "0"), (Dispute(Taken), "20"), (Dispute(Won), "0")];
-    let stories: [(&[(NoticeKind, &str)], _); 3] =
-        [(&returned, ("0001 80", "4")), (&disputed, ("", "18")), (&disputed_twice, ("", "35"))];
-    for (story, (open, fees)) in stories {
+    let steps = |all: &[_]| all.iter().map(|step| (Dispute(*step), "0")).collect::<Vec<_>>();
+    let stories: [(&[(NoticeKind, &str)], _); 7] = [
+        (&returned, ("0001 80", "4", None)),
+        (&disputed, ("", "18", Some(Won))),
+        (&disputed_twice, ("", "35", Some(Won))),
+        (&steps(&[Taken, Won, Asked]), ("", "0", Some(Asked))),
+        (&steps(&[Taken, Asked]), ("0001 80 contested", "0", Some(Taken))),
+        (&steps(&[Taken, Won, Asked, Lost]), ("0001 80 contested", "0", Some(Lost))),
+        (&steps(&[Asked, Won, Taken]), ("0001 80 contested", "0", Some(Taken))),
+    ];
+    for (story, expected) in stories {
         let count = story.len();
         let orders =
             (0..count.pow(count as u32)).map(|all| (0..count).map(move |at| all / count.pow(at as u32) % count));
@@ -35,9 +43,20 @@ fn notices_come_to_the_same_books_in_every_order() {
                 let notice = Notice { fee: Some(money(fee)), at: Timestamp(1 + at as i64), ..Notice::of(outcome) };
                 own.act(&PayerAction::Report { id: own.payer.payments[0].id, notice, by_hand: false }).unwrap();
             }
-            assert_eq!((&*own.open(), &*own.account(CHARGES)), (open, fees), "{:?}", order.collect::<Vec<_>>());
+            let dispute = own.payer.payments[0].dispute;
+            assert_eq!((&*own.open(), &*own.account(CHARGES), dispute), expected, "{:?}", order.collect::<Vec<_>>());
         }
     }
+}
+
+#[test]
+fn an_old_step_that_is_repeated_does_not_revive_one_without_a_time() {
+    let mut own = paying(&card("tok"));
+    for (step, at) in [(Taken, 1), (Won, 0), (Taken, 3), (Taken, 1)] {
+        let notice = Notice { at: Timestamp(at), ..Notice::of(Dispute(step)) };
+        own.act(&PayerAction::Report { id: own.payer.payments[0].id, notice, by_hand: false }).unwrap();
+    }
+    assert_eq!(own.open(), "0001 80 contested");
 }
 
 #[test]

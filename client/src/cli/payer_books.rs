@@ -215,7 +215,7 @@ fn show_books(payers: Vec<Payer>, all: bool, out: &Out) {
 
 fn heading(Payer { payer, terms, step, next_step, next_step_on, .. }: &Payer) -> String {
     match (terms.is_empty(), next_step.is_empty()) {
-        (true, _) => format!("{payer}: its catalogue has no terms, so its bills are not booked"),
+        (true, _) => format!("{payer}: it has no terms, so nothing is collected by itself"),
         (false, true) => format!("{payer}: terms {terms}, step {step}"),
         (false, false) => format!("{payer}: terms {terms}, step {step}, then {next_step} on {next_step_on}"),
     }

@@ -8,7 +8,9 @@ use reckoner_shard::base::id::{Currency, Slot};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::books::action::SlotAction;
+use reckoner_shard::books::day::Day;
 use reckoner_shard::books::instrument::check_iban;
+use reckoner_shard::books::ledger::{ItemKey, MEMORY_DAYS};
 use reckoner_shard::books::payment::Direction;
 use reckoner_shard::books::reference::Reference;
 use reckoner_shard::machine::command::Done;
@@ -49,6 +51,9 @@ pub async fn put(context: &Arc<Context>, request: PutBankFileRequest) -> Result<
     };
     if row.is_paybacks != (direction == Direction::Out) {
         return conflict(&format!("has no {word}; choose another name"));
+    }
+    if Day::of(row.made_at).plus(MEMORY_DAYS - 1) <= Day::of(caller::now(context)) {
+        return conflict("is so old that its payments may be forgotten; use your copy, or choose another name");
     }
     let (mut more, mut again) = (false, true);
     if !row.is_complete {
@@ -152,6 +157,8 @@ async fn fill(
 fn order_of(payment: &proto::Payment) -> Option<BankOrder> {
     let account = payment.account.as_ref()?;
     let mandate = account.signed.parse().ok().map(|signed| (account.mandate.clone(), signed));
+    let payer = payment.payer.parse().ok()?;
+    let cited: Vec<String> = payment.covers.iter().map(|name| ItemKey::owed(name, &payer).citation(&payer)).collect();
     Some(BankOrder {
         request: (!payment.reference.is_empty()).then(|| Reference::from(payment.reference.as_str()).hash()),
         id: payment.id.clone(),
@@ -160,6 +167,6 @@ fn order_of(payment: &proto::Payment) -> Option<BankOrder> {
         holder: account.holder.clone(),
         iban: account.iban.clone(),
         mandate: mandate.filter(|_| payment.direction == "in"),
-        text: if payment.of.is_empty() { payment.covers.join(" ") } else { format!("refund of {}", payment.of) },
+        text: if payment.of.is_empty() { cited.join(" ") } else { format!("refund of {}", payment.of) },
     })
 }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use reckoner_client::proto::{ListPayersRequest, Opening, Payment};
-use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::id::{AccountId, NAME_BYTES_MAX};
 use reckoner_shard::base::money::Money;
 use reckoner_shard::billing::bill::bill_number;
 use reckoner_shard::books::bank_entry::BankEntry;
@@ -18,6 +18,9 @@ use crate::routing::context::Context;
 
 /// Accounts that are looked up in one call.
 const RESOLVED_MAX: usize = 500;
+
+/// Names that are tried for one text.
+const READINGS_MAX: usize = 200;
 
 /// Parts of another system's number of a bill, such as `RE-2025-09-0017-A`.
 const NUMBER_PARTS_MAX: usize = 6;
@@ -54,22 +57,27 @@ pub fn bills_meant(
 /// Our own bills that a text names, where they are of one payer.
 pub fn bills_cited(text: &str, payers: &BTreeMap<String, AccountId>) -> Option<CitedBills> {
     let known = |(name, number): (String, u64)| {
-        let is_exact = payers.contains_key(&name);
-        let forms = spellings(&name).into_iter().filter(move |own| !is_exact || *own == name);
-        forms.filter(|own| payers.contains_key(own)).map(move |own| (own, number))
+        spellings(&name).into_iter().filter(|own| payers.contains_key(own)).map(move |own| (own, number))
     };
-    let bills: Vec<(String, u64)> = bills_named(text).into_iter().flat_map(known).collect();
+    let mut bills: Vec<(String, u64)> = bills_named(text).into_iter().flat_map(known).collect();
+    bills.dedup();
     let (name, _) = bills.first().filter(|_| bills.windows(2).all(|two| two[0].0 == two[1].0))?;
     let payer = name.parse().ok()?;
     let items = bills.iter().map(|(_, number)| bill_number(&payer, *number)).collect();
     Some(((payers[name].clone(), payer), items))
 }
 
-/// Banks change the case of what they pass on, so `ZED` may have been `zed` or `Zed`.
+/// Banks change the case of what they pass on, so `ZED` may have been `zed` or `Zed`, also where there is a `ZED`.
+/// SEPA has no `_`, so they write a hyphen or a space for it.
 fn spellings(name: &str) -> BTreeSet<String> {
+    [name.to_owned(), name.replace(['-', ' '], "_")].iter().flat_map(|own| cases(own)).collect()
+}
+
+fn cases(name: &str) -> [String; 4] {
     let lower = name.to_lowercase();
-    let capital = lower.chars().take(1).flat_map(char::to_uppercase).chain(lower.chars().skip(1)).collect();
-    BTreeSet::from([name.to_owned(), lower, capital])
+    let capital = |word: &str| word.chars().take(1).flat_map(char::to_uppercase).chain(word.chars().skip(1)).collect();
+    let each_word = lower.split_inclusive(' ').map(capital).collect::<Vec<String>>().concat();
+    [name.to_owned(), capital(&lower), each_word, lower]
 }
 
 /// Leaves out those whose number any text may have.
@@ -162,18 +170,24 @@ pub async fn payment_reversed(
     Ok(known.or(open.last().copied().filter(|_| is_clear)).and_then(|payment| payment.id.parse().ok()))
 }
 
-/// Whatever in a text has the form of a bill's number. Banks break lines anywhere, so the word before it may be a part.
+/// Whatever in a text has the form of a bill's number. A payer's name may be of several words, back to the number
+/// before. Banks break lines anywhere, so the word before it may also be a part of its word.
 fn bills_named(text: &str) -> Vec<(String, u64)> {
-    let words: Vec<&str> = words_of(text).collect();
-    let bills = words.iter().enumerate().filter_map(|(at, word)| {
-        let (name, digits) = word.trim_end_matches('.').rsplit_once('-').filter(|(_, digits)| digits.len() >= 4)?;
-        Some((words[..at].last().copied().unwrap_or_default(), name, digits.parse::<u64>().ok()?))
-    });
-    let readings = bills.take(50).flat_map(|(before, name, number)| {
-        [name.to_owned(), format!("{before}{name}"), format!("{before}-{name}")].map(|name| (name, number))
-    });
-    let mut readings: Vec<(String, u64)> = readings.collect();
+    let (mut readings, mut starts, mut before) = (Vec::new(), Vec::new(), "");
+    for word in words_of(text) {
+        let start = word.as_ptr().addr() - text.as_ptr().addr();
+        starts.push(start);
+        let bill = word.trim_end_matches('.').rsplit_once('-').filter(|(_, digits)| digits.len() >= 4);
+        if let Some((name, number)) = bill.and_then(|(name, digits)| Some((name, digits.parse::<u64>().ok()?))) {
+            let longer = starts.drain(..).rev().map(|from| &text[from..start + name.len()]);
+            let longer = longer.take_while(|name| name.len() <= NAME_BYTES_MAX).map(str::to_owned);
+            let joined = [format!("{before}{name}"), format!("{before}-{name}")];
+            readings.extend(longer.chain(joined).map(|name| (name, number)));
+        }
+        before = word;
+    }
     readings.dedup();
+    readings.truncate(READINGS_MAX);
     readings
 }
 
@@ -205,9 +219,30 @@ mod tests {
 
     #[test]
     fn a_text_finds_a_payer_where_it_can_mean_only_one() {
-        let payers = ["Zed", "zed", "north", "far-north", "acme"].map(|name| (name.to_owned(), name.parse().unwrap()));
+        let payers = [
+            "Zed",
+            "zed",
+            "north",
+            "far-north",
+            "acme",
+            "globex",
+            "GLOBEX",
+            "Big Corp",
+            "a/b",
+            "c:north",
+            "x-y",
+            "x_y",
+            "acme_eu",
+        ]
+        .map(|name| (name.to_owned(), name.parse().unwrap()));
         for (text, found) in [
-            ("Zed-0001", "Zed-0001"),
+            ("Zed-0001", ""),
+            ("Invoice GLOBEX-0001", ""),
+            ("paid: Big Corp-0001, Big Corp-0002", "Big Corp-0001 Big Corp-0002"),
+            ("a/b-0001/a/b-0002", "a/b-0001 a/b-0002"),
+            ("c:north-0001", ""),
+            ("x-y-0001", ""),
+            ("ACME EU-0001 acme-eu-0002", "acme_eu-0001 acme_eu-0002"),
             ("ZED-0001", ""),
             ("Invoice ACME-0002, acme-0001.", "acme-0002 acme-0001"),
             ("ac me-0001", "acme-0001"),

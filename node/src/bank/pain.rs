@@ -5,6 +5,7 @@
 use jiff::Timestamp;
 use jiff::civil::Date;
 use quick_xml::escape::escape;
+use reckoner_shard::books::sepa::{TEXT_MAX, has_letters, transliterate};
 
 use super::values::{amount_text, read_amount, read_day};
 use super::xml::{Document, Element};
@@ -12,24 +13,11 @@ use super::xml::{Document, Element};
 /// The SEPA rule books allow so many characters in a name.
 const NAME_MAX: usize = 70;
 
-/// The SEPA rule books allow so many characters of unstructured remittance text.
-const TEXT_MAX: usize = 140;
-
 /// A file's name and a day fit into the 35 characters of an id.
 const FILE_NAME_MAX: usize = 20;
 
 /// Stands where a value is required and there is none.
 const NOT_PROVIDED: &str = "NOTPROVIDED";
-
-/// Each lower-case letter on the left is written as the text on the right.
-#[rustfmt::skip]
-const TRANSLITERATIONS: &[(&str, &str)] = &[
-    ("äæ", "ae"), ("öøœ", "oe"), ("ü", "ue"), ("ß", "ss"), ("þ", "th"), ("àáâãåāăą", "a"), ("çćĉċč", "c"),
-    ("ðďđ", "d"), ("èéêëēĕėęě", "e"), ("ĝğġģ", "g"), ("ĥħ", "h"), ("ìíîïĩīĭįı", "i"), ("ĵ", "j"), ("ķ", "k"),
-    ("ĺļľŀł", "l"), ("ñńņň", "n"), ("òóôõōŏő", "o"), ("ŕŗř", "r"), ("śŝşšș", "s"), ("ţťŧț", "t"), ("ùúûũūŭůűų", "u"),
-    ("ŵ", "w"), ("ýÿŷ", "y"), ("źżž", "z"), ("&", "+"), ("€", "EUR"), ("_–—", "-"), ("\"`´‘’“”„", "'"), ("[{", "("),
-    ("]}", ")"), (";", ","),
-];
 
 /// We ourselves: the party that collects debits and pays money back.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,7 +62,7 @@ impl Creditor {
     /// What is wrong, in words.
     pub fn check(&self, kind: FileKind) -> Result<(), String> {
         let Creditor { name, bic, id, .. } = self;
-        if !transliterate(name).bytes().any(|byte| byte.is_ascii_alphanumeric()) {
+        if !has_letters(name) {
             return Err(format!("the creditor's name `{name}` has no Latin letter; give the name that the bank knows"));
         }
         if !bic.is_empty() && !is_bic(bic) {
@@ -247,25 +235,6 @@ fn leaf(path: &str, text: &str) -> String {
 fn sepa_text(text: &str, length: usize) -> String {
     let words = transliterate(text).split_whitespace().collect::<Vec<_>>().join(" ");
     if words.is_empty() { NOT_PROVIDED.into() } else { super::values::cut(&words, length).trim_end().into() }
-}
-
-/// Replaces what is outside the SEPA set by similar letters, or else by a space.
-fn transliterate(text: &str) -> String {
-    let mut latin = String::new();
-    for character in text.chars() {
-        let lower = character.to_lowercase().next().unwrap_or(character);
-        if lower.is_ascii_alphanumeric() || "/-?:().,'+ ".contains(lower) {
-            latin.push(if character == lower { lower } else { lower.to_ascii_uppercase() });
-        } else if let Some((_, similar)) = TRANSLITERATIONS.iter().find(|(letters, _)| letters.contains(lower)) {
-            let (initial, rest) = similar.split_at(1);
-            latin += &if character == lower { initial.into() } else { initial.to_ascii_uppercase() };
-            latin += rest;
-        } else if !('\u{300}'..='\u{36f}').contains(&character) {
-            // A combining accent belongs to its letter and must not split the word.
-            latin.push(' ');
-        }
-    }
-    latin
 }
 
 fn is_capital_or_digit(byte: &u8) -> bool {

@@ -182,7 +182,8 @@ pub enum PayerAction {
         return_code: Option<Box<str>>,
         fee: Money,
     },
-    /// A payment has left that these books may not know, since they come from a backup. `covers` are names of items.
+    /// A payment has left that these books may not know, since they come from a backup. `covers` are names of items,
+    /// or of a debit their citations.
     TakeIn {
         payment: Box<Payment>,
         covers: Vec<String>,

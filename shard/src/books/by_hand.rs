@@ -201,14 +201,14 @@ impl Session<'_> {
         }
 
         for currency in self.payer.ledger.currencies() {
-            let items: Vec<&Item> = items.iter().filter(|item| item.currency == currency).collect();
-            for items in items.chunks(COVERS_MAX) {
+            let keys = items.iter().filter(|item| item.currency == currency).map(|item| item.key.clone()).collect();
+            for covers in self.bundles(currency, keys, COVERS_MAX) {
                 let missing = || invalid(format!("'{payer}' has no card or mandate for {currency}; add an instrument"));
                 let instrument = self.payer.collector(currency, today).ok_or_else(missing)?;
                 self.check_may_try(instrument)?;
-                let days = items.iter().map(|item| collection_day(item, today, &instrument.means, self.terms(), today));
-                let (day, covers) = (days.fold(today, Ord::max), items.iter().map(|item| item.key.clone()).collect());
-                self.plan_collection(currency, day, covers, Some(reference));
+                let items = covers.iter().filter_map(|key| self.payer.ledger.get(key));
+                let days = items.map(|item| collection_day(item, today, &instrument.means, self.terms(), today));
+                self.plan_collection(currency, days.fold(today, Ord::max), covers, Some(reference));
             }
         }
         Ok(())
@@ -294,8 +294,12 @@ impl Session<'_> {
         if let Some(first) = known.first() {
             let is_same =
                 first.direction == Direction::Out && first.instrument.is_none().then_some(first.route) == by_hand;
-            let has_amount = wanted.is_none_or(|own| own == total(known.iter().map(|own| own.amount)));
-            return same_or_conflict(is_same && has_amount, taken(reference, first));
+            let is_same = is_same && currency.is_none_or(|own| own == first.currency);
+            let (gone, currency) = (total(known.iter().map(|own| own.amount)), first.currency);
+            if is_same && known.iter().all(|own| own.is_just_taken_in(self.today)) {
+                return self.finish_payback(reference, wanted, (gone, currency));
+            }
+            return same_or_conflict(is_same && wanted.is_none_or(|own| own == gone), taken(reference, first));
         }
 
         if let Some(day) = self.payer.held_until(self.today).filter(|_| by_hand.is_none()) {
@@ -318,6 +322,26 @@ impl Session<'_> {
         room(self.payer.payments.len(), ITEMS_MAX, "payments in its books", "wait until old ones leave them")?;
         let at = self.add_booking(Direction::Out, amount, (route, reference));
         self.arrive(at);
+        Ok(())
+    }
+
+    /// A restore forgets those parts of a payback that had not left yet. They are planned when it is asked for again.
+    fn finish_payback(
+        &mut self,
+        reference: &Reference,
+        wanted: Option<Money>,
+        (gone, currency): (Money, Currency),
+    ) -> Result<(), Refusal> {
+        let is_held = self.payer.held_until(self.today).is_some();
+        let most = if is_held { Money::ZERO } else { self.payer.may_go_back(currency, self.payer.room_for_payments()) };
+        let wanted = wanted.map(|own| self.amount_in((own, Some(currency)))).transpose()?;
+        let rest = wanted.map_or(most, |(own, _)| Money(own.0 - gone.0));
+        if rest < Money::ZERO || rest > most {
+            let (gone, most) = (gone.in_currency(currency), most.in_currency(currency));
+            let detail = format!("reference '{reference}' has paid back {gone} before the restore; {most} more can go");
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
+        self.plan_paybacks((rest, currency), Some(reference));
         Ok(())
     }
 

@@ -8,6 +8,7 @@ use super::ledger::{Item, ItemKey, total};
 use super::payer::Payer;
 use super::payment::{Direction, Payment, PaymentState, RefusalClass, Route, UNDER_WAY_MAX};
 use super::reference::Reference;
+use super::sepa;
 use super::session::Session;
 use crate::base::id::Currency;
 use crate::base::money::Money;
@@ -146,10 +147,14 @@ impl Session<'_> {
             let due = self.payer.collections(terms, currency, today).into_iter().filter(|own| own.plan_on <= today);
             let mut due: Vec<(Day, ItemKey)> = due.map(|own| (own.day, own.item.key.clone())).collect();
             due.sort();
-            let size = if terms.bundle { COVERS_MAX } else { 1 };
-            let payments = due.chunk_by(|one, next| one.0 == next.0).flat_map(|of_day| of_day.chunks(size));
-            for items in payments.take(self.payer.room_for_payments()) {
-                self.plan_collection(currency, items[0].0, items.iter().map(|own| own.1.clone()).collect(), None);
+            let mut payments = Vec::new();
+            for of_day in due.chunk_by(|one, next| one.0 == next.0) {
+                let items = of_day.iter().map(|own| own.1.clone()).collect();
+                let bundles = self.bundles(currency, items, if terms.bundle { COVERS_MAX } else { 1 });
+                payments.extend(bundles.into_iter().map(|covers| (of_day[0].0, covers)));
+            }
+            for (day, covers) in payments.into_iter().take(self.payer.room_for_payments()) {
+                self.plan_collection(currency, day, covers, None);
             }
             self.plan_paybacks((self.payer.payback_due(terms, currency, today), currency), None);
         }
@@ -158,6 +163,19 @@ impl Session<'_> {
         if self.payer.next_step(terms, today).is_some_and(|(step, day)| day <= today && !step.by_hand) {
             self.rise();
         }
+    }
+
+    /// Divides items among payments of `most` at most. A debit takes no more than its text can name.
+    pub(super) fn bundles(&self, currency: Currency, items: Vec<ItemKey>, most: usize) -> Vec<Vec<ItemKey>> {
+        let collector = self.payer.collector(currency, self.today);
+        let is_debit = collector.is_some_and(|own| Route::of(&own.means) == Route::Bank);
+        let (mut rest, mut bundles) = (&items[..], Vec::new());
+        while !rest.is_empty() {
+            let size = if is_debit { sepa::fitting(rest, self.around.name) } else { rest.len() }.clamp(1, most);
+            bundles.push(rest[..size].to_vec());
+            rest = &rest[size..];
+        }
+        bundles
     }
 
     /// Plans a payment of what is open of some items, which are in order.

@@ -46,3 +46,14 @@ fn one_look_drops_a_payback_and_collects_what_its_money_leaves_open() {
     let payments: Vec<_> = own.payer.payments[1..].iter().map(|own| (own.amount, own.state)).collect();
     assert_eq!(payments, [(money("30"), Dropped), (money("80"), Dropped), (money("50"), Planned)]);
 }
+
+#[test]
+fn a_bill_that_is_due_without_any_terms_is_work() {
+    let mut own = TestPayer::on("2026-01-01");
+    own.terms.clear();
+    own.bill("80", "2026-01-20");
+    for (today, tasks) in [("2026-01-19", &[][..]), ("2026-01-20", &["terms"])] {
+        own.go(today);
+        assert_eq!(own.tasks(), tasks, "{today}");
+    }
+}

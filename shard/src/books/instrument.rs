@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::day::Day;
+use super::sepa::has_letters;
 use crate::base::id::{Currency, check_name};
 
 /// Instruments of one payer.
@@ -110,6 +111,9 @@ impl BankAccount {
     fn check(&self, today: Day) -> Result<(), String> {
         check_iban(&self.iban)?;
         check_name("holder", &self.holder).map_err(|error| error.to_string())?;
+        if !has_letters(&self.holder) {
+            return Err(format!("the holder '{}' has no Latin letter; give the name that the bank knows", self.holder));
+        }
         let country = &self.iban[..2];
         if !EEA.contains(country) && !SEPA_BEYOND_EEA.contains(country) {
             return Err(format!(

@@ -22,6 +22,7 @@ pub mod payment;
 mod purchase;
 pub mod reference;
 mod reports;
+pub mod sepa;
 pub mod session;
 pub mod slot_books;
 mod stored_payments;

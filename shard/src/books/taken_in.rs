@@ -15,6 +15,13 @@ use crate::base::refusal::{Reason, Refusal};
 /// So long people have to enter again what a restore has lost.
 const LOST_DAYS: i32 = 14;
 
+impl Payment {
+    /// Whether people may still be entering again what was lost with it.
+    pub(super) fn is_just_taken_in(&self, today: Day) -> bool {
+        self.is_taken_in && today < Day::of(self.changed_at).plus(LOST_DAYS)
+    }
+}
+
 impl Payer {
     /// The items of a payment that a restore has lost.
     pub(super) fn lost_items_of<'p>(&'p self, payment: &'p Payment) -> impl Iterator<Item = &'p ItemKey> {
@@ -35,11 +42,10 @@ impl Payer {
 
     /// Whether a payment that was just taken in has found a card or an account dead.
     pub(super) fn was_found_dead(&self, means: &Means, today: Day) -> bool {
-        self.payments.iter().rfind(|own| own.direction == Direction::In && own.speaks_for(means)).is_some_and(|own| {
-            own.is_taken_in
-                && matches!(own.failure, Some((RefusalClass::Hard, _)))
-                && today < Day::of(own.changed_at).plus(LOST_DAYS)
-        })
+        self.payments
+            .iter()
+            .rfind(|own| own.direction == Direction::In && own.speaks_for(means))
+            .is_some_and(|own| own.is_just_taken_in(today) && matches!(own.failure, Some((RefusalClass::Hard, _))))
     }
 }
 
@@ -65,7 +71,7 @@ impl Session<'_> {
             return Err(Refusal::new(Reason::NotFound, detail));
         }
         self.amount_in((payment.amount, Some(payment.currency)))?;
-        let mut covers: Vec<ItemKey> = covers.iter().map(|name| ItemKey::owed(name, self.around.name)).collect();
+        let mut covers: Vec<ItemKey> = covers.iter().map(|name| self.item_cited(name, payment.route)).collect();
         covers.sort();
         covers.dedup();
         let mut payment = Payment { covers, ..payment.clone() };
@@ -85,6 +91,13 @@ impl Session<'_> {
         self.payer.payments.push(payment);
         self.set_state(self.payer.payments.len() - 1, state);
         Ok(())
+    }
+
+    /// The item that an order has named. One that is lost keeps the order's name for it until it is entered again.
+    fn item_cited(&self, name: &str, route: Route) -> ItemKey {
+        let owed = self.payer.ledger.items().iter().filter(|item| route == Route::Bank && item.key.is_owed());
+        let cited = owed.map(|item| &item.key).find(|key| key.citation(self.around.name) == name);
+        cited.cloned().unwrap_or_else(|| ItemKey::owed(name, self.around.name))
     }
 
     /// Lets the money of a payment that has just come wait for those of its items that are lost.
@@ -116,6 +129,12 @@ impl Session<'_> {
 
     /// Gives an item that is entered again what became of its payments meanwhile: their money, or their failure.
     pub(super) fn catch_up(&mut self, key: &ItemKey) {
+        for debit in self.payer.payments.iter_mut().filter(|own| own.is_taken_in && own.route == Route::Bank) {
+            let cited = ItemKey::Opening(key.citation(self.around.name).into());
+            debit.covers.iter_mut().filter(|own| **own == cited).for_each(|own| *own = key.clone());
+            debit.covers.sort();
+        }
+
         let meant = self.payer.payments.iter().filter(|own| own.is_taken_in && own.covers.contains(key));
         for payment in meant.cloned().collect::<Vec<Payment>>() {
             let key = std::slice::from_ref(key);

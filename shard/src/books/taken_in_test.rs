@@ -5,7 +5,8 @@ use super::instrument::InstrumentState;
 use super::payment::NoticeKind::{self, Dispute, Received, Refused, Returned};
 use super::payment::RefusalClass::{Hard, Objected, Soft};
 use super::payment::{self, Payment};
-use super::test_payer::{TestPayer, card, day, money, names, paying};
+use super::sepa::{TEXT_MAX, transliterate};
+use super::test_payer::{TestPayer, card, day, debit, money, names, paying};
 
 /// Books that have bill 1 of 80, and lose a card, an item of 500, and the payment of some items with its notices.
 fn restored(covers: &[&str], amount: &str, notices: &[NoticeKind], is_taken_in_first: bool) -> TestPayer {
@@ -70,4 +71,67 @@ fn what_is_booked_again_has_its_old_id_in_any_order() {
     };
     let ([a, b], again) = (ids(["a", "b"]), ids(["b", "a"]));
     assert!(a != b && again == [b, a]);
+}
+
+#[test]
+fn no_debit_is_made_again_whatever_its_items_are_called() {
+    let long = "ü".repeat(64);
+    let old = ["RE 17", "RE_17", "RE-17", "acme-eu/0001", "株式", &long, "old-invoice-0001", "old-invoice-0002"];
+    for (name, is_taken_in_first) in ["acme_eu", "Acme Corp", "株式", &long].into_iter().zip([true, false].repeat(2))
+    {
+        let start = || {
+            let mut own = TestPayer::on("2026-01-05");
+            own.name = name.parse().unwrap();
+            own.act(&debit()).unwrap();
+            own
+        };
+        let enter = |own: &mut TestPayer| {
+            (0..12).for_each(|_| own.bill("10", "2026-01-06"));
+            for name in old {
+                own.act(&PayerAction::Opening { name: name.into(), amount: (money("7"), None), due: None }).unwrap();
+            }
+        };
+        let (mut lost, mut own) = (start(), start());
+        enter(&mut lost);
+        lost.go("2026-01-19");
+
+        // The file has nothing but the texts.
+        (own.payer.payment_count, own.in_memory.payment_count) = (99, 99);
+        (!is_taken_in_first).then(|| enter(&mut own));
+        for payment in &lost.payer.payments {
+            let text = payment.covers.iter().map(|key| key.citation(&lost.name)).collect::<Vec<_>>().join(" ");
+            assert!(text.len() <= TEXT_MAX && transliterate(&text) == text, "{text}");
+            let payment = Box::new(Payment { is_taken_in: true, covers: Vec::new(), ..payment.clone() });
+            own.act(&PayerAction::TakeIn { payment, covers: text.split(' ').map(str::to_owned).collect() }).unwrap();
+        }
+        is_taken_in_first.then(|| enter(&mut own));
+        own.go("2026-01-22");
+        let covers = |own: &TestPayer| own.payer.payments.iter().map(|own| own.covers.clone()).collect::<Vec<_>>();
+        assert_eq!((covers(&own), covers(&own).concat().len()), (covers(&lost), 20), "{name}");
+    }
+}
+
+#[test]
+fn a_payback_that_is_asked_for_again_plans_the_part_that_had_not_left() {
+    let start = || {
+        let mut own = paying(&card("tok"));
+        own.tell(0, Received, "0");
+        own.act(&debit()).unwrap();
+        own.transfer("50", &[]);
+        own.refund("80", 1);
+        own
+    };
+    for amount in [None, Some("130")] {
+        let (mut lost, mut own) = (start(), start());
+        lost.pay_back("back", amount).unwrap();
+        let to_card = lost.payer.payments.iter().rfind(|own| own.amount == money("80")).unwrap();
+        let payment = Box::new(Payment { is_taken_in: true, ..to_card.clone() });
+        (own.payer.payment_count, own.in_memory.payment_count) = (9, 9);
+        own.act(&PayerAction::TakeIn { payment, covers: Vec::new() }).unwrap();
+
+        assert!(own.pay_back("back", Some("131")).is_err());
+        (0..2).for_each(|_| own.pay_back("back", amount).unwrap());
+        let back: Vec<_> = own.payer.payments[2..].iter().map(|own| own.amount).collect();
+        assert_eq!(back, [money("80"), money("50")], "{amount:?}");
+    }
 }

@@ -37,7 +37,7 @@ pub enum Task<'p> {
     LostCredit(&'p Item),
     /// The step is due and is taken by hand, or the payer stands at it and it is the last.
     Step(&'p str, bool),
-    /// Its catalogue no longer has the terms of this name.
+    /// Its catalogue no longer has the terms of this name. Without a name it has none, and a bill is due.
     Terms(&'p str),
     /// Money should go back and cannot.
     Payback,
@@ -96,6 +96,9 @@ impl Task<'_> {
             Task::Step(step, true) => {
                 ("step", (*step).to_owned(), "the payer is given up; use 'payers write-off' or a hold".to_owned())
             }
+            Task::Terms("") => {
+                ("terms", String::new(), "a bill is due, and its catalogue has no terms now; add `terms`".to_owned())
+            }
             Task::Terms(name) => {
                 ("terms", (*name).to_owned(), "its catalogue no longer has them; use 'payers set --terms'".to_owned())
             }
@@ -138,6 +141,10 @@ impl Payer {
         tasks.extend(uncollected.map(|(day, item)| (unheld(day), Task::Uncollected(&item.key))));
 
         tasks.extend(self.terms.as_deref().filter(|name| *name != terms.name).map(|name| (Day(0), Task::Terms(name))));
+        let unattended = self.ledger.items().iter().filter(|_| self.terms.is_none() && terms.name.is_empty());
+        let first_due = unattended.filter(|item| item.is_open()).map(|item| item.due).min();
+        tasks.extend(first_due.map(|day| (day, Task::Terms(""))));
+
         let by_hand = self.next_step(terms, today).filter(|(step, _)| step.by_hand);
         tasks.extend(by_hand.map(|(step, day)| (day, Task::Step(&step.id, false))));
         let given_up = self.steps.last().filter(|_| self.steps.len() == terms.steps.len());

@@ -314,6 +314,33 @@ async fn payments_that_have_left_memory_are_listed_returned_and_paid_back() -> a
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_a_change_gives_back_pays_one_that_follows_at_once() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 1, json!({})).await?;
+    shop.add_cards(0..1, "tok").await?;
+    shop.run("subscriptions start --customer c0 pro --at-once --after-payment").await?;
+    eventually("the bill", async || Ok(shop.events("bill.settled").await?.pop())).await?;
+    shop.run("subscriptions pause --customer c0").await?;
+    shop.run("subscriptions resume --customer c0 --after-payment").await?;
+    assert_eq!(shop.payer("c0").await?.payments.len(), 1);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_two_customers_number_bills_under_one_name() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 1, json!({})).await?;
+    let apply = async |customer: &str, rest: &str| {
+        let cycles = "cycles: { first: 2026-09, close: manual }";
+        let document = format!("{{ kind: Hierarchy, customer: {customer}, catalogue: shop, {cycles}, {rest} }}");
+        shop.run(&format!("apply -f {}", shop.file("tree.yaml", &document)?)).await
+    };
+    apply("m", "payers: [m, sub], accounts: [{ id: sub }, { id: x }]").await?;
+    apply("m", "accounts: [{ id: sub, until: 2026-11-01 }, { id: x, until: 2026-11-01 }]").await?;
+    let accounts = "accounts: [{ id: sub, from: 2026-11-01 }, { id: x, from: 2026-11-01 }]";
+    assert!(apply("o", &format!("payers: [o, sub], {accounts}")).await.is_err());
+    apply("o", &format!("payers: [o, x], {accounts}")).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_purchase_waits_for_its_payment() -> anyhow::Result<()> {
     let shop = Shop::open(1, 2, json!({ "credit": "pay_back" })).await?;
     shop.add_cards(0..1, "tok").await?;

@@ -2,6 +2,7 @@
 //! shard, which takes it only while the contract is the one that was priced.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use reckoner_client::proto::{
     ListSubscriptionsReply, ListSubscriptionsRequest, SubscriptionPhase, SubscriptionReply,
@@ -27,6 +28,7 @@ use reckoner_shard::machine::command::{Command, CommandOutcome, Done};
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
 use reckoner_shard::pricing::catalogue::Catalogue;
+use tokio::time::sleep;
 
 use super::wire;
 use crate::base::error::ApiError;
@@ -40,6 +42,10 @@ use crate::routing::{books, shard_client};
 
 /// So often a request is priced anew while others change the same contract.
 const TRIES_MAX: u32 = 20;
+
+/// A request waits 5 s at most for the bill of the change before it.
+const BILL_LOOKS_MAX: u32 = 100;
+const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// What a request costs, in the currency of its payer's bill.
 struct Preview {
@@ -63,6 +69,10 @@ pub async fn change(
         return Err(ApiError::forbidden(format!("{} is held to documents, and moves no money", caller.name())));
     }
     let expected: Option<Money> = field("expect", &wanted.expect, "an amount, like 40.00")?;
+    if wanted.after_payment && !wanted.dry_run {
+        await_purchase_bill(context, &root).await?;
+    }
+
     for _ in 0..TRIES_MAX {
         let (amendment, mut reply, Preview { due, currency, payer, .. }) = prepare(context, &root, &wanted).await?;
 
@@ -102,6 +112,17 @@ pub async fn change(
         return Ok(reply);
     }
     Err(ApiError::unavailable(format!("the contract of '{root}' changes faster than a request is priced; try again")))
+}
+
+/// What the change before gives back may pay this one, but is in the books only with its bill.
+async fn await_purchase_bill(context: &Arc<Context>, root: &AccountId) -> Result<(), ApiError> {
+    for _ in 0..BILL_LOOKS_MAX {
+        if !wire::read_of(context, root, None).await?.1.view.awaits_purchase_bill(root)? {
+            return Ok(());
+        }
+        sleep(LOOK_INTERVAL).await;
+    }
+    Err(ApiError::unavailable(format!("the bill of the last change of '{root}' is still being made; try again")))
 }
 
 /// The course of a customer's subscriptions to plans.

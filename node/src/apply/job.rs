@@ -296,9 +296,33 @@ async fn check_members(
             break;
         }
     }
+    if problems.is_empty() {
+        problems = check_payers(context, hierarchy).await?;
+    }
     for (account, periods) in members {
         let own = periods.into_iter().map(|period| Membership { root: hierarchy.root.clone(), period });
         claimed.entry(account).or_default().extend(own);
+    }
+    Ok(problems)
+}
+
+/// Payers that have been payers of another customer. Each customer numbers its payers' bills from 1, so two bills
+/// would have one number.
+async fn check_payers(context: &Arc<Context>, hierarchy: &HierarchyDocument) -> Result<Vec<Problem>, ApiError> {
+    let (payers, mut problems) = (hierarchy.payers(), Vec::new());
+    for (payer, known) in payers.iter().zip(directory::memberships(context, &payers, false).await?) {
+        for other in known.iter().map(|own| &own.root).filter(|root| **root != hierarchy.root) {
+            let request =
+                proto::ListPayersRequest { customer: other.to_string(), payer: payer.to_string(), freshness: None };
+            match context.client.list_payers(request).await {
+                Err(Error::Refused { .. }) => continue,
+                Err(error) => return Err(ApiError::unavailable(error.to_string())),
+                Ok(_) => (),
+            }
+            let message = format!("payer '{payer}' {} as a payer, and its bills have its name", belongs_to(other));
+            problems.push(unknown("payers", message, "give this payer another name"));
+            break;
+        }
     }
     Ok(problems)
 }

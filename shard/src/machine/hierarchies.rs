@@ -71,6 +71,7 @@ impl State {
         let hierarchy = before.amend(&document, &CountedUsage { open, running, free_from: &free_from })?;
         live.data.transfers().check(&hierarchy)?;
         check_paid_ahead(row, &before, &hierarchy)?;
+        check_billed_payers(row, &before, &hierarchy)?;
         if hierarchy.payers().len() > row.hierarchy.payers().len() {
             check_balances(row, hierarchy.payers(), None)?;
         }
@@ -444,6 +445,15 @@ fn check_paid_ahead(row: &RootRow, before: &Hierarchy, next: &Hierarchy) -> Resu
         }
     }
     Ok(())
+}
+
+/// A payer with bills keeps its row, so that no other customer takes its name and numbers bills alike.
+fn check_billed_payers(row: &RootRow, before: &Hierarchy, next: &Hierarchy) -> Result<(), Refusal> {
+    let is_gone = |payer: &&AccountId| before.account(payer).is_some() && next.account(payer).is_none();
+    row.cycles.chains.keys().find(is_gone).map_or(Ok(()), |payer| {
+        let detail = format!("payer '{payer}' has bills and cannot be left out; keep its row and give it until");
+        Err(Refusal::new(Reason::VersionConflict, detail))
+    })
 }
 
 /// Tells a member and all its counters whether times must be compared.

@@ -21,7 +21,7 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::base::wide::power_of_ten;
 use crate::billing::cycle::{BillingRun, Cycles, Inputs, Status};
-use crate::billing::kind::Kind;
+use crate::billing::kind::{Cause, Kind};
 use crate::billing::year_terms::{BilledTerms, YearTerms};
 use crate::contract::balance::BalanceKey;
 use crate::placement::slot_of;
@@ -265,6 +265,13 @@ impl View {
     /// The cycles of a hierarchy: what is open, what was cut, its bills, its balances.
     pub fn cycles(&self, root: &AccountId) -> Result<Arc<Cycles>, Refusal> {
         Ok(self.root(root)?.cycles())
+    }
+
+    /// Whether the bill of what a customer has bought at once is due, or is being made.
+    pub fn awaits_purchase_bill(&self, root: &AccountId) -> Result<bool, Refusal> {
+        let row = self.root(root)?.row();
+        let due = || row.cycles.run_due(row.plan(self.stamp), self.stamp).map(|(_, cause)| cause);
+        Ok(row.cycles.run.as_ref().map(|run| run.cause.clone()).or_else(due) == Some(Cause::Purchases))
     }
 
     /// Where a cycle stands at the shard's time.

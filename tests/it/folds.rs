@@ -159,6 +159,7 @@ const MEETS: &[&str] = &[
     "spread to after the cycle",
     "purchase of a fee",
     "purchase of a prepayment",
+    "tax of a purchase",
     "nothing bought by then",
     "shortfall bill",
 ];

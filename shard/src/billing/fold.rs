@@ -304,7 +304,7 @@ impl BillBuilder<'_> {
 }
 
 /// What a clause charges, as an item.
-fn item_of(charge: Charge) -> Item {
+pub(super) fn item_of(charge: Charge) -> Item {
     Item {
         series: charge.series,
         meter: None,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::bill::Line;
 use super::derived::{DerivedLine, derived, overflow};
 use super::draft::{Draft, Terms};
 use super::input::FoldError;
@@ -13,45 +14,18 @@ use crate::contract::scope::Subject;
 use crate::contract::tax::Tax;
 use crate::contract::terms::{Clause, Mechanism};
 use crate::pricing::order::Stage;
+use crate::pricing::rounding::RoundingRule;
 
 impl Terms<'_> {
     pub(super) fn tax(&self, clause: &Clause, tax: &Tax, drafts: &mut [Draft<'_>]) -> Result<(), FoldError> {
-        let overflow = || overflow(clause);
         let taxes = if tax.is_included { self.contract.clauses_of(Stage::Tax, self.cycle) } else { Vec::new() };
         for draft in drafts.iter_mut() {
-            // Add up what is taxed, by rate, service and all the tax that is in it.
-            let mut bases: BTreeMap<(usize, &str, Rate), Money> = BTreeMap::new();
-            let own: &Draft<'_> = draft;
-            for item in (0..own.net.len()).filter(|item| self.is_taxed(own, *item)) {
-                let subject = self.subject(own, item);
-                if let Some(rate) = tax.rate_of(&subject).filter(|_| clause.holds(&subject)) {
-                    let base =
-                        bases.entry((rate, &subject.dimensions.service, included(&taxes, &subject))).or_default();
-                    *base = base.checked_add(own.net[item]).ok_or_else(overflow)?;
-                }
-            }
-
-            // Each sum is rounded once.
-            let bases: Vec<_> = bases
-                .into_iter()
-                .map(|((rate, service, within), base)| (rate, service.to_owned(), within, base))
-                .collect();
-            let payer = draft.payer.clone();
-            for (rate, service, within, base) in bases {
-                let rate = &tax.rates[rate];
-                let line = derived(
-                    clause,
-                    DerivedLine {
-                        base,
-                        rate: Some(rate.share),
-                        text: Some(rate.text.clone()),
-                        ..DerivedLine::default()
-                    },
-                );
-                let within = Some(within).filter(|_| tax.is_included);
-                for line in tax_lines(line, within, &self.catalogue.rounding).ok_or_else(overflow)? {
-                    draft.charge(&payer, &service, &clause.id, line)?;
-                }
+            let (own, payer): (&Draft<'_>, _) = (draft, draft.payer.clone());
+            let items = (0..own.net.len()).filter(|item| self.is_taxed(own, *item));
+            let charges = items.map(|item| (self.subject(own, item), own.net[item]));
+            let lines = tax_by_service((clause, tax), &taxes, charges, &self.catalogue.rounding);
+            for (service, line) in lines.ok_or_else(|| overflow(clause))? {
+                draft.charge(&payer, &service, &clause.id, line)?;
             }
         }
         Ok(())
@@ -67,6 +41,33 @@ impl Terms<'_> {
         let is_returned = || draft.net[item] < Money::ZERO || draft.returned.iter().any(is_it);
         charge.stage != Stage::Tax && !(charge.stage == Stage::Shortfall && is_returned())
     }
+}
+
+/// The lines of one tax on some charges, each with its service. `taxes` are all that are in force. `None` on overflow.
+pub(super) fn tax_by_service<'s>(
+    (clause, tax): (&Clause, &Tax),
+    taxes: &[&Clause],
+    charges: impl Iterator<Item = (Subject<'s>, Money)>,
+    rounding: &RoundingRule,
+) -> Option<Vec<(String, Line)>> {
+    // Add up what is taxed, by rate, service and all the tax that is in it.
+    let mut bases: BTreeMap<(usize, &str, Option<Rate>), Money> = BTreeMap::new();
+    for (subject, amount) in charges {
+        if let Some(rate) = tax.rate_of(&subject).filter(|_| clause.holds(&subject)) {
+            let within = tax.is_included.then(|| included(taxes, &subject));
+            let base = bases.entry((rate, &subject.dimensions.service, within)).or_default();
+            *base = base.checked_add(amount)?;
+        }
+    }
+
+    // Each sum is rounded once.
+    let mut lines = Vec::new();
+    for ((rate, service, within), base) in bases {
+        let (rate, text) = (Some(tax.rates[rate].share), Some(tax.rates[rate].text.clone()));
+        let line = derived(clause, DerivedLine { base, rate, text, ..DerivedLine::default() });
+        lines.extend(tax_lines(line, within, rounding)?.into_iter().map(|line| (service.to_owned(), line)));
+    }
+    Some(lines)
 }
 
 /// The rates of all taxes that a price has in it, added up.

@@ -7,6 +7,7 @@ use num_traits::Signed;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::billing::bill::{BillBody, LineKind, PricePart, Source};
 use reckoner_shard::billing::codec::{decode, encode};
+use reckoner_shard::pricing::order::Stage;
 use serde_json::Value;
 
 use super::case::{Case, Step};
@@ -318,6 +319,7 @@ fn beside_met(case: &Case) -> Vec<String> {
         }
         met.extend(bought.iter().flat_map(|bill| &bill.lines).filter_map(|line| match line.source {
             Source::Fee { .. } => Some("purchase of a fee".to_owned()),
+            Source::Clause { .. } if line.stage == Stage::Tax => Some("tax of a purchase".to_owned()),
             Source::Clause { .. } => Some("purchase of a prepayment".to_owned()),
             _ => None,
         }));

@@ -32,6 +32,22 @@ pub struct Item {
 }
 
 impl Item {
+    /// What a clause charges to an account, under a service.
+    pub fn of_clause(clause: &Value, member: Member, account: &str, service: &str) -> Item {
+        let id = text(&clause["id"], "").to_owned();
+        let series = Series {
+            account: account.to_owned(),
+            service: service.to_owned(),
+            usage_type: id.clone(),
+            operation: String::new(),
+            region: String::new(),
+            attributes: Vec::new(),
+        };
+        let (quantity, lots) = (whole(0), Vec::new());
+        let (group, is_returned) = (None, false);
+        Item { member, series, sku: id, group, is_returned, quantity, lots, is_usage: false }
+    }
+
     /// Whether a line belongs to it.
     pub fn has(&self, line: &Line) -> bool {
         let own = (&self.member.payer, &self.series, &self.sku, &self.group, self.is_returned);
@@ -337,18 +353,7 @@ impl Draft<'_> {
     /// The same, shown under a service.
     pub fn charge_as(&mut self, clause: &Value, account: &str, service: &str, amount: Exact) -> Exact {
         let amount = if is_by_line(self.catalogue) { payable_of(self.catalogue, &amount) } else { amount };
-        let id = text(&clause["id"], "").to_owned();
-        let series = Series {
-            account: account.to_owned(),
-            service: service.to_owned(),
-            usage_type: id.clone(),
-            operation: String::new(),
-            region: String::new(),
-            attributes: Vec::new(),
-        };
-        let (member, quantity, lots) = ((self.member)(account), whole(0), Vec::new());
-        let (group, is_returned) = (None, false);
-        let item = Item { member, series, sku: id, group, is_returned, quantity, lots, is_usage: false };
+        let item = Item::of_clause(clause, (self.member)(account), account, service);
         let at = self.items.iter().position(|own| *own == item).unwrap_or_else(|| {
             self.items.push(item);
             self.items.len() - 1

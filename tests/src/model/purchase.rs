@@ -6,14 +6,16 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::clauses::prepayment::left_to_buy;
+use super::clauses::tax;
 use super::currency::exchange_of;
+use super::draft::Item;
 use super::exact::{Exact, whole};
 use super::rounding::{is_by_line, payable_of};
 use super::series::{Member, in_force, list, names, text};
 use super::subscriptions::bought;
 
 /// Exact total and payable of what each payer bought by an instant: fees billed at once, and what of prepayments no
-/// bill has charged.
+/// bill has charged, with its taxes.
 pub fn purchases(
     catalogue: &Value,
     contract: Option<&Value>,
@@ -27,14 +29,29 @@ pub fn purchases(
     let order = [contract, catalogue].into_iter().find(|document| !document["stages"].is_null());
     let on = order.is_none_or(|document| names(&document["stages"]).contains(&"shortfall"));
     let clauses = list(contract, "clauses").iter().filter(|clause| on && in_force(clause, cycle));
+    let mut prepayments = Vec::new();
     for clause in clauses.filter(|clause| clause["purchase"] == true) {
         let (_, missing) = left_to_buy(clause, balances);
         let missing = if is_by_line(catalogue) { payable_of(catalogue, &missing) } else { missing };
         if missing > whole(0) {
             let root = || member(text(&contract["customer"], "")).payer;
-            amounts.push((clause["payer"].as_str().map_or_else(root, str::to_owned), missing));
+            let payer = clause["payer"].as_str().map_or_else(root, str::to_owned);
+            let service = text(&clause["service"], text(&clause["id"], ""));
+            prepayments.push((Item::of_clause(clause, member(&payer), &payer, service), missing.clone()));
+            amounts.push((payer, missing));
         }
     }
+
+    // Taxes see a prepayment only if they come after it.
+    let mut later = order.map_or(vec!["shortfall", "tax"], |document| names(&document["stages"])).into_iter();
+    if later.any(|stage| stage == "shortfall") && later.any(|stage| stage == "tax") {
+        let taxes = list(contract, "clauses").iter().filter(|own| own["mechanism"] == "tax" && in_force(own, cycle));
+        for clause in taxes {
+            let charges = prepayments.iter().map(|(item, amount)| (item, amount.clone()));
+            amounts.extend(tax::by_service(catalogue, clause, charges).into_iter().map(|(payer, _, tax)| (payer, tax)));
+        }
+    }
+
     let mut bills: BTreeMap<String, (Exact, Exact)> = BTreeMap::new();
     for (payer, amount) in amounts {
         bills.entry(payer).or_insert_with(|| (whole(0), whole(0))).0 += amount;

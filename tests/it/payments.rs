@@ -13,6 +13,7 @@ use reckoner_node::outside::sandbox::{Faults, Sandbox};
 use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::money::Money;
 use reckoner_shard::base::time::{DAY, HOUR, MINUTE};
+use reckoner_tests::push::document;
 use reckoner_tests::shop::{Shop, eventually};
 use serde_json::json;
 
@@ -360,5 +361,39 @@ async fn a_purchase_waits_for_its_payment() -> anyhow::Result<()> {
         shop.sandbox.payments().into_iter().filter(|own| own.paid > 0).map(|own| own.order.amount).collect();
     assert_eq!((paid, shop.events("bill.issued").await?.len()), (vec!["11.00".to_owned()], 1));
     assert_eq!(shop.account("Assets:Receivable").await?, "0");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_journal_follows_a_prepayment_to_its_end() -> anyhow::Result<()> {
+    let shop = Shop::open(1, 2, json!({})).await?;
+    let contract = |(customer, is_included): (&str, bool)| {
+        let clauses = json!([
+            { "id": "advance", "mechanism": "prepayment", "amount": "120", "purchase": true },
+            { "id": "vat", "mechanism": "tax", "included": is_included,
+              "rates": [{ "name": "VAT", "percent": "20", "scope": { "service": "advance" } }] },
+        ]);
+        document(
+            "Contract",
+            json!({ "kind": "Contract", "customer": customer, "effective": "2026-09", "clauses": clauses }),
+        )
+    };
+    shop.client.apply("advances", [("c0", false), ("c1", true)].map(contract).into()).await?;
+    eventually("both purchases", async || Ok((shop.events("bill.issued").await?.len() == 2).then_some(()))).await?;
+    assert_eq!(shop.account("Assets:Receivable").await?, "264");
+
+    // One customer uses 10 and gets the other 110 back, with their tax of 22. The other gets all back at once.
+    shop.run("bills refund --customer c1 --bill c1-0001 --amount 120 --reason leaves").await?;
+    shop.bill(1).await?;
+    shop.run("bills refund --customer c0 --bill c0-0001 --amount 132 --reason leaves").await?;
+
+    let path = shop.file("journal.csv", "")?;
+    shop.run(&format!("journal export --from 2026-09-01 --until 2026-11-01 --as csv --out {path}")).await?;
+    let (journal, mut accounts) = (std::fs::read_to_string(path)?, BTreeMap::<&str, Money>::new());
+    for row in journal.lines().skip(1).map(|row| row.split(',').collect::<Vec<_>>()) {
+        accounts.entry(row[4]).or_default().0 += row[5].parse::<Money>()?.0;
+    }
+    let left = accounts.iter().filter(|(_, sum)| !sum.is_zero()).map(|(account, sum)| format!("{account} {sum}"));
+    assert_eq!(left.collect::<Vec<_>>(), ["Assets:Receivable 12", "Income:Sales:Api -10", "Liabilities:Tax:VAT-20 -2"]);
     Ok(())
 }

@@ -1,10 +1,12 @@
 //! Bills as transactions of double entry, for hledger and beancount. A bill is booked on its date with the sums of its
 //! first page, so each transaction balances.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use reckoner_shard::base::id::Currency;
 use reckoner_shard::base::money::Money;
+use reckoner_shard::base::wide::Rounding;
+use reckoner_shard::contract::balance::{BalanceKey, BalanceKind};
 
 use super::dataset::Dataset;
 use crate::error::Error;
@@ -32,8 +34,34 @@ pub fn transaction(invoice: &Invoice, dialect: Dataset, used: &mut BTreeSet<Stri
 
 /// The postings that stand against a bill's receivable: income by service, taxes, prepayments.
 pub fn income_split(invoice: &Invoice) -> Result<Vec<(String, Money)>, Error> {
-    let sums = summary(invoice)?.into_iter().filter(|own| !own.amount.is_zero());
-    Ok(sums.map(|own| (account_of(&own.kind), -own.amount)).collect())
+    let mut sums: BTreeMap<SumKind, Money> = summary(invoice)?.into_iter().map(|own| (own.kind, own.amount)).collect();
+
+    // What a refund takes of a prepayment was never income. Its purchase has charged a tax that is in the price to its
+    // service, which gets that back.
+    for (service, amount) in refunded_prepayments(invoice)? {
+        let refund = sums.entry(SumKind::Refund).or_default();
+        let net = amount.min(-*refund);
+        refund.0 += net.0;
+        sums.entry(SumKind::Prepayment).or_default().0 -= amount.0;
+        sums.entry(SumKind::Service(service)).or_default().0 += amount.0 - net.0;
+    }
+    let sums = sums.into_iter().filter(|(_, amount)| !amount.is_zero());
+    Ok(sums.map(|(kind, amount)| (account_of(&kind), -amount)).collect())
+}
+
+/// What a refund pays back of each prepayment that was not used yet, with the service of its purchase.
+fn refunded_prepayments(refund: &Invoice) -> Result<Vec<(String, Money)>, Error> {
+    let Some(billed) = &refund.refunds else { return Ok(Vec::new()) };
+    let (decimals, mut all) = (refund.body.currency.minor_unit() as i32, Vec::new());
+    let purchases = billed.body.lines.iter().filter(|line| billed.buys_prepayment(line));
+    for item in purchases.filter_map(|line| billed.body.item(line)) {
+        let unused = BalanceKey::new(BalanceKind::Purchase, item.sku.as_str()).refunded();
+        if let Some(own) = refund.body.balances.iter().find(|own| own.key == unused) {
+            let amount = billed.converted(own.change)?.round(decimals, Rounding::HalfUp);
+            all.extend(amount.map(|amount| (item.series.service.clone(), amount)));
+        }
+    }
+    Ok(all)
 }
 
 /// A posting, which both dialects write alike.

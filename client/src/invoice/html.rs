@@ -103,11 +103,11 @@ fn sums(invoice: &Invoice, all: &[Sum]) -> Markup {
         let name = match &sum.kind {
             SumKind::Service(id) => invoice.seller.service(id).to_owned(),
             SumKind::Tax(name, share) => format!("{name}, {} % {} {}", share.percent(), word("of"), money(sum.base)),
-            SumKind::Refund if body.refund.is_some() => body.lines.iter().map(|line| invoice.describe(line)).collect(),
+            SumKind::Refund => body.lines.iter().map(|line| invoice.describe(line)).collect(),
             SumKind::Prepayment => word("Prepayment").to_owned(),
             SumKind::Credits => word("Credits").to_owned(),
             SumKind::Prepaid => word("Prepaid").to_owned(),
-            SumKind::Refund | SumKind::AlreadyRefunded => word("Already refunded").to_owned(),
+            SumKind::AlreadyRefunded => word("Already refunded").to_owned(),
             SumKind::Rounding => word("Rounding").to_owned(),
         };
         html! { tr { th scope="row" { (name) } td.number { (money(sum.amount)) } } }

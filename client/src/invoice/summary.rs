@@ -21,7 +21,9 @@ pub enum SumKind {
     Credits,
     /// or drawn on.
     Prepaid,
+    /// All of a refund but its taxes.
     Refund,
+    /// What refunds have paid back before of a cycle that costs less by now.
     AlreadyRefunded,
     /// By its name and its share of one.
     Tax(String, Rate),
@@ -119,7 +121,8 @@ fn sum_of(invoice: &Invoice, line: &Line) -> SumKind {
         (LineKind::Tax, Source::Clause { text, .. }) => SumKind::Tax(text.to_string(), line.rate.unwrap_or_default()),
         (LineKind::Credit, _) => SumKind::Credits,
         (LineKind::Prepaid, _) => SumKind::Prepaid,
-        (LineKind::Refund, _) => SumKind::Refund,
+        // What was already refunded of a charge that comes back stays with that: both have the same taxes and rate.
+        (_, Source::Refund { .. }) => SumKind::Refund,
         _ if invoice.buys_prepayment(line) => SumKind::Prepayment,
         _ => SumKind::Service(invoice.body.item(line).map(|item| item.series.service.clone()).unwrap_or_default()),
     }

@@ -222,7 +222,9 @@ fn check_types(types: &[String]) -> Result<(), ApiError> {
 }
 
 fn event_out(context: &Context, slot: Slot, number: u64, event: &event::Event) -> Event {
-    let postings = event.journal_entry().filter(|own| !own.amount.is_zero()).into_iter().flat_map(|own| {
+    // A bill of nothing may still have income and taxes, which a prepayment or a credit has paid.
+    let is_bill = matches!(event.kind, event::EventKind::BillIssued { .. });
+    let postings = event.journal_entry().filter(|own| is_bill || !own.amount.is_zero()).into_iter().flat_map(|own| {
         [(own.debit, own.amount), (own.credit, -own.amount)].map(|(account, amount)| JournalPosting {
             account: account.to_owned(),
             amount: amount.digits(own.currency),

@@ -2,9 +2,11 @@
 
 use super::action::PayerAction;
 use super::instrument::{BankAccount, Means};
+use super::ledger::Reversal;
 use super::payer::Hold;
-use super::payment::PaymentState;
-use super::test_payer::{TestPayer, day, debit, paying};
+use super::payment::{Dispute, NoticeKind, PaymentState};
+use super::session::BookedBill;
+use super::test_payer::{TestPayer, card, day, debit, euro, money, paying};
 use crate::base::payment_terms::FreeMoney;
 use crate::base::refusal::Reason;
 
@@ -120,5 +122,23 @@ fn a_payback_that_has_not_left_pays_a_bill_before_that_is_collected_or_leads_to_
         let planned = own.payer.payments.iter().filter(|own| own.state == PaymentState::Planned);
         assert_eq!(planned.map(|own| own.amount.to_string()).collect::<Vec<_>>(), ["150"]);
         assert_eq!((&*own.open(), own.steps().len()), ("free 150", 0));
+    }
+}
+
+#[test]
+fn a_credit_closes_the_bill_whose_fee_has_gone_on() {
+    // Two switches of plan set off the fee before them, and cost so much more. Then 70 come back.
+    for (more, open) in
+        [("0", "0001 10 contested"), ("-2", "0001 6 contested"), ("3", "0001 10 contested, 0002 3, 0003 3")]
+    {
+        let mut own = paying(&card("tok"));
+        own.tell(0, NoticeKind::Dispute(Dispute::Lost), "0");
+        for (number, day, payable) in [(2, "2026-02-01", more), (3, "2026-03-01", more), (4, "2026-04-01", "-70")] {
+            let reverses = Some(Reversal::Cycles([own.now.cycle()].into()));
+            own.go(day);
+            let (cycle, day, payable) = (own.now.cycle(), own.today(), money(payable));
+            own.issue(BookedBill { number, cycle, payable, currency: euro(), day, due: day.plus(99), reverses });
+        }
+        assert_eq!(own.open(), open);
     }
 }

@@ -18,6 +18,9 @@ pub const HOLDS_MAX: usize = 100;
 /// A hold that nobody renews ends after so many days at the latest.
 pub const HOLD_DAYS_MAX: i32 = 90;
 
+/// Set-offs that a payer remembers: a switch of plan in every month of three years.
+const SET_OFFS_MAX: usize = 36;
+
 /// One payer's books.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Payer {
@@ -47,6 +50,8 @@ pub struct Payer {
     /// Hashes of the names under which people have booked money, in order. They outlast what they name, so that a
     /// request that is repeated after years books nothing.
     pub used_names: Vec<u64>,
+    /// A cycle, and an earlier one of whose charges its bill has set something off. Oldest first.
+    pub set_offs: Vec<(CycleId, CycleId)>,
 }
 
 /// A payer's books between two changes, as [`Payer::pack`] has written them. Equal books have equal bytes.
@@ -189,6 +194,23 @@ impl Payer {
     /// Adds to the used names; false where it is among them.
     pub(super) fn note_name(&mut self, hash: u64) -> bool {
         self.used_names.binary_search(&hash).map_err(|at| self.used_names.insert(at, hash)).is_err()
+    }
+
+    /// Notes that a cycle gives back what earlier ones have charged. Answers these, and those that they had set off: a
+    /// fee that has taken the place of another was paid, for the most part, with the bill of that one.
+    pub(super) fn note_set_off(&mut self, cycle: CycleId, earlier: &[CycleId]) -> Box<[CycleId]> {
+        let mut all = earlier.to_vec();
+        for (later, before) in self.set_offs.iter().rev() {
+            if all.contains(later) && !all.contains(before) {
+                all.push(*before);
+            }
+        }
+
+        self.set_offs.extend(earlier.iter().map(|own| (cycle, *own)));
+        self.set_offs.sort_unstable();
+        self.set_offs.dedup();
+        self.set_offs.drain(..self.set_offs.len().saturating_sub(SET_OFFS_MAX));
+        all.into()
     }
 
     /// The bills that it was taken over with, and has not paid.

@@ -52,6 +52,7 @@ pub struct BookedBill {
     pub currency: Currency,
     pub day: Day,
     pub due: Day,
+    /// What it takes back, also where it charges more than that.
     pub reverses: Option<Reversal>,
 }
 
@@ -99,13 +100,14 @@ impl<'a> Session<'a> {
     pub fn book(&mut self, bill: BookedBill) {
         let BookedBill { number, cycle, payable, currency, day, due, .. } = bill;
         let item = |key, amount, due| Item { cycle: Some(cycle), ..Item::new(key, (amount, currency), day, due) };
+        let reverses = match &bill.reverses {
+            Some(Reversal::Cycles(earlier)) => Some(Reversal::Cycles(self.payer.note_set_off(cycle, earlier))),
+            other => other.clone(),
+        };
         if payable > Money::ZERO {
             self.add_owed(item(ItemKey::Bill(number), payable, due));
         } else if payable < Money::ZERO {
-            return self
-                .payer
-                .ledger
-                .add(Item { reverses: bill.reverses, ..item(ItemKey::Credit(number), -payable, day) });
+            return self.payer.ledger.add(Item { reverses, ..item(ItemKey::Credit(number), -payable, day) });
         }
         self.use_advances(&bill);
     }
@@ -241,7 +243,15 @@ impl<'a> Session<'a> {
             return;
         }
 
-        // A credit first closes its own bills, even if they are contested, written off or opened again later. So does
+        // Money that is entered again after a restore has gone back already, so it can do nothing else.
+        let gone = self.payer.ledger.open(currency).filter(|item| self.payer.lacks_credit(item));
+        let gone: Vec<ItemKey> = gone.map(|item| item.key.clone()).collect();
+        let sources = self.payer.sources(currency).filter(|_| !gone.is_empty());
+        for source in sources.map(|item| item.key.clone()).collect::<Vec<ItemKey>>() {
+            spare.0 -= self.payer.ledger.apply(&source, &gone, spare, false).0;
+        }
+
+        // A credit closes its own bills next, even if they are contested, written off or opened again later. So does
         // one that had gone back and has returned.
         let returned = self.payer.returned_paybacks(currency);
         let ledger = &mut self.payer.ledger;
@@ -262,7 +272,7 @@ impl<'a> Session<'a> {
         };
         let (payer, all) = (&self.payer, self.payer.ledger.items().iter().filter(|item| item.currency == currency));
         let sources = sorted(payer.sources(currency).collect());
-        let open = payer.ledger.open(currency).filter(|item| !item.is_contested || payer.lacks_credit(item));
+        let open = payer.ledger.open(currency).filter(|item| !item.is_contested);
         let (open, written_off) =
             (sorted(open.collect()), sorted(all.filter(|item| !item.written_off.is_zero()).collect()));
 

@@ -135,3 +135,32 @@ fn a_payback_that_is_asked_for_again_plans_the_part_that_had_not_left() {
         assert_eq!(back, [money("80"), money("50")], "{amount:?}");
     }
 }
+
+#[test]
+fn a_refund_that_is_entered_again_settles_its_payback_before_any_bill() {
+    let start = || {
+        let mut own = paying(&card("tok"));
+        own.tell(0, Received, "0");
+        own
+    };
+    let mut lost = start();
+    lost.refund("50", 1);
+    lost.pay_back("back", None).unwrap();
+    let payment = Box::new(Payment { is_taken_in: true, ..lost.payer.payments[1].clone() });
+
+    let rows = [
+        (Received, "0002 30"),
+        (Returned(Soft), "0001 80, 0002 30"),
+        (Returned(Objected), "0001 80 contested, 0002 30"),
+    ];
+    for (notice, open) in rows {
+        let mut own = start();
+        own.act(&PayerAction::TakeIn { payment: payment.clone(), covers: Vec::new() }).unwrap();
+        own.tell(1, Received, "0");
+        own.tell(0, notice, "0");
+        own.bill("30", "2026-01-20");
+        own.refund("50", 1);
+        assert_eq!(own.open(), open);
+        assert!(!own.tasks().contains(&"reconcile"));
+    }
+}

@@ -76,7 +76,8 @@ impl Task<'_> {
                 of_payment("reconcile", own, &format!("paid a change of {name}, which was lost in a restore; {next}"))
             }
             Task::LostCredit(item) => {
-                let next = "book that money or refund again, or collect it with 'payers uphold'";
+                let next =
+                    "enter that money or refund again; if you have, another bill has taken it: use 'payers uphold'";
                 let amount = item.rest.in_currency(item.currency);
                 ("reconcile", item.key.name(payer), format!("{amount} went back of what a restore has lost; {next}"))
             }

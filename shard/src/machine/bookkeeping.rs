@@ -52,7 +52,7 @@ pub(super) struct NewBills {
     pub cycle: CycleId,
     pub kind: Kind,
     pub inputs: Inputs,
-    /// Each with what it asks for, and below zero what it takes back.
+    /// Each with what it asks for, and what it takes back.
     pub bills: Vec<(IssuedBill, Money, Option<Reversal>)>,
 }
 

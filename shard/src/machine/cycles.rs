@@ -144,8 +144,7 @@ fn newest_bills(cycles: &Cycles, root: u32, billed: &BilledRoot) -> Option<NewBi
         }
     };
     let new = |(bill, payable): (&IssuedBill, &Money)| {
-        let given_back = || (*payable < Money::ZERO).then(|| given_back(billed, &bill.payer))?;
-        (bill.clone(), *payable, refunds.map(Reversal::Bill).or_else(given_back))
+        (bill.clone(), *payable, refunds.map(Reversal::Bill).or_else(|| given_back(billed, &bill.payer)))
     };
     let bills = bills.iter().zip(&billed.payables).map(new).collect();
     Some(NewBills { root, cycle: billed.cycle, kind, inputs, bills })

@@ -219,7 +219,8 @@ impl Session<'_> {
         let allowed = self.payer.allowed_on(instrument, self.today);
         if allowed > self.today || self.payer.room_for_payments() == 0 {
             let (name, day) = (&instrument.name, allowed.max(self.today.plus(1)));
-            let detail = format!("instrument '{name}' was tried too often; try again on {day}");
+            let detail =
+                format!("instrument '{name}' was tried too often; try again on {day}, or when payments have ended");
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         Ok(())

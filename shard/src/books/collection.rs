@@ -28,6 +28,12 @@ pub(super) struct Collection<'p> {
     pub day: Day,
 }
 
+impl Payment {
+    fn is_charging_card(&self) -> bool {
+        (self.direction, self.route) == (Direction::In, Route::Provider) && self.state.is_under_way()
+    }
+}
+
 impl Payer {
     /// The first instrument that can collect in a currency. One that was refused last time comes after the others.
     pub(super) fn collector(&self, currency: Currency, today: Day) -> Option<&Instrument> {
@@ -35,16 +41,17 @@ impl Payer {
         usable.min_by_key(|own| (own.not_before > today, own.state == InstrumentState::Weak))
     }
 
-    /// The first day from today on on which an instrument may be tried.
+    /// The first day from today on on which an instrument may be tried. A card's payments that are under way count as
+    /// refused, since each of them may still be.
     pub(super) fn allowed_on(&self, instrument: &Instrument, today: Day) -> Day {
         let after_cap = |(most, days, counts_lost): (usize, i32, bool)| {
-            let counts = |class: RefusalClass| counts_lost || class != RefusalClass::Lost;
-            let refused = self.payments.iter().rev().filter(|own| {
-                own.state == PaymentState::Refused
-                    && own.instrument.as_ref().is_some_and(|(_, means)| *means == instrument.means)
-                    && own.failure.as_ref().is_some_and(|(class, _)| counts(*class))
-            });
-            refused.map(|own| own.day.plus(days)).nth(most - 1)
+            let counts = |own: &&Payment| match (own.state, &own.failure) {
+                (PaymentState::Refused, Some((class, _))) => counts_lost || *class != RefusalClass::Lost,
+                _ => own.is_charging_card(),
+            };
+            let is_its = |own: &&Payment| own.instrument.as_ref().is_some_and(|(_, means)| *means == instrument.means);
+            let tries = self.payments.iter().rev().filter(counts).filter(is_its);
+            tries.map(|own| if own.state == PaymentState::Planned { today } else { own.day }.plus(days)).nth(most - 1)
         };
         REFUSAL_CAPS.into_iter().filter_map(after_cap).fold(today.max(instrument.not_before), Ord::max)
     }
@@ -77,12 +84,13 @@ impl Payer {
         planned.chain(self.collections(terms, currency, today).iter().map(|own| own.day)).min()
     }
 
-    /// The step that follows, and its day. Items that are under way, or only wait for a debit's notice, lead to none.
+    /// The step that follows, and its day. Items that are under way, or only wait for their payment, lead to none.
     pub fn next_step<'t>(&self, terms: &'t PaymentTerms, today: Day) -> Option<(&'t CollectionStep, Day)> {
         let step = terms.steps.get(self.steps.len())?;
         let after_last = self.steps.last().map(|(_, told)| told.plus(step.least.0));
         let mut ignored = self.under_way();
         ignored.extend(self.waiting_for_notice(terms, today));
+        ignored.extend(self.waiting_for_turn(terms, today));
         ignored.sort();
         let day = self.reached_on(step, terms, &ignored)?;
         Some((step, [after_last, self.held_until(today)].into_iter().flatten().fold(day, Ord::max)))
@@ -100,6 +108,17 @@ impl Payer {
             .filter(waits)
             .map(|own| own.item.key.clone())
             .collect()
+    }
+
+    /// The items that a card takes next, once the payments that use up its tries have ended.
+    fn waiting_for_turn(&self, terms: &PaymentTerms, today: Day) -> Vec<ItemKey> {
+        if !self.payments.iter().any(Payment::is_charging_card) {
+            return Vec::new();
+        }
+        let is_busy = |own: &Currency| self.collector(*own, today).is_some_and(|by| self.allowed_on(by, today) > today);
+        let currencies = self.ledger.currencies().into_iter().filter(is_busy);
+        let items = currencies.flat_map(|own| self.collections(terms, own, today)).map(|own| own.item);
+        items.filter(|item| item.next_try.is_some_and(|day| day <= today)).map(|item| item.key.clone()).collect()
     }
 
     /// The first day on which an item is as old as a step asks, and enough is overdue in its currency.
@@ -154,6 +173,9 @@ impl Session<'_> {
                 payments.extend(bundles.into_iter().map(|covers| (of_day[0].0, covers)));
             }
             for (day, covers) in payments.into_iter().take(self.payer.room_for_payments()) {
+                if self.payer.collector(currency, today).is_some_and(|by| self.payer.allowed_on(by, today) > today) {
+                    break;
+                }
                 self.plan_collection(currency, day, covers, None);
             }
             self.plan_paybacks((self.payer.payback_due(terms, currency, today), currency), None);

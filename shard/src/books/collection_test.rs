@@ -1,7 +1,7 @@
 //! What a look plans, which steps it takes, and when it leaves a bill to a person.
 
 use super::action::PayerAction;
-use super::payment::NoticeKind::Refused;
+use super::payment::NoticeKind::{Received, Refused};
 use super::payment::PaymentState::{Dropped, Planned};
 use super::payment::RefusalClass::{self, Hard};
 use super::test_payer::{TestPayer, card, day, debit, euro, money, paying};
@@ -55,5 +55,26 @@ fn a_bill_that_is_due_without_any_terms_is_work() {
     for (today, tasks) in [("2026-01-19", &[][..]), ("2026-01-20", &["terms"])] {
         own.go(today);
         assert_eq!(own.tasks(), tasks, "{today}");
+    }
+}
+
+#[test]
+fn a_card_gets_no_more_tries_at_once_than_it_may_refuse() {
+    for (answer, rounds) in [(Received, [10, 10, 5]), (Refused(RefusalClass::Soft), [10, 0, 0])] {
+        let mut own = TestPayer::on("2026-01-20");
+        own.terms[0].bundle = false;
+        (0..25).for_each(|_| own.bill("5", "2026-01-01"));
+        own.act(&card("tok")).unwrap();
+        for expected in rounds {
+            let before = own.payer.payments.len();
+            own.go("2026-01-20");
+            assert_eq!(own.payer.payments.len() - before, expected, "{answer:?}");
+            assert_eq!(own.steps().is_empty(), expected > 0, "a bill that waits for its turn raises no step");
+
+            let on_request = PayerAction::Pay { reference: "now".into(), items: Vec::new() };
+            assert!(own.act(&on_request).is_err());
+            own.send();
+            (before..before + expected).for_each(|at| own.tell(at, answer, "0"));
+        }
     }
 }

@@ -125,9 +125,6 @@ impl Journal {
     /// Each event is checked by itself, since two mistakes could cancel each other in a total.
     fn add(&mut self, own: Transaction, by: JournalDetail) -> Result<(), Error> {
         check_balance(&own)?;
-        if own.postings.iter().all(|posting| posting.amount.is_zero()) {
-            return Ok(());
-        }
         if by == JournalDetail::Payer {
             self.by_payer.push(own);
             return Ok(());

@@ -202,7 +202,12 @@ impl<'a> ReturnStage<'_, 'a> {
         if let Some(Successor { refunded, .. }) = successor {
             let mut taxes = others.share(passed, whole)?;
             taxes.add(passed.checked_sub(taxes.amount)?, &own)?;
-            let all = taxes.balances(&refunded).chain([(refunded.clone(), passed)]);
+
+            // The new fee is paid at today's exchange rate, so that is the one at which the refund must keep its worth.
+            let exchange = exchange_of(self.input, payer);
+            let worth = passed.checked_add(exchange_difference(posted[0], balance, exchange.as_ref(), passed))?;
+            let taxes = taxes.share(worth, passed)?;
+            let all = taxes.balances(&refunded).chain([(refunded.clone(), worth)]);
             all.for_each(|(key, amount)| self.take_off(payer, key, -amount));
         }
 

@@ -70,6 +70,23 @@ fn a_refund_is_kept_with_the_taxes_that_it_had() {
 }
 
 #[test]
+fn a_refund_keeps_its_worth_in_another_currency() {
+    // The switch charges 3,344 at the new rate, less 3,040 at the old one. 3,003 come back at the new one, less 550.
+    for (rate, november, december) in [("1.25", "836", "-3203.75"), ("0.9", "-334.4", "-2152.7")] {
+        let rest = r#""changes":[{"from":"2024-11-01","plan":"up"}],"to":"2024-12-02""#;
+        let mut store = yearly("days", rest);
+        let rates = json!([{"effective": "2024-09-01", "rate": "1.1"}, {"effective": "2024-11-01", "rate": rate}]);
+        let euros = json!({"id": "euros", "mechanism": "currency", "from": "USD", "to": "EUR", "rates": rates});
+        let main = format!(r#"{{"id":"main","plan":"year","from":"2024-09-01",{rest}}}"#);
+        store.contract_from("2024-09", &format!(r#""clauses":[{euros}],"subscriptions":[{main}]"#));
+        store.close("2024-09");
+        refund(&mut store, "550");
+        store.close("2024-10");
+        assert_eq!([store.close("2024-11"), store.close("2024-12")].concat(), money(&[november, december]));
+    }
+}
+
+#[test]
 fn a_refund_stays_when_another_fee_takes_the_place() {
     // The switch costs what it costs without a refund. The refund counts when the new fee ends.
     for (prorate, plan, refunded, november, december) in [

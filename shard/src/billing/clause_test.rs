@@ -43,6 +43,36 @@ fn sentences(bodies: &[BillBody]) -> Vec<String> {
 }
 
 #[test]
+fn the_sentence_of_a_tier_comes_to_its_amount() {
+    fn check(model: &str, tier: Value, expected: &str) {
+        let catalogue = json!({
+            "meters": [{"id": "box", "service": "ec2", "usage_type": "box"}],
+            "skus": [{"id": "box", "match": {"service": "ec2"}, "unit": "Hrs", "price": "p"}],
+            "prices": [{"id": "p", "model": model, "tiers": [tier]}],
+        });
+        let bodies = Case::with(catalogue, json!(["a"]), json!([])).usage(&["a ec2 box - 100"]).fold();
+        let text = &explain(&bodies[0], 1).unwrap().steps[0].text;
+        assert!(text.starts_with(&format!("line 1: {expected}")), "{text}");
+    }
+    check("graduated", json!({"rate": "0.2"}), "20.00 USD for 100 Hrs of box at 0.2 each, price p");
+    check(
+        "graduated",
+        json!({"rate": "0.2", "flat": "1"}),
+        "21.00 USD for 100 Hrs of box at 0.2 each, which is 20.00 USD, and 1.00 USD by the tier's flat amount",
+    );
+    check(
+        "graduated",
+        json!({"rate": "0.2", "cap": "15"}),
+        "15.00 USD for 100 Hrs of box at 0.2 each, which is 20.00 USD, and -5.00 USD by",
+    );
+    check(
+        "stairstep",
+        json!({"flat": "150"}),
+        "150.00 USD for 100 Hrs of box at 0 each, which is 0.00 USD, and 150.00 USD by",
+    );
+}
+
+#[test]
 fn every_clause_says_what_it_did() {
     fn check(own: Value, usage: &[&str], expected: &[&str]) {
         let mut list = if own.is_array() { own } else { json!([own]) };

@@ -13,8 +13,9 @@ use super::return_stage::GOES_BACK;
 use super::stage_amount::USED_SINCE;
 use super::view::LineView;
 use super::year_to_date::YEAR_TO_DATE;
-use crate::base::money::{Money, Rate};
+use crate::base::money::{Money, Rate, SCALE};
 use crate::base::time::{DAY, Period};
+use crate::base::wide::power_of_ten;
 use crate::contract::balance::BalanceKind;
 use crate::pricing::order::Stage;
 
@@ -168,7 +169,7 @@ fn sentence(body: &BillBody, line: &Line) -> String {
             let range = range(tier, "tier");
             let each = match package {
                 Some(size) => format!("at {rate} per started package of {size} {unit}"),
-                None => format!("at {rate} each"),
+                None => format!("at {rate} each{}", beside_rate(body, line)),
             };
             format!("{start} for {quantity} {unit} of {sku} {each}, price {price}{range} ({catalogue})")
         }
@@ -370,6 +371,20 @@ fn clause_sentence(body: &BillBody, line: &Line) -> String {
             format!("{verb} {share} percent of {base} left of {sku} by the lines below")
         }
     }
+}
+
+/// What a tier's line has beside quantity times rate; nothing where that is less than a cent. A body names no flat
+/// amount and no cap, so only the difference can be told.
+fn beside_rate(body: &BillBody, line: &Line) -> String {
+    let currency = body.priced_in();
+    let words = |(quantity, rate)| {
+        let by_rate = Money::of(quantity, rate)?;
+        let rest = line.amount.checked_sub(by_rate)?;
+        let is_told = rest.0.saturating_abs() >= power_of_ten(SCALE - currency.minor_unit());
+        let (by_rate, rest) = (by_rate.in_currency(currency), rest.in_currency(currency));
+        is_told.then(|| format!(", which is {by_rate}, and {rest} by the tier's flat amount, cap or rounding"))
+    };
+    line.quantity.zip(line.rate).and_then(words).unwrap_or_default()
 }
 
 /// Where a ladder over a contract year began in this cycle; nothing of another ladder.

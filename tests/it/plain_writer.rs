@@ -18,7 +18,7 @@ use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::input::{Counter, FoldInput};
 use reckoner_shard::billing::plain_bill::{PlainCustomer, PlainWriter};
 use reckoner_shard::contract::terms::Contract;
-use reckoner_shard::pricing::catalogue::Catalogue;
+use reckoner_shard::pricing::catalogue::{Catalogue, Meter};
 use reckoner_shard::usage::series::SeriesKey;
 use reckoner_tests::compare::key_of;
 use reckoner_tests::draw::words::{chance, decimal, one};
@@ -78,13 +78,28 @@ fn compare(seed: u64, met: &mut BTreeMap<&'static str, u32>) {
     let Some(mut writer) = PlainWriter::new(catalogue.clone(), cycle, machine) else { return };
     let Some(mut terms) = writer.terms(contract_of("anybody", first.start())) else { return };
 
+    let (mut since, mut series, mut counters) = (first.start(), Vec::<(SeriesKey, _, _)>::new(), Vec::new());
     for name in NAMES.into_iter().chain([&*"long".repeat(32)]) {
-        let since = Timestamp(first.start().0 + rng.random_range(0..31) * DAY);
+        // The writer remembers what bills share, so many a customer differs from the one before in a single thing.
+        if chance(rng, 50) {
+            since = Timestamp(first.start().0 + rng.random_range(0..31) * DAY);
+        }
         let (contract, name) = (contract_of(name, since), AccountId::new(name).unwrap());
+        let is_alike = !series.is_empty() && chance(rng, 50);
+        series.retain(|_| is_alike);
+        counters.retain(|_| is_alike);
+        for ((key, meter, counted), (_, same)) in series.iter_mut().zip(&mut counters) {
+            key.account = name.clone();
+            if chance(rng, 20) {
+                *counted = draw_counter(rng, catalogue.meter(*meter));
+                *same = *counted;
+            }
+        }
+        series.reverse();
+        counters.reverse();
 
         // Only series that the writer takes are used.
-        let (mut series, mut counters) = (Vec::<(SeriesKey, _, _)>::new(), Vec::new());
-        for _ in 0..rng.random_range(0..12) {
+        for _ in 0..if is_alike { 0 } else { rng.random_range(0..12) } {
             let meter = one(rng, list(&document, "meters"));
             let (key, id) = (key_of(&usage::series(rng, meter, name.to_string())), meter["id"].as_str().unwrap());
             let may_share = chance(rng, 10);
@@ -93,8 +108,7 @@ fn compare(seed: u64, met: &mut BTreeMap<&'static str, u32>) {
                 continue;
             };
             let index = catalogue.meter_by_id(id).unwrap();
-            let value = draw_value(rng, catalogue.meter(index).scale).min(catalogue.meter(index).ceiling);
-            let counted = (value, rng.random_range(1..300));
+            let counted = draw_counter(rng, catalogue.meter(index));
             series.push((key, index, counted));
             counters.push((item, counted));
         }
@@ -200,7 +214,12 @@ fn draw_contract(rng: &mut SmallRng, catalogue: &Value, first: CycleId) -> Strin
         clauses.retain(|own| own["mechanism"] == "percent" && own["trigger"].is_null() && own["base"] != "stage");
     }
     for at in 0..if takes_more { rng.random_range(0..4) } else { 0 } {
-        let percent = json!({ "mechanism": "percent", "kind": "cross_service", "percent": decimal(rng, 100, 9) });
+        let mut percent = json!({ "mechanism": "percent", "kind": "cross_service", "percent": decimal(rng, 100, 9) });
+        match rng.random_range(0..6) {
+            0 => percent["scope"] = json!({ "account": "root*" }),
+            1 => percent["exclude"] = json!([{ "payer": "r*" }]),
+            _ => (),
+        }
         let tax = terms::clause(rng, ("tax", "tax"), (&hierarchy, effective), catalogue).filter(|_| chance(rng, 50));
         let included = |mut tax: Value| {
             tax["included"] = json!(chance(rng, 20));
@@ -225,15 +244,16 @@ fn draw_contract(rng: &mut SmallRng, catalogue: &Value, first: CycleId) -> Strin
 }
 
 /// A counter: often exactly at a tier's bound, at times nothing, below zero, or huge.
-fn draw_value(rng: &mut SmallRng, scale: u32) -> i128 {
-    let unit = 10_i128.pow(scale);
-    match rng.random_range(0..20) {
+fn draw_counter(rng: &mut SmallRng, meter: &Meter) -> (i128, u64) {
+    let unit = 10_i128.pow(meter.scale);
+    let value = match rng.random_range(0..20) {
         0 => 0,
         1 => -unit,
         2 => rng.random_range(1..1_i128 << 80),
         3..9 => rng.random_range(1..20) * 5 * unit,
         _ => rng.random_range(1..=120 * unit),
-    }
+    };
+    (value.min(meter.ceiling), rng.random_range(1..300))
 }
 
 fn input<'a>(

@@ -46,15 +46,28 @@ pub fn divide(numerator: I256, denominator: I256, mode: Rounding) -> I256 {
     if take_away { away } else { quotient }
 }
 
+/// `a * b`; `None` on overflow. Nearly all factors fit 64 bits, and their product needs no check.
+#[inline]
+pub fn product(a: i128, b: i128) -> Option<i128> {
+    match (i64::try_from(a), i64::try_from(b)) {
+        (Ok(a), Ok(b)) => Some(i128::from(a) * i128::from(b)),
+        _ => a.checked_mul(b),
+    }
+}
+
 /// `a * b / c` in 256 bits, rounded once; `None` where the result does not fit 128 bits.
 pub fn multiply_divide(a: i128, b: i128, c: i128, mode: Rounding) -> Option<i128> {
     // Nearly all amounts are above zero and need no more than 128 bits, which is several times faster.
-    if let Some(product) = a.checked_mul(b).filter(|product| *product >= 0 && c > 0 && mode == Rounding::HalfUp) {
+    if let Some(product) = product(a, b).filter(|product| *product >= 0 && c > 0 && mode == Rounding::HalfUp) {
         let quotient = (product as u128 / c as u128) as i128;
         let rest = product - quotient * c;
         return Some(quotient + i128::from(rest >= c - rest));
     }
+    multiply_divide_wide(a, b, c, mode)
+}
 
+#[inline(never)]
+fn multiply_divide_wide(a: i128, b: i128, c: i128, mode: Rounding) -> Option<i128> {
     // Two 128-bit factors always fit 256 bits.
     let product = I256::from(a) * I256::from(b);
     i128::try_from(divide(product, I256::from(c), mode)).ok()

@@ -30,7 +30,7 @@ fn prorata_narrow(total: i128, weights: &[i128]) -> Option<Vec<i128>> {
     let mut left = total;
     for (index, weight) in weights.iter().enumerate() {
         let product = total * weight;
-        let part = product / sum;
+        let part = (product as u128 / sum as u128) as i128;
         left -= part;
         parts.push(part);
         rests.push((std::cmp::Reverse(product - part * sum), index));

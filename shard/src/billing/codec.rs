@@ -22,7 +22,7 @@ pub const BODY_FORMAT: u32 = 1;
 
 /// The canonical bytes of a body.
 pub fn encode(body: &BillBody) -> Vec<u8> {
-    Writer::default().body(body).encode_to_vec()
+    Writer::with_room(body).body(body).encode_to_vec()
 }
 
 /// Reads what [`encode`] wrote.
@@ -43,7 +43,6 @@ pub fn body_hash(bytes: &[u8]) -> [u8; 32] {
 type NumberTable<K> = HashMap<K, u32, FixedState>;
 
 /// Gives each distinct value a number, in order of first use.
-#[derive(Default)]
 struct Writer<'a> {
     strings: Vec<String>,
     string_numbers: NumberTable<&'a str>,
@@ -61,6 +60,20 @@ enum SourceKey<'a> {
 }
 
 impl<'a> Writer<'a> {
+    /// With tables that a small bill does not outgrow. A large one repeats most of its values.
+    fn with_room(body: &BillBody) -> Self {
+        let (items, lines) = (body.items.len().min(64), body.lines.len().min(128));
+        let strings = 8 + 4 * items + lines;
+        Writer {
+            strings: Vec::with_capacity(strings),
+            string_numbers: NumberTable::with_capacity_and_hasher(strings, FixedState::default()),
+            dimensions: Vec::with_capacity(items),
+            dimension_numbers: NumberTable::with_capacity_and_hasher(items, FixedState::default()),
+            sources: Vec::with_capacity(lines),
+            source_numbers: NumberTable::with_capacity_and_hasher(lines, FixedState::default()),
+        }
+    }
+
     fn string(&mut self, text: &'a str) -> u32 {
         let next = self.strings.len() as u32;
         *self.string_numbers.entry(text).or_insert_with(|| {

@@ -571,14 +571,15 @@ pub(super) fn check_bills(cycle: CycleId, bills: &[BillHash]) -> Result<(), Refu
 
 /// Hash of a bill, envelope and body: what the payer's next bill names. Everything but `hash` itself goes in.
 pub fn bill_hash(bill: &IssuedBill) -> Hash {
-    let mut hasher = blake3::Hasher::new();
-    hasher.update(b"reckoner bill 1");
-    hasher.update(&(bill.payer.as_str().len() as u32).to_le_bytes());
-    hasher.update(bill.payer.as_str().as_bytes());
-    hasher.update(bill.currency.as_str().as_bytes());
-    hasher.update(&bill.body_hash);
-    hasher.update(&bill.number.to_le_bytes());
-    hasher.update(&bill.issued_at.0.to_le_bytes());
-    hasher.update(&bill.previous);
-    *hasher.finalize().as_bytes()
+    // One call of the hash is cheaper than a call for each field.
+    let (payer, mut bytes) = (bill.payer.as_str().as_bytes(), Vec::with_capacity(256));
+    bytes.extend_from_slice(b"reckoner bill 1");
+    bytes.extend_from_slice(&(payer.len() as u32).to_le_bytes());
+    bytes.extend_from_slice(payer);
+    bytes.extend_from_slice(bill.currency.as_str().as_bytes());
+    bytes.extend_from_slice(&bill.body_hash);
+    bytes.extend_from_slice(&bill.number.to_le_bytes());
+    bytes.extend_from_slice(&bill.issued_at.0.to_le_bytes());
+    bytes.extend_from_slice(&bill.previous);
+    *blake3::hash(&bytes).as_bytes()
 }

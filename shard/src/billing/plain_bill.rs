@@ -2,8 +2,9 @@
 //! [`super::fold::fold`] and `encode` make the same bytes. It has no rule of its own. Ladders, fees, shares and
 //! rounding are the general fold's functions; it only leaves out what one account never needs.
 //!
-//! Which terms it takes is in `plain_terms.rs`, its bytes in `plain_codec.rs`. Pages of history keep such a bill as its
-//! counters, so what this writes for a version of the machine must never change.
+//! Which terms it takes is in `plain_terms.rs`, its items are in `plain_items.rs`, and its bytes in `plain_codec.rs`.
+//! Pages of history keep such a bill as its counters, so what this writes for a version of the machine must never
+//! change.
 
 use std::sync::Arc;
 
@@ -11,18 +12,20 @@ use ethnum::I256;
 
 use super::attribute::prorata;
 use super::bill::{ContractVersion, Source};
-use super::plain_codec::{ItemNames, PartId, PlainLine, Summary};
+use super::plain_codec::{PartId, PlainItem, PlainLine, Summary};
+pub use super::plain_items::ItemCounter;
+use super::plain_items::{ItemLists, ListedItem};
 use super::plain_terms::{DayTerms, PriceList, Step};
 pub use super::plain_terms::{ItemId, PlainTerms};
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::base::money::{Money, Quantity, Rate, SCALE, checked_sum};
 use crate::base::time::{CycleId, HOUR, Timestamp};
-use crate::base::wide::{Rounding, divide, power_of_ten};
-use crate::contract::scope::Subject;
+use crate::base::wide::{Rounding, divide, power_of_ten, product};
 use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::pricing::catalogue::{Catalogue, Convert};
 use crate::pricing::order::Stage;
+use crate::pricing::rate::Slice;
 use crate::usage::series::Dimensions;
 
 /// What sets one customer's bill apart from the others on its terms.
@@ -32,8 +35,8 @@ pub struct PlainCustomer<'a> {
     pub since: Timestamp,
     /// Of its own contract.
     pub contract_hash: Hash,
-    /// The sum at the meter's scale and the records of each item that has any.
-    pub counters: &'a [(ItemId, (i128, u64))],
+    /// Of each item that has records.
+    pub counters: &'a [ItemCounter],
 }
 
 /// A body that was written.
@@ -51,21 +54,22 @@ pub struct PlainWriter {
     /// Of the cycle.
     hours: i128,
     rounding: PartId,
+    lists: ItemLists,
     /// Of the current bill; kept for their memory.
-    items: Vec<Item>,
-    taxes: Vec<ItemNames>,
-    lines: Vec<PlainLine>,
+    counters: Vec<ItemCounter>,
+    draft: PlainDraft,
 }
 
-/// A series or a fee of the current bill.
-struct Item {
-    id: ItemId,
-    counted: (i128, u64),
-    /// The time at which it meets clauses.
-    at: Timestamp,
-    quantity: Quantity,
-    /// What its lines come to so far.
-    net: Money,
+/// The current bill.
+#[derive(Default)]
+struct PlainDraft {
+    /// Those of its list, then those of taxes.
+    items: Vec<PlainItem>,
+    /// What the lines of each listed item come to so far.
+    nets: Vec<Money>,
+    lines: Vec<PlainLine>,
+    /// What a percentage is taken off; kept for its memory.
+    bases: Vec<i128>,
 }
 
 impl PlainWriter {
@@ -74,10 +78,16 @@ impl PlainWriter {
         let mut prices = PriceList::new(catalogue, cycle)?;
         let rounding = prices.codec.source(&Source::Rounding, None);
         let hours = i128::from((cycle.end().0 - cycle.start().0) / HOUR);
-        Some(PlainWriter { prices, machine, hours, rounding, items: Vec::new(), taxes: Vec::new(), lines: Vec::new() })
+        let (lists, counters, draft) = Default::default();
+        Some(PlainWriter { prices, machine, hours, rounding, lists, counters, draft })
     }
 
-    /// Prepares what a meter counts; `None` where its price is not plain. Ask once and keep the answer.
+    /// How many items it has prepared. Its memory grows with them.
+    pub fn prepared(&self) -> usize {
+        self.prices.prepared()
+    }
+
+    /// Prepares what a meter counts; `None` where its price is not plain. The answer never changes.
     pub fn item(&mut self, meter: &str, dimensions: &Arc<Dimensions>) -> Option<ItemId> {
         self.prices.usage(meter, dimensions)
     }
@@ -90,112 +100,118 @@ impl PlainWriter {
     /// `None` where the bill is not plain after all: usage is below zero, series share a ladder, a fee may come back,
     /// or an amount overflows.
     pub fn write(&mut self, terms: &mut PlainTerms, customer: &PlainCustomer<'_>) -> Option<PlainBody<'_>> {
-        let day = terms.of_day(&mut self.prices, customer.since)?;
-        self.list_items(customer, day)?;
-        if self.items.is_empty() {
+        let PlainWriter { prices, counters, draft, .. } = self;
+        counters.clear();
+        counters.extend(customer.counters.iter().filter(|(_, (value, _))| *value != 0));
+        if counters.iter().any(|(_, (value, _))| *value < 0) {
+            return None;
+        }
+
+        // Customers who have used the same things share a list, whichever they have used first.
+        counters.sort_unstable_by_key(|(id, _)| *id);
+        let day = terms.of_day(prices, customer.since)?;
+        let list = self.lists.of(prices, day, customer.name, counters)?;
+        if list.items.is_empty() {
             return Some(PlainBody { bytes: None, payable: Money::ZERO });
         }
 
         // Stage by stage, as the general fold goes.
-        self.lines.clear();
-        self.taxes.clear();
-        (0..self.items.len()).try_for_each(|item| self.charge(item, day))?;
-        for step in &mut day.steps {
-            match step {
-                Step::Percent { clause, share, source, fees } => {
-                    self.take_off(customer.name, (clause, fees), *share, *source)?
-                }
-                Step::Tax { .. } => self.tax(customer.name, step)?,
+        draft.clear();
+        for item in &list.items {
+            match item.counter {
+                Some(at) => draft.charge_usage(prices, item, counters[at as usize].1, self.hours)?,
+                None => draft.charge_fees(prices, item, day)?,
             }
         }
-        let total = checked_sum(self.lines.iter().map(|line| line.amount))?;
-        let payable = self.prices.catalogue.rounding.round(total)?;
+        for (at, step) in day.steps.iter_mut().enumerate() {
+            match *step {
+                Step::Percent { stage, share, source, .. } => {
+                    draft.take_off(list.discounted_by(at), stage, share, source)?
+                }
+                Step::Tax { .. } => draft.tax(prices, &list.items, customer.name, step)?,
+            }
+        }
+        let total = checked_sum(draft.lines.iter().map(|line| line.amount))?;
+        let payable = prices.catalogue.rounding.round(total)?;
         if payable != total {
             let (stage, source, amount) = (Stage::Rounding, self.rounding, payable.checked_sub(total)?);
-            self.lines.push(PlainLine { stage, item: None, source, base: None, quantity: None, amount });
+            draft.lines.push(PlainLine { stage, item: None, source, base: None, quantity: None, amount });
         }
         Some(PlainBody { bytes: Some(self.encode(terms, customer, (total, payable))), payable })
     }
 
-    /// Lists what was used or is subscribed to, by SKU and dimensions.
-    fn list_items(&mut self, customer: &PlainCustomer<'_>, day: &DayTerms) -> Option<()> {
-        let (items, prices) = (&mut self.items, &mut self.prices);
-        let new = |id, counted, at| Item { id, counted, at, quantity: Quantity::ZERO, net: Money::ZERO };
-        items.clear();
-        // Series come newest first, and the other way round they are mostly in order already.
-        for (id, counted) in customer.counters.iter().rev().filter(|(_, (value, _))| *value != 0) {
-            let id = day.forms.get(&prices[*id].sku).map_or(Some(*id), |form| prices.in_plan(*id, *form))?;
-            let shares_allowance =
-                |other: &Item| prices[other.id].sku == prices[id].sku && day.allowances.contains_key(&prices[id].sku);
-            if counted.0 < 0
-                || items.iter().any(|other| prices[other.id].pool == prices[id].pool || shares_allowance(other))
-            {
-                return None;
-            }
-            items.push(new(id, *counted, day.at));
-        }
-        for fee in &day.fees {
-            if items.iter().all(|other| other.id != fee.item) {
-                items.push(new(fee.item, (0, 0), fee.part.from.max(prices.cycle.start())));
-            }
-        }
-        let key = |item: &Item| (&prices.catalogue.sku(prices[item.id].sku).id, &prices[item.id].dimensions);
-        let order = |item: &Item| prices[item.id].order;
-        items.sort_by(|one, other| order(one).cmp(&order(other)).then_with(|| key(one).cmp(&key(other))));
-        Some(())
+    fn encode(&mut self, terms: &PlainTerms, customer: &PlainCustomer<'_>, (total, payable): (Money, Money)) -> &[u8] {
+        #[cfg(test)]
+        injected_bug::meet(&mut self.draft.lines);
+        let PriceList { catalogue, cycle, codec, .. } = &mut self.prices;
+        let version = |own: &Contract| ContractVersion { effective: own.effective, hash: customer.contract_hash };
+        let (contract, stages, machine) = (terms.contract.as_ref().map(version), &terms.stages, self.machine);
+        let summary = Summary { catalogue, cycle: *cycle, machine, contract, stages, total, payable };
+        codec.write(customer.name.as_str(), &self.draft.items, &self.draft.lines, &summary)
+    }
+}
+
+/// Every step is `None` on overflow.
+impl PlainDraft {
+    fn clear(&mut self) {
+        self.items.clear();
+        self.nets.clear();
+        self.lines.clear();
     }
 
-    /// Adds the lines of an item's price, or of its fees.
-    fn charge(&mut self, at: usize, day: &DayTerms) -> Option<()> {
-        let (item, lines, catalogue) = (&mut self.items[at], &mut self.lines, &self.prices.catalogue);
-        let own = &self.prices[item.id];
-        let mut add = |source, quantity, amount| {
-            let (stage, quantity) = (Stage::Usage, Some(quantity));
-            lines.push(PlainLine { stage, item: Some(at as u32), source, base: None, quantity, amount });
-            item.net.checked_add(amount).map(|net| item.net = net)
-        };
-        if own.pool.is_none() {
-            let mut fees = day.fees.iter().filter(|fee| fee.item == item.id);
-            return fees.try_for_each(|fee| add(fee.source, fee.quantity, fee.amount));
-        }
+    /// Adds an item with the lines of its fees.
+    fn charge_fees(&mut self, prices: &PriceList, item: &ListedItem, day: &DayTerms) -> Option<()> {
+        self.begin(PlainItem::uncounted(prices[item.id].names));
+        let mut fees = day.fees.iter().filter(|fee| fee.item == item.id);
+        fees.try_for_each(|fee| self.charge(fee.source, fee.quantity, fee.amount))
+    }
 
-        let sku = catalogue.sku(own.sku);
-        let price = catalogue.price(sku.price);
-        item.quantity = converted(item.counted.0, own.names.scale, sku.convert, self.hours)?;
-        let mut left = item.quantity;
-        if let Some((units, source)) = day.allowances.get(&own.sku).filter(|_| !left.is_zero()) {
-            add(*source, left.min(*units), Money::ZERO)?;
-            left = left.checked_sub(left.min(*units))?;
+    /// Adds an item with the lines of its price. `hours` are those of the cycle.
+    fn charge_usage(&mut self, prices: &PriceList, item: &ListedItem, counted: (i128, u64), hours: i128) -> Option<()> {
+        let own = &prices[item.id];
+        let sku = prices.catalogue.sku(own.sku);
+        let price = prices.catalogue.price(sku.price);
+        let mut left = converted(counted.0, own.scale, sku.convert, hours)?;
+        self.begin(PlainItem { names: own.names, counted, quantity: left });
+
+        if let Some((units, source)) = item.allowance.filter(|_| !left.is_zero()) {
+            self.charge(source, left.min(units), Money::ZERO)?;
+            left = left.checked_sub(left.min(units))?;
         }
         let free = price.free_units.min(left);
         if !free.is_zero() {
-            add(own.free, free, Money::ZERO)?;
+            self.charge(own.free, free, Money::ZERO)?;
         }
-        let slices = price.ladder.charge(left.checked_sub(free)?)?;
-        let mut slices = slices.into_iter().filter(|slice| !slice.quantity.is_zero() || !slice.amount.is_zero());
-        slices.try_for_each(|slice| add(own.tiers[slice.tier], slice.quantity, slice.amount))
+        let charge = |slice: Slice| self.charge(own.tiers[slice.tier], slice.quantity, slice.amount);
+        price.ladder.for_each_slice(left.checked_sub(free)?, charge)
     }
 
-    /// Takes a share off all items in a clause's scope together, and divides it over them.
-    fn take_off(
-        &mut self,
-        name: &AccountId,
-        (clause, fees): (&Clause, &[ItemId]),
-        share: Rate,
-        source: PartId,
-    ) -> Option<()> {
-        let holds = |item: &Item| fees.contains(&item.id) || clause.holds(&subject(&self.prices, item, name));
-        let owes = |item: &Item| item.net > Money::ZERO && holds(item);
-        let mut places = Vec::with_capacity(self.items.len());
-        places.extend((0..self.items.len()).filter(|at| owes(&self.items[*at])));
-        let bases: Vec<i128> = places.iter().map(|at| self.items[*at].net.0).collect();
-        let whole = checked_sum(bases.iter().copied().map(Money))?;
-        for (at, part) in places.into_iter().zip(prorata(whole.share(share)?.min(whole).0, &bases)) {
-            let (base, stage) = (self.items[at].net, clause.stages()[0]);
-            let amount = -Money(part).min(base);
+    fn begin(&mut self, item: PlainItem) {
+        self.items.push(item);
+        self.nets.push(Money::ZERO);
+    }
+
+    /// Adds a line to the newest item.
+    #[inline(always)]
+    fn charge(&mut self, source: PartId, quantity: Quantity, amount: Money) -> Option<()> {
+        let (stage, at, quantity) = (Stage::Usage, self.nets.len() - 1, Some(quantity));
+        self.nets[at] = self.nets[at].checked_add(amount)?;
+        self.lines.push(PlainLine { stage, item: Some(at as u32), source, base: None, quantity, amount });
+        Some(())
+    }
+
+    /// Takes a share off some items together, and divides it over them.
+    fn take_off(&mut self, discounted: &[bool], stage: Stage, share: Rate, source: PartId) -> Option<()> {
+        let owes = |at: usize, net: Money| discounted[at] && net > Money::ZERO;
+        self.bases.clear();
+        self.bases.extend(self.nets.iter().enumerate().filter(|(at, net)| owes(*at, **net)).map(|(_, net)| net.0));
+        let whole = checked_sum(self.bases.iter().copied().map(Money))?;
+
+        let parts = prorata(whole.share(share)?.min(whole).0, &self.bases);
+        for ((at, net), part) in self.nets.iter_mut().enumerate().filter(|(at, net)| owes(*at, **net)).zip(parts) {
+            let (item, base, amount) = (Some(at as u32), Some(*net), -Money(part).min(*net));
             if !amount.is_zero() {
-                self.items[at].net = base.checked_add(amount)?;
-                let (item, base) = (Some(at as u32), Some(base));
+                *net = net.checked_add(amount)?;
                 self.lines.push(PlainLine { stage, item, source, base, quantity: None, amount });
             }
         }
@@ -203,66 +219,42 @@ impl PlainWriter {
     }
 
     /// Adds a line for each rate and service, rounded once.
-    fn tax(&mut self, name: &AccountId, step: &mut Step) -> Option<()> {
+    fn tax(&mut self, prices: &mut PriceList, listed: &[ListedItem], name: &AccountId, step: &mut Step) -> Option<()> {
         let Step::Tax { clause: Clause { id, mechanism: Mechanism::Tax(tax), .. }, sources, items } = step else {
             return None;
         };
-        let taxed = |item: &Item| {
-            let rate = tax.rate_of(&subject(&self.prices, item, name))?;
-            Some((rate, self.prices[item.id].dimensions.clone(), item.net))
+        let taxed = |(item, net): (&ListedItem, &Money)| {
+            Some((tax.rate_of(&item.subject(prices, name))?, prices[item.id].dimensions.clone(), *net))
         };
-        let mut taxed: Vec<(usize, Arc<Dimensions>, Money)> = self.items.iter().filter_map(taxed).collect();
+        let mut taxed: Vec<(usize, Arc<Dimensions>, Money)> = listed.iter().zip(&self.nets).filter_map(taxed).collect();
         taxed.sort_by(|one, other| (one.0, &one.1.service).cmp(&(other.0, &other.1.service)));
 
         for some in taxed.chunk_by(|one, next| (one.0, &one.1.service) == (next.0, &next.1.service)) {
             let (rate, service, base) = (some[0].0, &some[0].1.service, checked_sum(some.iter().map(|own| own.2))?);
-            let amount = self.prices.catalogue.rounding.share(base, tax.rates[rate].share)?;
+            let amount = prices.catalogue.rounding.share(base, tax.rates[rate].share)?;
             if amount.is_zero() {
                 continue;
             }
-            let names = items.of(service, id, name, &mut self.prices.codec);
-            let at = self.taxes.iter().position(|own| own.dimensions == names.dimensions).unwrap_or_else(|| {
-                self.taxes.push(names);
-                self.taxes.len() - 1
+            let names = items.of(service, id, name, &mut prices.codec);
+            let at = self.items.iter().position(|own| own.names == names).unwrap_or_else(|| {
+                self.items.push(PlainItem::uncounted(names));
+                self.items.len() - 1
             });
-            let (item, source) = (Some((self.items.len() + at) as u32), sources[rate]);
+            let (item, source) = (Some(at as u32), sources[rate]);
             self.lines.push(PlainLine { stage: Stage::Tax, item, source, base: Some(base), quantity: None, amount });
         }
         Some(())
-    }
-
-    fn encode(&mut self, terms: &PlainTerms, customer: &PlainCustomer<'_>, (total, payable): (Money, Money)) -> &[u8] {
-        #[cfg(test)]
-        injected_bug::meet(&mut self.lines);
-        self.prices.codec.begin(customer.name.as_str());
-        for item in &self.items {
-            let names = self.prices[item.id].names;
-            self.prices.codec.item(&names, item.counted, item.quantity);
-        }
-        let PriceList { catalogue, cycle, codec, .. } = &mut self.prices;
-        self.taxes.iter().for_each(|names| codec.item(names, (0, 0), Quantity::ZERO));
-        self.lines.iter().for_each(|line| codec.line(line));
-
-        let version = |own: &Contract| ContractVersion { effective: own.effective, hash: customer.contract_hash };
-        let (contract, stages, machine) = (terms.contract.as_ref().map(version), &terms.stages, self.machine);
-        codec.finish(&Summary { catalogue, cycle: *cycle, machine, contract, stages, total, payable })
     }
 }
 
 /// A counter in the priced unit (BILLING.md decision 6). `None` on overflow.
 fn converted(value: i128, scale: u32, convert: Convert, hours: i128) -> Option<Quantity> {
     if convert.divide == Quantity::ONE && !convert.by_hours_of_cycle {
-        return value.checked_mul(power_of_ten(SCALE - scale)).map(Quantity);
+        return product(value, power_of_ten(SCALE - scale)).map(Quantity);
     }
     let divisor = I256::from(convert.divide.0) * I256::from(if convert.by_hours_of_cycle { hours } else { 1 });
     let scaled = I256::from(value) * I256::from(power_of_ten(2 * SCALE - scale));
     i128::try_from(divide(scaled, divisor, Rounding::HalfUp)).ok().map(Quantity)
-}
-
-fn subject<'a>(prices: &'a PriceList, item: &Item, name: &'a AccountId) -> Subject<'a> {
-    let own = &prices[item.id];
-    let sku = prices.catalogue.sku(own.sku).id.as_str();
-    Subject { sku, dimensions: &own.dimensions, account: name.as_str(), group: "", payer: name.as_str(), at: item.at }
 }
 
 /// A bug that a test injects: the first line of a bill is off by the least amount.

@@ -3,6 +3,7 @@
 
 use std::borrow::Borrow;
 use std::hash::{Hash, Hasher};
+use std::mem::swap;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
@@ -10,6 +11,7 @@ use prost::Message;
 
 use super::bill::{ContractVersion, FIRST_MACHINE, Source};
 use super::codec::{BODY_FORMAT, source_to_wire};
+use super::memo::Memo;
 use super::wire::{self, stage_number, wide};
 use crate::base::money::{Money, Quantity, Rate};
 use crate::base::packed::{Pack, varint};
@@ -18,14 +20,14 @@ use crate::pricing::catalogue::Catalogue;
 use crate::pricing::order::Stage;
 use crate::usage::series::Dimensions;
 
-/// Names a string, dimensions or a source among all that a codec was told.
+/// Names a string, dimensions, an item or a source among all that a codec was told.
 pub(super) type PartId = u32;
 
 /// The string that stands for the customer's name.
 const CUSTOMER: PartId = 0;
 
 /// What is the same of an item on every bill that has it.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct ItemNames {
     pub dimensions: PartId,
     pub meter: Option<PartId>,
@@ -33,6 +35,22 @@ pub(super) struct ItemNames {
     pub unit: PartId,
     /// Decimals of its counter.
     pub scale: u32,
+}
+
+/// One item of a bill.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PlainItem {
+    pub names: PartId,
+    /// The sum at the meter's scale, and the number of records.
+    pub counted: (i128, u64),
+    pub quantity: Quantity,
+}
+
+impl PlainItem {
+    /// That of a fee or a tax.
+    pub fn uncounted(names: PartId) -> PlainItem {
+        PlainItem { names, counted: (0, 0), quantity: Quantity::ZERO }
+    }
 }
 
 /// One line of a bill.
@@ -165,18 +183,36 @@ impl PartTable<Snippet> {
     }
 }
 
-/// Writes bodies of one catalogue version, one after the other: `begin`, items, lines, `finish`.
-pub(super) struct PlainCodec {
+/// All of a body that does not depend on amounts. Bills with the same items and the same sources of lines share it.
+#[derive(Clone, Default)]
+struct Layout {
+    /// The tables of the body, encoded. The strings are those behind the customer's name.
+    strings: Vec<u8>,
+    dimensions: Vec<u8>,
+    sources: Vec<u8>,
+    /// Numbers in those tables: of the currency and the catalogue's name, of each item's names, of each line's source.
+    head: [u32; 2],
+    items: Vec<ItemNames>,
+    lines: Vec<u32>,
+}
+
+/// All parts that a codec was told.
+struct Parts {
     strings: PartTable<Snippet>,
     /// The strings of attributes, then service, usage type, operation and region.
     dimensions: PartTable<Vec<PartId>>,
+    items: PartTable<ItemNames>,
     sources: PartTable<SourceParts>,
     /// The strings of the currency and of the catalogue's name.
     head: [PartId; 2],
-    items: Vec<u8>,
-    lines: Vec<u8>,
+}
+
+/// Writes bodies of one catalogue version, one after the other.
+pub(super) struct PlainCodec {
+    parts: Parts,
+    layouts: Memo<Layout>,
     /// Kept for their memory.
-    scratch: Scratch,
+    numbers: NumberBuffer,
     body: Vec<u8>,
 }
 
@@ -186,46 +222,84 @@ impl PlainCodec {
         let mut strings = PartTable { parts: vec![Snippet::default()], numbers: vec![UNUSED], ..PartTable::new() };
         let head =
             [catalogue.currency.as_str(), catalogue.name.as_str()].map(|text| strings.id(Snippet::of_string(text)));
-        let (dimensions, sources) = (PartTable::new(), PartTable::new());
-        let (items, lines, body) = Default::default();
-        PlainCodec { strings, dimensions, sources, head, items, lines, scratch: [0; _], body }
+        let (dimensions, items, sources) = (PartTable::new(), PartTable::new(), PartTable::new());
+        let (layouts, numbers, body) = Default::default();
+        PlainCodec { parts: Parts { strings, dimensions, items, sources, head }, layouts, numbers, body }
     }
 
     pub fn string(&mut self, text: &str) -> PartId {
-        self.strings.id(Snippet::of_string(text))
+        self.parts.strings.id(Snippet::of_string(text))
+    }
+
+    pub fn item(&mut self, names: ItemNames) -> PartId {
+        self.parts.items.id(names)
     }
 
     pub fn dimensions(&mut self, own: &Dimensions) -> PartId {
         let attributes = own.attributes.iter().flat_map(|(name, value)| [name, value]);
         let texts = attributes.chain([&own.service, &own.usage_type, &own.operation, &own.region]);
         let strings = texts.map(|text| self.string(text)).collect();
-        self.dimensions.id(strings)
+        self.parts.dimensions.id(strings)
     }
 
     pub fn source(&mut self, source: &Source, rate: Option<Rate>) -> PartId {
         let own = source_to_wire(source, rate, |text| self.string(text));
         let (kind, strings) = (own.kind, [own.id, own.text].map(|id| Some(id).filter(|id| *id != CUSTOMER)));
         let rest = Snippet::new(wire::Source { kind: 0, id: 0, text: 0, ..own }.encode_to_vec());
-        self.sources.id(SourceParts { kind, strings, rest })
+        self.parts.sources.id(SourceParts { kind, strings, rest })
     }
 
-    /// Begins a body. All its parts must have been told by now.
-    pub fn begin(&mut self, customer: &str) {
+    /// Writes a body. All its parts must have been told by now.
+    pub fn write(&mut self, customer: &str, items: &[PlainItem], lines: &[PlainLine], summary: &Summary<'_>) -> &[u8] {
+        let PlainCodec { parts, layouts, numbers, body: out } = self;
+        out.clear();
+        field(out, 1, BODY_FORMAT);
+
+        // A customer who is called like anything else on its bill shares that string.
+        let name = out.len();
+        delimited(out, 2, customer.as_bytes());
+        let customer = parts.strings.ids.get(&out[name..]).copied().unwrap_or(CUSTOMER);
+        let key = |key: &mut Vec<u32>| {
+            key.extend([customer, items.len() as u32]);
+            key.extend(items.iter().map(|item| item.names));
+            key.extend(lines.iter().map(|line| line.source));
+        };
+        let layout = layouts.get(key, |layout| parts.lay_out(customer, items, lines, layout));
+
+        out.extend_from_slice(&layout.strings);
+        summary.write_head(layout.head, out);
+        out.extend_from_slice(&layout.dimensions);
+        numbers.append_to(out, items.iter().zip(&layout.items), |out, (item, names)| out.item(item, names));
+        out.extend_from_slice(&layout.sources);
+        numbers.append_to(out, lines.iter().zip(&layout.lines), |out, (line, source)| out.line(line, *source));
+        let sums = [(17, summary.total), (18, summary.payable)];
+        numbers.append_to(out, sums.into_iter(), |out, (tag, sum)| out.amount(tag, sum.0));
+        unless_zero(out, 33, if summary.machine == FIRST_MACHINE { 0 } else { summary.machine });
+        out
+    }
+}
+
+impl Parts {
+    /// Numbers the parts of a bill in order of their first use.
+    fn lay_out(&mut self, customer: PartId, items: &[PlainItem], lines: &[PlainLine], layout: &mut Layout) {
         self.strings.begin_bill();
         self.dimensions.begin_bill();
         self.sources.begin_bill();
-        self.items.clear();
-        self.lines.clear();
 
-        // A customer who is called like anything else on its bill shares that string.
-        delimited(&mut self.strings.bytes, 2, customer.as_bytes());
-        let id = self.strings.ids.get(self.strings.bytes.as_slice()).copied().unwrap_or(CUSTOMER);
-        self.strings.number(id, |_, _| ());
-        self.head.into_iter().for_each(|id| _ = self.strings.string(id));
+        self.strings.number(customer, |_, _| ());
+        layout.head = self.head.map(|id| self.strings.string(id));
+        layout.items.clear();
+        layout.items.extend(items.iter().map(|item| self.number_item(item.names)));
+        layout.lines.clear();
+        layout.lines.extend(lines.iter().map(|line| self.number_source(line.source)));
+
+        swap(&mut layout.strings, &mut self.strings.bytes);
+        swap(&mut layout.dimensions, &mut self.dimensions.bytes);
+        swap(&mut layout.sources, &mut self.sources.bytes);
     }
 
-    pub fn item(&mut self, names: &ItemNames, (value, records): (i128, u64), quantity: Quantity) {
-        let strings = &mut self.strings;
+    fn number_item(&mut self, item: PartId) -> ItemNames {
+        let (names, strings) = (self.items.parts[item as usize], &mut self.strings);
         let dimensions = self.dimensions.number(names.dimensions, |ids, out| {
             let (attributes, fields) = ids.split_at(ids.len() - 4);
             attributes.iter().for_each(|id| _ = strings.string(*id));
@@ -238,101 +312,110 @@ impl PlainCodec {
         });
         let meter = names.meter.map(|meter| strings.string(meter));
         let (sku, unit) = (strings.string(names.sku), strings.string(names.unit));
-
-        let mut out = Numbers::new(&mut self.scratch);
-        let item = out.begin(12);
-        out.unless_zero(2, dimensions);
-        if let Some(meter) = meter {
-            out.field(3, meter);
-        }
-        out.unless_zero(4, sku);
-        out.unless_zero(5, unit);
-        let counted = out.begin(6);
-        out.amount(1, value);
-        out.unless_zero(2, names.scale);
-        out.unless_zero(3, records);
-        out.end(counted);
-        out.amount(7, quantity.0);
-        out.end(item);
-        out.append_to(&mut self.items);
+        ItemNames { dimensions, meter, sku, unit, scale: names.scale }
     }
 
-    pub fn line(&mut self, line: &PlainLine) {
-        let strings = &mut self.strings;
-        let source = self.sources.number(line.source, |parts, out| {
+    fn number_source(&mut self, source: PartId) -> u32 {
+        self.sources.number(source, |parts, out| {
             nested(out, 14, |out| {
                 field(out, 1, parts.kind);
                 for (tag, id) in (2..).zip(parts.strings) {
-                    unless_zero(out, tag, id.map_or(0, |id| strings.string(id)));
+                    unless_zero(out, tag, id.map_or(0, |id| self.strings.string(id)));
                 }
                 parts.rest.write(out);
             });
-        });
-
-        let mut out = Numbers::new(&mut self.scratch);
-        let begun = out.begin(15);
-        out.field(1, stage_number(line.stage));
-        if let Some(item) = line.item {
-            out.field(2, item);
-        }
-        out.unless_zero(3, source);
-        if let Some(base) = line.base {
-            out.amount(4, base.0);
-        }
-        if let Some(quantity) = line.quantity {
-            out.amount(5, quantity.0);
-        }
-        out.amount(6, line.amount.0);
-        out.end(begun);
-        out.append_to(&mut self.lines);
+        })
     }
+}
 
-    pub fn finish(&mut self, summary: &Summary<'_>) -> &[u8] {
-        let [currency, catalogue] = self.head.map(|id| self.strings.string(id));
-        let version = |out: &mut Vec<u8>, tag, name: u32, effective: CycleId, hash: &[u8]| {
+impl Summary<'_> {
+    /// Writes the fields between strings and dimensions. Root and payer are string 0, which is left out.
+    fn write_head(&self, [currency, catalogue]: [u32; 2], out: &mut Vec<u8>) {
+        let version = |out: &mut Vec<u8>, tag, name: u32, effective: CycleId, hash: &[u8; 32]| {
             nested(out, tag, |out| {
                 unless_zero(out, 1, name);
                 unless_zero(out, 2, effective.ordinal());
                 delimited(out, 3, hash);
             });
         };
-
-        // Root and payer are string 0, which is left out.
-        let out = &mut self.body;
-        out.clear();
-        field(out, 1, BODY_FORMAT);
-        out.extend_from_slice(&self.strings.bytes);
         unless_zero(out, 5, currency);
-        unless_zero(out, 6, summary.cycle.ordinal());
-        version(out, 7, catalogue, summary.catalogue.effective, &summary.catalogue.hash);
-        summary.contract.iter().for_each(|own| version(out, 8, 0, own.effective, &own.hash));
-        nested(out, 9, |out| summary.stages.iter().for_each(|stage| out.number(stage_number(*stage))));
-
-        for part in [&self.dimensions.bytes, &self.items, &self.sources.bytes, &self.lines] {
-            out.extend_from_slice(part);
-        }
-        let mut sums = Numbers::new(&mut self.scratch);
-        sums.amount(17, summary.total.0);
-        sums.amount(18, summary.payable.0);
-        sums.append_to(out);
-        unless_zero(out, 33, if summary.machine == FIRST_MACHINE { 0 } else { summary.machine });
-        out
+        unless_zero(out, 6, self.cycle.ordinal());
+        version(out, 7, catalogue, self.catalogue.effective, &self.catalogue.hash);
+        self.contract.iter().for_each(|own| version(out, 8, 0, own.effective, &own.hash));
+        nested(out, 9, |out| self.stages.iter().for_each(|stage| out.number(stage_number(*stage))));
     }
 }
 
 /// Room for eight bytes at any position that a byte can name, so that no write needs a check.
-type Scratch = [u8; 256 + 8];
+const MESSAGE_ROOM: usize = 256 + 8;
+
+/// Where messages of numbers are written one behind the other, so that one copy takes them all.
+#[derive(Default)]
+struct NumberBuffer(Vec<u8>);
+
+impl NumberBuffer {
+    #[inline(always)]
+    fn append_to<T>(
+        &mut self,
+        out: &mut Vec<u8>,
+        all: impl ExactSizeIterator<Item = T>,
+        write: impl Fn(&mut Numbers<'_>, T),
+    ) {
+        self.0.resize(self.0.len().max(all.len() * MESSAGE_ROOM), 0);
+        let (buffer, mut end) = (self.0.as_mut_slice(), 0);
+        for message in all {
+            let bytes = buffer[end..].first_chunk_mut().expect("every message has its room");
+            let mut numbers = Numbers { bytes, length: 0 };
+            write(&mut numbers, message);
+            end += usize::from(numbers.length);
+        }
+        out.extend_from_slice(&buffer[..end]);
+    }
+}
 
 /// Writes a message of numbers alone, such as an item or a line. Those have 100 bytes at most.
 struct Numbers<'a> {
-    bytes: &'a mut Scratch,
+    bytes: &'a mut [u8; MESSAGE_ROOM],
     length: u8,
 }
 
 impl Numbers<'_> {
+    /// `names` are numbers in the tables of the body.
     #[inline(always)]
-    fn new(bytes: &mut Scratch) -> Numbers<'_> {
-        Numbers { bytes, length: 0 }
+    fn item(&mut self, item: &PlainItem, names: &ItemNames) {
+        let begun = self.begin(12);
+        self.unless_zero(2, names.dimensions);
+        if let Some(meter) = names.meter {
+            self.field(3, meter);
+        }
+        self.unless_zero(4, names.sku);
+        self.unless_zero(5, names.unit);
+
+        let counted = self.begin(6);
+        self.amount(1, item.counted.0);
+        self.unless_zero(2, names.scale);
+        self.unless_zero(3, item.counted.1);
+        self.end(counted);
+        self.amount(7, item.quantity.0);
+        self.end(begun);
+    }
+
+    #[inline(always)]
+    fn line(&mut self, line: &PlainLine, source: u32) {
+        let begun = self.begin(15);
+        self.field(1, stage_number(line.stage));
+        if let Some(item) = line.item {
+            self.field(2, item);
+        }
+        self.unless_zero(3, source);
+        if let Some(base) = line.base {
+            self.amount(4, base.0);
+        }
+        if let Some(quantity) = line.quantity {
+            self.amount(5, quantity.0);
+        }
+        self.amount(6, line.amount.0);
+        self.end(begun);
     }
 
     #[inline(always)]
@@ -391,16 +474,6 @@ impl Numbers<'_> {
         self.unless_zero(1, low);
         self.unless_zero(2, high);
         self.end(begun);
-    }
-
-    #[inline(always)]
-    fn append_to(self, out: &mut Vec<u8>) {
-        let end = out.len() + usize::from(self.length);
-        match usize::from(self.length) {
-            ..=SHORT => out.extend_from_slice(&self.bytes[..SHORT]),
-            length => out.extend_from_slice(&self.bytes[..length]),
-        }
-        out.truncate(end);
     }
 }
 

@@ -14,6 +14,7 @@ use crate::base::money::{Money, Quantity, RATE_SCALE, Rate, SCALE};
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::base::wide::power_of_ten;
 use crate::contract::document_scope::PercentBase;
+use crate::contract::scope::Scope;
 use crate::contract::subscription::SubscribedItem;
 use crate::contract::terms::{Clause, Contract, Mechanism};
 use crate::pricing::catalogue::{Catalogue, MeterIndex, Price, PriceIndex, SkuIndex};
@@ -25,17 +26,20 @@ use crate::pricing::pool::SplitKey;
 use crate::usage::series::{Dimensions, SeriesKey};
 
 /// Names dimensions with their SKU among those that a writer has prepared.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ItemId(usize);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ItemId(pub(super) u32);
 
 /// Dimensions with their SKU: an item of any customer's bill.
 pub(super) struct PricedItem {
     pub dimensions: Arc<Dimensions>,
+    dimensions_id: PartId,
     meter: MeterIndex,
     pub sku: SkuIndex,
     /// The first bytes of the SKU's id, which put nearly all items in order without a look at their names.
     pub order: u128,
-    pub names: ItemNames,
+    pub names: PartId,
+    /// Decimals of its counter.
+    pub scale: u32,
     /// Equal for items that would climb one ladder together on one bill; `None` of a fee.
     pub pool: Option<usize>,
     /// The sources of its lines: of free units, and of each tier.
@@ -52,13 +56,16 @@ pub(super) struct PriceList {
     /// The number of each pool, by its price and the values of its keys.
     pools: BTreeMap<(PriceIndex, Vec<String>), usize>,
     fees: BTreeMap<SkuIndex, Option<ItemId>>,
-    forms: BTreeMap<(usize, SkuIndex), Option<ItemId>>,
+    /// By dimensions as the codec knows them, meter and SKU.
+    usage: BTreeMap<(PartId, MeterIndex, SkuIndex), Option<ItemId>>,
+    /// How many terms of a day were made.
+    days: u32,
 }
 
 impl std::ops::Index<ItemId> for PriceList {
     type Output = PricedItem;
     fn index(&self, id: ItemId) -> &PricedItem {
-        &self.items[id.0]
+        &self.items[id.0 as usize]
     }
 }
 
@@ -67,16 +74,13 @@ impl PriceList {
     pub fn new(catalogue: Arc<Catalogue>, cycle: CycleId) -> Option<PriceList> {
         let has_minimum = |price: &Price| price.period == PoolPeriod::ContractYear && !price.minimum.is_zero();
         let is_plain = catalogue.rounding.at != RoundingAt::Line && !catalogue.prices().iter().any(has_minimum);
-        let (codec, pools, fees) = (PlainCodec::new(&catalogue), BTreeMap::new(), BTreeMap::new());
-        is_plain.then_some(PriceList {
-            catalogue,
-            cycle,
-            codec,
-            items: Vec::new(),
-            pools,
-            fees,
-            forms: BTreeMap::new(),
-        })
+        let (codec, (items, pools, fees, usage)) = (PlainCodec::new(&catalogue), Default::default());
+        is_plain.then_some(PriceList { catalogue, cycle, codec, items, pools, fees, usage, days: 0 })
+    }
+
+    /// How many items of usage were asked for.
+    pub fn prepared(&self) -> usize {
+        self.usage.len()
     }
 
     /// The item of what a meter counts. `None` unless it is a month's sum on nothing but a ladder with free units.
@@ -94,17 +98,20 @@ impl PriceList {
             return None;
         }
         let sku_index = catalogue.sku_of(index, &dimensions.operation, &dimensions.region, &dimensions.attributes)?;
-        self.priced(index, sku_index, dimensions)
+        let key = (self.codec.dimensions(dimensions), index, sku_index);
+        self.usage.get(&key).copied().unwrap_or_else(|| self.prepare(key, dimensions))
     }
 
     /// The same item under the form that its SKU has in a plan.
     pub fn in_plan(&mut self, item: ItemId, form: SkuIndex) -> Option<ItemId> {
-        if let Some(known) = self.forms.get(&(item.0, form)) {
-            return *known;
-        }
-        let (meter, dimensions) = (self[item].meter, self[item].dimensions.clone());
-        let own = self.priced(meter, form, &dimensions);
-        *self.forms.entry((item.0, form)).or_insert(own)
+        let key = (self[item].dimensions_id, self[item].meter, form);
+        self.usage.get(&key).copied().unwrap_or_else(|| self.prepare(key, &self[item].dimensions.clone()))
+    }
+
+    fn prepare(&mut self, key: (PartId, MeterIndex, SkuIndex), dimensions: &Arc<Dimensions>) -> Option<ItemId> {
+        let item = self.priced(key.1, key.2, dimensions);
+        self.usage.insert(key, item);
+        item
     }
 
     fn priced(&mut self, index: MeterIndex, sku_index: SkuIndex, dimensions: &Arc<Dimensions>) -> Option<ItemId> {
@@ -162,8 +169,10 @@ impl PriceList {
             scale: meter.scale,
         };
         let order = u128::from_be_bytes(std::array::from_fn(|at| *own.id.as_str().as_bytes().get(at).unwrap_or(&0)));
-        self.items.push(PricedItem { dimensions, meter: index, sku, order, names, pool, free, tiers });
-        ItemId(self.items.len() - 1)
+        let (dimensions_id, scale, names) = (names.dimensions, names.scale, self.codec.item(names));
+        let meter = index;
+        self.items.push(PricedItem { dimensions, dimensions_id, meter, sku, order, names, scale, pool, free, tiers });
+        ItemId(self.items.len() as u32 - 1)
     }
 }
 
@@ -208,6 +217,10 @@ pub struct PlainTerms {
 /// What those of them have in common who began on the same day.
 #[derive(Default)]
 pub(super) struct DayTerms {
+    /// Tells it from all others of its writer; 0 without a contract.
+    pub number: u32,
+    /// The scopes of percentages that depend on a customer's name.
+    pub member_scopes: Vec<Scope>,
     pub fees: Vec<FeeLine>,
     /// The clauses in the order in which they apply.
     pub steps: Vec<Step>,
@@ -224,6 +237,7 @@ pub(super) enum Step {
     /// `fees` are those that it is taken off as a plan's.
     Percent {
         clause: Clause,
+        stage: Stage,
         share: Rate,
         source: PartId,
         fees: Vec<ItemId>,
@@ -237,7 +251,7 @@ pub(super) enum Step {
 
 /// The items on which a clause charges taxes, by service.
 #[derive(Default)]
-pub(super) struct TaxItems(BTreeMap<String, ItemNames>);
+pub(super) struct TaxItems(BTreeMap<String, PartId>);
 
 /// What a subscription is charged.
 pub(super) struct FeeLine {
@@ -288,7 +302,8 @@ impl DayTerms {
 
         let clauses = stages.iter().flat_map(|stage| contract.clauses_of(*stage, cycle));
         let fees = fee_lines(prices, &contract, &hierarchy)?;
-        let steps = clauses.map(|clause| Step::of(clause, &fees, &mut prices.codec)).collect::<Option<_>>()?;
+        let steps: Vec<Step> =
+            clauses.map(|clause| Step::of(clause, &fees, &mut prices.codec)).collect::<Option<_>>()?;
         let user = User { account: &root, group: None, payer: &root, root: &root };
         let at = plans.last_moment(user, &cycle.period());
         let forms = plans
@@ -304,7 +319,10 @@ impl DayTerms {
             let source = prices.codec.source(&Source::FreePool { pool: grant.name.clone() }, Some(Rate::ZERO));
             allowances.insert(sku, (grant.units, source)).is_none().then_some(())?;
         }
-        Some(DayTerms { fees, steps, forms, allowances, at })
+
+        let member_scopes = steps.iter().flat_map(Step::scopes).filter(|own| own.names_members()).cloned().collect();
+        prices.days += 1;
+        Some(DayTerms { number: prices.days, member_scopes, fees, steps, forms, allowances, at })
     }
 }
 
@@ -347,6 +365,12 @@ fn fee_lines(prices: &mut PriceList, contract: &Contract, hierarchy: &Hierarchy)
 }
 
 impl Step {
+    /// All that a percentage asks of an item.
+    fn scopes(&self) -> impl Iterator<Item = &Scope> {
+        let clause = if let Step::Percent { clause, .. } = self { Some(clause) } else { None };
+        clause.into_iter().flat_map(|own| own.exclude.iter().chain([&own.scope]))
+    }
+
     /// `None` also where the lines of one fee do not fare alike.
     fn of(clause: &Clause, lines: &[FeeLine], codec: &mut PlainCodec) -> Option<Step> {
         let mut source = |text: &Arc<str>, share| {
@@ -362,7 +386,8 @@ impl Step {
                 let is_alone = |line: &FeeLine| lines.iter().filter(|other| other.item == line.item).count() == 1;
                 let is_plain =
                     lines.iter().all(|line| is_whole(line) && (!clause.meets_fees_on_a_day() || is_alone(line)));
-                is_plain.then(|| Step::Percent { clause: clause.clone(), share: own.share, source, fees })
+                let (stage, share) = (clause.stages()[0], own.share);
+                is_plain.then(|| Step::Percent { clause: clause.clone(), stage, share, source, fees })
             }
             Mechanism::Tax(tax) if !tax.is_included && clause.days.is_empty() => {
                 let sources = tax.rates.iter().map(|rate| source(&rate.text, rate.share)).collect();
@@ -374,12 +399,13 @@ impl Step {
 }
 
 impl TaxItems {
-    pub fn of(&mut self, service: &str, clause: &ClauseId, payer: &AccountId, codec: &mut PlainCodec) -> ItemNames {
+    pub fn of(&mut self, service: &str, clause: &ClauseId, payer: &AccountId, codec: &mut PlainCodec) -> PartId {
         if let Some(known) = self.0.get(service) {
             return *known;
         }
         let series = SeriesKey::new(payer.clone(), service, clause.as_str(), "", "", Vec::new());
         let (dimensions, sku, unit) = (codec.dimensions(&series), codec.string(clause.as_str()), codec.string(""));
-        *self.0.entry(service.to_owned()).or_insert(ItemNames { dimensions, meter: None, sku, unit, scale: 0 })
+        let names = codec.item(ItemNames { dimensions, meter: None, sku, unit, scale: 0 });
+        *self.0.entry(service.to_owned()).or_insert(names)
     }
 }

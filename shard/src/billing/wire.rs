@@ -282,6 +282,7 @@ pub struct UnpricedUsage {
 }
 
 /// What stages are called: the numbers are those of BILLING.md section 2; what it has no number for comes from 15 on.
+#[inline]
 pub fn stage_number(stage: Stage) -> u32 {
     match stage {
         Stage::Usage => 3,

@@ -82,9 +82,9 @@ enum BooksPart {
 }
 
 impl PlainItems {
-    /// A payable in minor units, where it is above zero and fits.
-    pub fn minor(payable: Money, currency: Currency) -> Option<i64> {
-        let step = power_of_ten(SCALE - currency.minor_unit());
+    /// A payable in minor units of so many decimals, where it is above zero and fits.
+    pub fn minor(payable: Money, decimals: u32) -> Option<i64> {
+        let step = power_of_ten(SCALE - decimals);
         i64::try_from(payable.0 / step).ok().filter(|minor| *minor > 0 && payable.0 % step == 0)
     }
 

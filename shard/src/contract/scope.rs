@@ -109,6 +109,11 @@ impl Scope {
             })
     }
 
+    /// Whether it says whose usage it is.
+    pub fn names_members(&self) -> bool {
+        [&self.account, &self.group, &self.payer].into_iter().any(|list| !list.is_empty())
+    }
+
     /// Whether it says in several ways whose usage it is.
     pub fn joins_members(&self) -> bool {
         [&self.account, &self.group, &self.payer].into_iter().filter(|list| !list.is_empty()).count() > 1

@@ -82,14 +82,31 @@ impl SlotData {
     pub(super) fn books_mut(&mut self) -> &mut SlotBooks {
         Arc::make_mut(&mut self.books)
     }
+
+    /// Whether a payer has books, or terms that give it some.
+    fn keeps_books(&self, key: &PayerKey, catalogue: Option<&Catalogue>) -> bool {
+        catalogue.is_some_and(|own| !own.terms.is_empty())
+            || self.books.payer(key).is_some()
+            || (key.1 == *self.roots[key.0].name() && self.books.plain_bills_of(key.0).next().is_some())
+    }
+
+    /// Whether a payer's bill is booked.
+    fn is_booked(&self, key: &PayerKey, payable: Money, catalogue: Option<&Catalogue>) -> bool {
+        payable.0.saturating_abs() < AMOUNT_LIMIT.0 && self.keeps_books(key, catalogue)
+    }
 }
 
 impl Bookkeeper<'_> {
     /// The version of a customer's catalogue whose terms hold now.
     pub fn catalogue(&self, data: &SlotData, root: u32) -> Option<Arc<Catalogue>> {
+        self.blobs.catalogue(self.version(data, root, self.now.cycle())?)
+    }
+
+    /// The hash of the version whose terms hold for a customer in a cycle.
+    fn version(&self, data: &SlotData, root: u32, cycle: CycleId) -> Option<&Hash> {
         let root = &data.roots[root];
         let versions = self.catalogues.get(&data.catalogues[usize::from(root.catalogue())])?;
-        self.blobs.catalogue(&governing(versions, root.name(), self.now.cycle()).or(versions.first())?.hash)
+        Some(&governing(versions, root.name(), cycle).or(versions.first())?.hash)
     }
 
     /// The same within the machine, which has every version.
@@ -147,20 +164,13 @@ impl Bookkeeper<'_> {
         self.commit(data, key, session.finish());
     }
 
-    /// Whether a payer's bills are booked: it has books, or terms that give it some.
-    fn is_booked(&self, data: &SlotData, key: &PayerKey) -> bool {
-        self.catalogue(data, key.0).is_some_and(|own| !own.terms.is_empty())
-            || data.books.payer(key).is_some()
-            || (key.1 == *data.roots[key.0].name() && data.books.plain_bills_of(key.0).next().is_some())
-    }
-
     /// Tells the feed of a hierarchy's bills, and books them. They are due on the day that they print.
     pub fn book(&self, data: &mut SlotData, new: NewBills) {
         let NewBills { root, cycle, kind, inputs, bills } = new;
         let (customer, mut parties) = (data.roots[root].name().clone(), None);
         for (IssuedBill { payer, currency, number, issued_at, .. }, payable, reverses) in bills {
             let (key, day) = ((root, payer), Day::of(data.roots[root].calendar().local(issued_at)));
-            let due = (payable.0.saturating_abs() < AMOUNT_LIMIT.0 && self.is_booked(data, &key)).then(|| {
+            let due = data.is_booked(&key, payable, self.catalogue(data, root).as_deref()).then(|| {
                 let parties = parties.get_or_insert_with(|| parties_of(data, root, &inputs));
                 let own = BillToDocument::of(parties, &key.1).and_then(|own| own.payment_days);
                 let issuers = || self.blobs.catalogue(&inputs.catalogue_hash).map(|own| own.payment_days);
@@ -182,23 +192,28 @@ impl Bookkeeper<'_> {
         let (day, mark) = (Day::of(self.now), self.terms_mark(data));
         let (mut dues, mut with_books) = (Vec::<(u32, Option<Day>)>::new(), Vec::new());
         let mut ranges: Vec<PlainItems> = Vec::new();
+        let (this_cycle, mut shared, mut catalogue, mut decimals) = (self.now.cycle(), None, None, 0);
         for NewPlainBill { root, number, payable, currency, payment_days } in bills {
+            // Nearly every bill has the terms and the currency of the one before.
+            let version = self.version(data, *root, this_cycle);
+            if shared.replace((version, currency)) != Some((version, currency)) {
+                (catalogue, decimals) = (version.and_then(|hash| self.blobs.catalogue(hash)), currency.minor_unit());
+            }
+
             let key = (*root, data.roots[*root].name().clone());
-            let is_booked = payable.0.saturating_abs() < AMOUNT_LIMIT.0 && self.is_booked(data, &key);
-            let due = is_booked.then(|| day.plus(*payment_days as i32));
+            let due = data.is_booked(&key, *payable, catalogue.as_deref()).then(|| day.plus(*payment_days as i32));
             match dues.last_mut().filter(|run| run.1 == due) {
                 Some(run) => run.0 += 1,
                 None => dues.push((1, due)),
             }
 
             let Some(due) = due.filter(|_| !payable.is_zero()) else { continue };
-            let Some(minor) = PlainItems::minor(*payable, *currency).filter(|_| data.books.payer(&key).is_none())
-            else {
+            let Some(minor) = PlainItems::minor(*payable, decimals).filter(|_| data.books.payer(&key).is_none()) else {
                 let (number, payable, currency) = ((*number).into(), *payable, *currency);
                 with_books.push((key, BookedBill { number, cycle, payable, currency, day, due, reverses: None }));
                 continue;
             };
-            let look_at = self.first_step_at(data, *root, due);
+            let look_at = catalogue.as_deref().and_then(|own| first_step_at(own, due));
             let is_same = |own: &PlainItems| (own.currency, own.due, own.look_at) == (*currency, due, look_at);
             let at = ranges.iter().position(is_same).unwrap_or_else(|| {
                 ranges.push(PlainItems { cycle, currency: *currency, day, due, look_at, bills: Arc::default() });
@@ -217,11 +232,6 @@ impl Bookkeeper<'_> {
             Arc::make_mut(&mut books.plain).extend(ranges);
         }
         with_books.into_iter().for_each(|(key, bill)| self.update(data, &key, |own| own.book(bill)));
-    }
-
-    /// When the first step may be due for a bill of a customer without books.
-    fn first_step_at(&self, data: &SlotData, root: u32, due: Day) -> Option<Timestamp> {
-        Some(due.plus(self.catalogue(data, root)?.terms.first()?.steps.first()?.after.0).start())
     }
 
     /// Whether [`SlotAction::Look`] has anything to do.
@@ -281,7 +291,8 @@ impl Bookkeeper<'_> {
         let is_new = data.books.terms_mark != mark && data.books.has_payers();
         if is_new {
             let again = |own: &PlainItems| {
-                let look_at = own.bills.iter().filter_map(|bill| self.first_step_at(data, bill.0, own.due)).min();
+                let catalogues = own.bills.iter().filter_map(|bill| self.catalogue(data, bill.0));
+                let look_at = catalogues.filter_map(|catalogue| first_step_at(&catalogue, own.due)).min();
                 PlainItems { look_at, ..own.clone() }
             };
             let plain = Arc::new(data.books.plain.iter().map(again).collect());
@@ -307,7 +318,7 @@ impl Bookkeeper<'_> {
         let (root, payer) = (&data.roots[key.0], &key.1);
         root.check_not_halted()?;
         check_payer(data, key)?;
-        if !self.is_booked(data, key) {
+        if !data.keeps_books(key, self.catalogue(data, key.0).as_deref()) {
             let catalogue = &data.catalogues[usize::from(root.catalogue())];
             let detail =
                 format!("'{payer}' has no books, for catalogue {catalogue} has no terms now; add `terms` to it");
@@ -514,4 +525,9 @@ impl State {
             live.data.books_mut().tell(self.stamp, Some(root), None, kind);
         }
     }
+}
+
+/// When the first step may be due for a bill of a customer without books.
+fn first_step_at(catalogue: &Catalogue, due: Day) -> Option<Timestamp> {
+    Some(due.plus(catalogue.terms.first()?.steps.first()?.after.0).start())
 }

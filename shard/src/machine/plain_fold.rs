@@ -12,7 +12,7 @@ use hashbrown::HashMap;
 
 use super::command::PlainBill;
 use super::fold_source::NoSource;
-use super::plain_root::{PlainCut, PlainRoot};
+use super::plain_root::PlainRoot;
 use super::query::View;
 use super::state::{Blobs, ContractVersion, SlotData};
 use crate::base::hash::Hash;
@@ -22,7 +22,7 @@ use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::bill::postings;
 use crate::billing::codec::{body_hash, encode};
-use crate::billing::plain_bill::{ItemId, PlainBody, PlainCustomer, PlainTerms, PlainWriter};
+use crate::billing::plain_bill::{ItemCounter, ItemId, PlainBody, PlainCustomer, PlainTerms, PlainWriter};
 use crate::contract::standard::StartDates;
 use crate::contract::terms::Contract;
 use crate::pricing::catalogue::Catalogue;
@@ -31,6 +31,9 @@ use crate::usage::series::Dimensions;
 
 /// A customer with more series becomes an exception at its close, so that it holds up nobody else.
 const PLAIN_SERIES_MAX: u32 = 1_024;
+
+/// Series of the customers whose bills are written together, at most: their sums take 6 MB.
+const BATCH_SERIES_MAX: u32 = 1 << 17;
 
 /// One written bill in so many is folded the general way too.
 const DRAWN_ONE_IN: u64 = 1_000;
@@ -79,6 +82,7 @@ impl SlotData {
     pub(super) fn touch_plain(&self, cycle: CycleId) {
         self.roots.touch_names();
         if self.series.rows.len() <= self.roots.len() * TOUCHED_SERIES_MAX {
+            self.series.members.touch(|member| member.newest);
             self.series.rows.touch(|row| row.next);
             self.counters.lanes[lane_of(cycle.ordinal())].touch_all();
         }
@@ -88,12 +92,16 @@ impl SlotData {
     pub(super) fn month_sums(&self, plain: &PlainRoot, sums: &mut Vec<MonthSum>) -> bool {
         let lane = &self.counters.lanes[lane_of(plain.until.ordinal())];
         sums.clear();
-        for series in self.series.members_from(plain.newest).flat_map(|member| self.series.series_of(member)) {
-            let (metric, counted) = (self.series.rows[series as usize].metric, lane.read(series));
-            if !self.meters[usize::from(self.series.metrics[metric as usize].meter)].is_month_sum() {
-                return false;
+        for member in self.series.members_from(plain.newest) {
+            for series in self.series.series_of(member) {
+                let (metric, counted) = (self.series.rows[series as usize].metric, lane.read(series));
+                if !self.meters[usize::from(self.series.metrics[metric as usize].meter)].is_month_sum() {
+                    return false;
+                }
+                if counted.1 > 0 {
+                    sums.push(MonthSum { series, metric, counted });
+                }
             }
-            sums.extend((counted.1 > 0).then_some(MonthSum { series, metric, counted }));
         }
         true
     }
@@ -108,12 +116,47 @@ impl PlainWriters {
     /// Forgets the numbers of the slot before, and writers that have grown large.
     fn begin_slot(&mut self) {
         self.0.retain(|_, writer| {
-            writer.items_before += writer.items.drain().count();
-            writer.items_before + writer.terms.len() <= PREPARED_MAX
+            writer.items.clear();
+            writer.writer.as_ref().map_or(0, PlainWriter::prepared) + writer.terms.len() <= PREPARED_MAX
         });
     }
 
-    fn of(&mut self, cut: &PlainCut, cycle: CycleId, blobs: &dyn Blobs) -> Result<&mut CutWriter, NoSource> {
+    /// The bill of each customer; `None` where it is not plain. Counters are read in the order of the slot, in which
+    /// they lie in memory. Bills are written in the order of their terms, so what they share is still in the cache.
+    fn write(
+        &mut self,
+        data: &SlotData,
+        customers: &[(u32, &PlainRoot)],
+        blobs: &dyn Blobs,
+    ) -> Result<Vec<Option<PlainBill>>, NoSource> {
+        let mut sums = Vec::with_capacity(customers.iter().map(|(_, plain)| plain.series as usize).sum());
+        let (mut own, mut ranges, mut order) = (Vec::new(), Vec::new(), Vec::new());
+        for (at, (_, plain)) in (0_u32..).zip(customers) {
+            let ([a, b, c, ..], first) = (plain.profile.hash, sums.len());
+            if catch_unwind(AssertUnwindSafe(|| data.month_sums(plain, &mut own))).unwrap_or(false) {
+                sums.extend_from_slice(&own);
+                order.push((u32::from_be_bytes([a, b, c, plain.day]), at));
+            }
+            ranges.push(first..sums.len());
+        }
+        order.sort_unstable_by_key(|(terms, _)| *terms);
+
+        // The writer begins each bill anew, so a panic leaves nothing behind for the next one.
+        let mut bills = vec![None; customers.len()];
+        for at in order.into_iter().map(|(_, at)| at as usize) {
+            let (number, plain) = customers[at];
+            let writer = self.of(plain, blobs)?;
+            let write = || {
+                let body = writer.write(plain, &sums[ranges[at].clone()], |metric| data.metric(metric))?;
+                Some(PlainBill { number, body: body.bytes.map(body_hash), payable: body.payable, archive: None })
+            };
+            bills[at] = catch_unwind(AssertUnwindSafe(write)).unwrap_or_default();
+        }
+        Ok(bills)
+    }
+
+    fn of(&mut self, plain: &PlainRoot, blobs: &dyn Blobs) -> Result<&mut CutWriter, NoSource> {
+        let (cut, cycle) = (plain.cut.as_ref().expect("a fold takes customers that are cut"), plain.until);
         Ok(match self.0.entry((cut.catalogue_hash, cycle, cut.machine)) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
@@ -134,10 +177,8 @@ pub(super) struct CutWriter {
     terms: HashMap<(Hash, CycleId), Option<PlainTerms>, FixedState>,
     items: HashMap<u32, Option<ItemId>, FixedState>,
     dates: HashMap<Timestamp, StartDates, FixedState>,
-    /// How many items it has prepared for earlier slots.
-    items_before: usize,
     /// Of the current customer; kept for their memory.
-    counters: Vec<(ItemId, (i128, u64))>,
+    counters: Vec<ItemCounter>,
     contract: Vec<u8>,
 }
 
@@ -145,7 +186,7 @@ impl CutWriter {
     pub fn new(catalogue: Arc<Catalogue>, cycle: CycleId, machine: u32) -> CutWriter {
         let writer = PlainWriter::new(catalogue.clone(), cycle, machine);
         let (terms, items, dates, counters, contract) = Default::default();
-        CutWriter { catalogue, writer, terms, items, dates, items_before: 0, counters, contract }
+        CutWriter { catalogue, writer, terms, items, dates, counters, contract }
     }
 
     /// The body of a customer; `None` where it is not plain. `metric` answers the meter and dimensions of a number.
@@ -248,27 +289,24 @@ impl View {
         let cut = self.slot(slot).and_then(|data| Some((data, data.roots.plain_cut()?)));
         let Some((data, (cycle, _))) = cut else { return Ok(PlainFold::default()) };
         let mut general = GeneralFold { view: self, data, contracts: BTreeMap::new() };
-        let (mut fold, mut sums) = (PlainFold::default(), Vec::new());
-        let metric = |number: u32| data.metric(number);
+        let mut fold = PlainFold::default();
         data.touch_plain(cycle);
         writers.begin_slot();
-        for (number, plain) in data.roots.plain().filter(|(_, plain)| plain.series <= PLAIN_SERIES_MAX) {
-            let Some(cut) = &plain.cut else { continue };
-            let writer = writers.of(cut, cycle, blobs)?;
 
-            // The writer begins each bill anew, so a panic leaves nothing behind for the next one.
-            let write = || {
-                let body = data.month_sums(plain, &mut sums).then(|| writer.write(plain, &sums, metric))??;
-                Some(PlainBill { number, body: body.bytes.map(body_hash), payable: body.payable, archive: None })
-            };
-            let written = catch_unwind(AssertUnwindSafe(write)).unwrap_or_default();
-            if written.is_some() && double == DoubleFold::Drawn && !is_drawn(plain) {
-                fold.bills.extend(written);
-                continue;
-            }
-            fold.add(&plain.name, number, written, general.bill(plain, &writer.catalogue));
-            if double == DoubleFold::Drawn && !fold.differences.is_empty() {
-                return self.fold_plain(slot, blobs, DoubleFold::All, writers);
+        let takes = |plain: &PlainRoot| plain.cut.is_some() && plain.series <= PLAIN_SERIES_MAX;
+        let customers: Vec<(u32, &PlainRoot)> = data.roots.plain().filter(|(_, plain)| takes(plain)).collect();
+        fold.bills.reserve_exact(customers.len());
+        let most_series = customers.iter().map(|(_, plain)| plain.series).fold(1, u32::max);
+        for batch in customers.chunks((BATCH_SERIES_MAX / most_series) as usize) {
+            for (&(number, plain), written) in batch.iter().zip(writers.write(data, batch, blobs)?) {
+                if written.is_some() && double == DoubleFold::Drawn && !is_drawn(plain) {
+                    fold.bills.extend(written);
+                    continue;
+                }
+                fold.add(&plain.name, number, written, general.bill(plain, &writers.of(plain, blobs)?.catalogue));
+                if double == DoubleFold::Drawn && !fold.differences.is_empty() {
+                    return self.fold_plain(slot, blobs, DoubleFold::All, writers);
+                }
             }
         }
         Ok(fold)

@@ -7,6 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
 use prost::Message;
 
 use super::archive::{archive, month_series};
@@ -34,8 +36,8 @@ use crate::usage::series::{Dimensions, SeriesKey};
 pub(super) struct RowWriter {
     page: PlainPage,
     roots: RootPacker,
-    /// The page's number of each metric, by that of the slot.
-    metrics: BTreeMap<u32, u32>,
+    /// The page's number of each metric, by that of the slot. Looked up, never iterated.
+    metrics: HashMap<u32, u32, FixedState>,
     row: Vec<u8>,
     /// Of the metrics' names.
     bytes: usize,
@@ -44,7 +46,7 @@ pub(super) struct RowWriter {
 impl RowWriter {
     pub fn new(issued_at: Timestamp) -> RowWriter {
         let page = PlainPage { issued_at: issued_at.0, ..PlainPage::default() };
-        RowWriter { page, roots: RootPacker::default(), metrics: BTreeMap::new(), row: Vec::new(), bytes: 0 }
+        RowWriter { page, roots: RootPacker::default(), metrics: HashMap::default(), row: Vec::new(), bytes: 0 }
     }
 
     /// Adds a customer whose cycle is cut. `sums` are its counters, where its bill has no archive.

@@ -67,29 +67,37 @@ impl Ladder {
     /// Charges `quantity`, which is not negative. Nothing is due for nothing. `None` on overflow, which the limits at
     /// push and apply exclude.
     pub fn charge(&self, quantity: Quantity) -> Option<Vec<Slice>> {
+        let mut slices = Vec::new();
+        self.for_each_slice(quantity, |slice| {
+            slices.push(slice);
+            Some(())
+        })?;
+        Some(slices)
+    }
+
+    /// Hands the slices of [`Ladder::charge`] to `take`, without an allocation. `None` also where `take` says so.
+    pub fn for_each_slice(&self, quantity: Quantity, mut take: impl FnMut(Slice) -> Option<()>) -> Option<()> {
         assert!(quantity >= Quantity::ZERO, "a ladder is climbed by a quantity that is not below zero");
         if quantity.is_zero() {
-            return Some(Vec::new());
+            return Some(());
         }
         match self.model {
-            Model::PerUnit | Model::Percentage | Model::Dynamic => Some(vec![self.slice(0, quantity)?]),
-            Model::Volume | Model::Stairstep => self.charge_at(quantity, self.reached(quantity)),
+            Model::PerUnit | Model::Percentage | Model::Dynamic => take(self.slice(0, quantity)?),
+            Model::Volume | Model::Stairstep => take(self.slice(self.reached(quantity), quantity)?),
             Model::Package => {
                 let amount = multiply_divide(self.packages(quantity), self.tiers[0].rate.0, MONEY_PER_RATE, HALF_UP)?;
-                Some(vec![Slice { tier: 0, quantity, amount: Money(amount) }])
+                take(Slice { tier: 0, quantity, amount: Money(amount) })
             }
             Model::Graduated | Model::GraduatedPercentage => {
-                let reached = self.reached(quantity);
-                let mut slices = Vec::with_capacity(reached + 1);
-                for (index, tier) in self.tiers[..=reached].iter().enumerate() {
+                for (index, tier) in self.tiers[..=self.reached(quantity)].iter().enumerate() {
                     let end = tier.end.map_or(quantity, |end| end.min(quantity));
                     let slice = self.slice(index, end.checked_sub(tier.begin)?)?;
                     // Exactly at a lower bound the next tier is reached with no unit in it: only its flat part counts.
                     if !slice.quantity.is_zero() || !slice.amount.is_zero() {
-                        slices.push(slice);
+                        take(slice)?;
                     }
                 }
-                Some(slices)
+                Some(())
             }
         }
     }

@@ -444,6 +444,8 @@ fn share(
         cluster_time: ClusterTime::new(environment.trusts_own_clock),
         workers: environment.workers,
         fold_turns: crate::base::workers::FoldTurns::default(),
+        entry_turns: Default::default(),
+        plain_writers: Default::default(),
         text_room: tokio::sync::Semaphore::new(crate::peers::resources::TEXT_ROOM_BYTES),
         backfill_turns: tokio::sync::Semaphore::new(crate::drive::backfill::TURNS),
         machine: environment.machine,

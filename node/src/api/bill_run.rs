@@ -27,8 +27,12 @@ use crate::routing::shard_client::{self, Freshness};
 /// How often a bill run says how far it is.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Lists of the exceptions take no more than a part in so many of the time of a bill run.
-const LOOK_SHARE: u32 = 10;
+/// How long the exceptions are not listed again for each of them: about ten times what its row costs. The time that a
+/// list took is no measure, for it may have waited for a leader.
+const REST_A_ROW: Duration = Duration::from_micros(10);
+
+/// The same while plain customers are left: no list can end the run before those are billed.
+const EARLY_REST_A_ROW: Duration = Duration::from_micros(50);
 
 /// Cuts of one entry.
 const CUTS_MAX: usize = 256;
@@ -69,22 +73,26 @@ struct Refusals {
 impl BillRun {
     async fn run(&mut self, tell: &mpsc::Sender<Result<CloseProgress, ApiError>>) -> Result<(), ApiError> {
         let (mut issued, mut issued_at, mut first) = (0, Instant::now(), None);
-        let (mut exceptions, mut list_at) = (CloseProgress::default(), Some(Instant::now()));
+        let (mut exceptions, mut rest) = (CloseProgress::default(), REST_A_ROW);
+        let mut listed_at: Option<Instant> = None;
         loop {
             // Every look counts plain customers. Exceptions are listed while any of them is left, and once at the end.
             let begun = Instant::now();
-            let lists = list_at.is_some_and(|at| at <= begun);
+            let rows = u32::try_from(exceptions.customers).unwrap_or(u32::MAX);
+            let lists = listed_at.is_none_or(|at| !exceptions.done && at + rest * rows <= begun);
             let asked =
                 RosterQuery { cycle: Some(self.cycle), counts_plain: true, counts_only: !lists, ..Default::default() };
             let parts = roster::all(&self.context, &asked, |_| Freshness::Linearizable).await?;
             let hindered = self.context.disks.hinders_bills(self.context.node, &self.context.voters());
             if lists {
                 exceptions = self.of_exceptions(&parts, hindered.as_deref());
-                list_at = (!exceptions.done).then(|| begun + begun.elapsed() * LOOK_SHARE);
+                listed_at = Some(begun);
             }
-            let mut progress = sum(self.of_plain(&parts, hindered.as_deref()), &exceptions);
+            let plain = self.of_plain(&parts, hindered.as_deref());
+            rest = if plain.done { REST_A_ROW } else { EARLY_REST_A_ROW };
+            let mut progress = sum(plain, &exceptions);
             if progress.done && !lists {
-                list_at = Some(begun);
+                listed_at = None;
                 continue;
             }
             if progress.issued > issued {

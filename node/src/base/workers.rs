@@ -2,9 +2,12 @@
 //! place, so that a simulation has one thread. Threads and blocking tasks of this crate begin here and nowhere else.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
+use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::sync::{Semaphore, oneshot};
+use tokio::time::timeout;
 
 use reckoner_raft::machine::Workers;
 
@@ -118,6 +121,33 @@ impl FoldTurns {
     }
 }
 
+/// How long an entry keeps its turn. One whose shard has no majority must not hold up the bills of others.
+const ENTRY_TURN_MAX: Duration = Duration::from_millis(50);
+
+/// Turns of the long entries of bill runs. Every shard has some at a month's end, and each is applied by a thread that
+/// does not give way. All at once they would share the processors, and usage would wait behind each for as long as all
+/// take together.
+pub struct EntryTurns(Semaphore);
+
+impl Default for EntryTurns {
+    fn default() -> Self {
+        Self(Semaphore::new(processors().div_ceil(2)))
+    }
+}
+
+impl EntryTurns {
+    /// Begins a proposal in its turn, and waits for its end.
+    pub async fn take<T>(&self, proposal: impl Future<Output = T>) -> T {
+        let (turn, mut proposal) = (self.0.acquire().await, pin!(proposal));
+        let in_turn = timeout(ENTRY_TURN_MAX, &mut proposal).await;
+        drop(turn);
+        match in_turn {
+            Ok(outcome) => outcome,
+            Err(_) => proposal.await,
+        }
+    }
+}
+
 /// Why a job has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JobLost {
@@ -161,6 +191,19 @@ mod tests {
         let _medium = turns.of(500_000).try_acquire().unwrap();
         let _large = turns.of(SMALL_FOLD_MAX + 1).try_acquire().unwrap();
         assert!(turns.of(SMALL_FOLD_MAX).try_acquire().is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn entries_take_turns_and_one_that_hangs_loses_its_turn() {
+        let (turns, begun) = (EntryTurns(Semaphore::new(1)), tokio::time::Instant::now());
+        let entry = |milliseconds| {
+            turns.take(async move {
+                tokio::time::sleep(Duration::from_millis(milliseconds)).await;
+                begun.elapsed().as_millis()
+            })
+        };
+        let ends = futures::future::join_all([10, 20, 5_000, 10].map(entry)).await;
+        assert_eq!(ends, [10, 10 + 20, 30 + 5_000, 30 + 50 + 10]);
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

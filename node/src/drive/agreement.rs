@@ -45,8 +45,8 @@ impl PlainOutcome {
 /// What the voters have of some folds.
 #[derive(Default)]
 pub struct Agreement {
-    /// The position of each fold in the answers, and the leader's own hash of it.
-    own: BTreeMap<DueBills, (usize, Hash)>,
+    /// The position of each fold in the answers, and the leader's own hash of it where anybody is asked.
+    own: BTreeMap<DueBills, (usize, Option<Hash>)>,
     /// By node: a hash for each fold, empty where there is none yet.
     others: BTreeMap<u64, Vec<Bytes>>,
     voters: usize,
@@ -55,23 +55,29 @@ pub struct Agreement {
 impl Agreement {
     /// Asks the other voters for what they have of the leader's folds.
     pub async fn ask(context: &Context, shard: &Shard, folded: &[&FoldOutcome], plain: &[PlainOutcome]) -> Agreement {
+        if folded.is_empty() && plain.is_empty() {
+            return Agreement::default();
+        }
+        let status = shard.group().status();
+        let others = status.addresses.iter().filter(|(id, _)| id.0 != context.node && status.voters.contains(id));
+        let is_alone = others.clone().next().is_none();
+
         let (mut request, mut own) = (FoldedRequest { shard: shard.id().0, ..Default::default() }, BTreeMap::new());
         for outcome in folded {
             let BilledRoot { root, cycle, run, .. } = &outcome.billed;
-            own.insert(DueBills::Hierarchy(outcome.task()), (request.tasks.len(), outcome.digest));
+            own.insert(DueBills::Hierarchy(outcome.task()), (request.tasks.len(), Some(outcome.digest)));
             request.tasks.push(FoldId { root: root.to_string(), cycle: cycle.ordinal(), run: *run });
         }
         for (at, outcome) in (folded.len()..).zip(plain) {
+            if is_alone {
+                own.insert(outcome.task(), (at, None));
+                continue;
+            }
             let numbers: Vec<u32> = outcome.bills.iter().map(|bill| bill.number).collect();
-            own.insert(outcome.task(), (at, digest(&outcome.bills, &numbers).expect("these are their own numbers")));
+            own.insert(outcome.task(), (at, digest(&outcome.bills, &numbers)));
             request.plain.push(PlainFoldId { slot: outcome.slot.0.into(), cut: outcome.cut, numbers });
         }
-        if own.is_empty() {
-            return Agreement::default();
-        }
 
-        let status = shard.group().status();
-        let others = status.addresses.iter().filter(|(id, _)| id.0 != context.node && status.voters.contains(id));
         let asked = others.map(|(id, address)| async { (id.0, ask_one(context, address, request.clone()).await) });
         Agreement { own, others: join_all(asked).await.into_iter().collect(), voters: status.voters.len() }
     }
@@ -97,7 +103,7 @@ impl Agreement {
         for (node, hashes) in &self.others {
             match hashes.get(at).filter(|hash| !hash.is_empty()) {
                 None => doubters[0].push(*node),
-                Some(hash) if hash[..] != own => doubters[1].push(*node),
+                Some(hash) if own.is_none_or(|own| hash[..] != own) => doubters[1].push(*node),
                 Some(_) => (),
             }
         }

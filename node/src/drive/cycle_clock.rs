@@ -23,6 +23,7 @@ use super::agreement::{Agreement, PlainOutcome};
 use super::reconciler::{Reconcile, Wake};
 use super::versions::Versions;
 use super::{levels, thresholds};
+use crate::replica::actor::DueQuestion;
 use crate::replica::bills_due::{BillsDue, DueBills};
 use crate::replica::folds::{FoldOutcome, FoldTask};
 use crate::replica::shard::Shard;
@@ -39,15 +40,15 @@ pub const PLAIN_SLOTS_MAX: usize = 512;
 /// Slots join an entry until it has so many bills of plain customers.
 const PLAIN_ENTRY_BILLS: usize = 2_048;
 
-/// How soon to look again while folds run here or at peers.
+/// How soon to look again while folds run at peers. Those of this replica wake the clock when they end.
 const FOLD_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Steps of one look.
 const STEPS_MAX: usize = 1_024;
 
-/// How long hierarchies are not listed again for each that was listed and had no fold yet: the folds need the
-/// processor more.
-const REST_A_FOLD: Duration = Duration::from_micros(100);
+/// A sweep lists all bills that are due, in case this leader has missed the end of a fold. The next one waits so long
+/// for each fold that still ran, and so four seconds at most.
+const REST_A_FOLD: Duration = Duration::from_millis(4);
 
 /// Pages of history that one entry makes: usage waits behind it.
 const PAGES_MAX: usize = 32;
@@ -64,8 +65,10 @@ pub struct CycleClock {
     shard: Shard,
     versions: Versions,
     due: BillsDue,
-    /// Before this, looks are for plain customers alone.
-    lists_at: Instant,
+    /// Before this, looks pass over the bills whose folds still run.
+    sweep_at: Instant,
+    /// Hierarchies whose bills are folded here, and not yet by a majority.
+    without_majority: Vec<AccountId>,
     /// Looks which payers have come to their threshold.
     thresholds: Option<JoinHandle<()>>,
     /// Carries levels to where their accounts went.
@@ -80,8 +83,9 @@ impl Reconcile for CycleClock {
     fn begin((context, shard): Self::Arguments) -> (Self, Wake) {
         let wake = Wake { asked: shard.wake().clone(), tables: None };
         let due = BillsDue::new(shard.waiting_bills().clone());
-        let (versions, thresholds, levels, recalls) = Default::default();
-        (Self { context, shard, versions, due, lists_at: Instant::now(), thresholds, levels, recalls }, wake)
+        let (sweep_at, (versions, without_majority, thresholds, levels, recalls)) =
+            (Instant::now(), Default::default());
+        (Self { context, shard, versions, due, sweep_at, without_majority, thresholds, levels, recalls }, wake)
     }
 
     async fn look(&mut self) -> Duration {
@@ -102,10 +106,11 @@ impl Reconcile for CycleClock {
     }
 }
 
-/// What a look found.
+/// What a look found, by how soon the next is due.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum LookResult {
     Nothing,
-    /// Folds run; their results come soon.
+    /// Something comes soon that wakes nobody here.
     Waiting,
     /// Steps were taken; there may be more.
     Done,
@@ -118,6 +123,7 @@ impl CycleClock {
         }
         if !self.shard.leads() {
             self.due.forget();
+            self.shard.folds().take_ended();
         }
         match (self.shard.leads(), self.shard.has_begun()) {
             // An election or the leader's first entry comes soon.
@@ -130,10 +136,12 @@ impl CycleClock {
         let Some(time) = self.shard.reading_closely().await else { return Ok(LookResult::Waiting) };
 
         // Not by stamps: one that a wrong clock made stays ahead, and must not end a cycle.
-        let is_idle = self.thresholds.as_ref().is_none_or(JoinHandle::is_finished);
-        let steps_max = if self.lists_at <= Instant::now() { STEPS_MAX } else { 0 };
-        let mut found = self.shard.due(time.now, steps_max, is_idle).await?;
-        let is_all = found.due.len() < steps_max;
+        let with_thresholds = self.thresholds.as_ref().is_none_or(JoinHandle::is_finished);
+        let (is_sweep, mut again) = (self.sweep_at <= Instant::now(), self.shard.folds().take_ended());
+        again.append(&mut self.without_majority);
+        let question = DueQuestion { now: time.now, max: STEPS_MAX, again, is_sweep, with_thresholds };
+        let mut found = self.shard.due(question).await?;
+        let is_full = found.due.len() >= STEPS_MAX;
         if !time.is_trusted {
             // What follows from the time alone waits until a majority of clocks agrees what time it is.
             found.due.retain(|due| {
@@ -177,14 +185,21 @@ impl CycleClock {
             found.plain.into_iter().partition(|due| due.cut.is_some());
         commands.extend(plain_cuts(&plain, &to_cut));
 
+        let of_plain = plain.iter().filter_map(|due| Some(DueBills::Plain(due.slot, due.cycle, due.cut?)));
+        self.due.seen(&tasks.iter().cloned().map(DueBills::Hierarchy).chain(of_plain).collect(), is_sweep && !is_full);
+
         let is_done = !commands.is_empty() && self.propose(commands).await?;
-        let is_billed = self.bill(&tasks, &plain, is_all).await?;
-        Ok(match (is_done || is_billed, tasks.is_empty() && plain.is_empty() && steps_max > 0) {
+        let folded = self.folded(&tasks).await?;
+        if is_sweep {
+            self.sweep_at = Instant::now() + REST_A_FOLD * (tasks.len() - folded.len()) as u32;
+        }
+        let of_steps = match (is_done, is_full && !tasks.is_empty()) {
             (true, _) => LookResult::Done,
-            (false, false) => LookResult::Waiting,
+            (false, true) => LookResult::Waiting,
             // Refused steps would be refused again at once.
-            (false, true) => LookResult::Nothing,
-        })
+            (false, false) => LookResult::Nothing,
+        };
+        Ok(of_steps.max(self.bill(&folded, self.folded_plain(&plain).await?).await?))
     }
 
     /// Proposes commands; whether any was done.
@@ -216,27 +231,18 @@ impl CycleClock {
         Ok(LookResult::Done)
     }
 
-    /// Proposes the bills of those tasks whose folds a majority of voters agrees on, this leader among them; whether
-    /// any were recorded. What is not folded yet is begun.
-    async fn bill(&mut self, tasks: &[FoldTask], plain: &[PlainDue], is_all: bool) -> Result<bool, Error> {
-        let of_plain = plain.iter().filter_map(|due| Some(DueBills::Plain(due.slot, due.cycle, due.cut?)));
-        self.due.seen(&tasks.iter().cloned().map(DueBills::Hierarchy).chain(of_plain).collect(), is_all);
-        let folds = self.shard.folds();
-        if tasks.iter().any(|task| folds.result(task).is_none()) {
-            let view = self.shard.view(None).await?.view;
-            folds.begin(&view, tasks.iter().map(|task| (&task.root, task.cycle)));
-        }
-        let folded: Vec<Arc<FoldOutcome>> = tasks.iter().filter_map(|task| folds.result(task)??.ok()).collect();
-        if tasks.len() > folded.len() {
-            self.lists_at = Instant::now() + REST_A_FOLD * (tasks.len() - folded.len()) as u32;
-        }
-        let mut plain = self.folded_plain(plain).await?;
+    /// Proposes those of this leader's bills that a majority of voters agrees on.
+    async fn bill(&mut self, folded: &[Arc<FoldOutcome>], mut plain: Vec<PlainOutcome>) -> Result<LookResult, Error> {
+        let otherwise = if folded.is_empty() && plain.is_empty() { LookResult::Nothing } else { LookResult::Waiting };
         let asked: Vec<&FoldOutcome> = folded.iter().map(Arc::as_ref).collect();
         let agreement = Agreement::ask(&self.context, &self.shard, &asked, &plain).await;
+        let (agreed, others): (Vec<_>, Vec<_>) =
+            folded.iter().partition(|own| agreement.is_reached(&DueBills::Hierarchy(own.task())));
+        self.without_majority = others.iter().map(|own| own.billed.root.clone()).collect();
 
         // Each entry takes what a majority agrees on, of hierarchies or of slots.
         let mut is_done = false;
-        for part in entries(folded.iter().filter(|own| agreement.is_reached(&DueBills::Hierarchy(own.task())))) {
+        for part in entries(agreed.into_iter()) {
             is_done |= self.record(billed_by_slot(&part), part.iter().map(|own| own.bills.len()).sum()).await?;
             for BilledRoot { root, cycle, run, .. } in part {
                 self.due.billed(&DueBills::Hierarchy(FoldTask { root: root.clone(), cycle: *cycle, run: *run }));
@@ -251,13 +257,14 @@ impl CycleClock {
             tasks.iter().for_each(|task| self.due.billed(task));
         }
 
+        let folds = self.shard.folds();
         let hindered = self.context.disks.hinders_bills(self.context.node, &self.shard.voters());
         self.due.show(self.shard.id(), |task| {
             let failure = if let DueBills::Hierarchy(task) = task { folds.result(task).flatten() } else { None };
             let why = agreement.doubt(task).or(failure.and_then(Result::err)).or(hindered.clone());
             why.unwrap_or_else(|| "they are being computed here".to_owned())
         });
-        Ok(is_done)
+        Ok(if is_done { LookResult::Done } else { otherwise })
     }
 
     /// Proposes commands that issue so many bills; whether they were taken.
@@ -267,18 +274,31 @@ impl CycleClock {
         Ok(is_taken)
     }
 
-    /// What is folded here of the cuts of plain customers. What is not folded yet is begun.
+    /// What is folded here of some tasks. What is not folded yet is begun.
+    async fn folded(&self, tasks: &[FoldTask]) -> Result<Vec<Arc<FoldOutcome>>, Error> {
+        let folds = self.shard.folds();
+        let results: Vec<_> = tasks.iter().map(|task| folds.result(task)).collect();
+        if results.iter().any(Option::is_none) {
+            let slots = tasks.iter().map(|task| slot_of(task.root.as_str())).collect();
+            folds
+                .begin(&self.shard.view_of_slots(slots).await?.view, tasks.iter().map(|task| (&task.root, task.cycle)));
+        }
+        Ok(results.into_iter().filter_map(|result| result??.ok()).collect())
+    }
+
+    /// The same for the cuts of plain customers.
     async fn folded_plain(&self, cuts: &[PlainDue]) -> Result<Vec<PlainOutcome>, Error> {
         let folds = self.shard.plain_folds();
         let result = |due: &PlainDue| folds.result(due.slot, due.cut?);
         if cuts.iter().all(|due| matches!(result(due), Some(None))) {
             return Ok(Vec::new());
         }
-        let view = self.shard.view(None).await?.view;
+        let view = self.shard.view_of_slots(cuts.iter().map(|due| due.slot).collect()).await?.view;
         folds.begin(&view, cuts.iter().map(|due| due.slot));
         let outcome = |due: &PlainDue| {
             let (bills, data) = (result(due)??, view.slot(due.slot)?);
-            let bills = bills.iter().filter(|bill| data.is_plain_cut(bill.number)).copied().collect();
+            let mut bills = bills.to_vec();
+            bills.retain(|bill| data.is_plain_cut(bill.number));
             let (cycle, cut) = data.roots.plain_cut().filter(|(_, cut)| due.cut == Some(*cut))?;
             Some(PlainOutcome { slot: due.slot, cycle, cut, bills })
         };

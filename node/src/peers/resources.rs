@@ -1,7 +1,7 @@
 //! What the parts of one node share: its settings, its stores, its groups, and the way to other nodes.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
 use reckoner_client::client::Client;
@@ -9,6 +9,7 @@ use reckoner_client::trust::secret::Secret;
 use reckoner_raft::host::Host;
 use reckoner_raft::machine::Workers;
 use reckoner_shard::base::id::ShardId;
+use reckoner_shard::machine::plain_fold::PlainWriters;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -23,7 +24,7 @@ use crate::base::disk::Disks;
 use crate::base::draws::Draws;
 use crate::base::fatal_error::FatalError;
 use crate::base::refused_records::RefusalHistory;
-use crate::base::workers::FoldTurns;
+use crate::base::workers::{EntryTurns, FoldTurns};
 use crate::outside::https::Outbound;
 use crate::outside::provider::Provider;
 use crate::store::blobs::BlobStore;
@@ -70,6 +71,10 @@ pub struct Resources {
     pub workers: Arc<dyn Workers>,
     /// Who may fold bills now.
     pub fold_turns: FoldTurns,
+    /// Who may propose a long entry of a bill run now.
+    pub entry_turns: EntryTurns,
+    /// The plain writers that no job uses at the moment. They live while any slot of the node waits for its bills.
+    pub plain_writers: Mutex<Weak<Mutex<Vec<PlainWriters>>>>,
     /// Who may go through a month of bills now. Shards take turns, so that they stay in the same few files.
     pub backfill_turns: Semaphore,
     /// Bytes of written documents that calls may hold now, of [`TEXT_ROOM_BYTES`].

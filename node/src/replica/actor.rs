@@ -67,8 +67,8 @@ pub(super) const TURNS: usize = 64;
 pub enum Message {
     /// Apply committed entries and answer one outcome each.
     Apply { entries: Vec<CommittedEntry>, reply: oneshot::Sender<Result<Vec<Bytes>, Halt>> },
-    /// A view at the last applied entry: of one slot, or of all.
-    View { slot: Option<Slot>, reply: oneshot::Sender<Read> },
+    /// A view at the last applied entry: of some slots, or of all.
+    View { slots: Option<Vec<Slot>>, reply: oneshot::Sender<Read> },
     /// Replace the state by a snapshot.
     Restore { source: Box<dyn ChunkSource>, reply: oneshot::Sender<Result<(), Halt>> },
     /// The hash of the state.
@@ -77,8 +77,19 @@ pub enum Message {
     Inspect(Box<dyn FnOnce(&State) + Send>),
     /// What the state holds.
     Totals { reply: oneshot::Sender<Totals> },
-    /// What is due at a time, `max` steps at most, and where asked for the thresholds to look at.
-    Due { now: Timestamp, max: usize, with_thresholds: bool, reply: oneshot::Sender<DueNow> },
+    /// What is due.
+    Due { question: DueQuestion, reply: oneshot::Sender<DueNow> },
+}
+
+/// What a leader asks with each look.
+pub struct DueQuestion {
+    pub now: Timestamp,
+    /// Steps at most.
+    pub max: usize,
+    /// Bills that were listed before are listed again for these hierarchies, and in a sweep for all.
+    pub again: Vec<AccountId>,
+    pub is_sweep: bool,
+    pub with_thresholds: bool,
 }
 
 /// What a leader has to do.
@@ -130,7 +141,7 @@ pub struct Parts {
     pub(super) completeness: Arc<Completeness>,
     /// What its leader still has to bill.
     pub(super) waiting_bills: Arc<ArcSwap<BillsWaiting>>,
-    /// Told when a cycle took a step, for the cycle clock.
+    /// Told when a cycle took a step or a fold ended, for the cycle clock.
     pub(super) wake: Arc<Notify>,
     /// Whether the shard was seen to know its slots.
     pub(super) begun: Arc<AtomicBool>,
@@ -169,17 +180,12 @@ impl Actor for ShardActor {
         // Whoever asked may have gone; then the answer is nobody's.
         match message {
             Message::Apply { entries, reply } => drop(reply.send(owned.apply(entries).await)),
-            Message::View { slot, reply } => drop(reply.send(owned.read(slot))),
+            Message::View { slots, reply } => drop(reply.send(owned.read(slots.as_deref()))),
             Message::Restore { source, reply } => drop(reply.send(owned.restore(source).await)),
             Message::Hash { reply } => drop(reply.send((owned.position, owned.state.hash()))),
             Message::Inspect(look) => look(&owned.state),
             Message::Totals { reply } => drop(reply.send(owned.state.totals())),
-            Message::Due { now, max, with_thresholds, reply } => {
-                let (due, plain) = (owned.state.due(now, max), owned.state.plain_due(now));
-                let thresholds = if with_thresholds { owned.state.thresholds(now) } else { Vec::new() };
-                let levels = owned.state.levels_due(now, max);
-                drop(reply.send(DueNow { due, plain, thresholds, levels, machine: owned.state.machine() }));
-            }
+            Message::Due { question, reply } => drop(reply.send(owned.due(question))),
         }
         Ok(())
     }
@@ -202,9 +208,11 @@ impl ActorState {
 
     /// Begins to fold cut cycles and billing runs.
     fn begin_folds(&mut self, cut: NewCuts) {
-        let mut slots = cut.roots.iter().map(|(slot, ..)| *slot).chain(cut.plain.iter().copied());
-        let Some(first) = slots.next() else { return };
-        let view = self.read(slots.all(|slot| slot == first).then_some(first)).view;
+        let slots: Vec<Slot> = cut.roots.iter().map(|(slot, ..)| *slot).chain(cut.plain.iter().copied()).collect();
+        if slots.is_empty() {
+            return;
+        }
+        let view = self.read(Some(&slots)).view;
         self.parts.folds.begin(&view, cut.roots.iter().map(|(_, root, cycle)| (root, *cycle)));
 
         // While the log is read again after a start, nearly all cuts have their bills further on.
@@ -296,7 +304,7 @@ impl ActorState {
                 Command::Billed { roots, .. } if self.parts.folds.are_recorded(&roots).await => (),
                 Command::Billed { slot, roots } => {
                     self.begin_folds(std::mem::take(cut));
-                    let view = self.read(Some(slot)).view;
+                    let view = self.read(Some(&[slot])).view;
                     self.parts.folds.compare(&view, &roots).await.map_err(|doubt| self.doubt(doubt))?;
                 }
                 Command::BilledPlain { slot, cycle, cut: index, bills } => {
@@ -304,7 +312,7 @@ impl ActorState {
                         continue;
                     }
                     self.begin_folds(std::mem::take(cut));
-                    let view = self.read(Some(slot)).view;
+                    let view = self.read(Some(&[slot])).view;
                     let compared = self.parts.plain_folds.compare(&view, slot, (cycle, index), &bills);
                     self.parts.folds.holding_up(compared).await.map_err(|doubt| self.doubt(doubt))?;
                 }
@@ -407,9 +415,18 @@ impl ActorState {
         }
     }
 
-    fn read(&mut self, slot: Option<Slot>) -> Read {
-        let view = match slot {
-            Some(slot) => self.state.view_of(slot),
+    fn due(&mut self, DueQuestion { now, max, again, is_sweep, with_thresholds }: DueQuestion) -> DueNow {
+        let state = &mut self.state;
+        again.iter().for_each(|root| state.look_again(root));
+        let due = if is_sweep { state.due(now, max) } else { state.newly_due(now, max) };
+        let thresholds = if with_thresholds { state.thresholds(now) } else { Vec::new() };
+        let (plain, levels) = (state.plain_due(now), state.levels_due(now, max));
+        DueNow { due, plain, thresholds, levels, machine: state.machine() }
+    }
+
+    fn read(&mut self, slots: Option<&[Slot]>) -> Read {
+        let view = match slots {
+            Some(slots) => self.state.view_of_slots(slots),
             None => self.state.view(),
         };
         Read { view: Arc::new(view), position: self.position }
@@ -473,11 +490,12 @@ pub async fn start(
     registry: Arc<dyn ReplicaRegistry>,
     supervisor: ActorCell,
 ) -> Result<(ActorRef<Message>, Parts), ActorProcessingErr> {
-    let folds = Folds::new(id, resources);
+    let wake = Arc::default();
+    let folds = Folds::new(id, resources, &wake);
     let completeness = Arc::<Completeness>::default();
     let checks = ConsistencyCheck::new(id, resources, registry.clone(), completeness.clone());
     let mut parts = Parts {
-        plain_folds: Arc::new(PlainFolds::new(id, resources)),
+        plain_folds: Arc::new(PlainFolds::new(id, resources, &wake)),
         resources: resources.clone(),
         actor: None,
         folds,
@@ -485,7 +503,7 @@ pub async fn start(
         completeness,
         registry,
         waiting_bills: Arc::default(),
-        wake: Arc::default(),
+        wake,
         begun: Arc::default(),
         epochs: Arc::default(),
         limits: Arc::default(),
@@ -524,7 +542,7 @@ impl Machine for ShardMachine {
 
     fn freeze(&mut self) -> BoxFuture<'_, Result<Box<dyn Frozen>, Halt>> {
         Box::pin(async move {
-            let read = self.ask(|reply| Message::View { slot: None, reply }).await?;
+            let read = self.ask(|reply| Message::View { slots: None, reply }).await?;
             let frozen: Box<dyn Frozen> = Box::new(FrozenShard { view: read.view, bills: self.bills.clone() });
             Ok(frozen)
         })

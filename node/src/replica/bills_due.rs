@@ -53,13 +53,15 @@ impl std::fmt::Display for DueBills {
 /// The due tasks that a leader has seen.
 pub struct BillsDue {
     tasks: BTreeMap<DueBills, Instant>,
+    /// The one that waited longest at the latest look. Tasks that come later are younger.
+    oldest: Option<(DueBills, Instant)>,
     told: Instant,
     shown: Arc<ArcSwap<BillsWaiting>>,
 }
 
 impl BillsDue {
     pub fn new(shown: Arc<ArcSwap<BillsWaiting>>) -> Self {
-        Self { tasks: BTreeMap::new(), told: Instant::now(), shown }
+        Self { tasks: BTreeMap::new(), oldest: None, told: Instant::now(), shown }
     }
 
     /// These are due. `is_all`: nothing else is.
@@ -88,8 +90,11 @@ impl BillsDue {
 
     /// Shows what is left, and tells of what waits for long. `why` gives the reason of a task.
     pub fn show(&mut self, shard: ShardId, why: impl Fn(&DueBills) -> String) {
-        let oldest = self.tasks.iter().min_by_key(|(_, since)| **since);
-        let Some((task, since)) = oldest else { return self.forget() };
+        if self.oldest.as_ref().is_none_or(|(task, since)| self.tasks.get(task) != Some(since)) {
+            self.oldest =
+                self.tasks.iter().min_by_key(|(_, since)| **since).map(|(task, since)| (task.clone(), *since));
+        }
+        let Some((task, since)) = &self.oldest else { return self.forget() };
         let reason = format!("{task}: {}", why(task));
         if since.elapsed() >= PATIENCE && self.told.elapsed() >= PATIENCE {
             self.told = Instant::now();
@@ -119,6 +124,8 @@ mod tests {
         assert_eq!((waiting.tasks, waiting.since.unwrap().elapsed()), (2, Duration::from_secs(5)));
         assert_eq!(waiting.reason, "the bills of 'b' for 2024-09: why");
         due.billed(&task("b"));
+        due.show(ShardId(1), |_| "why".to_owned());
+        assert_eq!(shown.load().reason, "the bills of 'a' for 2024-09: why");
         due.seen(&[].into(), true);
         due.show(ShardId(1), |_| unreachable!());
         assert_eq!(shown.load().tasks, 0);

@@ -26,7 +26,7 @@ use reckoner_shard::machine::command::{BilledRoot, Command};
 use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::billing::{self, FoldScope, FoldUnavailable};
@@ -99,11 +99,15 @@ pub struct Folds {
     tasks: Arc<Mutex<BTreeMap<FoldTask, FoldWatch>>>,
     /// Since when the shard waits for bills that its log records. It serves nobody meanwhile.
     holds_up: Arc<Mutex<Option<Instant>>>,
+    /// The hierarchies whose folds have ended since [`Folds::take_ended`], and who is told of them.
+    ended: Arc<Mutex<Vec<AccountId>>>,
+    wake: Arc<Notify>,
 }
 
 impl Folds {
-    pub fn new(shard: ShardId, resources: &Arc<Resources>) -> Self {
-        Self { shard, resources: resources.clone(), tasks: Arc::default(), holds_up: Arc::default() }
+    pub fn new(shard: ShardId, resources: &Arc<Resources>, wake: &Arc<Notify>) -> Self {
+        let (tasks, holds_up, ended) = Default::default();
+        Self { shard, resources: resources.clone(), tasks, holds_up, ended, wake: wake.clone() }
     }
 
     /// Begins the folds of cut cycles and billing runs in `view`, unless they were begun.
@@ -134,6 +138,11 @@ impl Folds {
     /// What is known of a fold: `None` where it was not begun, else its end, once it has one.
     pub fn result(&self, task: &FoldTask) -> Option<Option<FoldResult>> {
         self.tasks.lock().get(task).map(|waiting| waiting.borrow().clone())
+    }
+
+    /// The hierarchies whose folds have ended since the last call.
+    pub fn take_ended(&self) -> Vec<AccountId> {
+        std::mem::take(&mut self.ended.lock())
     }
 
     /// Lets go of results that are recorded.
@@ -225,6 +234,12 @@ impl Folds {
         });
     }
 
+    fn end(&self, task: FoldTask, done: &watch::Sender<Option<FoldResult>>, result: FoldResult) {
+        done.send_replace(Some(result));
+        self.ended.lock().push(task.root);
+        self.wake.notify_one();
+    }
+
     /// Gives a task up whose input no node has any more, so that the hierarchy's other months go on.
     async fn fail_if_lost(&self, task: &FoldTask, missing: &FoldUnavailable) -> Option<FoldOutcome> {
         let FoldUnavailable::Content(id) = missing else { return None };
@@ -254,7 +269,7 @@ impl Folds {
                 }
                 // The node stops, or the job's panic is in the log.
                 Err(lost) => {
-                    return job.into_iter().for_each(|(_, done)| drop(done.send_replace(Some(Err(lost.to_string())))));
+                    return job.into_iter().for_each(|(task, done)| self.end(task, &done, Err(lost.to_string())));
                 }
             };
 
@@ -262,15 +277,15 @@ impl Folds {
             let mut is_helped = false;
             for ((task, done), result) in job.into_iter().zip(results) {
                 match result {
-                    Ok(folded) => drop(done.send_replace(Some(Ok(folded)))),
+                    Ok(folded) => self.end(task, &done, Ok(folded)),
                     Err(FoldUnavailable::Refused(refusal)) => {
                         let (root, cycle) = (&task.root, task.cycle);
                         tracing::error!(shard = %self.shard, %root, %cycle, %refusal, "a cycle cannot be folded");
-                        done.send_replace(Some(Err(refusal.to_string())));
+                        self.end(task, &done, Err(refusal.to_string()));
                     }
                     Err(missing) => {
                         if let Some(outcome) = self.fail_if_lost(&task, &missing).await {
-                            done.send_replace(Some(Ok(Arc::new(outcome))));
+                            self.end(task, &done, Ok(Arc::new(outcome)));
                             continue;
                         }
                         match billing::supply(&self.resources, missing).await {

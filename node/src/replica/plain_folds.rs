@@ -22,7 +22,7 @@ use reckoner_shard::machine::contents::ContentId;
 use reckoner_shard::machine::fold_source::NoSource;
 use reckoner_shard::machine::plain_fold::{DoubleFold, PlainWriters};
 use reckoner_shard::machine::query::View;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::billing;
 use super::folds::Doubt;
@@ -40,8 +40,17 @@ const RETRY: Duration = Duration::from_secs(1);
 /// The bills of one cut, in the order of their customers.
 pub type PlainBills = Arc<[PlainBill]>;
 
-/// The fold of a slot: the entry of its cut, and its bills once they are on disk.
-type Fold = (u64, watch::Receiver<Option<PlainBills>>);
+/// The fold of a slot.
+struct Fold {
+    /// The entry of its cut.
+    cut: u64,
+    /// Its bills, once they are on disk.
+    result: watch::Receiver<Option<PlainBills>>,
+    /// Keeps what the node's writers have prepared for the slots that follow.
+    _writers: IdleWriters,
+}
+
+type IdleWriters = Arc<Mutex<Vec<PlainWriters>>>;
 type Job = Vec<(Slot, watch::Sender<Option<PlainBills>>)>;
 
 /// The folds of one shard's plain customers on this replica.
@@ -50,13 +59,13 @@ pub struct PlainFolds {
     shard: ShardId,
     resources: Arc<Resources>,
     slots: Arc<Mutex<BTreeMap<Slot, Fold>>>,
-    /// Those that no job uses at the moment, while any slot waits for its bills.
-    writers: Arc<Mutex<Vec<PlainWriters>>>,
+    /// Told when a job ends.
+    wake: Arc<Notify>,
 }
 
 impl PlainFolds {
-    pub fn new(shard: ShardId, resources: &Arc<Resources>) -> Self {
-        Self { shard, resources: resources.clone(), slots: Arc::default(), writers: Arc::default() }
+    pub fn new(shard: ShardId, resources: &Arc<Resources>, wake: &Arc<Notify>) -> Self {
+        Self { shard, resources: resources.clone(), slots: Arc::default(), wake: wake.clone() }
     }
 
     /// Begins the folds of those slots that have a cut in `view`, unless they were begun.
@@ -65,11 +74,11 @@ impl PlainFolds {
         let (mut job, mut customers) = (Job::new(), 0);
         for data in slots.into_iter().filter_map(|slot| view.slot(slot)) {
             let Some((cycle, cut)) = data.roots.plain_cut() else { continue };
-            if begun.get(&data.slot).is_some_and(|(known, _)| *known == cut) {
+            if begun.get(&data.slot).is_some_and(|known| known.cut == cut) {
                 continue;
             }
             let (done, result) = watch::channel(None);
-            begun.insert(data.slot, (cut, result));
+            begun.insert(data.slot, Fold { cut, result, _writers: self.writers() });
             job.push((data.slot, done));
             customers += data.plain_standing(cycle).cut;
             if customers >= JOB_CUSTOMERS {
@@ -89,11 +98,7 @@ impl PlainFolds {
 
     /// Lets go of bills that are recorded.
     pub fn forget(&self, slot: Slot) {
-        let mut slots = self.slots.lock();
-        slots.remove(&slot);
-        if slots.is_empty() {
-            self.writers.lock().clear();
-        }
+        self.slots.lock().remove(&slot);
     }
 
     /// Whether all of `agreed` is on this disk, and its fold was not begun since the start: then it was compared.
@@ -136,7 +141,15 @@ impl PlainFolds {
     }
 
     fn watch(&self, slot: Slot, cut: u64) -> Option<watch::Receiver<Option<PlainBills>>> {
-        self.slots.lock().get(&slot).filter(|(known, _)| *known == cut).map(|(_, result)| result.clone())
+        self.slots.lock().get(&slot).filter(|known| known.cut == cut).map(|known| known.result.clone())
+    }
+
+    /// All shards share them, so that what one has prepared is in the processor's cache for the next.
+    fn writers(&self) -> IdleWriters {
+        let mut shared = self.resources.plain_writers.lock();
+        let writers = shared.upgrade().unwrap_or_default();
+        *shared = Arc::downgrade(&writers);
+        writers
     }
 
     fn spawn(&self, view: &View, job: Job) {
@@ -147,6 +160,7 @@ impl PlainFolds {
             let _turn = folds.resources.fold_turns.plain.acquire().await;
             let all = folds.work(view, slots).await;
             job.into_iter().zip(all).for_each(|((_, done), bills)| drop(done.send_replace(Some(bills))));
+            folds.wake.notify_one();
         });
     }
 
@@ -156,9 +170,10 @@ impl PlainFolds {
             self.resources.disks.room_for_bills(&format!("the bills of {} slots", slots.len())).await;
             let (folds, view, slots) = (self.clone(), view.clone(), slots.clone());
             let folded = workers::run(self.resources.workers.as_ref(), move || {
-                let mut writers = folds.writers.lock().pop().unwrap_or_default();
+                let idle = folds.writers();
+                let mut writers = idle.lock().pop().unwrap_or_default();
                 let folded = fold_all(&folds.resources, &view, &slots, &mut writers);
-                folds.writers.lock().push(writers);
+                idle.lock().push(writers);
                 folded
             });
             let why = match folded.await {

@@ -23,7 +23,7 @@ use reckoner_shard::placement::slot_of;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::timeout;
 
-use super::actor::{DueNow, Message, Parts, Read, TURNS};
+use super::actor::{DueNow, DueQuestion, Message, Parts, Read, TURNS};
 use super::bills_due::BillsWaiting;
 use super::completeness::Completeness;
 use super::consistency_check::ConsistencyCheck;
@@ -36,6 +36,9 @@ use reckoner_shard::machine::state::State;
 
 /// How long a proposal may take: a few elections. After it the outcome is unknown and the sender repeats.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// An entry that cuts or bills so many customers takes about a millisecond, and waits for its turn.
+const LONG_ENTRY_CUSTOMERS: usize = 64;
 
 /// A shard on this node. Clones are the same shard.
 #[derive(Clone)]
@@ -71,9 +74,9 @@ impl Shard {
         &self.parts.plain_folds
     }
 
-    /// What is due at a time, `max` steps at most, and where asked for the thresholds to look at.
-    pub async fn due(&self, now: Timestamp, max: usize, with_thresholds: bool) -> Result<DueNow, Error> {
-        self.ask(|reply| Message::Due { now, max, with_thresholds, reply }).await
+    /// What its leader has to do.
+    pub async fn due(&self, question: DueQuestion) -> Result<DueNow, Error> {
+        self.ask(|reply| Message::Due { question, reply }).await
     }
 
     /// What of the bills and archives that the state names is missing on this disk.
@@ -200,6 +203,13 @@ impl Shard {
                 position,
             });
         }
+        match commands.iter().map(customers_closed).sum() {
+            ..LONG_ENTRY_CUSTOMERS => self.stamp_and_propose(commands).await,
+            _ => self.parts.resources.entry_turns.take(self.stamp_and_propose(commands)).await,
+        }
+    }
+
+    async fn stamp_and_propose(&self, commands: &[Command]) -> Result<AppliedProposal, Error> {
         let reading = self.reading_closely().await;
         let cuts = commands.iter().any(|command| matches!(command, Command::Cut { .. } | Command::CutPlain { .. }));
         if let Some(reason) = reading.as_ref().filter(|_| cuts).and_then(TimeReading::doubt) {
@@ -252,7 +262,12 @@ impl Shard {
 
     /// A view at the last entry applied here, however old that is: of one slot, which is cheap, or of all.
     pub async fn view(&self, slot: Option<Slot>) -> Result<Read, Error> {
-        self.ask(|reply| Message::View { slot, reply }).await
+        self.ask(|reply| Message::View { slots: slot.map(|slot| vec![slot]), reply }).await
+    }
+
+    /// The same of some slots.
+    pub async fn view_of_slots(&self, slots: Vec<Slot>) -> Result<Read, Error> {
+        self.ask(|reply| Message::View { slots: Some(slots), reply }).await
     }
 
     /// Answers a question from the state as it is here. The shard waits meanwhile.
@@ -317,5 +332,16 @@ pub fn outcomes_of(outcome: &[u8]) -> Result<Vec<CommandOutcome>, Error> {
     match codec::decode_outcome(outcome).map_err(|error| unreadable(error.to_string()))? {
         Outcome::Commands(outcomes) => Ok(outcomes),
         Outcome::Usage(_) => Err(unreadable("it answers usage".to_owned())),
+    }
+}
+
+/// How many customers a command cuts or bills. A slot counts as many.
+fn customers_closed(command: &Command) -> usize {
+    match command {
+        Command::Cut { .. } => 1,
+        Command::Billed { roots, .. } => roots.len(),
+        Command::BilledPlain { bills, .. } => bills.len(),
+        Command::CutPlain { .. } | Command::StoreCycle { .. } => LONG_ENTRY_CUSTOMERS,
+        _ => 0,
     }
 }

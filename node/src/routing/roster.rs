@@ -1,7 +1,6 @@
 //! Every hierarchy of the cluster, shard by shard, from this node's replicas or from nodes that have others: for lists,
 //! for bill runs, and for what a client has to know of a root.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +13,7 @@ use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::billing::cycle::{Cycles, Phase, Status as CycleStatus};
 use reckoner_shard::machine::plain_close::PlainStanding;
 use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::roots::Root;
 use reckoner_shard::machine::state::{Blobs as _, newest};
 use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
 use tokio::time::{Instant, sleep};
@@ -120,16 +120,17 @@ pub async fn all(
 
 /// Takes out hierarchies whose slots have arrived elsewhere; false where a slot is nowhere.
 fn hold_each_slot_once(parts: &mut [Part]) -> bool {
+    let mut is_held = [false; SLOTS as usize];
     let staying = parts.iter().flat_map(|part| &part.staying).flat_map(|range| range.first..=range.last);
-    let staying: BTreeSet<u16> = staying.collect();
-    let leaving: BTreeSet<u16> = parts.iter().flat_map(|part| part.leaving.iter().copied()).collect();
-    for part in parts.iter_mut() {
-        let Part { rows, plain, leaving, .. } = part;
-        let has_left = |slot: u16| leaving.contains(&slot) && staying.contains(&slot);
+    staying.for_each(|slot| is_held[usize::from(slot)] = true);
+    let is_staying = is_held;
+    for Part { rows, plain, leaving, .. } in parts.iter_mut().filter(|part| !part.leaving.is_empty()) {
+        let has_left = |slot: u16| leaving.contains(&slot) && is_staying[usize::from(slot)];
         rows.retain(|row| !has_left(slot_of(row.root.as_str()).0));
         plain.retain(|own| !has_left(own.slot as u16));
+        leaving.iter().for_each(|slot| is_held[usize::from(*slot)] = true);
     }
-    staying.union(&leaving).count() == usize::from(SLOTS)
+    !is_held.contains(&false)
 }
 
 /// The hierarchies of one shard, from whoever has a replica of it.
@@ -222,13 +223,13 @@ fn part(
             staying = SlotRange { first: slot, last: slot }.taken_from(&staying);
         }
     }
-    let is_here = |root: &&AccountId| view.cycles(root).is_ok();
-    let roots: Vec<AccountId> = match &asked.page {
+    let find = |name: &AccountId| view.root(name).ok();
+    let roots: Vec<&Root> = match &asked.page {
         _ if asked.counts_only => Vec::new(),
-        _ if !asked.roots.is_empty() => asked.roots.iter().filter(is_here).cloned().collect(),
-        Some(page) => view.roots_after(page.after.as_ref(), page.most).into_iter().cloned().collect(),
-        None if asked.counts_plain => view.exceptions().cloned().collect(),
-        None => view.roots().map(|(_, root)| root.clone()).collect(),
+        _ if !asked.roots.is_empty() => asked.roots.iter().filter_map(find).collect(),
+        Some(page) => view.roots_after(page.after.as_ref(), page.most).into_iter().filter_map(find).collect(),
+        None if asked.counts_plain => view.exceptions().collect(),
+        None => view.roots().filter_map(|(_, name)| find(name)).collect(),
     };
     let rows: Vec<Row> =
         roots.into_iter().map(|root| row(context, shard, view, root, asked)).collect::<Result<_, _>>()?;
@@ -247,18 +248,18 @@ fn end_of_page(rows: &[Row], asked: &RosterQuery) -> Option<AccountId> {
     rows.last().filter(|_| is_full).map(|row| row.root.clone())
 }
 
-fn row(context: &Context, shard: ShardId, view: &View, root: AccountId, asked: &RosterQuery) -> Result<Row, ApiError> {
-    let cycles = view.cycles(&root)?;
-    let standing = asked.cycle.map_or(CycleStage::None, |cycle| match stage_of(&cycles, cycle) {
+fn row(context: &Context, shard: ShardId, view: &View, own: &Root, asked: &RosterQuery) -> Result<Row, ApiError> {
+    let root = own.name().clone();
+    let standing = asked.cycle.map_or(CycleStage::None, |cycle| match stage_of(&own.cycles(), cycle) {
         // Its slot has counted the bill, also where the cycle was recalled since.
-        CycleStage::Issued(_) if asked.counts_plain && view.was_plain(&root, cycle) => CycleStage::Issued(0),
+        CycleStage::Issued(_) if asked.counts_plain && own.was_plain(cycle) => CycleStage::Issued(0),
         stage => stage,
     });
     let (hierarchy, catalogue) = match asked.details {
         true => (Some(hierarchy(context, view, &root, shard)?), newest_catalogue(view, &root)),
         false => (None, None),
     };
-    Ok(Row { standing, is_busy: view.is_busy(&root).unwrap_or(false), hierarchy, catalogue, root })
+    Ok(Row { standing, is_busy: own.is_busy(), hierarchy, catalogue, root })
 }
 
 /// The newest version of its catalogue that is a root's.
@@ -357,7 +358,12 @@ pub fn part_out(part: Part) -> RootsPart {
 
 fn part_in(shard: ShardId, part: RootsPart, asked: &RosterQuery) -> Result<Part, ApiError> {
     let unreadable = |why: String| ApiError::unavailable(format!("another node's answer cannot be read: {why}"));
-    let slot = |slot: u32| u16::try_from(slot).map_err(|error| unreadable(error.to_string()));
+    let slot = |slot: u32| {
+        u16::try_from(slot)
+            .ok()
+            .filter(|own| *own < SLOTS)
+            .ok_or_else(|| unreadable(format!("there is no slot {slot}")))
+    };
     let row = |row: RootRow| {
         let some = |bytes: bytes::Bytes| Some(bytes).filter(|bytes| !bytes.is_empty());
         let hierarchy = some(row.hierarchy).map(Hierarchy::decode).transpose();

@@ -3,14 +3,14 @@
 //! this is part of the state proper: after a restart all are looked at once.
 
 use super::state::{LiveSlot, RootRow, State};
-use super::timetable::NEVER;
 #[cfg(test)]
 use super::timetable::Timetable;
+use super::timetable::{FOLDING, NEVER};
 use crate::base::id::{AccountId, Slot};
 use crate::base::money::Money;
 use crate::base::time::{CycleId, DAY, MINUTE, Timestamp};
 use crate::billing::kind::Cause;
-use crate::placement::SLOTS;
+use crate::placement::{SLOTS, slot_of};
 
 /// What can be done for a cycle now.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +44,15 @@ pub struct Threshold {
     /// The cycle that may have one now.
     pub cycle: CycleId,
     pub spend: Money,
+}
+
+/// What one look lists.
+#[derive(Clone, Copy)]
+struct Look {
+    now: Timestamp,
+    max: usize,
+    /// Bills that an earlier look has listed, too.
+    with_folding: bool,
 }
 
 impl RootRow {
@@ -103,9 +112,11 @@ impl RootRow {
 impl LiveSlot {
     /// Adds what is due of the hierarchies from number `from` up to `until`, `max` at most; the number behind the last
     /// that was looked at.
-    fn due(&mut self, (from, until): (u32, u32), now: Timestamp, max: usize, due: &mut Vec<Due>) -> u32 {
+    fn due(&mut self, (from, until): (u32, u32), look: Look, due: &mut Vec<Due>) -> u32 {
+        let Look { now, max, with_folding } = look;
+        let is_listed = |time: Timestamp| time <= now || with_folding && time == FOLDING;
         let (data, known) = (&self.data, &mut self.due);
-        for (&root, time) in known.times.range_mut(from..until).filter(|(_, time)| **time <= now) {
+        for (&root, time) in known.times.range_mut(from..until).filter(|(_, time)| is_listed(**time)) {
             if due.len() >= max {
                 return root;
             }
@@ -118,12 +129,17 @@ impl LiveSlot {
                 Some(_) => known.with_threshold.insert(root),
                 None => known.with_threshold.remove(&root),
             };
-            match row.due(now) {
-                Some((cycle, step)) => due.push(Due { slot: data.slot, root: row.hierarchy.root.clone(), cycle, step }),
-                None => *time = row.next_due(now),
+            let Some((cycle, step)) = row.due(now) else {
+                *time = row.next_due(now);
+                continue;
+            };
+            if matches!(step, DueStep::Bill { .. }) {
+                (*time, known.has_folds) = (FOLDING, true);
             }
+            due.push(Due { slot: data.slot, root: row.hierarchy.root.clone(), cycle, step });
         }
         known.earliest = known.times.values().copied().min().unwrap_or(NEVER);
+        known.has_folds = known.has_folds && known.times.values().any(|time| *time == FOLDING);
         until
     }
 }
@@ -132,6 +148,25 @@ impl State {
     /// What is due at a time, `max` steps at most. The next look goes on behind the last of them, so that what takes
     /// long holds up nothing else. Slots that leave are left to their next owner.
     pub fn due(&mut self, now: Timestamp, max: usize) -> Vec<Due> {
+        self.list_due(Look { now, max, with_folding: true })
+    }
+
+    /// The same without the bills that were listed before, unless their hierarchy has changed since or was given to
+    /// [`State::look_again`]. So a look costs nothing for the folds that still run.
+    pub fn newly_due(&mut self, now: Timestamp, max: usize) -> Vec<Due> {
+        self.list_due(Look { now, max, with_folding: false })
+    }
+
+    /// Has the next look list what is due for a hierarchy. One that is not here is passed over.
+    pub fn look_again(&mut self, root: &AccountId) {
+        if let Some(live) = &mut self.slots[usize::from(slot_of(root.as_str()).0)]
+            && let Some(number) = live.data.roots.number_of(root)
+        {
+            live.due.changed(number);
+        }
+    }
+
+    fn list_due(&mut self, look: Look) -> Vec<Due> {
         let mut due = Vec::new();
         let (first, begin) = self.due_from;
         // Once around: the slot in which the last look ended comes first with its end, and last with its beginning.
@@ -139,11 +174,12 @@ impl State {
         let parts = [(first, (begin, u32::MAX))].into_iter().chain(rest).chain([(first, (0, begin))]);
         for (slot, part) in parts {
             let Some(live) = self.slots[usize::from(slot)].as_mut() else { continue };
-            if live.due.earliest > now || self.migrations.leaving.contains_key(&slot) {
+            let has_any = live.due.earliest <= look.now || look.with_folding && live.due.has_folds;
+            if !has_any || self.migrations.leaving.contains_key(&slot) {
                 continue;
             }
-            let end = live.due(part, now, max, &mut due);
-            if due.len() >= max {
+            let end = live.due(part, look, &mut due);
+            if due.len() >= look.max {
                 self.due_from = (slot, end);
                 break;
             }

@@ -195,6 +195,27 @@ fn what_is_due_follows_the_shards_time() {
 }
 
 #[test]
+fn bills_that_are_being_folded_are_listed_once_and_never_lost() {
+    let (mut shard, root, cycle) = (TestShard::acme(), account("acme"), cycle("2024-09"));
+    let now = time("2024-10-02");
+    shard.stamp = now;
+    shard.ok(Command::Cut { root: root.clone(), cycle, manual: true });
+    let bills = shard.state.newly_due(now, 9);
+    assert_eq!(bills.iter().map(|due| &due.step).collect::<Vec<_>>(), [&DueStep::Bill { run: None }]);
+    assert_eq!(shard.state.newly_due(now, 9), []);
+    assert_eq!(shard.state.due(now, 9), bills, "a leader that has missed the end of the fold finds them");
+
+    shard.state.look_again(&account("nobody"));
+    assert_eq!(shard.state.newly_due(now, 9), []);
+    shard.state.look_again(&root);
+    assert_eq!(shard.state.newly_due(now, 9), bills);
+
+    shard.ok(billed(&root, cycle, 1));
+    shard.state.look_again(&root);
+    assert_eq!(shard.state.due(now, 9), []);
+}
+
+#[test]
 fn stamps_never_go_back() {
     let mut shard = TestShard::acme();
     shard.stamp = time("2024-10-02");

@@ -100,7 +100,7 @@ impl TestNode {
     }
 
     fn cut_all(&mut self, cycle: CycleId) {
-        let exceptions: Vec<AccountId> = self.shard.state.view().exceptions().cloned().collect();
+        let exceptions: Vec<AccountId> = self.shard.state.view().exceptions().map(|root| root.name().clone()).collect();
         exceptions.into_iter().for_each(|root| drop(self.shard.ok(Command::Cut { root, cycle, manual: true })));
         self.shard.ok(Command::CutPlain { slot: slot(), cycle, manual: true });
     }

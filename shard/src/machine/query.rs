@@ -79,8 +79,17 @@ impl State {
 
     /// The same with one slot alone, for a question about one hierarchy.
     pub fn view_of(&mut self, slot: Slot) -> View {
-        let live = self.slots.get_mut(usize::from(slot.0)).and_then(Option::as_mut);
-        let slots = live.map(|live| (slot.0, live.freeze())).into_iter().collect();
+        self.view_of_slots(&[slot])
+    }
+
+    /// The same with some slots alone.
+    pub fn view_of_slots(&mut self, wanted: &[Slot]) -> View {
+        let mut slots = BTreeMap::new();
+        for slot in wanted {
+            if let Some(Some(live)) = self.slots.get_mut(usize::from(slot.0)) {
+                slots.entry(slot.0).or_insert_with(|| live.freeze());
+            }
+        }
         self.view_with(slots)
     }
 
@@ -177,7 +186,8 @@ impl View {
         self.slot(slot_of(root.as_str())).ok_or_else(|| unknown_root(root))
     }
 
-    pub(super) fn root(&self, root: &AccountId) -> Result<&Root, Refusal> {
+    /// A hierarchy in either form; UNKNOWN_CUSTOMER where it is not here.
+    pub fn root(&self, root: &AccountId) -> Result<&Root, Refusal> {
         if let Some(recalled) = self.recalled.as_ref().filter(|recalled| recalled.name() == root) {
             return Ok(recalled);
         }
@@ -229,16 +239,13 @@ impl View {
     }
 
     /// The roots that are no plain customers, by slot.
-    pub fn exceptions(&self) -> impl Iterator<Item = &AccountId> {
-        self.slots.values().flat_map(|slot| slot.roots.exceptions().map(|(_, row)| &row.hierarchy.root))
+    pub fn exceptions(&self) -> impl Iterator<Item = &Root> {
+        self.slots.values().flat_map(|slot| slot.roots.exceptions().map(|(number, _)| &slot.roots[number]))
     }
 
     /// Whether a cycle of a hierarchy was closed while it was a plain customer.
     pub fn was_plain(&self, root: &AccountId, cycle: CycleId) -> bool {
-        self.root(root).is_ok_and(|root| match root {
-            Root::Plain(plain) => cycle < plain.until,
-            Root::Exception(row) => cycle < row.plain_until,
-        })
+        self.root(root).is_ok_and(|root| root.was_plain(cycle))
     }
 
     /// The next roots after one, or the first, by name; `most` of them at most.
@@ -302,13 +309,12 @@ impl View {
 
     /// Whether bills of a hierarchy are being computed: others wait for a moment.
     pub fn is_busy(&self, root: &AccountId) -> Result<bool, Refusal> {
-        let cycles = self.cycles(root)?;
-        Ok(cycles.closing().is_some() || cycles.run.is_some() || self.owes_shortfall(root)?)
+        Ok(self.root(root)?.is_busy())
     }
 
     /// Whether the latest close is still to be followed by the bills of what its contract years were short of.
     pub fn owes_shortfall(&self, root: &AccountId) -> Result<bool, Refusal> {
-        Ok(self.root(root)?.exception().is_some_and(|row| row.check_settled(row.cycles.open).is_err()))
+        Ok(self.root(root)?.owes_shortfall())
     }
 
     /// What a hierarchy counted in a cycle, sorted by account, dimensions and bucket. Counters of a closed cycle are

@@ -79,6 +79,21 @@ impl Root {
         self.either(|plain| plain.newest, |row| row.newest)
     }
 
+    /// Whether a cycle was closed while it was a plain customer.
+    pub fn was_plain(&self, cycle: CycleId) -> bool {
+        cycle < self.either(|plain| plain.until, |row| row.plain_until)
+    }
+
+    /// Whether bills of it are being computed, or are about to be.
+    pub fn is_busy(&self) -> bool {
+        let is_billing = |row: &RootRow| row.cycles.closing().is_some() || row.cycles.run.is_some();
+        self.either(|plain| plain.cut.is_some(), is_billing) || self.owes_shortfall()
+    }
+
+    pub(super) fn owes_shortfall(&self) -> bool {
+        self.exception().is_some_and(|row| row.check_settled(row.cycles.open).is_err())
+    }
+
     pub(super) fn open_ordinal(&self) -> u32 {
         self.either(|plain| plain.open().ordinal(), RootRow::open_ordinal)
     }

@@ -10,6 +10,8 @@ use crate::base::time::Timestamp;
 pub const NOW: Timestamp = Timestamp(i64::MIN);
 /// For a hierarchy of which nothing becomes due unless it changes.
 pub const NEVER: Timestamp = Timestamp(i64::MAX);
+/// For a hierarchy whose bills were listed as due: only the end of their fold brings it further.
+pub const FOLDING: Timestamp = Timestamp(i64::MAX - 1);
 
 /// When the hierarchies of one slot have to be looked at again.
 #[derive(Debug)]
@@ -18,6 +20,8 @@ pub(super) struct Timetable {
     pub times: BTreeMap<u32, Timestamp>,
     /// The earliest of them, or one before it.
     pub earliest: Timestamp,
+    /// Whether any of them may be [`FOLDING`].
+    pub has_folds: bool,
     /// Numbers of the hierarchies that have interim bills at an amount of spend.
     pub with_threshold: BTreeSet<u32>,
     /// When these were last handed out, and whether the slot was written to since.
@@ -31,6 +35,7 @@ impl Timetable {
         Timetable {
             times: roots.exceptions().map(|(number, _)| (number, NOW)).collect(),
             earliest: NOW,
+            has_folds: false,
             with_threshold: BTreeSet::new(),
             thresholds_at: NOW,
             is_written: true,

@@ -233,7 +233,7 @@ async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, E
     let mut last = proto::CloseProgress::default();
     let mut broken = None;
     let mut tries = 0;
-    while !last.done {
+    while !last.done && broken.is_none() {
         match progress.message().await {
             Ok(Some(message)) => {
                 bar.set_length(message.customers);
@@ -246,12 +246,12 @@ async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, E
             Err(status) if tries < TRIES_MAX && !is_final(&status) => {
                 tries += 1;
                 tokio::time::sleep(TRY_INTERVAL).await;
-                progress = client.close_all(cycle).await?;
+                match client.close_all(cycle).await {
+                    Ok(reopened) => progress = reopened,
+                    Err(error) => broken = Some(error),
+                }
             }
-            Err(status) => {
-                broken = Some(Error::from_status(&status));
-                break;
-            }
+            Err(status) => broken = Some(Error::from_status(&status)),
         }
     }
     bar.finish_and_clear();

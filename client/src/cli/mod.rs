@@ -277,6 +277,7 @@ pub fn parse_from<C: Parser, T: Into<std::ffi::OsString> + Clone>(
 /// Runs a verb; failures are told on stderr.
 pub async fn run(command: Command, globals: &Globals) -> Exit {
     let out = Out::new(globals.output);
+    let is_status = matches!(command, Command::Cluster(cluster::ClusterCommand::Status { .. }));
     let result = match command {
         Command::Validate(files) => documents::validate(&files, &out),
         Command::Apply(files) => documents::apply(&files, globals, &out).await,
@@ -309,6 +310,9 @@ pub async fn run(command: Command, globals: &Globals) -> Exit {
     };
     result.unwrap_or_else(|error| {
         out.error(&error);
+        if error.retryable() && !is_status {
+            out.next("while any node answers, 'reckoner cluster status' says what is missing");
+        }
         match error {
             Error::Refused { .. } | Error::Invalid { .. } => Exit::Failed,
             Error::Unavailable { .. } => Exit::Unavailable,

@@ -58,7 +58,10 @@ pub async fn begin(
     let hash = hex(&encoded.map_or_else(|| sha256(&prost::Message::encode_to_vec(request)), sha256));
     let entry = json!({ "who": caller.name(), "from": caller.from, "call": call, "about": about, "request": hash });
     let written = write(context, entry).await.map_err(|error| {
-        ApiError::unavailable(format!("nothing was done, since the audit log cannot be written: {}", error.words().1))
+        ApiError::unavailable(format!(
+            "this call did nothing, since the audit log cannot be written: {}",
+            error.words().1
+        ))
     });
     Ok(written?.audit_entry)
 }

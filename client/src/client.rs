@@ -22,8 +22,9 @@ use crate::directory::Directory;
 use crate::error::Error;
 use crate::proto;
 use crate::routes::{Connector, Routes};
-use crate::stubs::{bills, cluster, documents, founding, lasting, usage};
+use crate::stubs::{bills, cluster, founding, lasting};
 use crate::trust::credentials::Credentials;
+use crate::unary::rpc;
 
 /// Largest message in either direction, both sides: a bill of a large hierarchy is far above gRPC's usual 4 MiB.
 pub const MESSAGE_BYTES_MAX: usize = crate::stubs::MESSAGE_BYTES_MAX;
@@ -133,11 +134,7 @@ impl Client {
 
     /// Asks for the shard map and leaders, and keeps them.
     pub async fn refresh_routes(&self) -> Result<proto::RoutesReply, Error> {
-        let reply = self
-            .ask(Target::Any, proto::RoutesRequest {}, |channel, request| async move {
-                cluster(channel).routes(request).await
-            })
-            .await?;
+        let reply = self.ask(Target::Any, rpc::cluster::ROUTES, proto::RoutesRequest {}).await?;
         self.inner.routes.learn(&reply)?;
         Ok(reply)
     }
@@ -159,17 +156,12 @@ impl Client {
     pub async fn push_batch(&self, shard: ShardId, batch: Bytes) -> Result<proto::PushReply, Error> {
         let map_epoch = self.inner.routes.epoch();
         let request = proto::PushRequest { tag: 0, shard: shard.0, map_epoch, batch };
-        self.ask(
-            Target::Shard(shard),
-            request,
-            |channel, request| async move { usage(channel).push_batch(request).await },
-        )
-        .await
+        self.ask(Target::Shard(shard), rpc::usage::PUSH_BATCH, request).await
     }
 
     /// Pushes rows of strings; any node takes them. Verdicts of kind RETRY ask for the same row again.
     pub async fn push_rows(&self, request: proto::PushRowsRequest) -> Result<proto::PushRowsReply, Error> {
-        self.ask(Target::Any, request, |channel, request| async move { usage(channel).push_rows(request).await }).await
+        self.ask(Target::Any, rpc::usage::PUSH_ROWS, request).await
     }
 
     /// Opens the next epoch of a sequenced producer (or exactly `epoch`), in the producer's home slot.
@@ -181,13 +173,13 @@ impl Client {
     ) -> Result<proto::OpenProducerReply, Error> {
         let target = Target::Slot(slot_of(producer.as_str()));
         let request = proto::OpenProducerRequest { producer: producer.to_string(), epoch, file };
-        self.ask(target, request, |channel, request| async move { usage(channel).open_producer(request).await }).await
+        self.ask(target, rpc::usage::OPEN_PRODUCER, request).await
     }
 
     /// A page of the counters of a hierarchy; without a cycle, of the oldest that still counts.
     pub async fn usage(&self, request: proto::GetUsageRequest) -> Result<proto::GetUsageReply, Error> {
         let target = Target::Slot(slot_of(&request.customer));
-        self.ask(target, request, |channel, request| async move { bills(channel).get_usage(request).await }).await
+        self.ask(target, rpc::bills::GET_USAGE, request).await
     }
 
     // ---- accounts ----
@@ -195,21 +187,19 @@ impl Client {
     /// Memberships of accounts over time; `fresh` asks their own slots rather than a node's cache.
     pub async fn resolve(&self, accounts: Vec<String>, fresh: bool) -> Result<proto::ResolveReply, Error> {
         let request = proto::ResolveRequest { accounts, fresh };
-        self.ask(Target::Any, request, |channel, request| async move { usage(channel).resolve(request).await }).await
+        self.ask(Target::Any, rpc::usage::RESOLVE, request).await
     }
 
     /// A page of the hierarchies, or of the accounts of one.
     pub async fn list_accounts(&self, request: proto::ListAccountsRequest) -> Result<proto::ListAccountsReply, Error> {
         let target = if request.customer.is_empty() { Target::Any } else { Target::Slot(slot_of(&request.customer)) };
-        self.ask(target, request, |channel, request| async move { documents(channel).list_accounts(request).await })
-            .await
+        self.ask(target, rpc::documents::LIST_ACCOUNTS, request).await
     }
 
     /// One account with its memberships.
     pub async fn show_account(&self, account: &AccountId) -> Result<proto::ShowAccountReply, Error> {
         let request = proto::ShowAccountRequest { account: account.to_string(), freshness: None };
-        self.ask(Target::Any, request, |channel, request| async move { documents(channel).show_account(request).await })
-            .await
+        self.ask(Target::Any, rpc::documents::SHOW_ACCOUNT, request).await
     }
 
     /// A hierarchy and its contracts as documents: what a cycle's bills are made of, or everything as it stands.
@@ -230,8 +220,7 @@ impl Client {
     ) -> Result<proto::DocumentsReply, Error> {
         let request =
             proto::DocumentsRequest { customer: root.to_string(), cycle: text(cycle), freshness: None, as_billed };
-        self.ask(at(root), request, |channel, request| async move { documents(channel).show_documents(request).await })
-            .await
+        self.ask(at(root), rpc::documents::SHOW_DOCUMENTS, request).await
     }
 
     // ---- bills ----
@@ -252,7 +241,7 @@ impl Client {
             freshness: None,
             pro_forma: String::new(),
         };
-        self.ask(at(root), request, |channel, request| async move { bills(channel).estimate(request).await }).await
+        self.ask(at(root), rpc::bills::ESTIMATE, request).await
     }
 
     /// The pro forma bill of a billing group as of now; none where nothing is on it.
@@ -271,26 +260,26 @@ impl Client {
             freshness: None,
             pro_forma: group.to_string(),
         };
-        self.ask(at(root), request, |channel, request| async move { bills(channel).estimate(request).await }).await
+        self.ask(at(root), rpc::bills::ESTIMATE, request).await
     }
 
     /// Closes a cycle of a hierarchy and waits for its bills, up to the deadline. Safe to repeat.
     pub async fn close(&self, root: &AccountId, cycle: CycleId) -> Result<proto::CloseReply, Error> {
         let request = proto::CloseRequest { customer: root.to_string(), cycle: cycle.to_string() };
-        self.ask(at(root), request, |channel, request| async move { bills(channel).close(request).await }).await
+        self.ask(at(root), rpc::bills::CLOSE, request).await
     }
 
     /// Bills what is known of a cycle and has no bill yet: an interim bill while the cycle counts, a correction where
     /// usage came late. Waits for it up to the deadline. Safe to repeat.
     pub async fn issue(&self, root: &AccountId, cycle: CycleId) -> Result<proto::CloseReply, Error> {
         let request = proto::CloseRequest { customer: root.to_string(), cycle: cycle.to_string() };
-        self.ask(at(root), request, |channel, request| async move { bills(channel).issue(request).await }).await
+        self.ask(at(root), rpc::bills::ISSUE, request).await
     }
 
     /// Pays back of a bill, cut to what it leaves, and waits for the document up to the deadline; without one in the
     /// answer nothing is left. Safe to repeat by the reference.
     pub async fn refund(&self, root: &AccountId, request: proto::RefundRequest) -> Result<proto::CloseReply, Error> {
-        self.ask(at(root), request, |channel, request| async move { bills(channel).refund(request).await }).await
+        self.ask(at(root), rpc::bills::REFUND, request).await
     }
 
     /// Starts, changes or ends a subscription to a plan, or tells what that would cost. Safe to repeat.
@@ -299,15 +288,13 @@ impl Client {
         root: &AccountId,
         request: proto::SubscriptionRequest,
     ) -> Result<proto::SubscriptionReply, Error> {
-        self.ask(at(root), request, |channel, request| async move { bills(channel).change_subscription(request).await })
-            .await
+        self.ask(at(root), rpc::bills::CHANGE_SUBSCRIPTION, request).await
     }
 
     /// Which plans a customer has when.
     pub async fn subscriptions(&self, root: &AccountId) -> Result<Vec<proto::SubscriptionPhase>, Error> {
         let request = proto::ListSubscriptionsRequest { customer: root.to_string(), freshness: None };
-        let reply = self
-            .ask(at(root), request, |channel, request| async move { bills(channel).list_subscriptions(request).await });
+        let reply = self.ask(at(root), rpc::bills::LIST_SUBSCRIPTIONS, request);
         Ok(reply.await?.phases)
     }
 
@@ -317,14 +304,14 @@ impl Client {
         root: &AccountId,
         request: proto::AllowanceRequest,
     ) -> Result<proto::AllowanceReply, Error> {
-        self.ask(at(root), request, |channel, request| async move { bills(channel).allowance(request).await }).await
+        self.ask(at(root), rpc::bills::ALLOWANCE, request).await
     }
 
     /// Closes a cycle of all hierarchies; progress arrives until a message says `done`. Safe to repeat.
     pub async fn close_all(&self, cycle: CycleId) -> Result<Streaming<proto::CloseProgress>, Error> {
         let request = proto::CloseAllRequest { cycle: cycle.to_string() };
         // The stream lives as long as the run: only its beginning is subject to the deadline.
-        self.ask(
+        self.ask_by(
             Target::Any,
             request,
             |channel, request| async move { bills(channel).close_all(lasting(request)).await },
@@ -335,7 +322,7 @@ impl Client {
     /// Issued bills of a cycle, or the one with a number.
     pub async fn bills(&self, request: proto::ShowBillsRequest) -> Result<proto::BillsReply, Error> {
         let target = Target::Slot(slot_of(&request.customer));
-        self.ask(target, request, |channel, request| async move { bills(channel).show(request).await }).await
+        self.ask(target, rpc::bills::SHOW, request).await
     }
 
     /// All bills in short, newest cycle first, of one payer and cycle or of all.
@@ -354,8 +341,7 @@ impl Client {
                 page_token,
                 ..proto::ListBillsRequest::default()
             };
-            let page = |channel, request| async move { bills(channel).list(request).await };
-            let reply: proto::ListBillsReply = self.ask(at(root), request, page).await?;
+            let reply: proto::ListBillsReply = self.ask(at(root), rpc::bills::LIST, request).await?;
             listed.extend(reply.bills);
             page_token = reply.next_page_token;
             if page_token.is_empty() {
@@ -367,7 +353,7 @@ impl Client {
     /// A bill with the entries and counters behind it, or behind one line.
     pub async fn explain(&self, request: proto::ExplainRequest) -> Result<proto::ExplainReply, Error> {
         let target = Target::Slot(slot_of(&request.customer));
-        self.ask(target, request, |channel, request| async move { bills(channel).explain(request).await }).await
+        self.ask(target, rpc::bills::EXPLAIN, request).await
     }
 
     // ---- catalogue ----
@@ -375,31 +361,19 @@ impl Client {
     /// All versions of all catalogues, or of one.
     pub async fn list_catalogues(&self, name: Option<&str>) -> Result<proto::ListCataloguesReply, Error> {
         let request = proto::ListCataloguesRequest { name: name.unwrap_or_default().to_owned() };
-        self.ask(
-            Target::Any,
-            request,
-            |channel, request| async move { documents(channel).list_catalogues(request).await },
-        )
-        .await
+        self.ask(Target::Any, rpc::documents::LIST_CATALOGUES, request).await
     }
 
     /// One version of a catalogue as it was written; the newest unless a version is named.
     pub async fn show_catalogue(&self, name: &str, version: Option<u32>) -> Result<proto::ShowCatalogueReply, Error> {
         let request = proto::ShowCatalogueRequest { name: name.to_owned(), version: version.unwrap_or(0) };
-        self.ask(
-            Target::Any,
-            request,
-            |channel, request| async move { documents(channel).show_catalogue(request).await },
-        )
-        .await
+        self.ask(Target::Any, rpc::documents::SHOW_CATALOGUE, request).await
     }
 
     /// The canonical JSON of a catalogue version by hash; bytes that have another hash are an error.
     pub async fn blob(&self, hash: &[u8; 32]) -> Result<Bytes, Error> {
         let request = proto::BlobRequest { hash: Bytes::copy_from_slice(hash) };
-        let reply = self
-            .ask(Target::Any, request, |channel, request| async move { documents(channel).blob(request).await })
-            .await?;
+        let reply = self.ask(Target::Any, rpc::documents::BLOB, request).await?;
         let found = blake3::hash(&reply.json);
         if found.as_bytes() != hash {
             let asked = blake3::Hash::from_bytes(*hash);
@@ -412,25 +386,19 @@ impl Client {
 
     /// Health of nodes and shards.
     pub async fn status(&self) -> Result<proto::StatusReply, Error> {
-        self.ask(Target::Any, proto::StatusRequest {}, |channel, request| async move {
-            cluster(channel).status(request).await
-        })
-        .await
+        self.ask(Target::Any, rpc::cluster::STATUS, proto::StatusRequest {}).await
     }
 
     /// What a backup keeps of the cluster itself, as of now. `completed` says that one has just been written.
     pub async fn backup(&self, completed: bool) -> Result<proto::BackupReply, Error> {
-        self.ask(Target::Any, proto::BackupRequest { completed }, |channel, request| async move {
-            cluster(channel).backup(request).await
-        })
-        .await
+        self.ask(Target::Any, rpc::cluster::BACKUP, proto::BackupRequest { completed }).await
     }
 
     /// The state of a shard as of now, in parts.
     pub async fn image(&self, shard: ShardId) -> Result<Streaming<proto::ImagePart>, Error> {
         let request = proto::ImageRequest { shard: shard.0 };
         // Only its beginning is subject to the deadline.
-        self.ask(Target::Shard(shard), request, |channel, request| async move {
+        self.ask_by(Target::Shard(shard), request, |channel, request| async move {
             cluster(channel).image(lasting(request)).await
         })
         .await
@@ -440,7 +408,7 @@ impl Client {
     pub async fn contents(&self, shard: ShardId, ids: &[ContentId]) -> Result<Streaming<proto::ContentsPart>, Error> {
         let ids = ids.iter().map(|id| Bytes::copy_from_slice(&id.to_bytes())).collect();
         let request = proto::ContentsRequest { ids };
-        self.ask(Target::Shard(shard), request, |channel, request| async move {
+        self.ask_by(Target::Shard(shard), request, |channel, request| async move {
             cluster(channel).contents(lasting(request)).await
         })
         .await
@@ -469,18 +437,13 @@ impl Client {
 
     /// Says what is wanted of a node, or asks what would come of it.
     pub async fn set_node(&self, request: proto::SetNodeRequest) -> Result<proto::PlanReply, Error> {
-        self.ask(Target::Any, request, |channel, request| async move { cluster(channel).set_node(request).await }).await
+        self.ask(Target::Any, rpc::cluster::SET_NODE, request).await
     }
 
     /// Gives every shard to the node that should lead it, or asks which.
     pub async fn balance_leaders(&self, plan: bool) -> Result<proto::PlanReply, Error> {
         let request = proto::BalanceLeadersRequest { plan };
-        self.ask(
-            Target::Any,
-            request,
-            |channel, request| async move { cluster(channel).balance_leaders(request).await },
-        )
-        .await
+        self.ask(Target::Any, rpc::cluster::BALANCE_LEADERS, request).await
     }
 
     /// Says which shards should have which slots, or asks what would come of it.
@@ -489,37 +452,32 @@ impl Client {
         if request.id.is_empty() && !request.plan {
             request.id = format!("{:032x}", rand::random::<u128>());
         }
-        self.ask(Target::Any, request, |channel, request| async move { cluster(channel).set_layout(request).await })
-            .await
+        self.ask(Target::Any, rpc::cluster::SET_LAYOUT, request).await
     }
 
     /// Begins to compare the replicas of these shards, or of all.
     pub async fn check_shards(&self, shards: &[u32]) -> Result<proto::CheckShardsReply, Error> {
         let request = proto::CheckShardsRequest { shards: shards.to_vec() };
-        self.ask(Target::Any, request, |channel, request| async move { cluster(channel).check_shards(request).await })
-            .await
+        self.ask(Target::Any, rpc::cluster::CHECK_SHARDS, request).await
     }
 
     /// Starts a job that applies documents; the same id again is the same job.
     pub async fn apply(&self, job: &str, documents: Vec<proto::Document>) -> Result<proto::ApplyReply, Error> {
         let request = proto::ApplyRequest { job: job.to_owned(), documents };
-        self.ask(Target::Any, request, |channel, request| async move {
-            crate::stubs::documents(channel).apply(request).await
-        })
-        .await
+        self.ask(Target::Any, rpc::documents::APPLY, request).await
     }
 
     /// Creates customers of one account each; the same rows again change nothing. After a retry, a row that this very
     /// call has created may be answered `same`.
     pub async fn import(&self, request: proto::ImportRequest) -> Result<proto::SignUpReply, Error> {
-        self.ask(Target::Any, request, |channel, request| async move { documents(channel).import(request).await }).await
+        self.ask(Target::Any, rpc::documents::IMPORT, request).await
     }
 
     /// How far a job is; waits up to `wait` for it to end.
     pub async fn job(&self, job: &str, wait: Duration) -> Result<proto::JobReply, Error> {
         let wait_ms = u32::try_from(wait.as_millis()).unwrap_or(u32::MAX);
         let request = proto::JobRequest { job: job.to_owned(), wait_ms };
-        self.ask(Target::Any, request, |channel, request| async move { documents(channel).job(request).await }).await
+        self.ask(Target::Any, rpc::documents::JOB, request).await
     }
 }
 

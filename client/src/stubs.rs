@@ -1,16 +1,12 @@
-//! The generated clients of the services with their message limits, one a call: a channel is cheap to clone. Which
-//! node is asked, and how often, is [`crate::client`]'s.
+//! The generated clients with their message limits, for streams and for calls to one certain node. All other calls go
+//! through [`crate::unary`]. Which node is asked, and how often, is [`crate::client`]'s.
 
 use tonic::Request;
 use tonic::transport::Channel;
 
-use crate::proto::access_client::AccessClient;
 use crate::proto::bills_client::BillsClient;
 use crate::proto::cluster_client::ClusterClient;
-use crate::proto::documents_client::DocumentsClient;
-use crate::proto::events_client::EventsClient;
 use crate::proto::founding_client::FoundingClient;
-use crate::proto::payments_client::PaymentsClient;
 use crate::proto::usage_client::UsageClient;
 
 /// Largest message in either direction: a bill of two million lines fits in its canonical form.
@@ -34,11 +30,7 @@ macro_rules! stub {
         }
     };
 }
-stub!(access, AccessClient);
 stub!(usage, UsageClient);
-stub!(documents, DocumentsClient);
 stub!(bills, BillsClient);
 stub!(founding, FoundingClient);
 stub!(cluster, ClusterClient);
-stub!(payments, PaymentsClient);
-stub!(events, EventsClient);

@@ -3,6 +3,9 @@
 use std::future::Future;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use prost::{DecodeError, Message};
 use reckoner_shard::base::id::ShardId;
 use tokio::time::Instant;
 use tonic::transport::Channel;
@@ -15,13 +18,29 @@ use crate::retry::Waits;
 use crate::routes::REFRESH_INTERVAL;
 use crate::stubs::cluster;
 use crate::task;
+use crate::unary::{self, Call};
 
 /// A node that takes longer to say who leads is not waited for.
 const MAP_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Client {
     /// Sends a request to whoever should have it, until an answer, a refusal or the deadline.
-    pub(super) async fn ask<M, T, F, Fut>(&self, target: Target, message: M, call: F) -> Result<T, Error>
+    pub(super) async fn ask<M, T>(&self, target: Target, call: Call<M, T>, request: M) -> Result<T, Error>
+    where
+        M: Message,
+        T: Message + Default,
+    {
+        let reply = self.ask_encoded(target, call.path, request.encode_to_vec().into()).await?;
+        T::decode(reply).map_err(unreadable)
+    }
+
+    /// Boxed, so that no caller compiles the tries again.
+    fn ask_encoded(&self, target: Target, path: &'static str, request: Bytes) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(self.ask_by(target, request, move |channel, request| unary::send(channel, path, request)))
+    }
+
+    /// The same where `call` makes one try, as it has to for a stream.
+    pub(super) async fn ask_by<M, T, F, Fut>(&self, target: Target, message: M, call: F) -> Result<T, Error>
     where
         M: Clone,
         F: Fn(Channel, Request<M>) -> Fut,
@@ -180,4 +199,8 @@ impl Client {
             tracing::warn!(%error, "a shard map was not understood");
         })
     }
+}
+
+fn unreadable(error: DecodeError) -> Error {
+    Error::from_status(&Status::internal(error.to_string()))
 }

@@ -7,13 +7,12 @@ use crate::error::Error;
 
 /// A method for each call of a service. `at customer` sends it to the slot of the request's customer, if it names one.
 macro_rules! calls {
-    ($service:ident: $($(#[$doc:meta])* $name:ident($request:ident) -> $reply:ident $(at $customer:ident)?;)*) => {
+    ($service:ident: $($(#[$doc:meta])* $name:ident = $call:ident($request:ident) -> $reply:ident $(at $customer:ident)?;)*) => {
         impl Client {$(
             $(#[$doc])*
             pub async fn $name(&self, request: proto::$request) -> Result<proto::$reply, Error> {
                 let target = super::calls::target_of(None$(.or(Some(request.$customer.as_str())))?);
-                let call = |channel, request| async move { crate::stubs::$service(channel).$name(request).await };
-                self.ask(target, request, call).await
+                self.ask(target, crate::unary::rpc::$service::$call, request).await
             }
         )*}
     };

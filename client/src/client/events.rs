@@ -8,23 +8,23 @@ use crate::proto;
 calls! {
     events:
     /// The feed of one customer.
-    list_events(ListEventsRequest) -> ListEventsReply at customer;
+    list_events = LIST_EVENTS(ListEventsRequest) -> ListEventsReply at customer;
     /// The feed of all customers and of the bank.
-    list_all_events(ListEventsRequest) -> ListEventsReply;
+    list_all_events = LIST_ALL_EVENTS(ListEventsRequest) -> ListEventsReply;
     /// Lets events be sent to an address from now on, or gives an endpoint another address.
-    put_endpoint(PutEndpointRequest) -> Endpoint;
+    put_endpoint = PUT_ENDPOINT(PutEndpointRequest) -> Endpoint;
     /// Removes an endpoint.
-    remove_endpoint(EndpointRequest) -> EndpointsReply;
+    remove_endpoint = REMOVE_ENDPOINT(EndpointRequest) -> EndpointsReply;
     /// Sends an endpoint the events of a customer's slot again, from a number on.
-    replay(ReplayRequest) -> Endpoint;
+    replay = REPLAY(ReplayRequest) -> Endpoint;
     /// All endpoints, without their secrets.
-    list_endpoints(ListEndpointsRequest) -> EndpointsReply;
+    list_endpoints = LIST_ENDPOINTS(ListEndpointsRequest) -> EndpointsReply;
     /// Watches a customer's usage, and tells the feed what it sees.
-    put_watch(PutWatchRequest) -> WatchesReply at customer;
+    put_watch = PUT_WATCH(PutWatchRequest) -> WatchesReply at customer;
     /// Ends a watch.
-    remove_watch(WatchRequest) -> WatchesReply at customer;
+    remove_watch = REMOVE_WATCH(WatchRequest) -> WatchesReply at customer;
     /// What is watched of a customer.
-    list_watches(ListWatchesRequest) -> WatchesReply at customer;
+    list_watches = LIST_WATCHES(ListWatchesRequest) -> WatchesReply at customer;
 }
 
 impl Client {

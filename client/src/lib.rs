@@ -21,5 +21,5 @@ pub mod routes;
 mod stubs;
 pub mod task;
 pub mod trust;
-mod unary;
+pub mod unary;
 pub mod wire;

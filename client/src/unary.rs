@@ -1,5 +1,5 @@
 //! Calls with one request and one reply. They travel as bytes, so tonic's way of a call is compiled once: a generated
-//! stub compiles it again for its pair of messages, in every crate that awaits it. Streams use [`crate::stubs`].
+//! stub compiles it again for its pair of messages, in every crate that awaits it. Streams use `stubs.rs`.
 
 use std::marker::PhantomData;
 
@@ -13,7 +13,7 @@ use tonic::{Request, Response, Status};
 use crate::stubs::MESSAGE_BYTES_MAX;
 
 /// A call of the contract, with the types of its request and its reply.
-pub struct Call<Request, Reply> {
+pub(crate) struct Call<Request, Reply> {
     pub path: &'static str,
     messages: PhantomData<fn(Request) -> Reply>,
 }
@@ -26,14 +26,18 @@ impl<Request, Reply> Call<Request, Reply> {
 
 /// All of them by service, as `build.rs` reads them from `proto/`.
 #[allow(dead_code, reason = "the library has no method for calls that only browsers make")]
-pub mod rpc {
+pub(crate) mod rpc {
     use super::Call;
 
     include!(concat!(env!("OUT_DIR"), "/calls.rs"));
 }
 
 /// Sends an encoded request once, and answers the encoded reply.
-pub async fn send(channel: Channel, path: &'static str, request: Request<Bytes>) -> Result<Response<Bytes>, Status> {
+pub(crate) async fn send(
+    channel: Channel,
+    path: &'static str,
+    request: Request<Bytes>,
+) -> Result<Response<Bytes>, Status> {
     let mut grpc =
         Grpc::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX);
     grpc.ready().await.map_err(|error| Status::unknown(format!("Service was not ready: {error}")))?;
@@ -41,7 +45,7 @@ pub async fn send(channel: Channel, path: &'static str, request: Request<Bytes>)
 }
 
 /// Leaves a message as it is.
-struct BytesCodec;
+pub struct BytesCodec;
 
 impl Codec for BytesCodec {
     type Encode = Bytes;

@@ -265,7 +265,8 @@ async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, E
         LeftRow { customer: left.customer.clone(), customers: left.customers, reason, detail }
     });
     let left: Vec<LeftRow> = left.collect();
-    for row in &left {
+    // Whoever is left when a run breaks off was mostly just under way.
+    for row in left.iter().filter(|_| broken.is_none()) {
         let who = if row.customer.is_empty() {
             super::output::count(row.customers as usize, "customer")
         } else {

@@ -4,14 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Buf as _, BufMut as _, Bytes};
+use bytes::Bytes;
 use futures::StreamExt as _;
 use prost::Message as _;
 use prost_reflect::DynamicMessage;
 use reckoner_client::client::MESSAGE_BYTES_MAX;
 use reckoner_client::error::Error;
+use reckoner_client::unary::BytesCodec;
 use tokio::time::{Instant, sleep};
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::BoxStream;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Status, Streaming};
@@ -86,42 +86,5 @@ async fn send(
     let mut request = Request::new(message);
     request.metadata_mut().insert_bin(ON_BEHALF_KEY, MetadataValue::from_bytes(&caller.token().encode_to_vec()));
     let path = axum::http::uri::PathAndQuery::from_static(&call.path);
-    Ok(grpc.server_streaming(request, path, RawCodec).await?.into_inner())
-}
-
-/// Messages as the bytes that they are.
-struct RawCodec;
-
-impl Codec for RawCodec {
-    type Encode = Bytes;
-    type Decode = Bytes;
-    type Encoder = RawCodec;
-    type Decoder = RawCodec;
-
-    fn encoder(&mut self) -> RawCodec {
-        RawCodec
-    }
-
-    fn decoder(&mut self) -> RawCodec {
-        RawCodec
-    }
-}
-
-impl Encoder for RawCodec {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn encode(&mut self, message: Bytes, into: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        into.put(message);
-        Ok(())
-    }
-}
-
-impl Decoder for RawCodec {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
-        Ok(Some(from.copy_to_bytes(from.remaining())))
-    }
+    Ok(grpc.server_streaming(request, path, BytesCodec).await?.into_inner())
 }

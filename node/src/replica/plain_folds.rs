@@ -41,7 +41,7 @@ const RETRY: Duration = Duration::from_secs(1);
 pub type PlainBills = Arc<[PlainBill]>;
 
 /// The fold of a slot.
-struct Fold {
+struct SlotFold {
     /// The entry of its cut.
     cut: u64,
     /// Its bills, once they are on disk.
@@ -58,7 +58,7 @@ type Job = Vec<(Slot, watch::Sender<Option<PlainBills>>)>;
 pub struct PlainFolds {
     shard: ShardId,
     resources: Arc<Resources>,
-    slots: Arc<Mutex<BTreeMap<Slot, Fold>>>,
+    slots: Arc<Mutex<BTreeMap<Slot, SlotFold>>>,
     /// Told when a job ends.
     wake: Arc<Notify>,
 }
@@ -78,7 +78,7 @@ impl PlainFolds {
                 continue;
             }
             let (done, result) = watch::channel(None);
-            begun.insert(data.slot, Fold { cut, result, _writers: self.writers() });
+            begun.insert(data.slot, SlotFold { cut, result, _writers: self.writers() });
             job.push((data.slot, done));
             customers += data.plain_standing(cycle).cut;
             if customers >= JOB_CUSTOMERS {

@@ -16,6 +16,7 @@ const THREADS_IN: &[&str] = &[
     "raft/src/machine.rs",
     "raft/src/store/database_test.rs",
     "raft/src/store/engine.rs",
+    "raft/src/store/removal.rs",
     "node/src/base/workers.rs",
     "node/tests/binary.rs",
 ];

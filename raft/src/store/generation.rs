@@ -19,6 +19,7 @@ use crate::store::database::{Database, Entries};
 use crate::store::disk::Room;
 use crate::store::files;
 use crate::store::pages;
+use crate::store::removal::{REMOVING, remove_gently};
 use crate::store::snapshot::{FoundSnapshots, PageSource, SnapshotStore, SnapshotWriter, StoredSnapshot};
 use crate::types::GroupId;
 use crate::wire;
@@ -221,7 +222,7 @@ fn survey(dir: &Path, formats: &Formats, bad: &mut Vec<String>) -> io::Result<(V
     let mut rest = Vec::new();
     for entry in fs::read_dir(dir)? {
         let name = entry?.file_name().to_string_lossy().into_owned();
-        if name.starts_with(BUILDING) {
+        if name.starts_with(BUILDING) || name.starts_with(REMOVING) {
             rest.push(name);
         } else if name.starts_with(GENERATION) {
             generations.push(name);
@@ -399,7 +400,7 @@ impl StoredSnapshot for StoredGeneration {
 impl Drop for Generation {
     fn drop(&mut self) {
         if !self.generations.load(Ordering::SeqCst)
-            && let Err(error) = files::remove_dir(&self.path)
+            && let Err(error) = remove_gently(&self.path)
         {
             tracing::warn!(path = %self.path.display(), %error, "an old snapshot stays until the next start");
         }

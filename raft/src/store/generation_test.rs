@@ -104,6 +104,17 @@ fn two_generations_are_kept_and_nothing_else() {
 }
 
 #[test]
+fn a_removal_that_a_kill_broke_off_ends_at_the_next_start() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let store = SledSnapshots::open(dir.path(), Formats::default()).expect("opened");
+    adopt(&store, 20, &chunks(1));
+    drop(store);
+    copy_tree(&dir.path().join("3/gen-20-2"), &dir.path().join("3/removing-gen-10-2"));
+    assert_eq!(load(dir.path()), (vec![20], 0));
+    assert_eq!(names(dir.path()), ["CURRENT", "gen-20-2"]);
+}
+
+#[test]
 fn one_that_is_read_stays_readable_when_newer_ones_come() {
     let dir = tempfile::tempdir().expect("a directory");
     let store = SledSnapshots::open(dir.path(), Formats::default()).expect("opened");

@@ -12,6 +12,7 @@ pub(crate) mod log;
 pub mod memory;
 pub mod pages;
 mod record;
+mod removal;
 pub mod snapshot;
 mod tail;
 mod writer;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use reckoner_shard::base::spelling::SpellChecker;
 use serde::de::value::StrDeserializer;
 use serde::de::{
-    self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer, MapAccess, SeqAccess,
-    Unexpected, VariantAccess, Visitor,
+    self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Expected, IntoDeserializer, MapAccess,
+    SeqAccess, Unexpected, VariantAccess, Visitor,
 };
 use serde::forward_to_deserialize_any;
 
@@ -91,14 +91,14 @@ struct Reader<'n> {
 }
 
 impl<'n> Reader<'n> {
-    fn wrong<'de, V: Visitor<'de>>(self, visitor: &V) -> ReadError {
+    fn wrong(self, expected: &dyn Expected) -> ReadError {
         let unexpected = match &self.node.kind {
             Kind::Null => Unexpected::Other("nothing"),
             Kind::Plain(text) | Kind::Quoted(text) => Unexpected::Str(text),
             Kind::List(_) => Unexpected::Other("a list"),
             Kind::Map(_) => Unexpected::Other("a map"),
         };
-        de::Error::invalid_type(unexpected, visitor)
+        de::Error::invalid_type(unexpected, expected)
     }
 
     fn placed<T>(self, result: Result<T, ReadError>) -> Result<T, ReadError> {
@@ -186,8 +186,28 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         }
     }
 
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadError> {
+        self.placed(match &self.node.kind {
+            Kind::List(items) => visitor.visit_seq(Items { items: items.iter() }),
+            _ => Err(self.wrong(&visitor)),
+        })
+    }
+
+    /// A struct is a map, and never a list of its fields in their order.
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        _: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, ReadError> {
+        self.placed(match &self.node.kind {
+            Kind::Map(entries) => visitor.visit_map(Entries { entries: entries.iter(), value: None }),
+            _ => Err(self.wrong(&visitor)),
+        })
+    }
+
     forward_to_deserialize_any! {
-        f32 f64 bytes byte_buf unit unit_struct seq tuple tuple_struct map struct ignored_any
+        f32 f64 bytes byte_buf unit unit_struct tuple tuple_struct map ignored_any
     }
 }
 
@@ -340,6 +360,10 @@ mod tests {
             "id: a\nmodel: volum\n",
             "error: unknown variant 'volum', expected 'per_unit' or 'volume'\n --> p.yaml:2:8\n  |\n\
              2 | model: volum\n  |        ^^^^^\n = help: did you mean 'volume'?\n",
+        );
+        check(
+            "[a, 1]\n",
+            "error: invalid type: a list, expected struct Price\n --> p.yaml:1:1\n  |\n1 | [a, 1]\n  | ^\n",
         );
         check(
             "id: [a]\n",

@@ -1,8 +1,12 @@
 //! Generates the nodes' own small service from `proto/`, without a protoc binary.
 
+#[path = "../client/build/services.rs"]
+mod services;
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed=proto");
     let descriptors = protox::compile(["internal.proto"], ["proto"])?;
-    tonic_prost_build::configure().bytes(".").compile_fds(descriptors)?;
+    let services = services::Services::new("reckoner_client::grpc");
+    prost_build::Config::new().bytes(["."]).service_generator(services).compile_fds(descriptors)?;
     Ok(())
 }

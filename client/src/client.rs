@@ -20,14 +20,14 @@ use tonic::{Request, Streaming};
 
 use crate::directory::Directory;
 use crate::error::Error;
+use crate::grpc::stub;
 use crate::proto;
+use crate::proto::rpc;
 use crate::routes::{Connector, Routes};
-use crate::stubs::{bills, cluster, founding, lasting};
 use crate::trust::credentials::Credentials;
-use crate::unary::rpc;
 
 /// Largest message in either direction, both sides: a bill of a large hierarchy is far above gRPC's usual 4 MiB.
-pub const MESSAGE_BYTES_MAX: usize = crate::stubs::MESSAGE_BYTES_MAX;
+pub const MESSAGE_BYTES_MAX: usize = stub::MESSAGE_BYTES_MAX;
 /// Default of [`ClientConfig::deadline`].
 pub const DEADLINE_DEFAULT: Duration = Duration::from_secs(30);
 /// Default of [`ClientConfig::attempt`].
@@ -310,13 +310,7 @@ impl Client {
     /// Closes a cycle of all hierarchies; progress arrives until a message says `done`. Safe to repeat.
     pub async fn close_all(&self, cycle: CycleId) -> Result<Streaming<proto::CloseProgress>, Error> {
         let request = proto::CloseAllRequest { cycle: cycle.to_string() };
-        // The stream lives as long as the run: only its beginning is subject to the deadline.
-        self.ask_by(
-            Target::Any,
-            request,
-            |channel, request| async move { bills(channel).close_all(lasting(request)).await },
-        )
-        .await
+        self.ask_for_stream(Target::Any, rpc::bills::CLOSE_ALL, request).await
     }
 
     /// Issued bills of a cycle, or the one with a number.
@@ -397,21 +391,14 @@ impl Client {
     /// The state of a shard as of now, in parts.
     pub async fn image(&self, shard: ShardId) -> Result<Streaming<proto::ImagePart>, Error> {
         let request = proto::ImageRequest { shard: shard.0 };
-        // Only its beginning is subject to the deadline.
-        self.ask_by(Target::Shard(shard), request, |channel, request| async move {
-            cluster(channel).image(lasting(request)).await
-        })
-        .await
+        self.ask_for_stream(Target::Shard(shard), rpc::cluster::IMAGE, request).await
     }
 
     /// Bills and archives by id, in parts, from a node with a replica of the shard that names them.
     pub async fn contents(&self, shard: ShardId, ids: &[ContentId]) -> Result<Streaming<proto::ContentsPart>, Error> {
         let ids = ids.iter().map(|id| Bytes::copy_from_slice(&id.to_bytes())).collect();
         let request = proto::ContentsRequest { ids };
-        self.ask_by(Target::Shard(shard), request, |channel, request| async move {
-            cluster(channel).contents(lasting(request)).await
-        })
-        .await
+        self.ask_for_stream(Target::Shard(shard), rpc::cluster::CONTENTS, request).await
     }
 
     /// Founds a cluster on the first endpoint, and on no other: a second node that was asked too would found a second
@@ -423,8 +410,8 @@ impl Client {
             let mut request = Request::new(proto::InitRequest { shards });
             self.inner.routes.mark(&mut request);
             request.set_timeout(deadline.saturating_duration_since(Instant::now()));
-            let error = match founding(self.inner.routes.channel(address)?).init(request).await {
-                Ok(reply) => return Ok(reply.into_inner()),
+            let error = match self.inner.routes.stub(address)?.unary(rpc::founding::INIT, request).await {
+                Ok(reply) => return Ok(reply),
                 Err(status) => Error::from_status(&status),
             };
             let is_over = Instant::now() + INIT_INTERVAL >= deadline;

@@ -1,4 +1,4 @@
-//! The generated contract `reckoner.v1`: messages, clients and servers of the services, as `proto/` states them.
+//! The generated contract `reckoner.v1`: its messages, and in [`rpc`] its calls and services, as `proto/` states them.
 //! Nothing here is written by hand; `wire` is where these types meet the domain's.
 
 #![allow(clippy::all, rustdoc::all)]

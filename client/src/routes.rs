@@ -22,6 +22,7 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::{Channel, Endpoint, Uri};
 
 use crate::error::Error;
+use crate::grpc::stub::Stub;
 use crate::proto;
 use crate::trust::credentials::{Credentials, Tls};
 
@@ -339,11 +340,11 @@ impl Routes {
         });
     }
 
-    /// The one connection to a node; made when first used, made again by itself after it broke.
-    pub fn channel(&self, address: &str) -> Result<Channel, Error> {
+    /// Calls to a node, over its one connection: made when first used, made again by itself after it broke.
+    pub fn stub(&self, address: &str) -> Result<Stub, Error> {
         let mut channels = self.channels.lock();
         if let Some(channel) = channels.get(address) {
-            return Ok(channel.clone());
+            return Ok(Stub::new(channel.clone()));
         }
         let bad = |error: tonic::transport::Error| Error::invalid(format!("'{address}' is not an address: {error}"));
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
@@ -359,7 +360,7 @@ impl Routes {
             Some(connector) => endpoint.connect_with_connector_lazy(connector.clone()),
         };
         channels.insert(address.to_owned(), channel.clone());
-        Ok(channel)
+        Ok(Stub::new(channel))
     }
 }
 

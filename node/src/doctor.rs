@@ -18,7 +18,7 @@ use tonic_types::StatusExt as _;
 use crate::base::clock::{Clock as _, SystemClock};
 use crate::base::config::{Config, Flags};
 use crate::base::internal::HelloRequest;
-use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::rpc::internal;
 use crate::base::net::CONNECTIONS_MAX;
 use crate::base::{memory, process, tls};
 use crate::peers::cluster_time::APART_MAX;
@@ -160,13 +160,12 @@ fn limits(config: &Config) -> impl Iterator<Item = Check> {
 async fn peer(address: &str, secret: &Secret) -> Vec<Check> {
     let name = format!("node {address}");
     let client = Client::lazy(&[address.to_owned()], Credentials::Node(secret.clone()).into());
-    let channel = match client.and_then(|client| client.routes().channel(address)) {
-        Ok(channel) => channel,
+    let stub = match client.and_then(|client| client.routes().stub(address)) {
+        Ok(stub) => stub,
         Err(error) => return vec![Check::new(&name, Grade::Failure, error.to_string())],
     };
     let greet = async || {
-        let answer =
-            tokio::time::timeout(ANSWER_TIMEOUT, InternalClient::new(channel.clone()).hello(HelloRequest {})).await;
+        let answer = tokio::time::timeout(ANSWER_TIMEOUT, stub.unary(internal::HELLO, HelloRequest {})).await;
         answer.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("no answer")))
     };
     if let Err(status) = greet().await {
@@ -179,7 +178,7 @@ async fn peer(address: &str, secret: &Secret) -> Vec<Check> {
     let Ok(reply) = greet().await else {
         return vec![Check::new(&name, Grade::Warning, "it stopped answering".into())];
     };
-    let (way, reply) = (begun.elapsed(), reply.into_inner());
+    let way = begun.elapsed();
     let apart = Duration::from_nanos(reply.now_ns.abs_diff(before + way.as_nanos() as i64 / 2));
     vec![
         Check::unless(

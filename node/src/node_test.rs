@@ -12,7 +12,7 @@ use reckoner_client::batch::gather::BatchSettings;
 use reckoner_client::batch::records::AnsweredRecords;
 use reckoner_client::client::Client;
 use reckoner_client::error::Error;
-use reckoner_client::proto::usage_client::UsageClient;
+use reckoner_client::proto::rpc::usage;
 use reckoner_client::proto::{
     BillForm, Document, ExplainRequest, PushRequest, PushRowsRequest, ShowBillsRequest, UsageRow, VerdictKind,
 };
@@ -328,15 +328,14 @@ async fn whoever_pushes_during_a_leadership_transfer_is_told_who_leads_next() {
         let (over, answers) = (CancellationToken::new(), Arc::new([AtomicU64::new(0), AtomicU64::new(0)]));
         let pushing = [first, next.0].into_iter().enumerate().map(|(at, id)| {
             let (over, answers) = (over.clone(), answers.clone());
-            let mut client =
-                UsageClient::new(cluster.client().routes().channel(cluster.node(id).unwrap().address()).unwrap());
+            let client = cluster.client().routes().stub(cluster.node(id).unwrap().address()).unwrap();
             tokio::spawn(async move {
                 let mut seen = Vec::new();
                 while !over.is_cancelled() {
                     let batch = Writer::new().finish().into();
                     let request = PushRequest { tag: 1, shard: SHARD.0, map_epoch: 0, batch };
                     let asked = Instant::now();
-                    if let Err(status) = client.push_batch(request).await {
+                    if let Err(status) = client.unary(usage::PUSH_BATCH, request).await {
                         seen.push((asked.elapsed(), Error::from_status(&status)));
                     }
                     answers[at].fetch_add(1, Ordering::SeqCst);

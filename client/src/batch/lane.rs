@@ -14,8 +14,8 @@ use super::records::Run;
 use crate::client::Client;
 use crate::error::Error;
 use crate::proto;
+use crate::proto::rpc;
 use crate::retry::Waits;
-use crate::stubs::usage;
 use crate::task;
 
 /// What happens on a stream.
@@ -105,13 +105,13 @@ impl Lane {
     ) -> Result<(), Error> {
         let shard = self.shard;
         self.address = client.routes().leader_of(shard).unwrap_or_else(|| client.routes().any());
-        let channel = client.routes().channel(&self.address)?;
+        let stub = client.routes().stub(&self.address)?;
         let (requests, receiver) = mpsc::channel(in_flight_max.max(1));
         let mut calls = Request::new(ReceiverStream::new(receiver));
         client.routes().mark(&mut calls);
         let task = task::spawn(async move {
             let send = |event| events.send(LaneEvent { shard, stream: id, event }).is_ok();
-            let replies = usage(channel).push(calls).await;
+            let replies = stub.duplex(rpc::usage::PUSH, calls).await;
             let mut replies = match replies {
                 Ok(replies) => replies.into_inner(),
                 Err(status) => {

@@ -14,8 +14,8 @@ use tonic_types::StatusExt as _;
 use super::output::say;
 use crate::client::Client;
 use crate::error::{Error, NO_CLUSTER};
+use crate::proto::rpc;
 use crate::proto::{InitReply, RoutesRequest};
-use crate::stubs::cluster;
 
 /// So long nodes may take that are being started right now.
 const START_PATIENCE: Duration = Duration::from_millis(1_500);
@@ -108,12 +108,10 @@ fn absent(endpoints: &[String], seen: &[AddressProbe]) -> Error {
 }
 
 async fn look(client: &Client, endpoint: &str) -> AddressProbe {
-    let Ok(channel) = client.routes().channel(endpoint) else { return AddressProbe::Node };
-    let mut cluster = cluster(channel);
+    let Ok(stub) = client.routes().stub(endpoint) else { return AddressProbe::Node };
     let mut request = Request::new(RoutesRequest {});
     client.routes().mark(&mut request);
-    let asked = cluster.routes(request);
-    match timeout(LOOK_TIMEOUT, asked).await {
+    match timeout(LOOK_TIMEOUT, stub.unary(rpc::cluster::ROUTES, request)).await {
         Ok(Err(status)) => seen_by(&status),
         Ok(Ok(_)) | Err(_) => AddressProbe::Node,
     }

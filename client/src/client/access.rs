@@ -3,8 +3,8 @@
 use super::{Client, Target};
 use crate::error::Error;
 use crate::proto;
+use crate::proto::rpc;
 use crate::trust::secret::Secret;
-use crate::unary::rpc;
 
 impl Client {
     /// Who this client is, and the certificate of the cluster's authority.

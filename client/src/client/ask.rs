@@ -1,27 +1,29 @@
 //! One call: find the right node, follow redirects, try again until the deadline, and wait for nobody that hangs.
 
-use std::future::Future;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use prost::{DecodeError, Message};
+use prost::Message;
 use reckoner_shard::base::id::ShardId;
 use tokio::time::Instant;
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Streaming};
 
 use super::{Client, Target};
 use crate::error::Error;
-use crate::proto;
+use crate::grpc::call::Call;
+use crate::grpc::codec::decode;
+use crate::grpc::stub::{PendingReply, Stub};
+use crate::proto::{self, rpc};
 use crate::retry::Waits;
 use crate::routes::REFRESH_INTERVAL;
-use crate::stubs::cluster;
 use crate::task;
-use crate::unary::{self, Call};
 
 /// A node that takes longer to say who leads is not waited for.
 const MAP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// gRPC's header of a call's timeout.
+const TIMEOUT_KEY: &str = "grpc-timeout";
 
 impl Client {
     /// Sends a request to whoever should have it, until an answer, a refusal or the deadline.
@@ -31,21 +33,39 @@ impl Client {
         T: Message + Default,
     {
         let reply = self.ask_encoded(target, call.path, request.encode_to_vec().into()).await?;
-        T::decode(reply).map_err(unreadable)
+        decode(reply).map_err(|status| Error::from_status(&status))
     }
 
     /// Boxed, so that no caller compiles the tries again.
     fn ask_encoded(&self, target: Target, path: &'static str, request: Bytes) -> BoxFuture<'_, Result<Bytes, Error>> {
-        Box::pin(self.ask_by(target, request, move |channel, request| unary::send(channel, path, request)))
+        Box::pin(self.ask_by(target, request, move |stub, request| stub.unary_encoded(path, request)))
     }
 
-    /// The same where `call` makes one try, as it has to for a stream.
-    pub(super) async fn ask_by<M, T, F, Fut>(&self, target: Target, message: M, call: F) -> Result<T, Error>
+    /// The same for a stream of replies. It lives as long as it has to: only its beginning is subject to the deadline.
+    pub(super) async fn ask_for_stream<M, T>(
+        &self,
+        target: Target,
+        call: Call<M, Streaming<T>>,
+        request: M,
+    ) -> Result<Streaming<T>, Error>
     where
-        M: Clone,
-        F: Fn(Channel, Request<M>) -> Fut,
-        Fut: Future<Output = Result<Response<T>, Status>>,
+        M: Message + Clone + 'static,
+        T: Message + Default + 'static,
     {
+        let send = move |stub: Stub, mut request: Request<M>| {
+            request.metadata_mut().remove(TIMEOUT_KEY);
+            stub.server_streaming(call, request)
+        };
+        self.ask_by(target, request, send).await
+    }
+
+    /// The tries of a call, of which `call` makes one.
+    async fn ask_by<M: Clone, T>(
+        &self,
+        target: Target,
+        message: M,
+        call: impl Fn(Stub, Request<M>) -> PendingReply<T>,
+    ) -> Result<T, Error> {
         let mut waits = Waits::new(Instant::now() + self.deadline, self.inner.config.seed);
         self.inner.greeted.get_or_init(|| self.greet()).await;
         let (mut tries, mut followed) = (0_u32, false);
@@ -63,10 +83,10 @@ impl Client {
             let mut request = Request::new(message.clone());
             request.set_timeout(timeout);
             self.inner.routes.mark(&mut request);
-            let channel = self.inner.routes.channel(&address)?;
+            let stub = self.inner.routes.stub(&address)?;
 
             // The server knows the timeout too; the margin lets its own answer come first.
-            let answer = tokio::time::timeout(timeout + Duration::from_millis(200), call(channel, request)).await;
+            let answer = tokio::time::timeout(timeout + Duration::from_millis(200), call(stub, request)).await;
             let error = match answer {
                 Ok(Ok(reply)) => {
                     self.inner.routes.tried(None);
@@ -185,22 +205,18 @@ impl Client {
     /// The same of one node, which counts as silent until it answers.
     async fn learn_map_of(&self, address: &str) -> Result<(), Error> {
         let routes = &self.inner.routes;
-        let channel = routes.channel(address)?;
+        let stub = routes.stub(address)?;
         let mut request = Request::new(proto::RoutesRequest {});
         request.set_timeout(MAP_TIMEOUT);
         routes.mark(&mut request);
         routes.heard(address, false);
-        let reply = match tokio::time::timeout(MAP_TIMEOUT, cluster(channel).routes(request)).await {
+        let reply = match tokio::time::timeout(MAP_TIMEOUT, stub.unary(rpc::cluster::ROUTES, request)).await {
             Ok(reply) => reply.map_err(|status| Error::from_status(&status))?,
             Err(_) => return Err(Error::unavailable(format!("{address} does not answer"))),
         };
         routes.heard(address, true);
-        routes.learn(&reply.into_inner()).inspect_err(|error| {
+        routes.learn(&reply).inspect_err(|error| {
             tracing::warn!(%error, "a shard map was not understood");
         })
     }
-}
-
-fn unreadable(error: DecodeError) -> Error {
-    Error::from_status(&Status::internal(error.to_string()))
 }

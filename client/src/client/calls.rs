@@ -12,7 +12,7 @@ macro_rules! calls {
             $(#[$doc])*
             pub async fn $name(&self, request: proto::$request) -> Result<proto::$reply, Error> {
                 let target = super::calls::target_of(None$(.or(Some(request.$customer.as_str())))?);
-                self.ask(target, crate::unary::rpc::$service::$call, request).await
+                self.ask(target, crate::proto::rpc::$service::$call, request).await
             }
         )*}
     };

@@ -10,10 +10,11 @@ use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use reckoner_client::error::{META_LEADER_ADDRESS, META_LEADER_NODE, META_MAP_EPOCH, META_SHARD, NO_CLUSTER};
-use reckoner_client::proto::cluster_server::{Cluster, ClusterServer};
-use reckoner_client::proto::documents_server::{Documents, DocumentsServer};
+use reckoner_client::grpc::service::MessageLimits;
 use reckoner_client::proto::push_reply::Result as Pushed;
-use reckoner_client::proto::usage_server::{Usage, UsageServer};
+use reckoner_client::proto::rpc::cluster::{self, Cluster};
+use reckoner_client::proto::rpc::documents::{self, Documents};
+use reckoner_client::proto::rpc::usage::{self, Usage};
 use reckoner_client::proto::*;
 use reckoner_shard::base::hash::Hash;
 use reckoner_shard::base::id::{AccountId, ProducerId, Slot};
@@ -30,12 +31,16 @@ use reckoner_shard::pricing::document::CatalogueDocument;
 use reckoner_shard::usage::segment::Batch;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::codegen::BoxStream;
-use tonic::{Code, Request, Response, Status, Streaming};
+use tonic::service::Routes;
+use tonic::{Code, Request, Response, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
 pub const CYCLE: &str = "2024-09";
 const NOW: &str = "2024-09-20T00:00:00Z";
 const NODES: u64 = 2;
+
+/// What tonic allows by itself.
+const LIMITS: MessageLimits = MessageLimits { request_bytes: 4 << 20, reply_bytes: usize::MAX };
 
 /// How often what goes wrong, in percent of batches.
 #[derive(Clone, Copy, Debug, Default)]
@@ -127,10 +132,9 @@ impl Fake {
         }
         for (at, listener) in listeners.into_iter().enumerate() {
             let node = FakeNode { node: at as u64 + 1, world: world.clone() };
-            let server = tonic::transport::Server::builder()
-                .add_service(UsageServer::new(node.clone()))
-                .add_service(DocumentsServer::new(node.clone()))
-                .add_service(ClusterServer::new(node));
+            let services = [usage::service(node.clone()), documents::service(node.clone()), cluster::service(node)];
+            let routes = services.into_iter().fold(Routes::default(), |routes, own| own.add_to(routes, LIMITS));
+            let server = tonic::transport::Server::builder().add_routes(routes);
             tasks.push(tokio::spawn(async move {
                 server.serve_with_incoming(TcpListenerStream::new(listener)).await.unwrap();
             }));
@@ -369,9 +373,8 @@ fn not_leader(redirect: Redirect) -> Status {
     Status::with_error_details(Code::Unavailable, "another node leads", details)
 }
 
-#[tonic::async_trait]
 impl Usage for FakeNode {
-    async fn push(&self, request: Request<Streaming<PushRequest>>) -> Result<Response<BoxStream<PushReply>>, Status> {
+    async fn push(&self, request: Request<BoxStream<PushRequest>>) -> Result<Response<BoxStream<PushReply>>, Status> {
         let node = self.clone();
         let replies = request.into_inner().ready_chunks(2).flat_map(move |mut requests| {
             let mut world = node.world.lock();
@@ -443,7 +446,6 @@ impl Usage for FakeNode {
     }
 }
 
-#[tonic::async_trait]
 impl Documents for FakeNode {
     async fn apply(&self, _: Request<ApplyRequest>) -> Result<Response<ApplyReply>, Status> {
         // The code alone would ask for another try.
@@ -474,7 +476,6 @@ impl Documents for FakeNode {
     }
 }
 
-#[tonic::async_trait]
 impl Cluster for FakeNode {
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusReply>, Status> {
         let world = self.world.lock();

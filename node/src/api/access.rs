@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use reckoner_client::proto::access_server::Access;
+use reckoner_client::proto::rpc::access::Access;
 use reckoner_client::proto::{
     AuditReply, CreateLinkRequest, CreateTokenRequest, Grant, Link, ListAccountsRequest, ListTokensRequest, NewToken,
     ReadAuditRequest, RevokeLinksRequest, RevokeTokenRequest, Role, RotateTokenRequest, Token, TokensReply,
@@ -12,7 +12,7 @@ use reckoner_client::trust::secret::Secret;
 use reckoner_client::trust::token::TokenText;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use reckoner_shard::base::time::{DAY, HOUR};
-use tonic::{Request, Response, Status, async_trait};
+use tonic::{Request, Response, Status};
 
 use super::wire;
 use crate::base::error::ApiError;
@@ -97,7 +97,6 @@ impl AccessService {
     }
 }
 
-#[async_trait]
 impl Access for AccessService {
     async fn who_am_i(&self, request: Request<WhoAmIRequest>) -> Result<Response<WhoAmIReply>, Status> {
         let (caller, _) = caller::split(request)?;

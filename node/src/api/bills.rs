@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use reckoner_client::proto::bills_server::Bills;
+use reckoner_client::proto::rpc::bills::Bills;
 use reckoner_client::proto::{
     AllowanceReply, AllowanceRequest, Bill, BillsReply, CloseAllRequest, CloseProgress, CloseReply, CloseRequest,
     EstimateRequest, ExplainReply, ExplainRequest, ExportRequest, FilePart, GetUsageReply, GetUsageRequest,
@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use tokio_stream::StreamExt as _;
 use tonic::codegen::BoxStream;
 use tonic::metadata::MetadataMap;
-use tonic::{Request, Response, Status, async_trait};
+use tonic::{Request, Response, Status};
 
 use super::issued::{
     IssuedBillRow, body_of, by_number, cycles_of, estimate, estimate_out, issued_out, lost_cycle, number_of, of_cycle,
@@ -71,7 +71,6 @@ fn timeout_in(value: &str) -> Option<Duration> {
     })
 }
 
-#[async_trait]
 impl Bills for BillsService {
     async fn estimate(&self, request: Request<EstimateRequest>) -> Result<Response<BillsReply>, Status> {
         let request = request.into_inner();

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use prost::Message as _;
-use reckoner_client::proto::cluster_server::Cluster;
-use reckoner_client::proto::founding_server::Founding;
+use reckoner_client::proto::rpc::cluster::Cluster;
+use reckoner_client::proto::rpc::founding::Founding;
 use reckoner_client::proto::{
     BackupReply, BackupRequest, BalanceLeadersRequest, CheckShardsReply, CheckShardsRequest, ContentsPart,
     ContentsRequest, DemoNode, ImagePart, ImageRequest, InitReply, InitRequest, LayoutReply, NodeRoute, NodeStatus,
@@ -18,12 +18,12 @@ use reckoner_shard::base::id::ShardId;
 use reckoner_shard::base::refusal::{Reason, Refusal};
 use tokio::time::timeout;
 use tonic::codegen::BoxStream;
-use tonic::{Request, Response, Status, async_trait};
+use tonic::{Request, Response, Status};
 
 use super::health::{self, ClusterFacts, Finding, ObservedNode, Votes};
 use super::{backup, nodes, shards};
 use crate::base::error::ApiError;
-use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::rpc::internal;
 use crate::base::internal::{DescribeRequest, HealthRequest};
 use crate::gate::caller;
 use crate::peers::calls::{self, channel};
@@ -50,12 +50,7 @@ async fn shard_status(context: &Arc<Context>, row: &ReplicasRow) -> ShardStatus 
         return status;
     }
     let request = DescribeRequest { shard: row.shard };
-    let asked =
-        shard_client::ask_holder(
-            context,
-            ShardId(row.shard),
-            |mut client| async move { client.describe(request).await },
-        );
+    let asked = shard_client::ask_holder(context, ShardId(row.shard), internal::DESCRIBE, request);
     if let Ok(Ok(reply)) = timeout(DESCRIBE_TIMEOUT, asked).await
         && let Ok(status) = ShardStatus::decode(reply.status)
     {
@@ -139,7 +134,6 @@ fn votes(shard: &ShardStatus) -> Votes {
     Votes { shard: shard.id, voters, leader: shard.leader_node }
 }
 
-#[async_trait]
 impl Founding for ClusterService {
     async fn init(&self, _request: Request<InitRequest>) -> Result<Response<InitReply>, Status> {
         let cluster = format!("{:032x}", self.0.cluster);
@@ -147,7 +141,6 @@ impl Founding for ClusterService {
     }
 }
 
-#[async_trait]
 impl Cluster for ClusterService {
     async fn switch_demo_node(&self, request: Request<DemoNode>) -> Result<Response<DemoNode>, Status> {
         let no_demo = || ApiError::from(Refusal::new(Reason::NotFound, "only 'reckoner demo --stay' kills its nodes"));
@@ -273,8 +266,8 @@ pub async fn health(context: &Context, node: &NodeRow) -> Option<Vec<Finding>> {
     if node.id == context.node {
         return Some(context.findings());
     }
-    let mut client = InternalClient::new(channel(context, &node.address).ok()?);
-    let reply = timeout(HEALTH_TIMEOUT, client.health(HealthRequest {})).await.ok()?.ok()?.into_inner();
+    let client = channel(context, &node.address).ok()?;
+    let reply = timeout(HEALTH_TIMEOUT, client.unary(internal::HEALTH, HealthRequest {})).await.ok()?.ok()?;
     let findings = reply.findings.into_iter().map(Finding::from_wire);
     (reply.node == node.id).then(|| findings.collect())
 }

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use reckoner_client::proto::documents_server::Documents;
+use reckoner_client::proto::rpc::documents::Documents;
 use reckoner_client::proto::{
     ApplyReply, ApplyRequest, ApplyTextRequest, BlobReply, BlobRequest, DocumentsReply, DocumentsRequest, EffectReply,
     EffectRequest, ImportRequest, JobReply, JobRequest, ListAccountsReply, ListAccountsRequest, ListCataloguesReply,
     ListCataloguesRequest, ListJobsReply, ListJobsRequest, MoveAccountRequest, PutCatalogueRequest, PutCustomerReply,
     PutDocumentRequest, ShowAccountReply, ShowAccountRequest, ShowCatalogueReply, ShowCatalogueRequest, SignUpReply,
 };
-use tonic::{Request, Response, Status, async_trait};
+use tonic::{Request, Response, Status};
 
 use super::accounts::AccountReader;
 use super::catalogue::CatalogueReader;
@@ -20,7 +20,6 @@ use crate::routing::context::Context;
 /// The service of documents.
 pub struct DocumentsService(pub Arc<Context>);
 
-#[async_trait]
 impl Documents for DocumentsService {
     async fn apply(&self, request: Request<ApplyRequest>) -> Result<Response<ApplyReply>, Status> {
         let (caller, request) = caller::split(request)?;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use reckoner_client::proto::events_server::Events;
+use reckoner_client::proto::rpc::events::Events;
 use reckoner_client::proto::*;
 use reckoner_client::trust::secret::Secret;
 use reckoner_shard::base::id::{AccountId, Slot};
@@ -18,7 +18,7 @@ use reckoner_shard::books::watch::{Watch, WatchRule};
 use reckoner_shard::machine::state::unknown_root;
 use reckoner_shard::placement::{SLOTS, slot_of};
 use tonic::codegen::BoxStream;
-use tonic::{Request, Response, Status, async_trait};
+use tonic::{Request, Response, Status};
 
 use super::books_wire::{PAGE_ROWS, needed, optional, slots_from, token_after};
 use super::{papers, wire};
@@ -70,7 +70,6 @@ impl EventsService {
     }
 }
 
-#[async_trait]
 impl Events for EventsService {
     async fn list_events(&self, request: Request<ListEventsRequest>) -> Reply<ListEventsReply> {
         wire::account_in(&request.get_ref().customer)?;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use futures::StreamExt as _;
-use futures::stream::{self, BoxStream};
+use futures::stream;
 use prost::Message as _;
 use reckoner_client::task;
 use reckoner_raft::group::AppliedProposal;
@@ -16,13 +16,14 @@ use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::admissible::Proposer;
 use reckoner_shard::machine::codec::{self, Entry};
 use reckoner_shard::machine::command::Outcome;
-use tonic::{Request, Response, Status, async_trait};
+use tonic::codegen::BoxStream;
+use tonic::{Request, Response, Status};
 
 use super::health::Finding;
 use super::{cluster, wire};
 use crate::apply::job::DOCUMENT_BYTES_MAX;
 use crate::base::error::ApiError;
-use crate::base::internal::internal_server::Internal;
+use crate::base::internal::rpc::internal::Internal;
 use crate::base::internal::{
     CheckIdentityReply, CheckIdentityRequest, CompletenessReply, CompletenessRequest, ContentsPart, ContentsRequest,
     DescribeReply, DescribeRequest, DigestReply, DigestRequest, ExecuteReply, ExecuteRequest, FoldId, FoldedReply,
@@ -100,7 +101,6 @@ fn is_for_any_node(command: &MetaCommand) -> bool {
     )
 }
 
-#[async_trait]
 impl Internal for InternalService {
     async fn read_index(&self, request: Request<ReadIndexRequest>) -> Result<Response<ReadIndexReply>, Status> {
         let position = self.barrier(request.into_inner().shard).await?;
@@ -268,9 +268,7 @@ impl Internal for InternalService {
         Ok(Response::new(DescribeReply { status: status.encode_to_vec().into() }))
     }
 
-    type ContentsStream = BoxStream<'static, Result<ContentsPart, Status>>;
-
-    async fn contents(&self, request: Request<ContentsRequest>) -> Result<Response<Self::ContentsStream>, Status> {
+    async fn contents(&self, request: Request<ContentsRequest>) -> Result<Response<BoxStream<ContentsPart>>, Status> {
         let ids = request.into_inner().ids;
         if ids.len() > contents::ASKED_MAX {
             let (asked, max) = (ids.len(), contents::ASKED_MAX);

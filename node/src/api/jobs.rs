@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reckoner_client::error::{Error, reason_of};
-use reckoner_client::proto::documents_client::DocumentsClient;
+use reckoner_client::grpc::stub::Stub;
+use reckoner_client::proto::rpc::documents;
 use reckoner_client::proto::{
     ApplyReply, ApplyRequest, Document, JobReply, JobRequest, JobStep, JobSummary, ListJobsReply,
 };
@@ -19,7 +20,6 @@ use crate::apply::job::{self, Content};
 use crate::base::error::{ApiError, refusal_out};
 use crate::gate::caller::Caller;
 use crate::gate::grant::allows;
-use crate::peers::channel::PeerChannel;
 use crate::peers::{blobs, calls};
 use crate::routing::context::Context;
 use crate::store::content::Hash;
@@ -54,10 +54,10 @@ pub async fn start(context: &Arc<Context>, caller: &Caller, request: ApplyReques
 }
 
 async fn open_at_leader(context: &Arc<Context>, request: ApplyRequest) -> Result<(), ApiError> {
-    if let Some(mut leader) = meta_elsewhere(context)? {
+    if let Some(leader) = meta_elsewhere(context)? {
         let mut forwarded = Request::new(request);
         forwarded.set_timeout(FORWARD_TIMEOUT);
-        return leader.apply(forwarded).await.map(drop).map_err(of_leader);
+        return leader.unary(documents::APPLY, forwarded).await.map(drop).map_err(of_leader);
     }
     let voters = || context.meta.group().status().voters.iter().map(|node| node.0).collect();
     context.disks.admit(voters)?;
@@ -68,7 +68,7 @@ async fn open_at_leader(context: &Arc<Context>, request: ApplyRequest) -> Result
 pub async fn wait(context: &Arc<Context>, caller: &Caller, request: JobRequest) -> Result<JobReply, ApiError> {
     let (job, request) = (request.job.clone(), JobRequest { job: own_id(caller, request.job), ..request });
     let mut reply = match meta_elsewhere(context)? {
-        Some(mut leader) => leader.job(request).await.map_err(of_leader)?.into_inner(),
+        Some(leader) => leader.unary(documents::JOB, request).await.map_err(of_leader)?,
         None => wait_here(context, request).await?,
     };
     for step in &mut reply.steps {
@@ -178,7 +178,7 @@ async fn wait_here(context: &Arc<Context>, request: JobRequest) -> Result<JobRep
 }
 
 /// The meta group's leader, when it is another node.
-fn meta_elsewhere(context: &Arc<Context>) -> Result<Option<DocumentsClient<PeerChannel>>, ApiError> {
+fn meta_elsewhere(context: &Arc<Context>) -> Result<Option<Stub>, ApiError> {
     if context.meta.leads() {
         return Ok(None);
     }
@@ -187,10 +187,7 @@ fn meta_elsewhere(context: &Arc<Context>) -> Result<Option<DocumentsClient<PeerC
         .leader()
         .filter(|(node, _)| *node != context.node)
         .ok_or_else(|| ApiError::unavailable("nobody leads the meta group now; try again"))?;
-    let client = DocumentsClient::new(calls::channel(context, &address)?)
-        .max_decoding_message_size(calls::MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(calls::MESSAGE_BYTES_MAX);
-    Ok(Some(client))
+    calls::channel(context, &address).map(Some)
 }
 
 /// Opens a job here, on the meta group's leader: everything is checked before anything is kept.

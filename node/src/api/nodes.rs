@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use crate::base::error::ApiError;
 use crate::base::internal::TransferLeadershipRequest;
-use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::rpc::internal;
 use crate::drive::rebalancer;
 use crate::peers::calls;
 use crate::routing::context::Context;
@@ -140,8 +140,8 @@ async fn transfer_leadership(
         Ok(channel) => channel,
         Err(error) => return failed(error.status().message().to_owned()),
     };
-    let mut client = InternalClient::new(channel);
-    match timeout(shard_client::PATIENCE, client.transfer_leadership(TransferLeadershipRequest { shard, to })).await {
+    let call = channel.unary(internal::TRANSFER_LEADERSHIP, TransferLeadershipRequest { shard, to });
+    match timeout(shard_client::PATIENCE, call).await {
         Ok(Ok(_)) => None,
         Ok(Err(status)) => failed(status.message().to_owned()),
         Err(_) => failed(format!("{address} does not answer")),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use reckoner_client::proto::payments_server::Payments;
+use reckoner_client::proto::rpc::payments::Payments;
 use reckoner_client::proto::*;
 use reckoner_shard::base::id::{AccountId, NAME_BYTES_MAX};
 use reckoner_shard::base::refusal::{Reason, Refusal};
@@ -14,7 +14,7 @@ use reckoner_shard::books::reference::Reference;
 use reckoner_shard::machine::command::Done;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::placement::slot_of;
-use tonic::{Request, Response, Status, async_trait};
+use tonic::{Request, Response, Status};
 
 use super::books_wire::{needed, optional, own_books_out, payer_in, payer_out};
 use super::{bank_files, reconcile, statements, wire, work};
@@ -71,7 +71,6 @@ impl PaymentsService {
     }
 }
 
-#[async_trait]
 impl Payments for PaymentsService {
     async fn list_payers(&self, request: Request<ListPayersRequest>) -> Reply<PayersReply> {
         let (caller, request) = caller::split(request)?;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use reckoner_client::proto::usage_client::UsageClient;
+use reckoner_client::proto::rpc::usage;
 use reckoner_client::proto::{ListRefusalsReply, ListRefusalsRequest};
 use tokio::time::timeout;
 
@@ -37,7 +37,7 @@ pub async fn list(context: &Context, caller: &Caller, request: ListRefusalsReque
 }
 
 async fn ask(context: &Context, node: &NodeRow) -> Option<ListRefusalsReply> {
-    let mut client = UsageClient::new(calls::channel(context, &node.address).ok()?);
+    let client = calls::channel(context, &node.address).ok()?;
     let request = ListRefusalsRequest { producer: String::new(), local: true };
-    Some(timeout(PATIENCE, client.list_refusals(request)).await.ok()?.ok()?.into_inner())
+    timeout(PATIENCE, client.unary(usage::LIST_REFUSALS, request)).await.ok()?.ok()
 }

@@ -7,16 +7,8 @@ use std::time::Duration;
 use axum::middleware::from_fn_with_state;
 use futures::StreamExt as _;
 use parking_lot::Mutex;
-use reckoner_client::client::MESSAGE_BYTES_MAX as REPLY_BYTES_MAX;
-use reckoner_client::proto::access_server::AccessServer;
-use reckoner_client::proto::bills_server::BillsServer;
-use reckoner_client::proto::cluster_server::ClusterServer;
-use reckoner_client::proto::documents_server::DocumentsServer;
-use reckoner_client::proto::events_server::EventsServer;
-use reckoner_client::proto::founding_server::FoundingServer;
-use reckoner_client::proto::payments_server::PaymentsServer;
-use reckoner_client::proto::usage_server::UsageServer;
-use reckoner_client::{proto, task};
+use reckoner_client::proto::{self, rpc};
+use reckoner_client::task;
 use reckoner_raft::service::PeerService;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -28,12 +20,12 @@ use super::guard::{self, Guard, Hosts};
 use super::{access, bills, cluster, documents, health, internal, pages, usage};
 use super::{events, payments};
 use crate::base::error::ApiError;
-use crate::base::internal::internal_server::InternalServer;
+use crate::base::internal::rpc as node_rpc;
 use crate::base::net::{CONNECTION_WINDOW_BYTES, KEEPALIVE, Listener, STREAM_WINDOW_BYTES};
 use crate::gate::check::Gate;
 use crate::gate::grpc;
 use crate::http::{console, router};
-use crate::peers::calls::MESSAGE_BYTES_MAX;
+use crate::peers::calls::MESSAGE_LIMITS;
 use crate::routing::context::Context;
 
 /// Calls at once on a connection; a client that wants more opens another.
@@ -137,25 +129,20 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
         .register_encoded_file_descriptor_set(proto::DESCRIPTORS)
         .build_v1()
         .expect("the descriptors were compiled with this program");
-    macro_rules! limited {
-        ($server:ident, $service:expr) => {
-            $server::new($service)
-                .max_decoding_message_size(MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(REPLY_BYTES_MAX)
-        };
-    }
-    let routes = Routes::new(health)
-        .add_service(reflection)
-        .add_service(PeerService::new(context.host.clone()).into_server())
-        .add_service(limited!(InternalServer, internal::InternalService(context.clone())))
-        .add_service(limited!(AccessServer, access::AccessService(context.clone())))
-        .add_service(limited!(UsageServer, usage::UsageService(context.clone())))
-        .add_service(limited!(DocumentsServer, documents::DocumentsService(context.clone())))
-        .add_service(limited!(BillsServer, bills::BillsService(context.clone())))
-        .add_service(limited!(PaymentsServer, payments::PaymentsService(context.clone())))
-        .add_service(limited!(EventsServer, events::EventsService(context.clone())))
-        .add_service(limited!(FoundingServer, cluster::ClusterService(context.clone())))
-        .add_service(limited!(ClusterServer, cluster::ClusterService(context.clone())));
+    let services = [
+        node_rpc::internal::service(internal::InternalService(context.clone())),
+        rpc::access::service(access::AccessService(context.clone())),
+        rpc::usage::service(usage::UsageService(context.clone())),
+        rpc::documents::service(documents::DocumentsService(context.clone())),
+        rpc::bills::service(bills::BillsService(context.clone())),
+        rpc::payments::service(payments::PaymentsService(context.clone())),
+        rpc::events::service(events::EventsService(context.clone())),
+        rpc::founding::service(cluster::ClusterService(context.clone())),
+        rpc::cluster::service(cluster::ClusterService(context.clone())),
+    ];
+    let routes = Routes::new(health).add_service(reflection);
+    let routes = routes.add_service(PeerService::new(context.host.clone()).into_server());
+    let routes = services.into_iter().fold(routes, |routes, service| service.add_to(routes, MESSAGE_LIMITS));
 
     // A request meets the layer first that is added last.
     let services = routes.into_axum_router().route_layer(from_fn_with_state(context.clone(), guard::of_this_cluster));

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use reckoner_client::client::Client;
+use reckoner_client::grpc::stub::Stub;
 use reckoner_client::trust::credentials::Credentials;
 use reckoner_client::trust::secret::Secret;
 use reckoner_raft::machine::Position;
@@ -15,12 +16,11 @@ use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tonic::Code;
-use tonic::transport::Channel;
 
-use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::rpc::internal;
 use crate::base::internal::{ExecuteRequest, HelloRequest, ProposeRequest, StageBlobRequest};
 use crate::local::{LocalCluster, LocalConfig, secret};
-use crate::peers::channel::{CallerIdentity, PeerChannel};
+use crate::peers::channel::as_member;
 use crate::replica::shard::outcomes_of;
 use crate::tables::command as meta;
 
@@ -87,9 +87,9 @@ async fn requests_that_are_no_calls_are_turned_away() {
     cluster.stop().await;
 }
 
-fn channel(cluster: &LocalCluster, credentials: Credentials) -> Channel {
+fn channel(cluster: &LocalCluster, credentials: Credentials) -> Stub {
     let endpoints = cluster.endpoints();
-    Client::lazy(&endpoints, credentials.into()).unwrap().routes().channel(&endpoints[0]).unwrap()
+    Client::lazy(&endpoints, credentials.into()).unwrap().routes().stub(&endpoints[0]).unwrap()
 }
 
 /// The whole answer to one request, headers included.
@@ -117,23 +117,26 @@ async fn whoever_is_no_node_of_the_cluster_does_not_call_as_one() {
         [Credentials::None, token, Credentials::Secret(secret()), Credentials::Node(Secret::new("other"))]
     {
         let is_other = matches!(credentials, Credentials::Node(_));
-        let mut caller =
-            InternalClient::new(PeerChannel::new(channel(&cluster, credentials), CallerIdentity::new(own, 1)));
+        let caller = as_member(channel(&cluster, credentials), own, 1);
         let expected = if is_other { Code::Unavailable } else { Code::PermissionDenied };
-        assert_eq!(caller.hello(HelloRequest {}).await.unwrap_err().code(), expected);
+        assert_eq!(caller.unary(internal::HELLO, HelloRequest {}).await.unwrap_err().code(), expected);
     }
 
     let channel = channel(&cluster, Credentials::Node(secret()));
     let stage = || StageBlobRequest { hash: vec![0; 32].into(), json: Default::default() };
 
     // A node asks who somebody is before it belongs to anything.
-    let mut nobody = InternalClient::new(channel.clone());
-    assert_eq!(nobody.hello(HelloRequest {}).await.unwrap().into_inner().node, 1);
-    assert_eq!(nobody.stage_blob(stage()).await.unwrap_err().code(), Code::InvalidArgument);
+    let nobody = channel.clone();
+    assert_eq!(nobody.unary(internal::HELLO, HelloRequest {}).await.unwrap().node, 1);
+    assert_eq!(nobody.unary(internal::STAGE_BLOB, stage()).await.unwrap_err().code(), Code::InvalidArgument);
 
     for (cluster, node, code) in [(own + 1, 1, Code::InvalidArgument), (own, 9, Code::Unavailable)] {
-        let mut other = InternalClient::new(PeerChannel::new(channel.clone(), CallerIdentity::new(cluster, node)));
-        assert_eq!(other.stage_blob(stage()).await.unwrap_err().code(), code, "node {node} of {cluster:x}");
+        let other = as_member(channel.clone(), cluster, node);
+        assert_eq!(
+            other.unary(internal::STAGE_BLOB, stage()).await.unwrap_err().code(),
+            code,
+            "node {node} of {cluster:x}"
+        );
     }
     cluster.stop().await;
 }
@@ -144,7 +147,7 @@ async fn no_call_between_nodes_stops_one() {
     let cluster = cluster().await;
     let own = cluster.node(1).unwrap().context().cluster;
     let channel = channel(&cluster, Credentials::Node(secret()));
-    let mut caller = InternalClient::new(PeerChannel::new(channel, CallerIdentity::new(own, 1)));
+    let caller = as_member(channel, own, 1);
 
     let (root, cycle) = (AccountId::new("acme").unwrap(), "2025-09".parse::<CycleId>().unwrap());
     let (bills, postings) = (Vec::new(), Vec::new());
@@ -170,7 +173,7 @@ async fn no_call_between_nodes_stops_one() {
     ];
     for command in commands {
         let commands = encode_commands(Timestamp(i64::MAX), 0, std::slice::from_ref(&command)).into();
-        let reply = caller.execute(ExecuteRequest { shard: 1, commands }).await.unwrap().into_inner();
+        let reply = caller.unary(internal::EXECUTE, ExecuteRequest { shard: 1, commands }).await.unwrap();
         let outcomes = outcomes_of(&reply.outcome).unwrap();
         assert!(matches!(outcomes[..], [CommandOutcome::Refused(_)]), "{command:?}: {outcomes:?}");
     }
@@ -179,15 +182,16 @@ async fn no_call_between_nodes_stops_one() {
     let name = CatalogueName::new("nowhere").unwrap();
     let activate = Command::ActivateCatalogue { name, version: 1, hash: [7; 32], effective: cycle };
     let commands = encode_commands(Timestamp(0), 0, &[activate]).into();
-    let refused = caller.execute(ExecuteRequest { shard: 1, commands }).await.unwrap_err();
+    let refused = caller.unary(internal::EXECUTE, ExecuteRequest { shard: 1, commands }).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unavailable, "{refused}");
 
     for garbage in [vec![], vec![9; 40], encode_commands(Timestamp(0), 0, &[])[..9].to_vec()] {
-        let refused = caller.execute(ExecuteRequest { shard: 1, commands: garbage.into() }).await.unwrap_err();
+        let refused =
+            caller.unary(internal::EXECUTE, ExecuteRequest { shard: 1, commands: garbage.into() }).await.unwrap_err();
         assert_eq!(refused.code(), Code::InvalidArgument, "{refused}");
     }
     let recover = meta::encode(meta::Command::Recover(meta::Recover::default()));
-    let refused = caller.propose(ProposeRequest { entry: recover }).await.unwrap_err();
+    let refused = caller.unary(internal::PROPOSE, ProposeRequest { entry: recover }).await.unwrap_err();
     assert_eq!(refused.code(), Code::InvalidArgument, "{refused}");
 
     // Nothing of it is in the log, and the shard goes on.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 use reckoner_client::proto::push_reply::Result as Pushed;
-use reckoner_client::proto::usage_server::Usage;
+use reckoner_client::proto::rpc::usage::Usage;
 use reckoner_client::proto::{
     FileMark, ListRefusalsReply, ListRefusalsRequest, OpenProducerReply, OpenProducerRequest, PushReply, PushRequest,
     PushRowsReply, PushRowsRequest, ResolveReply, ResolveRequest, UsageRow,
@@ -24,7 +24,7 @@ use reckoner_shard::usage::record::UsageRecord;
 use reckoner_shard::usage::segment::Batch;
 use tokio::time::Instant;
 use tonic::codegen::BoxStream;
-use tonic::{Request, Response, Status, Streaming, async_trait};
+use tonic::{Request, Response, Status};
 
 use super::accounts::AccountReader;
 use super::refusals;
@@ -175,9 +175,8 @@ async fn answer(context: Arc<Context>, caller: Caller, request: PushRequest) -> 
     }
 }
 
-#[async_trait]
 impl Usage for UsageService {
-    async fn push(&self, request: Request<Streaming<PushRequest>>) -> Result<Response<BoxStream<PushReply>>, Status> {
+    async fn push(&self, request: Request<BoxStream<PushRequest>>) -> Result<Response<BoxStream<PushReply>>, Status> {
         let (context, (caller, requests)) = (self.0.clone(), caller::split(request)?);
         let replies = requests
             .map_ok(move |request| {

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use super::job::{self, Content};
 use crate::base::error::ApiError;
 use crate::base::internal::StageBlobRequest;
-use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::rpc::internal;
 use crate::base::workers;
 use crate::peers::{blobs, calls};
 use crate::routing::context::Context;
@@ -92,10 +92,9 @@ async fn stage(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Result<S
     let bytes = blobs::blob(context, &hash).await.map_err(ApiError::unavailable)?;
     let state = context.meta.state();
     let calls = state.nodes().filter(|node| node.id != context.node).map(|node| async {
-        let mut client = InternalClient::new(calls::channel(context, &node.address)?)
-            .max_encoding_message_size(calls::MESSAGE_BYTES_MAX);
+        let client = calls::channel(context, &node.address)?;
         let request = StageBlobRequest { hash: hash.to_vec().into(), json: bytes.clone() };
-        match timeout(STAGE_TIMEOUT, client.stage_blob(request)).await {
+        match timeout(STAGE_TIMEOUT, client.unary(internal::STAGE_BLOB, request)).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(status)) => Err(ApiError::unavailable(status.message())),
             Err(_) => Err(ApiError::unavailable(format!("no answer within {STAGE_TIMEOUT:?}"))),

@@ -12,7 +12,7 @@ use reckoner_shard::base::time::CycleId;
 use reckoner_shard::machine::command::{BilledRoot, Command, PlainBill};
 use tokio::time::timeout;
 
-use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::rpc::internal;
 use crate::base::internal::{FoldId, FoldedRequest, PlainFoldId};
 use crate::peers::calls;
 use crate::replica::bills_due::DueBills;
@@ -114,8 +114,8 @@ impl Agreement {
 /// What a peer has for each task; empty where it does not say.
 async fn ask_one(context: &Context, address: &str, request: FoldedRequest) -> Vec<Bytes> {
     let Ok(channel) = calls::channel(context, address) else { return Vec::new() };
-    match timeout(ASK_TIMEOUT, InternalClient::new(channel).folded(request)).await {
-        Ok(Ok(reply)) => reply.into_inner().hashes,
+    match timeout(ASK_TIMEOUT, channel.unary(internal::FOLDED, request)).await {
+        Ok(Ok(reply)) => reply.hashes,
         Ok(Err(_)) | Err(_) => Vec::new(),
     }
 }

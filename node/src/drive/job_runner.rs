@@ -11,7 +11,7 @@ use super::reconciler::{Reconcile, Wake};
 use crate::apply::step::{self, StepResult};
 use crate::base::config::Member;
 use crate::base::internal::ProposeRequest;
-use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::rpc::internal;
 use crate::peers::calls;
 use crate::routing::context::Context;
 use crate::routing::identity_check::refuse_duplicate;
@@ -102,8 +102,7 @@ impl JobRunner {
         let entry = command::encode(command);
         for node in state.nodes().filter(|node| node.id != self.context.node) {
             let Ok(channel) = calls::channel(&self.context, &node.address) else { continue };
-            let mut client = InternalClient::new(channel);
-            let call = client.propose(ProposeRequest { entry: entry.clone() });
+            let call = channel.unary(internal::PROPOSE, ProposeRequest { entry: entry.clone() });
             if matches!(timeout(PROPOSE_TIMEOUT, call).await, Ok(Ok(_))) {
                 return true;
             }

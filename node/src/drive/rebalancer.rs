@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout};
 use super::reconciler::{Reconcile, Wake};
 use crate::base::error::ApiError;
 use crate::base::internal::ProposeRequest;
-use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::rpc::internal;
 use crate::peers::{calls, contents};
 use crate::routing::context::Context;
 use crate::tables::command::{self, Command, ConfirmVoters, NodeSeen, NodeState, Outcome, PlaceReplicas, ReplicasRow};
@@ -276,12 +276,12 @@ pub async fn propose(context: &Arc<Context>, command: Command) -> Result<Outcome
     } else {
         let leader = context.meta.leader().filter(|(node, _)| *node != context.node);
         let (_, address) = leader.ok_or_else(|| ApiError::unavailable("nobody leads the meta group now; try again"))?;
-        let mut client = InternalClient::new(calls::channel(context, &address)?);
-        let call = client.propose(ProposeRequest { entry: command::encode(command) });
+        let client = calls::channel(context, &address)?;
+        let call = client.unary(internal::PROPOSE, ProposeRequest { entry: command::encode(command) });
         let reply = match timeout(CHANGE_TIMEOUT, call).await {
             Err(_) => return Err(ApiError::unavailable(format!("{address} did not answer in {CHANGE_TIMEOUT:?}"))),
             Ok(Err(status)) => return Err(ApiError::unavailable(format!("{address}: {}", status.message()))),
-            Ok(Ok(reply)) => reply.into_inner(),
+            Ok(Ok(reply)) => reply,
         };
         let unreadable = |error| ApiError::unavailable(format!("the answer of {address} cannot be read: {error}"));
         Outcome::decode(reply.outcome).map_err(unreadable)?

@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
+use prost::Message as _;
 use prost_reflect::{DynamicMessage, Value};
 use reckoner_client::client::Client;
 use reckoner_client::error::Error;
 use reckoner_client::proto::{CreateTokenRequest, Document, Grant, Link, Role};
 use reckoner_client::trust::credentials::Credentials;
 use tonic::Request;
-use tonic_prost::ProstCodec;
 
 use super::grant::ROLES;
 use crate::contract::calls::{CALLS, Call};
@@ -153,11 +153,10 @@ async fn client(cluster: &LocalCluster, role: Role, customers: &[&str]) -> Clien
 async fn gate_says(client: &Client, call: &'static Call, customer: &str) -> &'static str {
     let mut message = DynamicMessage::new(call.method.input());
     let _ = message.try_set_field_by_name("customer", Value::String(customer.to_owned()));
-    let mut request = Request::new(message);
+    let mut request = Request::new(message.encode_to_vec().into());
     client.routes().mark(&mut request);
-    let mut grpc = tonic::client::Grpc::new(client.routes().channel(client.routes().first()).unwrap());
-    grpc.ready().await.unwrap();
-    let answer = grpc.server_streaming(request, call.path.parse().unwrap(), ProstCodec::<_, ()>::default()).await;
+    let stub = client.routes().stub(client.routes().first()).unwrap();
+    let answer = stub.server_streaming_encoded(&call.path, request).await;
     match answer.map_err(|status| Error::from_status(&status)) {
         Err(Error::Refused { code, .. }) if code == "UNAUTHENTICATED" => "UNAUTHENTICATED",
         Err(Error::Refused { code, .. }) if code == "FORBIDDEN" => "FORBIDDEN",

@@ -10,13 +10,12 @@ use prost::Message as _;
 use prost_reflect::DynamicMessage;
 use reckoner_client::client::MESSAGE_BYTES_MAX;
 use reckoner_client::error::Error;
-use reckoner_client::unary::BytesCodec;
 use tokio::time::{Instant, sleep};
 use tonic::codegen::BoxStream;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Status, Streaming};
 
-use crate::base::error::{ApiError, UNAVAILABLE_RETRY};
+use crate::base::error::UNAVAILABLE_RETRY;
 use crate::contract::calls::Call;
 use crate::gate::caller::{Caller, ON_BEHALF_KEY};
 use crate::peers::calls;
@@ -80,11 +79,8 @@ async fn send(
     call: &'static Call,
     message: Bytes,
 ) -> Result<Streaming<Bytes>, Status> {
-    let mut grpc =
-        tonic::client::Grpc::new(calls::channel(context, address)?).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    grpc.ready().await.map_err(|error| ApiError::unavailable(format!("{address}: {error}")))?;
+    let stub = calls::channel(context, address)?.with_message_bytes_max(MESSAGE_BYTES_MAX);
     let mut request = Request::new(message);
     request.metadata_mut().insert_bin(ON_BEHALF_KEY, MetadataValue::from_bytes(&caller.token().encode_to_vec()));
-    let path = axum::http::uri::PathAndQuery::from_static(&call.path);
-    Ok(grpc.server_streaming(request, path, BytesCodec).await?.into_inner())
+    Ok(stub.server_streaming_encoded(&call.path, request).await?.into_inner())
 }

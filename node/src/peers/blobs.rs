@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use reckoner_client::proto::BlobRequest;
-use reckoner_client::proto::documents_client::DocumentsClient;
+use reckoner_client::proto::rpc::documents;
 use reckoner_shard::machine::query::View;
 use reckoner_shard::machine::state::Blobs as _;
 use tokio::time::timeout;
 
-use super::calls::{CALL_TIMEOUT, MESSAGE_BYTES_MAX};
+use super::calls::CALL_TIMEOUT;
 use super::resources::Resources;
 use crate::base::error::ApiError;
 use crate::base::workers;
@@ -50,11 +50,10 @@ pub async fn blob(resources: &Arc<Resources>, hash: &Hash) -> Result<Bytes, Stri
     }
     let state = resources.meta.state();
     for node in state.nodes().filter(|node| node.id != resources.node) {
-        let Ok(channel) = resources.client.routes().channel(&node.address) else { continue };
-        let mut client = DocumentsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-        let call = client.blob(BlobRequest { hash: Bytes::copy_from_slice(hash) });
+        let Ok(stub) = resources.client.routes().stub(&node.address) else { continue };
+        let call = stub.unary(documents::BLOB, BlobRequest { hash: Bytes::copy_from_slice(hash) });
         let Ok(Ok(reply)) = timeout(CALL_TIMEOUT, call).await else { continue };
-        let (blobs, wanted, bytes) = (resources.blobs.clone(), *hash, reply.into_inner().json);
+        let (blobs, wanted, bytes) = (resources.blobs.clone(), *hash, reply.json);
         let kept = bytes.clone();
         let put = workers::run(resources.workers.as_ref(), move || blobs.put(&wanted, kept)).await;
         if let Ok(Ok(())) = put {

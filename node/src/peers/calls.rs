@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use reckoner_client::grpc::service::MessageLimits;
+use reckoner_client::grpc::stub::Stub;
 use tokio::time::timeout;
 
-use super::channel::{CallerIdentity, PeerChannel};
+use super::channel::as_member;
 use super::resources::Resources;
 use crate::base::error::ApiError;
-use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::rpc::internal;
 use crate::base::internal::{HelloReply, HelloRequest, ReadIndexRequest};
 use crate::tables::command::NodeRow;
 
@@ -21,14 +23,17 @@ pub const READ_PATIENCE: Duration = Duration::from_secs(5);
 /// Largest message between nodes, in either direction.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
+/// What a node's services take and give; a reply may be a large bill.
+pub const MESSAGE_LIMITS: MessageLimits =
+    MessageLimits { request_bytes: MESSAGE_BYTES_MAX, reply_bytes: reckoner_client::client::MESSAGE_BYTES_MAX };
+
 /// How long a node may take to say who it is.
 const HELLO_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A channel to another node.
-pub fn channel(resources: &Resources, address: &str) -> Result<PeerChannel, ApiError> {
-    let channel = resources.client.routes().channel(address);
-    let channel = channel.map_err(|error| ApiError::unavailable(error.to_string()))?;
-    Ok(PeerChannel::new(channel, CallerIdentity::new(resources.cluster, resources.node)))
+pub fn channel(resources: &Resources, address: &str) -> Result<Stub, ApiError> {
+    let stub = resources.client.routes().stub(address).map_err(|error| ApiError::unavailable(error.to_string()))?;
+    Ok(as_member(stub.with_message_bytes_max(MESSAGE_BYTES_MAX), resources.cluster, resources.node))
 }
 
 /// Returns once this node knows the map as it was when this was called, or later.
@@ -41,11 +46,11 @@ pub async fn latest_map(resources: &Arc<Resources>) -> Result<(), ApiError> {
     let Some((_, address)) = meta.leader() else {
         return Err(ApiError::unavailable("nobody leads the meta group now; try again"));
     };
-    let mut client = InternalClient::new(channel(resources, &address)?);
-    let reply = match timeout(CALL_TIMEOUT, client.read_index(ReadIndexRequest { shard: 0 })).await {
+    let client = channel(resources, &address)?;
+    let reply = match timeout(CALL_TIMEOUT, client.unary(internal::READ_INDEX, ReadIndexRequest { shard: 0 })).await {
         Err(_) => return Err(ApiError::unavailable(format!("{address} did not answer in {CALL_TIMEOUT:?}"))),
         Ok(Err(status)) => return Err(ApiError::unavailable(format!("{address}: {}", status.message()))),
-        Ok(Ok(reply)) => reply.into_inner(),
+        Ok(Ok(reply)) => reply,
     };
     meta.group().wait_applied(reply.index, READ_PATIENCE).await.map_err(of_group)
 }
@@ -64,8 +69,8 @@ pub async fn hello(resources: &Resources, node: &NodeRow) -> Option<(String, i64
 
 /// The answer of another node to a greeting.
 pub async fn greet(resources: &Resources, node: &NodeRow) -> Option<HelloReply> {
-    let mut client = InternalClient::new(channel(resources, &node.address).ok()?);
-    let reply = timeout(HELLO_TIMEOUT, client.hello(HelloRequest {})).await.ok()?.ok()?.into_inner();
+    let client = channel(resources, &node.address).ok()?;
+    let reply = timeout(HELLO_TIMEOUT, client.unary(internal::HELLO, HelloRequest {})).await.ok()?.ok()?;
     // Another node under this address is not the one that was asked for.
     (reply.node == node.id).then_some(reply)
 }

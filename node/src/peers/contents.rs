@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use super::calls;
 use super::resources::Resources;
 use crate::base::internal::ContentsRequest;
-use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::rpc::internal;
 use crate::base::workers;
 use crate::store::bills::BillStore;
 use crate::store::packs::Copies;
@@ -288,10 +288,9 @@ struct Parts {
 
 async fn ask(resources: &Resources, address: &str, asked: &[ContentId]) -> Result<Parts, String> {
     let channel = calls::channel(resources, address).map_err(|error| error.status().message().to_owned())?;
-    let mut client = InternalClient::new(channel);
     let asked: BTreeMap<Bytes, ContentId> =
         asked.iter().map(|id| (Bytes::copy_from_slice(&id.to_bytes()), *id)).collect();
-    let call = client.contents(ContentsRequest { ids: asked.keys().cloned().collect() });
+    let call = channel.server_streaming(internal::CONTENTS, ContentsRequest { ids: asked.keys().cloned().collect() });
     let reply = timeout(SILENCE_MAX, call).await.map_err(|_| format!("{address} does not answer"))?;
     Ok(Parts { asked, stream: reply.map_err(|status| status.message().to_owned())?.into_inner() })
 }
@@ -365,9 +364,9 @@ pub fn stream_from_here(resources: Arc<Resources>, ids: Vec<ContentId>) -> impl 
 
 /// How many bills and archives a shard's replica on another node lacks; `None` where it does not say.
 pub async fn missing_at(resources: &Resources, address: &str, shard: ShardId) -> Option<u64> {
-    let mut client = InternalClient::new(calls::channel(resources, address).ok()?);
-    let call = client.completeness(crate::base::internal::CompletenessRequest { shard: shard.0 });
-    timeout(calls::CALL_TIMEOUT, call).await.ok()?.ok()?.into_inner().missing
+    let client = calls::channel(resources, address).ok()?;
+    let call = client.unary(internal::COMPLETENESS, crate::base::internal::CompletenessRequest { shard: shard.0 });
+    timeout(calls::CALL_TIMEOUT, call).await.ok()?.ok()?.missing
 }
 
 #[cfg(test)]

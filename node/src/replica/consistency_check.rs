@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::completeness::Completeness;
 use super::registry::ReplicaRegistry;
-use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::rpc::internal;
 use crate::base::internal::{DigestReply, DigestRequest};
 use crate::base::workers;
 use crate::peers::check_results::{Check, End, ShardChecks};
@@ -329,9 +329,9 @@ impl ConsistencyCheck {
     }
 
     async fn ask(&self, address: &str, index: u64, by_slot: bool) -> Option<DigestReply> {
-        let mut client = InternalClient::new(calls::channel(&self.resources, address).ok()?);
+        let client = calls::channel(&self.resources, address).ok()?;
         let request = DigestRequest { shard: self.shard.0, index, by_slot };
-        Some(timeout(ASK_TIMEOUT, client.digest(request)).await.ok()?.ok()?.into_inner())
+        timeout(ASK_TIMEOUT, client.unary(internal::DIGEST, request)).await.ok()?.ok()
     }
 
     /// Reads a part of what the state names on this disk, and gets from others what is damaged or missing.

@@ -12,6 +12,7 @@ use reckoner_shard::placement::slot_of;
 use super::context::Context;
 use super::shard_client::{self, Freshness};
 use crate::base::error::ApiError;
+use crate::base::internal::rpc::internal;
 use crate::base::internal::{AccountMembers, Member, MembersRequest};
 
 /// Accounts of one question to another node.
@@ -77,10 +78,8 @@ async fn elsewhere(
     fresh: bool,
 ) -> Result<Vec<Vec<Membership>>, ApiError> {
     let accounts: Vec<String> = accounts.iter().map(ToString::to_string).collect();
-    let reply = shard_client::ask_holder(context, shard, |mut client| {
-        let request = MembersRequest { shard: shard.0, fresh, accounts: accounts.clone() };
-        async move { client.members(request).await }
-    });
+    let request = MembersRequest { shard: shard.0, fresh, accounts };
+    let reply = shard_client::ask_holder(context, shard, internal::MEMBERS, request);
     reply.await?.accounts.iter().map(|account| account.members.iter().map(member_in).collect()).collect()
 }
 

@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use super::context::Context;
 use crate::base::config::{Config, Member};
 use crate::base::datadir::DataDir;
-use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::rpc::internal;
 use crate::base::internal::{CheckIdentityReply, CheckIdentityRequest, HelloRequest};
 
 /// How long a node may take to say what it knows; one that does not answer knows nothing.
@@ -178,11 +178,10 @@ pub async fn refuse_duplicate(
     node: u64,
     run: Option<u64>,
 ) -> Result<(), Fenced> {
-    let Ok(channel) = client.routes().channel(address) else { return Ok(()) };
-    let Ok(Ok(reply)) = timeout(ASK_TIMEOUT, InternalClient::new(channel).hello(HelloRequest {})).await else {
+    let Ok(stub) = client.routes().stub(address) else { return Ok(()) };
+    let Ok(Ok(reply)) = timeout(ASK_TIMEOUT, stub.unary(internal::HELLO, HelloRequest {})).await else {
         return Ok(());
     };
-    let reply = reply.into_inner();
     if reply.node != node || reply.cluster[..] != cluster.to_be_bytes() || Some(reply.run) == run {
         return Ok(());
     }
@@ -198,10 +197,10 @@ async fn ask(client: &Client, addresses: &[String], cluster: u128, node: u64) ->
 }
 
 async fn ask_one(client: &Client, address: &str, cluster: u128, node: u64) -> MembershipAnswer {
-    let Ok(channel) = client.routes().channel(address) else { return MembershipAnswer::Nothing };
+    let Ok(stub) = client.routes().stub(address) else { return MembershipAnswer::Nothing };
     let request = CheckIdentityRequest { cluster: Bytes::copy_from_slice(&cluster.to_be_bytes()), node };
-    match timeout(ASK_TIMEOUT, InternalClient::new(channel).check_identity(request)).await {
-        Ok(Ok(reply)) => word(reply.into_inner(), address, cluster, node),
+    match timeout(ASK_TIMEOUT, stub.unary(internal::CHECK_IDENTITY, request)).await {
+        Ok(Ok(reply)) => word(reply, address, cluster, node),
         _ => MembershipAnswer::Nothing,
     }
 }

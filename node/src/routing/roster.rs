@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep};
 use super::context::Context;
 use super::shard_client::{self, Freshness};
 use crate::base::error::ApiError;
+use crate::base::internal::rpc::internal;
 use crate::base::internal::{PlainSlot, RootRow, RootsPart, RootsRequest, SlotSpan};
 use crate::base::workers;
 use crate::peers::history;
@@ -157,10 +158,7 @@ pub async fn of(
         most: asked.page.as_ref().map_or(0, |page| u32::try_from(page.most).unwrap_or(u32::MAX)),
         after: asked.page.iter().find_map(|page| page.after.as_ref()).map_or_else(String::new, ToString::to_string),
     };
-    let part = shard_client::ask_holder(context, shard, |mut client| {
-        let request = request.clone();
-        async move { client.roots(request).await }
-    });
+    let part = shard_client::ask_holder(context, shard, internal::ROOTS, request);
     part_in(shard, part.await?, asked)
 }
 

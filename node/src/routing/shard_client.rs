@@ -4,6 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use prost::Message;
+use reckoner_client::grpc::call::Call;
 use reckoner_client::proto::Redirect;
 use reckoner_raft::error::Error;
 use reckoner_raft::group::Role;
@@ -18,10 +20,9 @@ use tonic::Status;
 
 use super::context::Context;
 use crate::base::error::ApiError;
-use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::rpc::internal;
 use crate::base::internal::{ExecuteRequest, ReadIndexRequest};
-use crate::peers::calls::{CALL_TIMEOUT, MESSAGE_BYTES_MAX, READ_PATIENCE, channel};
-use crate::peers::channel::PeerChannel;
+use crate::peers::calls::{CALL_TIMEOUT, READ_PATIENCE, channel};
 use crate::replica::actor::Read;
 use crate::replica::payment_recall;
 use crate::replica::shard::{Shard, outcomes_of};
@@ -164,15 +165,13 @@ async fn execute_once(
     let Some(address) = leader else {
         return Err(ApiError::unavailable(format!("nobody leads shard {id} now; try again")));
     };
-    let mut client = InternalClient::new(channel(context, &address)?)
-        .max_decoding_message_size(MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(MESSAGE_BYTES_MAX);
+    let client = channel(context, &address)?;
     let commands = codec::encode_commands(Timestamp(0), 0, commands).into();
     let request = ExecuteRequest { shard: id.0, commands };
-    let reply = match timeout(CALL_TIMEOUT, client.execute(request)).await {
+    let reply = match timeout(CALL_TIMEOUT, client.unary(internal::EXECUTE, request)).await {
         Err(_) => return Err(ApiError::Unknown { message: format!("{address} did not answer in {CALL_TIMEOUT:?}") }),
         Ok(Err(status)) => return Err(refused_by(&address, &status)),
-        Ok(Ok(reply)) => reply.into_inner(),
+        Ok(Ok(reply)) => reply,
     };
     let outcomes = outcomes_of(&reply.outcome).map_err(of_group)?;
     Ok((outcomes, Position { index: reply.index, term: reply.term }))
@@ -218,24 +217,20 @@ pub async fn read(
 }
 
 /// Asks a node that should have a replica of a shard, one after the other until one answers.
-pub async fn ask_holder<T, Fut>(
+pub async fn ask_holder<M: Message + Clone, T: Message + Default>(
     context: &Arc<Context>,
     shard: ShardId,
-    ask: impl Fn(InternalClient<PeerChannel>) -> Fut,
-) -> Result<T, ApiError>
-where
-    Fut: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
-{
+    call: Call<M, T>,
+    request: M,
+) -> Result<T, ApiError> {
     let state = context.meta.state();
     let row = state.replicas().iter().find(|row| row.shard == shard.0);
     let mut last = ApiError::unavailable(format!("no node has a replica of shard {shard}; try again"));
     for node in row.map_or(&[][..], |row| &row.nodes) {
         let Some(address) = state.address(*node).filter(|_| *node != context.node) else { continue };
-        let client = InternalClient::new(channel(context, address)?)
-            .max_decoding_message_size(ANSWER_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        last = match timeout(READ_PATIENCE, ask(client)).await {
-            Ok(Ok(reply)) => return Ok(reply.into_inner()),
+        let client = channel(context, address)?.with_message_bytes_max(ANSWER_BYTES_MAX);
+        last = match timeout(READ_PATIENCE, client.unary(call, request.clone())).await {
+            Ok(Ok(reply)) => return Ok(reply),
             Ok(Err(status)) => ApiError::unavailable(format!("{address}: {}", status.message())),
             Err(_) => ApiError::unavailable(format!("{address} did not answer in {READ_PATIENCE:?}")),
         };
@@ -281,12 +276,12 @@ async fn ask_read_index(context: &Arc<Context>, shard: &Shard) -> Result<Positio
     let Some((_, address)) = shard.leader() else {
         return Err(ApiError::unavailable(format!("nobody leads shard {id} now; try again")));
     };
-    let mut client = InternalClient::new(channel(context, &address)?);
-    let call = client.read_index(ReadIndexRequest { shard: id.0 });
+    let client = channel(context, &address)?;
+    let call = client.unary(internal::READ_INDEX, ReadIndexRequest { shard: id.0 });
     let reply = match timeout(CALL_TIMEOUT, call).await {
         Err(_) => return Err(ApiError::unavailable(format!("{address} did not answer in {CALL_TIMEOUT:?}"))),
         Ok(Err(status)) => return Err(ApiError::unavailable(format!("{address}: {}", status.message()))),
-        Ok(Ok(reply)) => reply.into_inner(),
+        Ok(Ok(reply)) => reply,
     };
     let position = Position { index: reply.index, term: reply.term };
     let epoch = context.meta.state().epoch();

@@ -10,7 +10,7 @@ use futures::future::join_all;
 use futures::{SinkExt as _, StreamExt as _};
 use reckoner_client::client::{Client, ClientConfig};
 use reckoner_client::error::{Error, NO_CLUSTER};
-use reckoner_client::proto::founding_server::{Founding, FoundingServer};
+use reckoner_client::proto::rpc::founding::{self, Founding};
 use reckoner_client::proto::{InitReply, InitRequest};
 use reckoner_client::routes::Connector;
 use reckoner_client::task;
@@ -20,16 +20,17 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
-use tonic::{Request, Response, Status, async_trait};
+use tonic::{Request, Response, Status};
 
 use crate::api::guard::{self, Guard, Hosts};
 use crate::base::config::{Config, Member, SHARDS, SHARDS_MAX};
 use crate::base::datadir::{DataDir, DataDirError, Identity};
 use crate::base::error::{ApiError, UNAVAILABLE_RETRY};
-use crate::base::internal::internal_client::InternalClient;
+use crate::base::internal::rpc::internal;
 use crate::base::internal::{HelloRequest, JoinRequest};
 use crate::base::net::{Listener, Peer};
 use crate::base::tls::Proof;
+use crate::peers::calls::MESSAGE_LIMITS;
 
 /// Between two rounds of asking.
 const ASK_INTERVAL: Duration = Duration::from_millis(300);
@@ -82,11 +83,12 @@ pub async fn identity(
     let (mut arrive, incoming) = connections::channel(16);
     let (found, mut founding) = mpsc::channel::<InitCall>(1);
     let close = CancellationToken::new();
-    let service = FoundingServer::new(JoiningService { found, address: address.to_owned() });
+    let service = founding::service(JoiningService { found, address: address.to_owned() });
     // Clients that were told of this node ask it for everything; they are to try another one.
     let not_yet = waiting(address);
     let everything_else = move || std::future::ready(not_yet.clone().into_http::<axum::body::Body>());
-    let routes = guard::services(Routes::new(service).into_axum_router()).fallback(everything_else);
+    let routes =
+        guard::services(service.add_to(Routes::default(), MESSAGE_LIMITS).into_axum_router()).fallback(everything_else);
     let guard = Guard { hosts: Hosts::new(config, address), context: None };
     let routes = Routes::from(guard::everything(routes, guard));
     let closed = close.clone().cancelled_owned();
@@ -159,9 +161,9 @@ async fn member_of_a_cluster(seeds: &[String], connector: &Connector) -> Option<
     let config = ClientConfig { connector: Some(connector.clone()), ..ClientConfig::default() };
     let client = Client::lazy(seeds, config).ok()?;
     let hello = async |seed: &String| {
-        let channel = client.routes().channel(seed).ok()?;
-        let reply = timeout(HELLO_TIMEOUT, InternalClient::new(channel).hello(HelloRequest {})).await.ok()?.ok()?;
-        (!reply.into_inner().cluster.is_empty()).then(|| seed.clone())
+        let stub = client.routes().stub(seed).ok()?;
+        let reply = timeout(HELLO_TIMEOUT, stub.unary(internal::HELLO, HelloRequest {})).await.ok()?.ok()?;
+        (!reply.cluster.is_empty()).then(|| seed.clone())
     };
     join_all(seeds.iter().map(hello)).await.into_iter().flatten().next()
 }
@@ -177,10 +179,9 @@ async fn ask(seeds: &[String], request: JoinRequest, connector: Connector) -> Re
     let mut is_told = false;
     loop {
         for seed in seeds {
-            let Ok(channel) = client.routes().channel(seed) else { continue };
-            match timeout(ASK_TIMEOUT, InternalClient::new(channel).join(request.clone())).await {
+            let Ok(stub) = client.routes().stub(seed) else { continue };
+            match timeout(ASK_TIMEOUT, stub.unary(internal::JOIN, request.clone())).await {
                 Ok(Ok(reply)) => {
-                    let reply = reply.into_inner();
                     let cluster: Result<[u8; 16], _> = reply.cluster.as_ref().try_into();
                     let cluster =
                         cluster.map_err(|_| JoinError::Refused(format!("{seed} does not name its cluster")))?;
@@ -217,7 +218,6 @@ fn waiting(address: &str) -> Status {
     ApiError::Unavailable { reason: NO_CLUSTER, message, retry_after: UNAVAILABLE_RETRY }.into()
 }
 
-#[async_trait]
 impl Founding for JoiningService {
     async fn init(&self, request: Request<InitRequest>) -> Result<Response<InitReply>, Status> {
         if request.extensions().get::<Peer>().is_none_or(|peer| peer.proof == Proof::None) {

@@ -1,0 +1,37 @@
+//! Generates the contract's types and services from `proto/`, without a protoc binary, and keeps the descriptor set
+//! that reflection, the gate and the HTTP transcoder read.
+
+mod services;
+
+use std::path::PathBuf;
+
+const FILES: [&str; 13] = [
+    "options.proto",
+    "common.proto",
+    "usage.proto",
+    "accounts.proto",
+    "subscriptions.proto",
+    "reports.proto",
+    "bills.proto",
+    "catalogue.proto",
+    "documents.proto",
+    "cluster.proto",
+    "access.proto",
+    "payments.proto",
+    "events.proto",
+];
+
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    println!("cargo:rerun-if-changed=proto");
+    let mut compiler = protox::Compiler::new(["proto"])?;
+    compiler.include_source_info(true).include_imports(true).open_files(FILES)?;
+    let out = PathBuf::from(std::env::var("OUT_DIR")?);
+    // The compiler's own encoding keeps our options, which a `FileDescriptorSet` drops.
+    std::fs::write(out.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
+    // Batches and blobs pass through as they came: `Bytes` shares the receive buffer instead of copying it.
+    prost_build::Config::new()
+        .bytes(["."])
+        .service_generator(services::Services::new("crate::grpc"))
+        .compile_fds(compiler.file_descriptor_set())?;
+    Ok(())
+}

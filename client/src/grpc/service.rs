@@ -1,0 +1,126 @@
+//! The server's end: a service is a table from the paths of its calls to functions over encoded messages. The generated
+//! code fills the table; who may call is the node's business.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::{StreamExt as _, stream};
+use prost::Message;
+use tonic::codegen::{BoxStream, http};
+use tonic::server::Grpc;
+use tonic::service::{AxumBody, Routes};
+use tonic::{Request, Response, Status, Streaming};
+use tower::service_fn;
+
+use super::codec::{BytesCodec, decode};
+
+/// The encoded replies of a call. On the wire, one reply is a stream of one.
+pub type Replies = Result<Response<BoxStream<Bytes>>, Status>;
+
+/// A function of `T` that answers one call.
+pub enum Method<T> {
+    OneRequest(for<'a> fn(&'a T, Request<Bytes>) -> BoxFuture<'a, Replies>),
+    RequestStream(for<'a> fn(&'a T, Request<Streaming<Bytes>>) -> BoxFuture<'a, Replies>),
+}
+
+/// The sizes of the largest messages, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct MessageLimits {
+    pub request_bytes: usize,
+    pub reply_bytes: usize,
+}
+
+/// A service with all its calls.
+pub struct Service {
+    /// `package.Service`
+    name: &'static str,
+    handlers: Vec<(&'static str, Handler)>,
+}
+
+/// A [`Method`] that is bound to its `T`.
+enum Handler {
+    OneRequest(BoundMethod<Bytes>),
+    RequestStream(BoundMethod<Streaming<Bytes>>),
+}
+
+type BoundMethod<M> = Box<dyn Fn(Request<M>) -> BoxFuture<'static, Replies> + Send + Sync>;
+
+impl Service {
+    /// The service `name`, in which `server` answers each path with its method.
+    pub fn new<T: Send + Sync + 'static>(
+        name: &'static str,
+        server: T,
+        methods: Vec<(&'static str, Method<T>)>,
+    ) -> Service {
+        let server = Arc::new(server);
+        let handler = |method| match method {
+            Method::OneRequest(method) => Handler::OneRequest(bind(server.clone(), method)),
+            Method::RequestStream(method) => Handler::RequestStream(bind(server.clone(), method)),
+        };
+        Service { name, handlers: methods.into_iter().map(|(path, method)| (path, handler(method))).collect() }
+    }
+
+    /// `routes` with this service among them. A call that it does not know gets UNIMPLEMENTED.
+    pub fn add_to(self, routes: Routes, limits: MessageLimits) -> Routes {
+        let (paths, service) = (format!("/{}/{{*call}}", self.name), Arc::new(self));
+        let answer = move |request| {
+            let service = service.clone();
+            async move { Ok::<_, Infallible>(service.answer(request, limits).await) }
+        };
+        routes.into_axum_router().route_service(&paths, service_fn(answer)).into()
+    }
+
+    async fn answer(
+        &self,
+        request: http::Request<AxumBody>,
+        limits: MessageLimits,
+    ) -> http::Response<tonic::body::Body> {
+        let mut grpc = Grpc::new(BytesCodec)
+            .max_decoding_message_size(limits.request_bytes)
+            .max_encoding_message_size(limits.reply_bytes);
+        match self.handlers.iter().find(|(path, _)| *path == request.uri().path()) {
+            Some((_, Handler::OneRequest(method))) => grpc.server_streaming(service_fn(method), request).await,
+            Some((_, Handler::RequestStream(method))) => grpc.streaming(service_fn(method), request).await,
+            None => Status::unimplemented(format!("there is no call {}", request.uri().path())).into_http(),
+        }
+    }
+}
+
+fn bind<T: Send + Sync + 'static, M: Send + 'static>(
+    server: Arc<T>,
+    method: for<'a> fn(&'a T, Request<M>) -> BoxFuture<'a, Replies>,
+) -> BoundMethod<M> {
+    Box::new(move |request| {
+        let server = server.clone();
+        Box::pin(async move { method(&server, request).await })
+    })
+}
+
+/// The request with its message decoded.
+pub fn one_request<M: Message + Default>(request: Request<Bytes>) -> Result<Request<M>, Status> {
+    let (metadata, extensions, bytes) = request.into_parts();
+    Ok(Request::from_parts(metadata, extensions, decode(bytes)?))
+}
+
+/// The request with each of its messages decoded as it comes.
+pub fn request_stream<M: Message + Default + 'static>(
+    request: Request<Streaming<Bytes>>,
+) -> Result<Request<BoxStream<M>>, Status> {
+    Ok(request.map(|messages| messages.map(|bytes| decode(bytes?)).boxed()))
+}
+
+/// The reply, encoded.
+pub fn one_reply<R: Message>(reply: Response<R>) -> Response<BoxStream<Bytes>> {
+    reply.map(|message| stream_of(message.encode_to_vec()))
+}
+
+/// The replies, each encoded as it goes.
+pub fn reply_stream<R: Message + 'static>(replies: Response<BoxStream<R>>) -> Response<BoxStream<Bytes>> {
+    replies.map(|messages| messages.map(|message| Ok(message?.encode_to_vec().into())).boxed())
+}
+
+fn stream_of(message: Vec<u8>) -> BoxStream<Bytes> {
+    Box::pin(stream::iter([Ok(message.into())]))
+}

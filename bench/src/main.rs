@@ -14,7 +14,7 @@ use reckoner_bench::{nodes, report, server};
 use reckoner_shard::base::time::Timestamp;
 
 #[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[derive(Parser)]
 #[command(name = "reckoner-bench", about = "Measures what Reckoner claims")]

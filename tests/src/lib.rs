@@ -53,4 +53,4 @@ pub mod years;
 
 /// The reference model spends much of its time allocating.
 #[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

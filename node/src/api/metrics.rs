@@ -9,7 +9,6 @@ use reckoner_raft::group::{Group, Role};
 use reckoner_raft::store::disk::Space;
 use reckoner_shard::base::time::DAY;
 use reckoner_shard::machine::limits::Limit;
-use tikv_jemalloc_ctl::{epoch, stats};
 
 use super::health;
 use super::survey::{STATES, Survey, Surveys};
@@ -172,13 +171,12 @@ fn access(page: &mut Page, context: &Context) {
 }
 
 /// What the allocator says of the process' memory: name, help and value.
-fn allocator() -> Option<[(&'static str, &'static str, f64); 3]> {
-    epoch::advance().ok()?;
-    let (allocated, active, resident) = (stats::allocated::read(), stats::active::read(), stats::resident::read());
+fn allocator() -> Option<[(&'static str, &'static str, f64); 2]> {
+    let statistics: serde_json::Value = serde_json::from_str(mimalloc::stats_json()?.as_str()).ok()?;
+    let bytes = |name: &str| statistics[name]["current"].as_f64();
     Some([
-        ("reckoner_memory_allocated_bytes", "memory that the program has asked for", allocated.ok()? as f64),
-        ("reckoner_memory_active_bytes", "the pages that hold it", active.ok()? as f64),
-        ("reckoner_memory_resident_bytes", "those, freed pages not yet given back, and tables", resident.ok()? as f64),
+        ("reckoner_memory_allocated_bytes", "memory that the program has asked for", bytes("allocated")?),
+        ("reckoner_memory_committed_bytes", "that, and what the allocator holds in reserve", bytes("committed")?),
     ])
 }
 

@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
+use mimalloc::sys::mi_option_arena_purge_min_size;
 use tokio_util::sync::CancellationToken;
 
 use super::admission::Admission;
-use super::{cgroup, process};
+use super::{cgroup, process, workers};
 
 /// A full node at its fastest takes in some hundred MiB in this time.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -16,6 +17,10 @@ const EASES_AT_PERCENT: u64 = 97;
 
 /// Of the machine's memory, or of what the process' control groups allow, where nothing is said.
 const DEFAULT_PERCENT: u64 = 85;
+
+/// The allocator gives memory back in whole huge pages of 2 MiB, which makes a close 7 % cheaper and leaves much of
+/// what it has freed resident. While memory is short it gives back pieces of this size, its smallest.
+const SMALLEST_RETURN_KIB: std::ffi::c_long = 64;
 
 /// Watches until `end`; `max`: bytes, 0 for the default. Does nothing where the system does not tell.
 pub async fn watch(admission: Admission, max: u64, end: CancellationToken) {
@@ -27,6 +32,11 @@ pub async fn watch(admission: Admission, max: u64, end: CancellationToken) {
         if is_short != was_short {
             tracing::warn!(resident, max, is_short, "memory: usage is refused while the process has more than it may");
             admission.note_memory(is_short);
+            mimalloc::option_set(mi_option_arena_purge_min_size, if is_short { SMALLEST_RETURN_KIB } else { 0 });
+        }
+        if is_short {
+            // The allocator has no thread of its own, and a node that refuses usage frees little.
+            workers::in_place(|| mimalloc::collect(true));
         }
         let _ = tokio::time::timeout(INTERVAL, end.cancelled()).await;
     }

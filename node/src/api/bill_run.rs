@@ -32,7 +32,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 const REST_A_ROW: Duration = Duration::from_micros(10);
 
 /// The same while plain customers are left: no list can end the run before those are billed.
-const EARLY_REST_A_ROW: Duration = Duration::from_micros(50);
+const EARLY_REST_A_ROW: Duration = Duration::from_micros(250);
 
 /// Cuts of one entry.
 const CUTS_MAX: usize = 256;

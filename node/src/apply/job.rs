@@ -184,12 +184,7 @@ async fn on_worker<T: Send + 'static>(
 }
 
 fn unknown(field: &str, message: String, help: &str) -> Problem {
-    Problem {
-        path: vec![PathPart::Key(field.to_owned())],
-        message,
-        help: Some(help.to_owned()),
-        severity: Severity::Error,
-    }
+    Problem { path: vec![PathPart::Key(field.into())], message, help: Some(help.to_owned()), severity: Severity::Error }
 }
 
 /// The newest version of a catalogue; `None` where the cluster has none of that name.

@@ -4,12 +4,13 @@
 use std::fmt;
 
 use serde::Serialize;
+use smol_str::SmolStr;
 
 /// One step from a document's top to a node in it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(untagged)]
 pub enum PathPart {
-    Key(String),
+    Key(SmolStr),
     Index(usize),
 }
 
@@ -77,15 +78,16 @@ impl DocumentPath {
     }
 
     pub fn key(&self, key: &str) -> DocumentPath {
-        let mut path = self.0.clone();
-        path.push(PathPart::Key(key.to_owned()));
-        DocumentPath(path)
+        self.then(PathPart::Key(key.into()))
     }
 
     pub fn index(&self, index: usize) -> DocumentPath {
-        let mut path = self.0.clone();
-        path.push(PathPart::Index(index));
-        DocumentPath(path)
+        self.then(PathPart::Index(index))
+    }
+
+    /// One allocation: every fold of a contract walks it, and nearly no path is ever shown.
+    fn then(&self, part: PathPart) -> DocumentPath {
+        DocumentPath(self.0.iter().cloned().chain([part]).collect())
     }
 }
 

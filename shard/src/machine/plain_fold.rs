@@ -41,6 +41,9 @@ const DRAWN_ONE_IN: u64 = 1_000;
 /// With more series for each customer, a slot is not read ahead: it would leave the cache before its turn.
 const TOUCHED_SERIES_MAX: usize = 32;
 
+/// Customers who are read ahead of their bills: with eight series each they fill half of the processor's first cache.
+const TOUCHED_CUSTOMERS: usize = 32;
+
 /// Items and terms that a writer takes along to the next slot: a megabyte or so.
 const PREPARED_MAX: usize = 1_024;
 
@@ -143,14 +146,17 @@ impl PlainWriters {
 
         // The writer begins each bill anew, so a panic leaves nothing behind for the next one.
         let mut bills = vec![None; customers.len()];
-        for at in order.into_iter().map(|(_, at)| at as usize) {
-            let (number, plain) = customers[at];
-            let writer = self.of(plain, blobs)?;
-            let write = || {
-                let body = writer.write(plain, &sums[ranges[at].clone()], |metric| data.metric(metric))?;
-                Some(PlainBill { number, body: body.bytes.map(body_hash), payable: body.payable, archive: None })
-            };
-            bills[at] = catch_unwind(AssertUnwindSafe(write)).unwrap_or_default();
+        for some in order.chunks(TOUCHED_CUSTOMERS) {
+            let some = some.iter().map(|(_, at)| *at as usize).map(|at| (at, customers[at], &sums[ranges[at].clone()]));
+            touch(some.clone().map(|(_, (_, plain), sums)| (plain, sums)));
+            for (at, (number, plain), sums) in some {
+                let writer = self.of(plain, blobs)?;
+                let write = || {
+                    let body = writer.write(plain, sums, |metric| data.metric(metric))?;
+                    Some(PlainBill { number, body: body.bytes.map(body_hash), payable: body.payable, archive: None })
+                };
+                bills[at] = catch_unwind(AssertUnwindSafe(write)).unwrap_or_default();
+            }
         }
         Ok(bills)
     }
@@ -166,6 +172,16 @@ impl PlainWriters {
             }
         })
     }
+}
+
+/// Reads a bit of some customers and of their sums, so that their memory is on its way all at once.
+fn touch<'a>(customers: impl Iterator<Item = (&'a PlainRoot, &'a [MonthSum])>) {
+    let mut seen = 0;
+    for (plain, sums) in customers {
+        seen ^= u32::from(plain.day) ^ u32::from(plain.cut.is_some()) ^ plain.name.as_str().len() as u32;
+        seen ^= sums.iter().fold(0, |seen, sum| seen ^ sum.metric);
+    }
+    std::hint::black_box(seen);
 }
 
 /// The plain writer of one cut, with what it has prepared so far.

@@ -107,7 +107,7 @@ pub fn can_match_together(patterns: &[&Pattern]) -> bool {
 }
 
 /// One pattern or a list of them, as people write it: `service: AmazonS3` or `service: [AmazonS3, AmazonEC2]`.
-/// Several match where one of them does; none at all matches everything.
+/// Several match where one of them does; a field that is left out has none, and matches everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PatternTexts(pub Vec<String>);
 
@@ -117,7 +117,7 @@ impl PatternTexts {
     }
 }
 
-crate::base::schema::written_as!(PatternTexts, "patterns", {"anyOf": [{"type": "string"}, {"type": "array", "items": {"type": "string"}}]});
+crate::base::schema::written_as!(PatternTexts, "patterns", {"anyOf": [{"type": "string"}, {"type": "array", "items": {"type": "string"}, "minItems": 1}]});
 
 impl Serialize for PatternTexts {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -143,6 +143,10 @@ impl<'de> Deserialize<'de> for PatternTexts {
                 let mut texts = Vec::new();
                 while let Some(text) = list.next_element::<String>()? {
                     texts.push(text);
+                }
+                // A program that finds no names for a discount must not give it on everything.
+                if texts.is_empty() {
+                    return Err(de::Error::custom("the list is empty; name something, or write '*' for everything"));
                 }
                 Ok(PatternTexts(texts))
             }
@@ -227,5 +231,6 @@ mod tests {
         let two: PatternTexts = serde_json::from_str("[\"AmazonS3\",\"AmazonEC2\"]").unwrap();
         assert_eq!((one.0.len(), two.0.len()), (1, 2));
         assert!(serde_json::from_str::<PatternTexts>("12").is_err());
+        assert!(serde_json::from_str::<PatternTexts>("[]").is_err(), "it would match everything");
     }
 }

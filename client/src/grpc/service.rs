@@ -81,10 +81,27 @@ impl Service {
             .max_decoding_message_size(limits.request_bytes)
             .max_encoding_message_size(limits.reply_bytes);
         match self.handlers.iter().find(|(path, _)| *path == request.uri().path()) {
-            Some((_, Handler::OneRequest(method))) => grpc.server_streaming(service_fn(method), request).await,
-            Some((_, Handler::RequestStream(method))) => grpc.streaming(service_fn(method), request).await,
+            Some((_, handler)) => grpc.streaming(service_fn(|request| handler.call(request)), request).await,
             None => Status::unimplemented(format!("there is no call {}", request.uri().path())).into_http(),
         }
+    }
+}
+
+impl Handler {
+    async fn call(&self, request: Request<Streaming<Bytes>>) -> Replies {
+        match self {
+            Handler::OneRequest(method) => method(only_message(request).await?).await,
+            Handler::RequestStream(method) => method(request).await,
+        }
+    }
+}
+
+/// tonic would pass over further messages, and their sender would take the one reply for all.
+async fn only_message(request: Request<Streaming<Bytes>>) -> Result<Request<Bytes>, Status> {
+    let (metadata, extensions, mut messages) = request.into_parts();
+    match (messages.message().await?, messages.message().await?) {
+        (Some(message), None) => Ok(Request::from_parts(metadata, extensions, message)),
+        _ => Err(Status::invalid_argument("this call takes exactly one message; nothing was done")),
     }
 }
 

@@ -31,6 +31,9 @@ use crate::routing::context::Context;
 /// Calls at once on a connection; a client that wants more opens another.
 const STREAMS_MAX: u32 = 1_024;
 
+/// Health and reflection answer anybody, and hold a request until it is whole. Theirs have one name in them.
+const OPEN_REQUEST_BYTES_MAX: usize = 1 << 10;
+
 /// The longest that a call may take until it begins to answer. Closing a cycle waits for its folds.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -140,7 +143,8 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
         rpc::founding::service(cluster::ClusterService(context.clone())),
         rpc::cluster::service(cluster::ClusterService(context.clone())),
     ];
-    let routes = Routes::new(health).add_service(reflection);
+    let routes = Routes::new(health.max_decoding_message_size(OPEN_REQUEST_BYTES_MAX));
+    let routes = routes.add_service(reflection.max_decoding_message_size(OPEN_REQUEST_BYTES_MAX));
     let routes = routes.add_service(PeerService::new(context.host.clone()).into_server());
     let routes = services.into_iter().fold(routes, |routes, service| service.add_to(routes, MESSAGE_LIMITS));
 

@@ -141,6 +141,29 @@ async fn whoever_is_no_node_of_the_cluster_does_not_call_as_one() {
     cluster.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_message_is_passed_over_and_no_stranger_makes_a_node_hold_a_large_one() {
+    let cluster = cluster().await;
+    let stub = channel(&cluster, Credentials::Node(secret()));
+    for (messages, expected) in [(0, Code::InvalidArgument), (1, Code::Ok), (2, Code::InvalidArgument)] {
+        let hellos = tonic::Request::new(futures::stream::iter(vec![HelloRequest {}; messages]));
+        let reply = stub.duplex::<_, ()>(reckoner_client::grpc::call::Call::at(internal::HELLO.path), hellos).await;
+        assert_eq!(reply.map_or_else(|status| status.code(), |_| Code::Ok), expected, "{messages} messages");
+    }
+
+    let stranger = channel(&cluster, Credentials::None);
+    // Field 1 is a name of 2 KiB for both; field 7 asks reflection for all services. It ends without a word.
+    let request = [&[0x0a, 0x80, 0x10][..], &[b'a'; 2 << 10], &[0x3a, 0]].concat();
+    for (path, expected) in [
+        ("/grpc.health.v1.Health/Check", Code::OutOfRange),
+        ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", Code::Internal),
+    ] {
+        let reply = stranger.unary_encoded(path, tonic::Request::new(request.clone().into())).await;
+        assert_eq!(reply.unwrap_err().code(), expected, "{path}");
+    }
+    cluster.stop().await;
+}
+
 /// One who passes for a node asks for each thing that would stop, or hold up, every replica that answers it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_call_between_nodes_stops_one() {

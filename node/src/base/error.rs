@@ -153,7 +153,7 @@ impl ApiError {
         if let Some(after) = told.retry_after {
             details.set_retry_info(Some(after));
         }
-        Status::with_error_details(told.code, told.message, details)
+        Status::with_error_details(told.code, shortened(told.message), details)
     }
 
     /// As an answer inside a stream, which goes on.
@@ -251,6 +251,19 @@ impl ErrorReply {
     }
 }
 
+/// A status travels in headers, of which gRPC's clients take 8 KiB. Its message stands there twice, and escaped it may
+/// take three times its bytes. A long one repeats what the caller has sent, so its middle goes.
+fn shortened(message: String) -> String {
+    const HEAD_BYTES: usize = 1_300;
+    const TAIL_BYTES: usize = 400;
+    if message.len() <= HEAD_BYTES + TAIL_BYTES {
+        return message;
+    }
+    let (head, tail) =
+        (message.floor_char_boundary(HEAD_BYTES), message.ceil_char_boundary(message.len() - TAIL_BYTES));
+    format!("{} ... {}", &message[..head], &message[tail..])
+}
+
 fn error_words(error: &Error) -> String {
     error.to_string()
 }
@@ -331,6 +344,18 @@ mod tests {
         check(ApiError::of_group(Error::Unknown { reason: "late".into() }, 1, 1), true, true);
         check(ApiError::of_group(Error::TooLarge { bytes: 9, bytes_max: 8 }, 1, 1), false, false);
         check(ApiError::invalid("what"), false, false);
+    }
+
+    #[test]
+    fn a_status_fits_the_headers_of_any_client_whatever_it_repeats() {
+        for echo in ["x", " ", "é", "😀"] {
+            let status = ApiError::invalid(format!("'{}' is no cycle; write 2024-09", echo.repeat(7_000))).status();
+            assert!(status.message().ends_with("' is no cycle; write 2024-09"));
+            let response = status.into_http::<()>();
+            let bytes: usize =
+                response.headers().iter().map(|(name, value)| name.as_str().len() + value.len() + 32).sum();
+            assert!(bytes < 8 << 10, "{bytes} with {echo}");
+        }
     }
 
     #[test]

@@ -18,10 +18,6 @@ const EASES_AT_PERCENT: u64 = 97;
 /// Of the machine's memory, or of what the process' control groups allow, where nothing is said.
 const DEFAULT_PERCENT: u64 = 85;
 
-/// The allocator gives memory back in whole huge pages of 2 MiB, which makes a close 7 % cheaper and leaves much of
-/// what it has freed resident. While memory is short it gives back pieces of this size, its smallest.
-const SMALLEST_RETURN_KIB: std::ffi::c_long = 64;
-
 /// Watches until `end`; `max`: bytes, 0 for the default. Does nothing where the system does not tell.
 pub async fn watch(admission: Admission, max: u64, end: CancellationToken) {
     let Some(max) = limit(max) else { return };
@@ -29,17 +25,31 @@ pub async fn watch(admission: Admission, max: u64, end: CancellationToken) {
         let Some(resident) = process::resident_bytes() else { return };
         let was_short = admission.memory_is_short();
         let is_short = resident > if was_short { max / 100 * EASES_AT_PERCENT } else { max };
-        if is_short != was_short {
-            tracing::warn!(resident, max, is_short, "memory: usage is refused while the process has more than it may");
-            admission.note_memory(is_short);
-            mimalloc::option_set(mi_option_arena_purge_min_size, if is_short { SMALLEST_RETURN_KIB } else { 0 });
+        match (was_short, is_short) {
+            (false, true) => {
+                tracing::warn!(resident, max, "memory is short: usage is refused until it is 3 % below the limit");
+                give_up_huge_pages();
+            }
+            (true, false) => tracing::info!(resident, max, "memory has room again: usage is taken"),
+            _ => (),
         }
+        admission.note_memory(is_short);
         if is_short {
             // The allocator has no thread of its own, and a node that refuses usage frees little.
             workers::in_place(|| mimalloc::collect(true));
         }
         let _ = tokio::time::timeout(INTERVAL, end.cancelled()).await;
     }
+}
+
+/// Huge pages make a close 7 % cheaper, but what is freed stays resident until all 2 MiB of a page are, and the system
+/// fills holes up again. A process that has been short of memory does without them for the rest of its life.
+fn give_up_huge_pages() {
+    const SMALLEST_PAGE_KIB: std::ffi::c_long = 64;
+    mimalloc::option_set(mi_option_arena_purge_min_size, SMALLEST_PAGE_KIB);
+    // A system that refuses only gets less memory back.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
 }
 
 /// Bytes that may be used by a setting of so many, 0 for the default.

@@ -207,7 +207,7 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
     }
     if facts.is_short_of_memory {
         let why =
-            "refuses usage with a delay until its memory is 3 % below memory_max_bytes; give it more, or move shards";
+            "refuses usage with a delay, since its process has passed memory_max_bytes; give it more, or move shards";
         findings.add_text(Severity::Warning, format!("node {node} {why}"));
     }
 

@@ -15,19 +15,23 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// Room is given again below so many percent of the most, so that it does not come and go with every batch.
 const EASES_AT_PERCENT: u64 = 97;
 
+/// Or after so many looks in a row within the most, ten seconds. The allocator keeps room that it has freed between
+/// other things, so a process may never fall by those percents and have plenty to use again.
+const EASES_AFTER_LOOKS: u32 = 40;
+
 /// Of the machine's memory, or of what the process' control groups allow, where nothing is said.
 const DEFAULT_PERCENT: u64 = 85;
 
 /// Watches until `end`; `max`: bytes, 0 for the default. Does nothing where the system does not tell.
 pub async fn watch(admission: Admission, max: u64, end: CancellationToken) {
     let Some(max) = limit(max) else { return };
+    let mut shortage = Shortage::default();
     while !end.is_cancelled() {
         let Some(resident) = process::resident_bytes() else { return };
-        let was_short = admission.memory_is_short();
-        let is_short = resident > if was_short { max / 100 * EASES_AT_PERCENT } else { max };
-        match (was_short, is_short) {
+        let is_short = shortage.look(resident, max);
+        match (admission.memory_is_short(), is_short) {
             (false, true) => {
-                tracing::warn!(resident, max, "memory is short: usage is refused until it is 3 % below the limit");
+                tracing::warn!(resident, max, "memory is short: usage is refused until there is room again");
                 give_up_huge_pages();
             }
             (true, false) => tracing::info!(resident, max, "memory has room again: usage is taken"),
@@ -39,6 +43,22 @@ pub async fn watch(admission: Admission, max: u64, end: CancellationToken) {
             workers::in_place(|| mimalloc::collect(true));
         }
         let _ = tokio::time::timeout(INTERVAL, end.cancelled()).await;
+    }
+}
+
+/// Looks for which a shortage still lasts; 0: there is none.
+#[derive(Default)]
+struct Shortage(u32);
+
+impl Shortage {
+    /// Whether memory is short, with so many bytes resident now.
+    fn look(&mut self, resident: u64, max: u64) -> bool {
+        self.0 = match resident {
+            _ if resident > max => EASES_AFTER_LOOKS,
+            _ if resident > max / 100 * EASES_AT_PERCENT => self.0.saturating_sub(1),
+            _ => 0,
+        };
+        self.0 > 0
     }
 }
 
@@ -65,6 +85,15 @@ pub fn limit(setting: u64) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_shortage_ends_well_below_the_limit_or_after_a_while_within_it() {
+        let mut shortage = Shortage::default();
+        let mut short_looks = |resident, looks| (0..looks).filter(|_| shortage.look(resident, 1_000)).count();
+        assert_eq!((short_looks(1_000, 5), short_looks(1_001, 100)), (0, 100));
+        assert_eq!((short_looks(980, 5), short_looks(970, 5), short_looks(980, 5)), (5, 0, 0));
+        assert_eq!((short_looks(1_001, 1), short_looks(980, 100)), (1, 39));
+    }
 
     #[tokio::test]
     async fn usage_waits_for_memory() {

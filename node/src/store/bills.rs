@@ -182,7 +182,12 @@ impl BillStore for DiskBills {
 
     fn verify(&self, ids: &[ContentId], bytes_max: usize) -> Vec<Copies> {
         let copies = self.each(ids, |packs, index, id| packs.verify(id.slot, index, &id.hash));
-        up_to(bytes_max, copies, |own| own.bytes as usize)
+        let copies = up_to(bytes_max, copies, |own| own.bytes as usize);
+
+        // Checks go through all bills in turn, and nobody waits for the same ones again.
+        let cycles = ids[..copies.len()].chunk_by(|one, next| one.cycle == next.cycle);
+        cycles.filter_map(|some| self.packs(some[0].cycle, false).ok()?).for_each(|packs| packs.forget_read());
+        copies
     }
 
     fn missing(&self, wanted: &[ContentId]) -> io::Result<Vec<ContentId>> {

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use bytes::{Buf as _, Bytes};
 use parking_lot::{Mutex, RwLock};
 use reckoner_raft::formats::Formats;
+use reckoner_raft::store::page_cache::CacheTail;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::Slot;
 
@@ -48,6 +49,7 @@ pub struct PackStore {
 struct End {
     written: u64,
     flushed: u64,
+    cached: CacheTail,
 }
 
 /// Where a pack lies.
@@ -86,7 +88,7 @@ impl PackStore {
         // puts it again is told that it is here.
         file.sync_all()?;
         let written = file.metadata()?.len();
-        let end = Mutex::new(End { written, flushed: written });
+        let end = Mutex::new(End { written, flushed: written, cached: CacheTail::behind(written) });
         let store = Self { path: path.to_owned(), disk, file, end, packs: RwLock::default(), lost: RwLock::default() };
         store.find_packs(written)?;
         Ok(store)
@@ -273,6 +275,11 @@ impl PackStore {
         copies
     }
 
+    /// Tells the system that it need not cache what was just read of a large file.
+    pub fn forget_read(&self) {
+        self.end.lock().cached.trim_read(&self.file);
+    }
+
     /// `None` where it is damaged.
     fn copy_at(&self, extent: &Extent) -> io::Result<Option<Bytes>> {
         // A block names what was written, so memory for it was there before.
@@ -304,6 +311,7 @@ impl PackStore {
             let flushed = self.file.sync_data();
             flushed.inspect_err(|error| (self.disk.fatal)(&format!("{}: {error}", self.path.display())))?;
             end.flushed = end.written;
+            end.cached.trim(&self.file, end.flushed);
         }
         Ok(())
     }

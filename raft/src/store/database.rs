@@ -26,6 +26,9 @@ const PART_ROOM: u64 = 4 << 20;
 /// So long an opener waits for the one before it: sled's own threads let go of its lock a moment after it was closed.
 const LOCK_WAIT: Duration = Duration::from_secs(5);
 
+/// The file of a database's folder that holds all but very large values.
+pub(super) const MAIN_FILE: &str = "db";
+
 /// Keys and values of a database in the order of the keys; see [`Database::next`].
 pub type Entries = sled::Iter;
 

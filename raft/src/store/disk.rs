@@ -77,6 +77,11 @@ impl Room {
         if self.free_min > 0 { self.free_min } else { (total / FREE_PART).min(FREE_MAX) }
     }
 
+    /// Whether less is free than is to stay so.
+    pub(crate) fn is_short(&self) -> bool {
+        self.space().is_ok_and(|Space { free, total }| free < self.free_min(total))
+    }
+
     /// Whether `bytes` more can be written for `what` and leave the log its part.
     ///
     /// # Errors

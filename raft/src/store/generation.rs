@@ -15,9 +15,10 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::formats::Formats;
-use crate::store::database::{Database, Entries};
+use crate::store::database::{Database, Entries, MAIN_FILE};
 use crate::store::disk::Room;
 use crate::store::files;
+use crate::store::page_cache::CacheTail;
 use crate::store::pages;
 use crate::store::removal::{REMOVING, remove_gently};
 use crate::store::snapshot::{FoundSnapshots, PageSource, SnapshotStore, SnapshotWriter, StoredSnapshot};
@@ -87,6 +88,10 @@ impl SledSnapshots {
     pub fn open_with(dir: impl AsRef<Path>, room: Room, formats: Formats) -> io::Result<Self> {
         let dir = dir.as_ref().to_owned();
         files::create_dir(&dir)?;
+        for entry in fs::read_dir(&dir)?.flatten().filter(|own| own.file_name().to_string_lossy().starts_with(REMOVING))
+        {
+            files::remove_dir(&entry.path())?;
+        }
         Ok(Self {
             inner: Arc::new(Inner { dir, room, formats, state: Mutex::default(), buildings: AtomicU64::new(0) }),
         })
@@ -168,10 +173,12 @@ impl SnapshotStore for SledSnapshots {
         let number = self.inner.buildings.fetch_add(1, Ordering::Relaxed);
         let path = dir.join(format!("{BUILDING}{number}"));
         files::remove_dir(&path)?;
+        let database = Database::open(&path, CACHE_BYTES, self.inner.room.clone())?;
         Ok(Box::new(Writer {
             group,
             store: self.inner.clone(),
-            database: Some(Database::open(&path, CACHE_BYTES, self.inner.room.clone())?),
+            database: Some(database),
+            cached: fs::File::open(path.join(MAIN_FILE)).ok().map(|file| (file, CacheTail::behind(0))),
             path: Some(path),
             pages: 0,
             value: Vec::new(),
@@ -207,12 +214,8 @@ impl SnapshotStore for SledSnapshots {
 
     fn forget(&self, group: GroupId) -> io::Result<()> {
         let mut state = self.inner.state.lock();
-        if let Some(generations) = state.remove(&group) {
-            for generation in generations.current {
-                generation.generations.store(false, Ordering::SeqCst);
-            }
-        }
-        files::remove_dir(&self.inner.group_dir(group))
+        state.remove(&group);
+        remove_gently(&self.inner.group_dir(group), &self.inner.room)
     }
 }
 
@@ -271,6 +274,8 @@ struct Writer {
     group: GroupId,
     store: Arc<Inner>,
     database: Option<Database>,
+    /// The database's file. It only grows here, and is flushed every megabyte.
+    cached: Option<(fs::File, CacheTail)>,
     /// Present until finished.
     path: Option<PathBuf>,
     pages: u64,
@@ -291,6 +296,9 @@ impl SnapshotWriter for Writer {
         self.value.extend_from_slice(page);
         self.database()?.insert_in(&tree_of(self.pages), &self.pages.to_be_bytes(), &self.value)?;
         self.pages += 1;
+        if let Some((file, tail)) = &mut self.cached {
+            tail.trim(file, file.metadata()?.len());
+        }
         Ok(())
     }
 
@@ -346,7 +354,7 @@ impl Drop for Writer {
     fn drop(&mut self) {
         drop(self.database.take());
         if let Some(path) = self.path.take()
-            && let Err(error) = files::discard_dir(&path)
+            && let Err(error) = remove_gently(&path, &self.store.room)
         {
             tracing::warn!(path = %path.display(), %error, "a half-written snapshot stays until the next start");
         }
@@ -400,7 +408,7 @@ impl StoredSnapshot for StoredGeneration {
 impl Drop for Generation {
     fn drop(&mut self) {
         if !self.generations.load(Ordering::SeqCst)
-            && let Err(error) = remove_gently(&self.path)
+            && let Err(error) = remove_gently(&self.path, &self.room)
         {
             tracing::warn!(path = %self.path.display(), %error, "an old snapshot stays until the next start");
         }

@@ -273,3 +273,19 @@ fn given_up_and_forgotten_snapshots_leave_nothing() {
     store.forget(GROUP).expect("forgotten");
     assert!(!dir.path().join("3").exists());
 }
+
+#[test]
+fn a_large_group_that_is_forgotten_can_begin_anew_at_once_and_a_start_removes_what_is_left() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let store = SledSnapshots::open(dir.path(), Formats::default()).expect("opened");
+    adopt(&store, 2, &chunks(2));
+    fs::File::create(dir.path().join("3/large")).and_then(|file| file.set_len(1 << 30)).expect("written");
+    store.forget(GROUP).expect("forgotten");
+    assert_eq!(store.groups().expect("listed"), []);
+    adopt(&store, 1, &chunks(1));
+    drop(store);
+
+    let store = SledSnapshots::open(dir.path(), Formats::default()).expect("opened");
+    assert_eq!(fs::read_dir(dir.path()).expect("listed").count(), 1);
+    assert_eq!(store.load(GROUP).expect("loaded").good.len(), 1);
+}

@@ -10,6 +10,7 @@ pub mod generation;
 pub mod journal;
 pub(crate) mod log;
 pub mod memory;
+pub mod page_cache;
 pub mod pages;
 mod record;
 mod removal;

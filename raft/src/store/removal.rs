@@ -7,6 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::disk::Room;
 use super::files;
 
 /// Begins the name of a folder that is on its way out. Whoever finds one after a restart removes it.
@@ -19,18 +20,20 @@ const STEP_BYTES: u64 = 8 << 20;
 /// memory back to its host stalls the disk for it, by about 40 ms for 100 MB. New files take as much meanwhile.
 const PAUSE: Duration = Duration::from_millis(150);
 
-/// Removes `dir`, which nobody reads any more. Its name is free at once; the room of a large one follows.
-pub(crate) fn remove_gently(dir: &Path) -> io::Result<()> {
-    let sizes = files_in(dir);
-    if sizes.iter().map(|(_, bytes)| bytes).sum::<u64>() <= STEP_BYTES {
-        return files::remove_dir(dir);
+/// Removes `dir`, which nobody needs any more. Its name is free at once. The room of a large one follows, and without
+/// pauses where the disk is short of it.
+pub(crate) fn remove_gently(dir: &Path, room: &Room) -> io::Result<()> {
+    let is_large = files_in(dir).iter().map(|(_, bytes)| bytes).sum::<u64>() > STEP_BYTES;
+    let leaving = dir.with_file_name(format!("{REMOVING}{}", dir.file_name().unwrap_or_default().display()));
+    if !is_large || room.is_short() || leaving.exists() {
+        return files::discard_dir(dir);
     }
 
-    let leaving = dir.with_file_name(format!("{REMOVING}{}", dir.file_name().unwrap_or_default().display()));
     fs::rename(dir, &leaving)?;
+    let room = room.clone();
     let remove = move || {
         // Whatever stops the steps, the rest goes at once.
-        let _ = empty_in_steps(&leaving, || std::thread::sleep(PAUSE));
+        let _ = empty_in_steps(&leaving, || std::thread::sleep(if room.is_short() { Duration::ZERO } else { PAUSE }));
         if let Err(error) = files::remove_dir(&leaving) {
             tracing::warn!(path = %leaving.display(), %error, "an old snapshot stays until the next start");
         }
@@ -96,10 +99,17 @@ mod tests {
     }
 
     #[test]
+    fn a_disk_that_is_short_of_room_gets_it_at_once() {
+        let (parent, dir) = folder(&[40]);
+        remove_gently(&dir, &Room::of(&dir, u64::MAX)).expect("removed");
+        assert!(fs::read_dir(parent.path()).expect("listed").next().is_none());
+    }
+
+    #[test]
     fn the_name_is_free_at_once_and_the_room_follows() {
         for halves in [1, 6] {
             let (parent, dir) = folder(&[halves]);
-            remove_gently(&dir).expect("removed");
+            remove_gently(&dir, &Room::of(&dir, 1)).expect("removed");
             assert!(!dir.exists());
             let is_gone = || fs::read_dir(parent.path()).expect("listed").next().is_none();
             assert!((0..200).any(|_| is_gone() || {

@@ -13,6 +13,7 @@ use reckoner_shard::machine::limits::Limit;
 use super::health;
 use super::survey::{STATES, Survey, Surveys};
 use crate::base::counts::register;
+use crate::base::memory::Allocator;
 use crate::base::{memory, process};
 use crate::gate::caller;
 use crate::peers::clock_sync;
@@ -172,11 +173,10 @@ fn access(page: &mut Page, context: &Context) {
 
 /// What the allocator says of the process' memory: name, help and value.
 fn allocator() -> Option<[(&'static str, &'static str, f64); 2]> {
-    let statistics: serde_json::Value = serde_json::from_str(mimalloc::stats_json()?.as_str()).ok()?;
-    let bytes = |name: &str| statistics[name]["current"].as_f64();
+    let Allocator { allocated, committed } = Allocator::now()?;
     Some([
-        ("reckoner_memory_allocated_bytes", "memory that the program has asked for", bytes("allocated")?),
-        ("reckoner_memory_committed_bytes", "that, and what the allocator holds in reserve", bytes("committed")?),
+        ("reckoner_memory_allocated_bytes", "memory that the program has asked for", allocated as f64),
+        ("reckoner_memory_committed_bytes", "that, and what the allocator holds in reserve", committed as f64),
     ])
 }
 

@@ -19,6 +19,13 @@ const EASES_AT_PERCENT: u64 = 97;
 /// other things, so a process may never fall by those percents and have plenty to use again.
 const EASES_AFTER_LOOKS: u32 = 40;
 
+/// Or once the program uses only so many percent of what it used when the shortage began, as after a close. The
+/// allocator may have no whole page to give back, and fills the gaps before it grows again.
+const EASES_AT_PERCENT_USED: u64 = 90;
+
+/// A process with such gaps may stay so many percent of the most, as long as it does not grow.
+const GAPS_PERCENT_MAX: u64 = 105;
+
 /// Of the machine's memory, or of what the process' control groups allow, where nothing is said.
 const DEFAULT_PERCENT: u64 = 85;
 
@@ -28,7 +35,7 @@ pub async fn watch(admission: Admission, max: u64, end: CancellationToken) {
     let mut shortage = Shortage::default();
     while !end.is_cancelled() {
         let Some(resident) = process::resident_bytes() else { return };
-        let is_short = shortage.look(resident, max);
+        let is_short = shortage.look(resident, max, || Some(Allocator::now()?.allocated));
         match (admission.memory_is_short(), is_short) {
             (false, true) => {
                 tracing::warn!(resident, max, "memory is short: usage is refused until there is room again");
@@ -46,19 +53,52 @@ pub async fn watch(admission: Admission, max: u64, end: CancellationToken) {
     }
 }
 
-/// Looks for which a shortage still lasts; 0: there is none.
+/// What the allocator says of the process' memory, in bytes.
+pub struct Allocator {
+    /// What the program has asked for.
+    pub allocated: u64,
+    /// That, and what is held in reserve.
+    pub committed: u64,
+}
+
+impl Allocator {
+    pub fn now() -> Option<Allocator> {
+        let statistics: serde_json::Value = serde_json::from_str(mimalloc::stats_json()?.as_str()).ok()?;
+        let bytes = |name: &str| statistics[name]["current"].as_u64();
+        Some(Allocator { allocated: bytes("allocated")?, committed: bytes("committed")? })
+    }
+}
+
 #[derive(Default)]
-struct Shortage(u32);
+struct Shortage {
+    /// For which it still lasts; 0: there is none.
+    looks: u32,
+    /// Bytes that the program used when it began.
+    used: Option<u64>,
+    /// Resident bytes beyond the most, with which it ended for the gaps in them; 0: none.
+    with_gaps: u64,
+}
 
 impl Shortage {
-    /// Whether memory is short, with so many bytes resident now.
-    fn look(&mut self, resident: u64, max: u64) -> bool {
-        self.0 = match resident {
-            _ if resident > max => EASES_AFTER_LOOKS,
-            _ if resident > max / 100 * EASES_AT_PERCENT => self.0.saturating_sub(1),
+    /// Whether memory is short, with so many bytes resident now. `used` tells how many the program uses.
+    fn look(&mut self, resident: u64, max: u64, used: impl FnOnce() -> Option<u64>) -> bool {
+        self.looks = match resident {
+            _ if resident > max.max(self.with_gaps) => EASES_AFTER_LOOKS,
+            _ if resident > max / 100 * EASES_AT_PERCENT => self.looks.saturating_sub(1),
             _ => 0,
         };
-        self.0 > 0
+        if self.looks == 0 {
+            (self.used, self.with_gaps) = (None, if resident > max { self.with_gaps } else { 0 });
+            return false;
+        }
+
+        let Some(used) = used() else { return true };
+        let has_gaps = used <= *self.used.get_or_insert(used) / 100 * EASES_AT_PERCENT_USED;
+        if has_gaps && resident <= max / 100 * GAPS_PERCENT_MAX {
+            // The figure wanders a little also where nothing grows.
+            *self = Shortage { with_gaps: resident + max / 100, ..Shortage::default() };
+        }
+        self.looks > 0
     }
 }
 
@@ -89,10 +129,24 @@ mod tests {
     #[test]
     fn a_shortage_ends_well_below_the_limit_or_after_a_while_within_it() {
         let mut shortage = Shortage::default();
-        let mut short_looks = |resident, looks| (0..looks).filter(|_| shortage.look(resident, 1_000)).count();
+        let mut short_looks =
+            |resident, looks| (0..looks).filter(|_| shortage.look(resident, 1_000, || Some(900))).count();
         assert_eq!((short_looks(1_000, 5), short_looks(1_001, 100)), (0, 100));
         assert_eq!((short_looks(980, 5), short_looks(970, 5), short_looks(980, 5)), (5, 0, 0));
         assert_eq!((short_looks(1_001, 1), short_looks(980, 100)), (1, 39));
+    }
+
+    #[test]
+    fn a_shortage_ends_when_much_was_freed_that_stays_resident_and_returns_when_the_process_grows() {
+        fn check(looks: &[(u64, u64, bool)]) {
+            let mut shortage = Shortage::default();
+            for (resident, used, is_short) in looks {
+                assert_eq!(shortage.look(*resident, 1_000, || Some(*used)), *is_short, "{resident} with {used} used");
+            }
+        }
+        check(&[(1_020, 900, true), (1_020, 811, true), (1_020, 810, false), (1_030, 900, false), (1_031, 910, true)]);
+        check(&[(1_020, 900, true), (1_020, 500, false), (1_000, 500, false), (1_001, 500, true)]);
+        check(&[(1_051, 900, true), (1_051, 500, true), (1_050, 500, false)]);
     }
 
     #[tokio::test]

@@ -40,12 +40,7 @@ pub struct Service {
 }
 
 /// A [`Method`] that is bound to its `T`.
-enum Handler {
-    OneRequest(BoundMethod<Bytes>),
-    RequestStream(BoundMethod<Streaming<Bytes>>),
-}
-
-type BoundMethod<M> = Box<dyn Fn(Request<M>) -> BoxFuture<'static, Replies> + Send + Sync>;
+type Handler = Box<dyn Fn(Request<Streaming<Bytes>>) -> BoxFuture<'static, Replies> + Send + Sync>;
 
 impl Service {
     /// The service `name`, in which `server` answers each path with its method.
@@ -55,11 +50,7 @@ impl Service {
         methods: Vec<(&'static str, Method<T>)>,
     ) -> Service {
         let server = Arc::new(server);
-        let handler = |method| match method {
-            Method::OneRequest(method) => Handler::OneRequest(bind(server.clone(), method)),
-            Method::RequestStream(method) => Handler::RequestStream(bind(server.clone(), method)),
-        };
-        Service { name, handlers: methods.into_iter().map(|(path, method)| (path, handler(method))).collect() }
+        Service { name, handlers: methods.into_iter().map(|(path, method)| (path, bind(&server, method))).collect() }
     }
 
     /// `routes` with this service among them. A call that it does not know gets UNIMPLEMENTED.
@@ -81,17 +72,8 @@ impl Service {
             .max_decoding_message_size(limits.request_bytes)
             .max_encoding_message_size(limits.reply_bytes);
         match self.handlers.iter().find(|(path, _)| *path == request.uri().path()) {
-            Some((_, handler)) => grpc.streaming(service_fn(|request| handler.call(request)), request).await,
+            Some((_, handler)) => grpc.streaming(service_fn(handler), request).await,
             None => Status::unimplemented(format!("there is no call {}", request.uri().path())).into_http(),
-        }
-    }
-}
-
-impl Handler {
-    async fn call(&self, request: Request<Streaming<Bytes>>) -> Replies {
-        match self {
-            Handler::OneRequest(method) => method(only_message(request).await?).await,
-            Handler::RequestStream(method) => method(request).await,
         }
     }
 }
@@ -105,13 +87,16 @@ async fn only_message(request: Request<Streaming<Bytes>>) -> Result<Request<Byte
     }
 }
 
-fn bind<T: Send + Sync + 'static, M: Send + 'static>(
-    server: Arc<T>,
-    method: for<'a> fn(&'a T, Request<M>) -> BoxFuture<'a, Replies>,
-) -> BoundMethod<M> {
+fn bind<T: Send + Sync + 'static>(server: &Arc<T>, method: Method<T>) -> Handler {
+    let bound = Arc::new((server.clone(), method));
     Box::new(move |request| {
-        let server = server.clone();
-        Box::pin(async move { method(&server, request).await })
+        let bound = bound.clone();
+        Box::pin(async move {
+            match &*bound {
+                (server, Method::OneRequest(method)) => method(server, only_message(request).await?).await,
+                (server, Method::RequestStream(method)) => method(server, request).await,
+            }
+        })
     })
 }
 

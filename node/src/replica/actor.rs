@@ -223,17 +223,16 @@ impl ActorState {
 
     /// Applies an entry; cut cycles and billing runs are added to `cut`.
     async fn apply_one(&mut self, entry: &CommittedEntry, cut: &mut NewCuts) -> Result<Bytes, Halt> {
-        // The machine itself says what it cannot read.
-        let commands = match codec::decode_entry(&entry.bytes) {
-            Ok(Entry::Commands { commands, .. }) => commands,
-            Ok(Entry::Usage { .. }) | Err(_) => Vec::new(),
-        };
-        let is_long = takes_long(&commands, entry.bytes.len());
+        let unreadable = |why| Halt::new(command::Halt::BadEntry { index: entry.position.index, why }.to_string());
+        let decoded = &codec::decode_entry(&entry.bytes).map_err(unreadable)?;
+        let commands = if let Entry::Commands { commands, .. } = decoded { commands.as_slice() } else { &[] };
+        let is_long = takes_long(commands, entry.bytes.len());
         self.prepare(commands, cut).await?;
 
         let begun = Instant::now();
         let applied = loop {
-            match if is_long { workers::in_place(|| self.attempt(entry)) } else { self.attempt(entry) }? {
+            let mut attempt = || self.attempt(entry, decoded);
+            match if is_long { workers::in_place(attempt) } else { attempt() }? {
                 Ok(applied) => break applied,
                 Err(command::Halt::BlobMissing { hash }) => self.wait_for_blob(&hash).await,
                 Err(halt) => return Err(Halt::new(halt.to_string())),
@@ -257,7 +256,11 @@ impl ActorState {
     /// Applies an entry. No entry may make the machine panic; should one do so after all, its state is lost here. Then
     /// the replica is opened again from its own snapshot and log, and applies the entry part by part: what panics is
     /// undone and halts its hierarchy, on every replica alike.
-    fn attempt(&mut self, entry: &CommittedEntry) -> Result<Result<apply::EntryResult, command::Halt>, Halt> {
+    fn attempt(
+        &mut self,
+        entry: &CommittedEntry,
+        decoded: &Entry<'_>,
+    ) -> Result<Result<apply::EntryResult, command::Halt>, Halt> {
         let (id, index, resources) = (self.id, entry.position.index, self.parts.resources.clone());
         let (state, catalogues) = (&mut self.state, resources.catalogues.as_ref());
         let (is_careful, version) = (resources.rebuild_queue.has_panicked(id, index), state.machine());
@@ -266,7 +269,7 @@ impl ActorState {
             false => {
                 #[cfg(test)]
                 fault::meet(&entry.bytes);
-                state.apply(index, &entry.bytes, catalogues).map(|applied| (applied, Vec::new()))
+                state.apply_decoded(index, decoded, catalogues).map(|applied| (applied, Vec::new()))
             }
         }));
         let Ok(attempt) = attempt else {
@@ -297,23 +300,23 @@ impl ActorState {
     ///
     /// `cut` is what entries before it cut, and nobody folds yet: all of that is folded together. One by one, each
     /// would cost a flush, and a replica that reads the log of a month's end would be as slow as the disk is at that.
-    async fn prepare(&mut self, commands: Vec<Command>, cut: &mut NewCuts) -> Result<(), Halt> {
+    async fn prepare(&mut self, commands: &[Command], cut: &mut NewCuts) -> Result<(), Halt> {
         for command in commands {
-            match command {
+            match *command {
                 // Read again after a start: it was compared then.
-                Command::Billed { roots, .. } if self.parts.folds.are_recorded(&roots).await => (),
-                Command::Billed { slot, roots } => {
+                Command::Billed { ref roots, .. } if self.parts.folds.are_recorded(roots).await => (),
+                Command::Billed { slot, ref roots } => {
                     self.begin_folds(std::mem::take(cut));
                     let view = self.read(Some(&[slot])).view;
-                    self.parts.folds.compare(&view, &roots).await.map_err(|doubt| self.doubt(doubt))?;
+                    self.parts.folds.compare(&view, roots).await.map_err(|doubt| self.doubt(doubt))?;
                 }
-                Command::BilledPlain { slot, cycle, cut: index, bills } => {
-                    if self.parts.plain_folds.are_recorded(slot, (cycle, index), &bills).await {
+                Command::BilledPlain { slot, cycle, cut: index, ref bills } => {
+                    if self.parts.plain_folds.are_recorded(slot, (cycle, index), bills).await {
                         continue;
                     }
                     self.begin_folds(std::mem::take(cut));
                     let view = self.read(Some(&[slot])).view;
-                    let compared = self.parts.plain_folds.compare(&view, slot, (cycle, index), &bills);
+                    let compared = self.parts.plain_folds.compare(&view, slot, (cycle, index), bills);
                     self.parts.folds.holding_up(compared).await.map_err(|doubt| self.doubt(doubt))?;
                 }
                 Command::FinishMigration { id, epoch: Some(_), .. } => self.wait_for_contents(id).await,

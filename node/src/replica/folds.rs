@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use reckoner_client::task;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::{AccountId, ShardId};
+use reckoner_shard::base::packed::{Pack as _, hash_bytes};
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::{BillBody, postings};
 use reckoner_shard::billing::codec;
@@ -424,27 +425,25 @@ fn failed(task: &FoldTask, why: String) -> FoldOutcome {
 
 /// One hash over all that a fold came to.
 fn digest(billed: &BilledRoot) -> Hash {
-    let mut hasher = blake3::Hasher::new();
-    let mut text = |value: &str| {
-        hasher.update(&(value.len() as u64).to_be_bytes());
-        hasher.update(value.as_bytes());
-    };
-    text(billed.root.as_str());
-    text(&billed.cycle.to_string());
+    let mut bytes = Vec::with_capacity(256);
+    bytes.bytes(billed.root.as_str().as_bytes());
+    bytes.number(billed.cycle.ordinal());
+    bytes.number(billed.bills.len() as u64);
     for bill in &billed.bills {
-        text(bill.payer.as_str());
-        text(bill.currency.as_str());
-        text(&hex(&bill.body_hash));
+        bytes.bytes(bill.payer.as_str().as_bytes());
+        bytes.bytes(bill.currency.as_str().as_bytes());
+        bytes.bytes(&bill.body_hash);
     }
+    bytes.number(billed.postings.len() as u64);
     for posting in &billed.postings {
-        text(&posting.balance.to_string());
-        text(&posting.amount.to_string());
+        bytes.bytes(posting.balance.to_string().as_bytes());
+        bytes.signed(posting.amount.0);
     }
-    text(&billed.run.map_or(String::new(), |index| index.to_string()));
-    text(&billed.archive.map_or(String::new(), |hash| hex(&hash)));
+    bytes.signed(billed.run.map_or(-1, i128::from));
+    bytes.bytes(hash_bytes(&billed.archive));
     // Another version of the program may say it in other words.
-    text(if billed.failure.is_some() { "failed" } else { "" });
-    *hasher.finalize().as_bytes()
+    bytes.number(billed.failure.is_some());
+    *blake3::hash(&bytes).as_bytes()
 }
 
 #[cfg(test)]

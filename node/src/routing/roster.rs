@@ -74,7 +74,7 @@ pub enum CycleStage {
 pub struct Row {
     pub root: AccountId,
     pub standing: CycleStage,
-    /// Bills of it are on their way, or counters out of memory.
+    /// Bills of it are on their way, or counters out of memory. Not told where plain customers are counted.
     pub is_busy: bool,
     pub hierarchy: Option<Hierarchy>,
     /// The newest version of its catalogue in its shard.
@@ -257,7 +257,7 @@ fn row(context: &Context, shard: ShardId, view: &View, own: &Root, asked: &Roste
         true => (Some(hierarchy(context, view, &root, shard)?), newest_catalogue(view, &root)),
         false => (None, None),
     };
-    Ok(Row { standing, is_busy: own.is_busy(), hierarchy, catalogue, root })
+    Ok(Row { standing, is_busy: !asked.counts_plain && own.is_busy(), hierarchy, catalogue, root })
 }
 
 /// The newest version of its catalogue that is a root's.

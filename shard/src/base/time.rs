@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use jiff::civil::Date;
-use jiff::tz::TimeZone;
+use jiff::tz::Offset;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::id::BadId;
@@ -53,15 +53,15 @@ impl Timestamp {
     /// The first instant of a day, UTC.
     pub fn of_date(date: Date) -> Result<Self, BadId> {
         let bad = || BadId::BadForm { kind: "date", value: date.to_string(), example: "2024-09-18" };
-        let zoned = date.to_zoned(TimeZone::UTC).map_err(|_| bad())?;
-        let nanoseconds = i64::try_from(zoned.timestamp().as_nanosecond()).map_err(|_| out_of_range("date", &date))?;
+        let time = Offset::UTC.to_timestamp(date.into()).map_err(|_| bad())?;
+        let nanoseconds = i64::try_from(time.as_nanosecond()).map_err(|_| out_of_range("date", &date))?;
         Self(nanoseconds).check_range("date")
     }
 
     fn civil(self) -> jiff::civil::DateTime {
         let time =
             jiff::Timestamp::from_nanosecond(i128::from(self.0)).expect("every i64 of nanoseconds is a civil time");
-        time.to_zoned(TimeZone::UTC).datetime()
+        Offset::UTC.to_datetime(time)
     }
 
     /// The UTC day that holds this instant.
@@ -97,13 +97,13 @@ impl fmt::Debug for Timestamp {
 impl FromStr for Timestamp {
     type Err = BadId;
     fn from_str(value: &str) -> Result<Self, BadId> {
-        match value.parse::<Date>() {
-            Ok(date) if value.len() == 10 => Self::of_date(date),
-            _ if value.parse::<CycleId>().is_ok() => {
-                Err(BadId::BadForm { kind: "day", value: value.to_owned(), example: "2024-09-18" })
-            }
-            _ => Self::parse(value),
+        if let Some(date) = (value.len() == 10).then(|| value.parse::<Date>().ok()).flatten() {
+            return Self::of_date(date);
         }
+        Self::parse(value).map_err(|error| match value.parse::<CycleId>() {
+            Ok(_) => BadId::BadForm { kind: "day", value: value.to_owned(), example: "2024-09-18" },
+            Err(_) => error,
+        })
     }
 }
 

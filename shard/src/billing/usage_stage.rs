@@ -4,10 +4,10 @@
 //! come after, in `stage.rs`.
 
 use std::collections::BTreeMap;
-use std::hash::Hash;
+use std::hash::{BuildHasher as _, Hash};
 
 use foldhash::fast::FixedState;
-use hashbrown::HashMap;
+use hashbrown::HashTable;
 
 use super::attribute::{prorata, take_in_sequence};
 use super::bill::{SharedPool, Source, UnpricedReason};
@@ -264,19 +264,20 @@ impl<'a> UsageStage<'a> {
     ) -> Vec<(I, Vec<&'a str>, Members)> {
         let mut groups: Vec<(I, Vec<&'a str>, Members)> = Vec::new();
         // Looked up, never iterated: the groups are sorted at the end.
-        let mut indexes: HashMap<I, HashMap<Vec<&'a str>, usize, FixedState>, FixedState> = HashMap::default();
+        let (mut positions, hasher) = (HashTable::<usize>::new(), FixedState::default());
         let mut keys = Vec::new();
         for (index, used) in self.used.iter().enumerate().filter(|(_, used)| used.reason.is_in_pools()) {
             for id in of(used) {
                 keys.clear();
                 self.keys(used, split_by(id), &mut keys);
-                let of_id = indexes.entry(id).or_default();
-                match of_id.get(keys.as_slice()) {
-                    Some(position) => groups[*position].2.push(index),
-                    None => {
-                        of_id.insert(keys.clone(), groups.len());
-                        groups.push((id, keys.clone(), vec![index]));
-                    }
+                let key_of = |position: &usize| (groups[*position].0, &groups[*position].1);
+                let (is_it, hash_of) =
+                    (|own: &usize| key_of(own) == (id, &keys), |own: &usize| hasher.hash_one(key_of(own)));
+                let position =
+                    *positions.entry(hasher.hash_one((id, &keys)), is_it, hash_of).or_insert(groups.len()).get();
+                match groups.get_mut(position) {
+                    Some((_, _, members)) => members.push(index),
+                    None => groups.push((id, keys.clone(), vec![index])),
                 }
             }
         }

@@ -51,17 +51,17 @@ impl Scope {
     /// Reads a scope; problems are reported under `path`.
     pub fn compile(document: &ScopeDocument, path: &DocumentPath, problems: &mut Problems) -> Scope {
         let mut list = |field: &'static str, texts: &PatternTexts| {
-            let path = path.key(field);
+            let path = || path.key(field);
             if texts.0.len() > PATTERNS_MAX {
                 let message = format!("{} patterns for {field}, at most {PATTERNS_MAX}", texts.0.len());
-                problems.error(&path, message, "use * to say the same with fewer");
+                problems.error(&path(), message, "use * to say the same with fewer");
             }
             let mut patterns = Vec::with_capacity(texts.0.len());
             for (index, text) in texts.0.iter().enumerate() {
                 match Pattern::new(field, text) {
                     Ok(pattern) => patterns.push(pattern),
-                    Err(error) if texts.0.len() == 1 => problems.refuse(&path, error),
-                    Err(error) => problems.refuse(&path.index(index), error),
+                    Err(error) if texts.0.len() == 1 => problems.refuse(&path(), error),
+                    Err(error) => problems.refuse(&path().index(index), error),
                 }
             }
             // Names first, in order: they are looked up, not gone through.

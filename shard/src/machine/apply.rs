@@ -23,15 +23,18 @@ impl State {
     /// Applies the entry at `index`. On [`Halt`] nothing has changed: a missing blob is fetched and the entry applied
     /// again; anything else stops the replica.
     pub fn apply(&mut self, index: u64, entry: &[u8], blobs: &dyn Blobs) -> Result<EntryResult, Halt> {
+        self.apply_decoded(index, &decode_entry(entry).map_err(|why| Halt::BadEntry { index, why })?, blobs)
+    }
+
+    /// The same for a caller that has read the entry already.
+    pub fn apply_decoded(&mut self, index: u64, entry: &Entry<'_>, blobs: &dyn Blobs) -> Result<EntryResult, Halt> {
         // Everything that can halt comes before the first change to the replicated state.
-        let bad_entry = |why: String| Halt::BadEntry { index, why };
         if self.index != 0 && index <= self.index {
-            return Err(bad_entry(format!("entry {} was applied before it", self.index)));
+            return Err(Halt::BadEntry { index, why: format!("entry {} was applied before it", self.index) });
         }
-        let entry = decode_entry(entry).map_err(bad_entry)?;
-        self.check_supported(index, &entry)?;
+        self.check_supported(index, entry)?;
         self.load(blobs)?;
-        if let Entry::Commands { commands, .. } = &entry {
+        if let Entry::Commands { commands, .. } = entry {
             for hash in commands.iter().filter_map(needed_blob) {
                 let blob = blobs.catalogue(&hash).ok_or(Halt::BlobMissing { hash })?;
                 self.compiled.insert(hash, blob);
@@ -45,9 +48,9 @@ impl State {
         self.forget_idle_producers(before);
 
         let mut effects = Vec::new();
-        let outcome = match entry {
+        let outcome = match *entry {
             Entry::Usage { batch, .. } => Outcome::Usage(self.ingest(batch)),
-            Entry::Commands { generation, commands, .. } => {
+            Entry::Commands { generation, ref commands, .. } => {
                 let one = |command| {
                     let mut done = self.command_as_part(command, generation, &mut effects);
                     // Nobody knows whose bill broke the entry off. Billed one by one, only that customer is halted.

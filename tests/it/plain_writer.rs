@@ -13,7 +13,7 @@ use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::{CycleId, DAY, Timestamp};
 use reckoner_shard::billing::bill::{BillBody, Source};
-use reckoner_shard::billing::codec::encode;
+use reckoner_shard::billing::codec::{body_hash, encode};
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::input::{Counter, FoldInput};
 use reckoner_shard::billing::plain_bill::{PlainCustomer, PlainWriter};
@@ -127,7 +127,8 @@ fn compare(seed: u64, met: &mut BTreeMap<&'static str, u32>) {
         });
         let mut bodies = fold(&input(&hierarchy, cycle, &catalogue, contract.as_ref(), counters.collect())).unwrap();
         bodies.iter_mut().for_each(|body| body.machine = machine);
-        let same = bodies.iter().map(encode).eq(written.bytes.map(Vec::from));
+        let hashed = |bytes: Vec<u8>| (body_hash(&bytes), bytes);
+        let same = bodies.iter().map(encode).map(hashed).eq(written.bytes.map(|own| (own.hash(), own.to_vec())));
         assert!(same && bodies.iter().all(|body| body.payable == written.payable), "seed {seed}, {name}: {bodies:#?}");
         cases(bodies.first()).into_iter().for_each(|case| *met.entry(case).or_default() += 1);
     }

@@ -22,10 +22,7 @@ pub fn stripped_fields(bug: ClusterBug) -> Option<fn(&mut SlotPart)> {
         ClusterBug::LateNotKept => Some(|part| part.late.clear()),
         ClusterBug::TransfersNotKept | ClusterBug::ArrivalsNotKept => Some(|part| part.transfers.clear()),
         ClusterBug::StaleNumbers => Some(|part| {
-            if part.rows.len() >= 4 {
-                part.rows.swap(0, 2);
-                part.rows.swap(1, 3);
-            }
+            part.rows.iter_mut().for_each(|rows| swap_first_two(rows));
         }),
         ClusterBug::CutForgotten => Some(|part| {
             for cycles in part.roots.iter_mut().filter_map(|root| root.cycles.as_mut()) {
@@ -74,6 +71,15 @@ pub fn strip(bug: ClusterBug, section: u32, chunk: &[u8]) -> Vec<u8> {
     let sum = crc32c::crc32c(&bytes[5..]);
     bytes[1..5].copy_from_slice(&sum.to_le_bytes());
     bytes
+}
+
+/// Lets the first two of some packed series change places.
+fn swap_first_two(rows: &mut [u8]) {
+    let mut rest = Unpacker(rows);
+    let mut end_of_next = || rest.number::<u32>().and(rest.number::<u32>()).map(|_| rows.len() - rest.0.len());
+    if let (Ok(first), Ok(second)) = (end_of_next(), end_of_next()) {
+        rows[..second].rotate_left(first);
+    }
 }
 
 #[cfg(test)]

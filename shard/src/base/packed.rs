@@ -23,15 +23,13 @@ impl Pack for Vec<u8> {
         if value < 0x80 { self.push(value as u8) } else { long_number(self, value) }
     }
 
-    #[inline]
+    #[inline(always)]
     fn signed(&mut self, value: i128) {
         // The lowest bit says whether an upper part follows.
         let zigzag = ((value << 1) ^ (value >> 127)) as u128;
-        let upper = zigzag >> 63;
-        self.number((zigzag as u64) << 1 | u64::from(upper != 0));
-        if upper != 0 {
-            self.number(upper as u64);
-            self.number((upper >> 64) as u64);
+        match zigzag >> 63 {
+            0 => long_number(self, (zigzag as u64) << 1),
+            upper => longest_numbers(self, &[(zigzag as u64) << 1 | 1, upper as u64, (upper >> 64) as u64]),
         }
     }
 
@@ -44,7 +42,7 @@ impl Pack for Vec<u8> {
 
 #[inline(always)]
 fn long_number(out: &mut Vec<u8>, value: u64) {
-    let Some((bytes, length)) = varint(value) else { return longest_number(out, value) };
+    let Some((bytes, length)) = varint(value) else { return longest_numbers(out, &[value]) };
     let end = out.len() + length;
     out.extend_from_slice(&bytes);
     out.truncate(end);
@@ -53,7 +51,7 @@ fn long_number(out: &mut Vec<u8>, value: u64) {
 /// The bytes of a number, and how many of them count; `None` where it needs more than eight. It spreads seven bits to
 /// a byte without a loop: amounts have six to eight bytes, and a bill has a hundred of them.
 #[inline(always)]
-pub fn varint(value: u64) -> Option<([u8; 8], usize)> {
+fn varint(value: u64) -> Option<([u8; 8], usize)> {
     if value >> 56 != 0 {
         return None;
     }
@@ -66,8 +64,8 @@ pub fn varint(value: u64) -> Option<([u8; 8], usize)> {
 }
 
 #[inline(never)]
-fn longest_number(out: &mut Vec<u8>, value: u64) {
-    encode_varint(value, out);
+fn longest_numbers(out: &mut Vec<u8>, values: &[u64]) {
+    values.iter().for_each(|value| encode_varint(*value, out));
 }
 
 /// Takes values off the front of what [`Pack`] wrote. Every error says that the bytes are not such.

@@ -2,48 +2,63 @@
 //! remainder, or by sequence, where lots fill a ladder in order of time. Only integers here; what they measure, and who
 //! is who, is the caller's.
 
-use crate::base::wide::split;
+use std::cmp::Reverse;
+
+use crate::base::wide::{product, split};
 
 /// Divides `total` by `weights`; the order of the weights breaks ties. Weights that sum to nothing count alike.
 pub fn prorata(total: i128, weights: &[i128]) -> Vec<i128> {
-    match weights {
-        [] => Vec::new(),
-        [_] => vec![total],
-        _ if total == 0 => vec![0; weights.len()],
-        _ => prorata_narrow(total, weights)
-            .or_else(|| split(total, weights))
-            .or_else(|| split(total, &vec![1; weights.len()]))
-            .expect("weights of one sum to something"),
-    }
+    let mut prorata = Prorata::default();
+    prorata.divide(total, weights);
+    prorata.parts
 }
 
-/// The same as [`split`] where nothing is below zero and every product fits 128 bits, as in nearly all bills: families
-/// of a million accounts are divided several times faster.
-fn prorata_narrow(total: i128, weights: &[i128]) -> Option<Vec<i128>> {
-    let heaviest = *weights.iter().max()?;
-    if total < 0 || weights.iter().any(|weight| *weight < 0) || heaviest == 0 {
-        return None;
+/// [`prorata`] for one total after the other, in the same memory.
+#[derive(Default)]
+pub struct Prorata {
+    /// Of the latest total.
+    pub parts: Vec<i128>,
+    rests: Vec<(Reverse<i128>, usize)>,
+}
+
+impl Prorata {
+    pub fn divide(&mut self, total: i128, weights: &[i128]) {
+        self.parts.clear();
+        if weights.len() <= 1 || total == 0 {
+            self.parts.resize(weights.len(), total);
+        } else if self.divide_narrow(total, weights).is_none() {
+            let parts = split(total, weights).or_else(|| split(total, &vec![1; weights.len()]));
+            self.parts = parts.expect("weights of one sum to something");
+        }
     }
-    total.checked_mul(heaviest)?;
-    let sum = weights.iter().try_fold(0i128, |sum, weight| sum.checked_add(*weight))?;
-    let (mut parts, mut rests) = (Vec::with_capacity(weights.len()), Vec::with_capacity(weights.len()));
-    let mut left = total;
-    for (index, weight) in weights.iter().enumerate() {
-        let product = total * weight;
-        let part = (product as u128 / sum as u128) as i128;
-        left -= part;
-        parts.push(part);
-        rests.push((std::cmp::Reverse(product - part * sum), index));
+
+    /// The same as [`split`] where nothing is below zero and every product fits 128 bits, as in nearly all bills:
+    /// families of a million accounts are divided several times faster.
+    fn divide_narrow(&mut self, total: i128, weights: &[i128]) -> Option<()> {
+        let sum = weights.iter().try_fold(0i128, |sum, weight| sum.checked_add(*weight).filter(|_| *weight >= 0))?;
+        if total < 0 || sum == 0 {
+            return None;
+        }
+        let (Prorata { parts, rests }, mut left) = (self, total);
+        rests.clear();
+        rests.reserve(weights.len());
+        parts.reserve(weights.len());
+        for (index, weight) in weights.iter().enumerate() {
+            let product = product(total, *weight)?;
+            let part = (product as u128 / sum as u128) as i128;
+            left -= part;
+            parts.push(part);
+            rests.push((Reverse(product - part * sum), index));
+        }
+
+        // Fewer steps are left than there are parts: the largest remainders get one each, ties to the earlier weight.
+        let count = usize::try_from(left).ok().filter(|count| *count < rests.len())?;
+        if count > 0 {
+            rests.select_nth_unstable(count);
+        }
+        rests[..count].iter().for_each(|(_, index)| parts[*index] += 1);
+        Some(())
     }
-    // Fewer steps are left than there are parts: the largest remainders get one each, ties to the earlier weight.
-    let count = usize::try_from(left).ok().filter(|count| *count < rests.len())?;
-    if count > 0 {
-        rests.select_nth_unstable(count);
-    }
-    for (_, index) in &rests[..count] {
-        parts[*index] += 1;
-    }
-    Some(parts)
 }
 
 /// Divides a total that is a whole number of `step`s in whole steps.
@@ -62,7 +77,7 @@ pub fn in_steps(total: i128, step: i128, amounts: &[i128]) -> Vec<i128> {
     let missing = (total - parts.iter().sum::<i128>()) / step;
     let count = usize::try_from(missing).ok().filter(|count| *count <= parts.len());
     let mut order: Vec<usize> = (0..amounts.len()).collect();
-    order.sort_by_key(|index| std::cmp::Reverse(amounts[*index].rem_euclid(step)));
+    order.sort_by_key(|index| Reverse(amounts[*index].rem_euclid(step)));
     for index in &order[..count.expect("a total is within a step of its parts' sum")] {
         parts[*index] += step;
     }
@@ -157,7 +172,8 @@ mod tests {
         #[test]
         fn the_quick_way_divides_like_the_wide_one(total in 0i128..1_000_000, weights in prop::collection::vec(0i128..50, 2..30)) {
             if weights.iter().any(|weight| *weight > 0) {
-                prop_assert_eq!(prorata_narrow(total, &weights), split(total, &weights));
+                let mut quick = Prorata::default();
+                prop_assert_eq!(quick.divide_narrow(total, &weights).map(|()| quick.parts), split(total, &weights));
             }
         }
 

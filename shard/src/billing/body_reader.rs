@@ -6,9 +6,10 @@ use super::bill::{
     BalanceChange, BillBody, CatalogueVersion, ContractVersion, CounterValue, Difference, FIRST_MACHINE, Item, Line,
     PoolSlice, PricePart, RefundedBill, SharedPool, Source, Tier, UnpricedReason, UnpricedUsage,
 };
-use super::wire::{self, ATTRIBUTE_KEY, narrow, stage_of};
+use super::wire::{self, ATTRIBUTE_KEY, BODY_FORMAT, narrow, stage_of};
 use crate::base::id::{AccountId, BadId, CatalogueName, ClauseId, Currency, GroupName, MeterId, PriceId, SkuId};
-use crate::base::money::{Money, Quantity, Rate};
+use crate::base::money::{Money, Quantity, Rate, SCALE};
+use crate::base::packed::Unpacker;
 use crate::base::time::{CycleId, Period, Timestamp};
 use crate::contract::currency::Exchange;
 use crate::pricing::order::Stage;
@@ -20,7 +21,7 @@ use crate::usage::series::{Dimensions, SeriesKey};
 pub enum CodecError {
     #[error("the bytes are not a bill body: {0}")]
     Malformed(String),
-    #[error("the bill body has format {0}, this version reads 1; use a newer one")]
+    #[error("the bill body has format {0}, this version reads {BODY_FORMAT}; use the version that wrote it")]
     UnknownFormat(u32),
 }
 
@@ -35,7 +36,7 @@ fn malformed(what: &str) -> CodecError {
 
 impl Reader<'_> {
     fn string(&self, index: u32) -> Result<&str, CodecError> {
-        let text = self.wire.strings.get(index as usize);
+        let text = index.checked_sub(1).map_or(Some(&self.wire.root), |at| self.wire.strings.get(at as usize));
         text.map(String::as_str).ok_or_else(|| malformed("a name is missing"))
     }
 
@@ -46,11 +47,16 @@ impl Reader<'_> {
     pub fn body(&self) -> Result<BillBody, CodecError> {
         let wire = self.wire;
         let dimensions = wire.dimensions.iter().map(|own| self.dimensions(own)).collect::<Result<Vec<_>, _>>()?;
-        let items = wire.items.iter().map(|item| self.item(item, &dimensions)).collect::<Result<Vec<_>, _>>()?;
+        let (mut of_items, mut of_lines) = (Unpacker(&wire.item_figures), Unpacker(&wire.line_figures));
+        let items = wire.items.iter().map(|item| self.item(item, &dimensions, &mut of_items));
+        let items = items.collect::<Result<Vec<_>, _>>()?;
         let pools = wire.pools.iter().map(|pool| self.pool(pool)).collect::<Result<Vec<_>, _>>()?;
         let mut lines = Vec::with_capacity(wire.lines.len());
         for (index, line) in wire.lines.iter().enumerate() {
-            lines.push(self.line(line, index as u32 + 1)?);
+            lines.push(self.line(line, index as u32 + 1, &mut of_lines)?);
+        }
+        if !of_items.is_empty() || !of_lines.is_empty() {
+            return Err(malformed("there are figures of no item or line"));
         }
         let unpriced = wire.unpriced.iter().map(|own| self.unpriced(own, &dimensions)).collect::<Result<_, _>>()?;
         let balances = wire.balances.iter().map(|own| self.balance(own)).collect::<Result<_, _>>()?;
@@ -91,7 +97,7 @@ impl Reader<'_> {
             None => None,
         };
         Ok(BillBody {
-            root: self.id(wire.root, AccountId::new)?,
+            root: self.id(0, AccountId::new)?,
             payer: self.id(wire.payer, AccountId::new)?,
             pro_forma: wire.pro_forma.map(|group| self.id(group, GroupName::new)).transpose()?,
             currency,
@@ -138,14 +144,20 @@ impl Reader<'_> {
         Ok(SeriesKey { account: self.id(account, AccountId::new)?, dimensions })
     }
 
-    fn item(&self, wire: &wire::Item, dimensions: &[Arc<Dimensions>]) -> Result<Item, CodecError> {
+    fn item(
+        &self,
+        wire: &wire::Item,
+        dimensions: &[Arc<Dimensions>],
+        figures: &mut Unpacker<'_>,
+    ) -> Result<Item, CodecError> {
+        let (value, records) = (figure(figures)?, figures.number().map_err(malformed)?);
         Ok(Item {
             series: self.series(wire.account, wire.dimensions, dimensions)?,
             meter: wire.meter.map(|meter| self.id(meter, MeterId::new)).transpose()?,
             sku: self.id(wire.sku, SkuId::new)?,
             unit: self.string(wire.unit)?.into(),
-            counted: read_counted(&wire.counted)?,
-            quantity: Quantity(narrow(&wire.quantity)),
+            counted: CounterValue { value, scale: scale(wire.scale)?, records },
+            quantity: Quantity(figure(figures)?),
         })
     }
 
@@ -182,7 +194,7 @@ impl Reader<'_> {
         })
     }
 
-    fn line(&self, wire: &wire::Line, id: u32) -> Result<Line, CodecError> {
+    fn line(&self, wire: &wire::Line, id: u32, figures: &mut Unpacker<'_>) -> Result<Line, CodecError> {
         let own = self.wire.sources.get(wire.source as usize).ok_or_else(|| malformed("a source is missing"))?;
         let source = match own.kind {
             1 => Source::FreeUnits { price: self.id(own.id, PriceId::new)? },
@@ -195,7 +207,7 @@ impl Reader<'_> {
             4 => Source::Clause {
                 clause: self.id(own.id, ClauseId::new)?,
                 text: self.string(own.text)?.into(),
-                base: Money(narrow(wire.base.as_ref().ok_or_else(|| malformed("a clause has no base"))?)),
+                base: Money(figure(figures)?),
                 tier: own.tier.as_ref().map(read_tier),
                 drawn: own.drawn,
             },
@@ -239,9 +251,9 @@ impl Reader<'_> {
             stage: stage(wire.stage)?,
             item: wire.item,
             source,
-            quantity: wire.quantity.as_ref().map(|quantity| Quantity(narrow(quantity))),
+            quantity: wire.has_quantity.then(|| figure(figures)).transpose()?.map(Quantity),
             rate: own.rate.as_ref().map(|rate| Rate(narrow(rate))),
-            amount: Money(narrow(&wire.amount)),
+            amount: Money(figure(figures)?),
             pool: wire.pool,
             slice: wire.slice,
         })
@@ -280,10 +292,15 @@ fn read_tier(tier: &wire::Tier) -> Tier {
 }
 
 fn read_counted(counted: &wire::CounterValue) -> Result<CounterValue, CodecError> {
-    if counted.scale > crate::base::money::SCALE {
-        return Err(malformed("a counter has more than 12 decimals"));
-    }
-    Ok(CounterValue { value: narrow(&counted.value), scale: counted.scale, records: counted.records })
+    Ok(CounterValue { value: narrow(&counted.value), scale: scale(counted.scale)?, records: counted.records })
+}
+
+fn scale(decimals: u32) -> Result<u32, CodecError> {
+    Some(decimals).filter(|own| *own <= SCALE).ok_or_else(|| malformed("a counter has more than 12 decimals"))
+}
+
+fn figure(figures: &mut Unpacker<'_>) -> Result<i128, CodecError> {
+    figures.signed().map_err(malformed)
 }
 
 fn cycle(ordinal: u32) -> Result<CycleId, CodecError> {

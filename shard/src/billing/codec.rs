@@ -11,18 +11,24 @@ use super::bill::{
 };
 pub use super::body_reader::CodecError;
 use super::body_reader::Reader;
-use super::wire::{self, ATTRIBUTE_KEY, stage_number, wide};
+pub use super::wire::BODY_FORMAT;
+use super::wire::{self, ATTRIBUTE_KEY, Figures, stage_number, wide};
 use crate::base::id::ClauseId;
 use crate::base::money::Rate;
+use crate::base::packed::Pack as _;
 use crate::pricing::pool::SplitKey;
 use crate::usage::series::Dimensions;
 
-/// Number of the form below; a later one reads this one too.
-pub const BODY_FORMAT: u32 = 1;
+/// Numbers of the fields `format` and `strings` of [`wire::Body`].
+const FORMAT_TAG: u32 = 1;
+const STRINGS_TAG: u32 = 2;
+
+/// A bill with more lines is measured before it is written.
+const LINES_WITH_ROOM: usize = 128;
 
 /// The canonical bytes of a body.
 pub fn encode(body: &BillBody) -> Vec<u8> {
-    Writer::with_room(body).body(body).encode_to_vec()
+    Writer::with_room(body).body(body)
 }
 
 /// Reads what [`encode`] wrote.
@@ -44,12 +50,15 @@ type NumberTable<K> = HashMap<K, u32, FixedState>;
 
 /// Gives each distinct value a number, in order of first use.
 struct Writer<'a> {
-    strings: Vec<String>,
+    /// The format and the strings so far, encoded: they are the first fields.
+    bytes: Vec<u8>,
+    strings: u32,
     string_numbers: NumberTable<&'a str>,
     dimensions: Vec<wire::Dimensions>,
     dimension_numbers: NumberTable<&'a Dimensions>,
     sources: Vec<wire::Source>,
     source_numbers: NumberTable<(SourceKey<'a>, Option<Rate>)>,
+    figures: Figures,
 }
 
 /// A source without what differs from line to line.
@@ -62,33 +71,37 @@ enum SourceKey<'a> {
 impl<'a> Writer<'a> {
     /// With tables that a small bill does not outgrow. A large one repeats most of its values.
     fn with_room(body: &BillBody) -> Self {
-        let (items, lines) = (body.items.len().min(64), body.lines.len().min(128));
+        let (items, lines) = (body.items.len().min(64), body.lines.len().min(LINES_WITH_ROOM));
         let strings = 8 + 4 * items + lines;
+        let mut bytes = Vec::with_capacity(256 + 64 * (items + lines));
+        prost::encoding::uint32::encode(FORMAT_TAG, &BODY_FORMAT, &mut bytes);
         Writer {
-            strings: Vec::with_capacity(strings),
+            bytes,
+            strings: 0,
             string_numbers: NumberTable::with_capacity_and_hasher(strings, FixedState::default()),
             dimensions: Vec::with_capacity(items),
             dimension_numbers: NumberTable::with_capacity_and_hasher(items, FixedState::default()),
             sources: Vec::with_capacity(lines),
             source_numbers: NumberTable::with_capacity_and_hasher(lines, FixedState::default()),
+            figures: Figures { items: Vec::with_capacity(16 * items), lines: Vec::with_capacity(16 * lines) },
         }
     }
 
     fn string(&mut self, text: &'a str) -> u32 {
-        let next = self.strings.len() as u32;
-        *self.string_numbers.entry(text).or_insert_with(|| {
-            self.strings.push(text.to_owned());
-            next
-        })
+        let next = self.strings + 1;
+        let number = *self.string_numbers.entry(text).or_insert(next);
+        if number == next { self.text(text) } else { number }
     }
 
     /// A string that nothing else on the bill is.
-    fn text(&mut self, text: String) -> u32 {
-        self.strings.push(text);
-        self.strings.len() as u32 - 1
+    fn text(&mut self, text: &str) -> u32 {
+        self.bytes.number(STRINGS_TAG << 3 | 2);
+        self.bytes.bytes(text.as_bytes());
+        self.strings += 1;
+        self.strings
     }
 
-    fn body(mut self, body: &'a BillBody) -> wire::Body {
+    fn body(mut self, body: &'a BillBody) -> Vec<u8> {
         let contract = body.contract.as_ref().map(|contract| wire::Version {
             name: 0,
             effective: contract.effective.ordinal(),
@@ -100,10 +113,9 @@ impl<'a> Writer<'a> {
         });
 
         // The order of these fields numbers the strings, so it is a part of the canonical bytes.
+        self.string_numbers.insert(body.root.as_str(), 0);
         let mut wire = wire::Body {
-            format: BODY_FORMAT,
-            strings: Vec::new(),
-            root: self.string(body.root.as_str()),
+            root: body.root.to_string(),
             payer: self.string(body.payer.as_str()),
             currency: self.string(body.currency.as_str()),
             cycle: body.cycle.ordinal(),
@@ -116,10 +128,8 @@ impl<'a> Writer<'a> {
             contract,
             stages: body.stages.iter().map(|stage| stage_number(*stage)).collect(),
             difference,
-            dimensions: Vec::new(),
             items: body.items.iter().map(|item| self.item(item)).collect(),
             pools: body.pools.iter().map(|pool| self.pool(pool)).collect(),
-            sources: Vec::new(),
             lines: body.lines.iter().map(|line| self.line(line)).collect(),
             unpriced: body.unpriced.iter().map(|unpriced| self.unpriced(unpriced)).collect(),
             balances: body.balances.iter().map(|balance| self.balance(balance)).collect(),
@@ -143,11 +153,17 @@ impl<'a> Writer<'a> {
                 reason: self.string(&refund.reason),
                 reference: self.string(&refund.reference),
             }),
+            ..wire::Body::default()
         };
 
         // The tables are complete only now.
-        (wire.strings, wire.dimensions, wire.sources) = (self.strings, self.dimensions, self.sources);
-        wire
+        (wire.dimensions, wire.sources) = (self.dimensions, self.sources);
+        (wire.item_figures, wire.line_figures) = (self.figures.items, self.figures.lines);
+        if body.lines.len() > LINES_WITH_ROOM {
+            self.bytes.reserve_exact(wire.encoded_len());
+        }
+        wire.encode(&mut self.bytes).expect("a vector takes any number of bytes");
+        self.bytes
     }
 
     fn dimensions(&mut self, dimensions: &'a Dimensions) -> u32 {
@@ -173,14 +189,14 @@ impl<'a> Writer<'a> {
     }
 
     fn item(&mut self, item: &'a Item) -> wire::Item {
+        self.figures.item((item.counted.value, item.counted.records), item.quantity);
         wire::Item {
             account: self.string(item.series.account.as_str()),
             dimensions: self.dimensions(&item.series.dimensions),
             meter: item.meter.as_ref().map(|meter| self.string(meter.as_str())),
             sku: self.string(item.sku.as_str()),
             unit: self.string(&item.unit),
-            counted: counted(&item.counted),
-            quantity: wide(item.quantity.0),
+            scale: item.counted.scale,
         }
     }
 
@@ -236,16 +252,15 @@ impl<'a> Writer<'a> {
 
     fn line(&mut self, line: &'a Line) -> wire::Line {
         let base = match &line.source {
-            Source::Clause { base, .. } => Some(wide(base.0)),
+            Source::Clause { base, .. } => Some(*base),
             _ => None,
         };
+        self.figures.line(base, line.quantity, line.amount);
         wire::Line {
             stage: stage_number(line.stage),
             item: line.item,
             source: self.source(&line.source, line.rate),
-            base,
-            quantity: line.quantity.map(|quantity| wide(quantity.0)),
-            amount: wide(line.amount.0),
+            has_quantity: line.quantity.is_some(),
             pool: line.pool,
             slice: line.slice,
         }
@@ -253,7 +268,7 @@ impl<'a> Writer<'a> {
 
     fn balance(&mut self, balance: &'a BalanceChange) -> wire::Balance {
         wire::Balance {
-            name: self.text(balance.key.to_string()),
+            name: self.text(&balance.key.to_string()),
             before: wide(balance.before.0),
             change: wide(balance.change.0),
         }

@@ -4,8 +4,11 @@
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-/// Numbers in all keys of a memo. A value grows with its key, so these are some 3,000 layouts of 30 lines in 5 MB.
-const KEY_NUMBERS_MAX: usize = 1 << 17;
+/// Numbers in all keys of a memo. A value grows with its key, so these are some 3,500 layouts of 30 lines in 12 MB.
+const KEY_NUMBERS_MAX: usize = 1 << 18;
+
+/// Values of a memo, however short their keys are: a layout takes 2 kB at least.
+const VALUES_MAX: usize = 4_096;
 
 /// Values by lists of numbers. A full memo keeps what it has, since frequent keys come early.
 #[derive(Default)]
@@ -29,7 +32,7 @@ impl<T: Clone> Memo<T> {
         }
 
         make(&mut self.latest);
-        if self.key_numbers + self.key.len() <= KEY_NUMBERS_MAX {
+        if self.key_numbers + self.key.len() <= KEY_NUMBERS_MAX && self.values.len() < VALUES_MAX {
             self.key_numbers += self.key.len();
             self.values.push(self.latest.clone());
             self.positions.insert(self.key.as_slice().into(), self.values.len() - 1);

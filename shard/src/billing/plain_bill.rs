@@ -10,13 +10,15 @@ use std::sync::Arc;
 
 use ethnum::I256;
 
-use super::attribute::prorata;
+use super::attribute::Prorata;
 use super::bill::{ContractVersion, Source};
-use super::plain_codec::{PartId, PlainItem, PlainLine, Summary};
+pub use super::plain_codec::PlainBytes;
+use super::plain_codec::{PartId, PlainContent, PlainLine};
 pub use super::plain_items::ItemCounter;
 use super::plain_items::{ItemLists, ListedItem};
 use super::plain_terms::{DayTerms, PriceList, Step};
 pub use super::plain_terms::{ItemId, PlainTerms};
+use super::wire::Figures;
 use crate::base::hash::Hash;
 use crate::base::id::AccountId;
 use crate::base::money::{Money, Quantity, Rate, SCALE, checked_sum};
@@ -40,17 +42,16 @@ pub struct PlainCustomer<'a> {
 }
 
 /// A body that was written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub struct PlainBody<'a> {
     /// `None`: nothing is billed.
-    pub bytes: Option<&'a [u8]>,
+    pub bytes: Option<PlainBytes<'a>>,
     pub payable: Money,
 }
 
 /// Writes the bills of one catalogue version and cycle.
 pub struct PlainWriter {
     prices: PriceList,
-    machine: u32,
     /// Of the cycle.
     hours: i128,
     rounding: PartId,
@@ -64,22 +65,26 @@ pub struct PlainWriter {
 #[derive(Default)]
 struct PlainDraft {
     /// Those of its list, then those of taxes.
-    items: Vec<PlainItem>,
-    /// What the lines of each listed item come to so far.
+    items: Vec<PartId>,
+    /// What the lines of each item come to so far, before taxes.
     nets: Vec<Money>,
     lines: Vec<PlainLine>,
-    /// What a percentage is taken off; kept for its memory.
+    figures: Figures,
+    /// Of all lines so far.
+    total: Money,
+    /// What a percentage is taken off, and how it is divided; kept for their memory.
     bases: Vec<i128>,
+    prorata: Prorata,
 }
 
 impl PlainWriter {
     /// `None` where no bill of that catalogue is plain.
     pub fn new(catalogue: Arc<Catalogue>, cycle: CycleId, machine: u32) -> Option<PlainWriter> {
-        let mut prices = PriceList::new(catalogue, cycle)?;
+        let mut prices = PriceList::new(catalogue, cycle, machine)?;
         let rounding = prices.codec.source(&Source::Rounding, None);
         let hours = i128::from((cycle.end().0 - cycle.start().0) / HOUR);
         let (lists, counters, draft) = Default::default();
-        Some(PlainWriter { prices, machine, hours, rounding, lists, counters, draft })
+        Some(PlainWriter { prices, hours, rounding, lists, counters, draft })
     }
 
     /// How many items it has prepared. Its memory grows with them.
@@ -131,23 +136,21 @@ impl PlainWriter {
                 Step::Tax { .. } => draft.tax(prices, &list.items, customer.name, step)?,
             }
         }
-        let total = checked_sum(draft.lines.iter().map(|line| line.amount))?;
+        let total = draft.total;
         let payable = prices.catalogue.rounding.round(total)?;
         if payable != total {
-            let (stage, source, amount) = (Stage::Rounding, self.rounding, payable.checked_sub(total)?);
-            draft.lines.push(PlainLine { stage, item: None, source, base: None, quantity: None, amount });
+            let line = PlainLine { stage: Stage::Rounding, item: None, source: self.rounding };
+            draft.add(line, None, None, payable.checked_sub(total)?)?;
         }
-        Some(PlainBody { bytes: Some(self.encode(terms, customer, (total, payable))), payable })
-    }
 
-    fn encode(&mut self, terms: &PlainTerms, customer: &PlainCustomer<'_>, (total, payable): (Money, Money)) -> &[u8] {
         #[cfg(test)]
-        injected_bug::meet(&mut self.draft.lines);
-        let PriceList { catalogue, cycle, codec, .. } = &mut self.prices;
+        injected_bug::meet(&mut draft.figures);
         let version = |own: &Contract| ContractVersion { effective: own.effective, hash: customer.contract_hash };
-        let (contract, stages, machine) = (terms.contract.as_ref().map(version), &terms.stages, self.machine);
-        let summary = Summary { catalogue, cycle: *cycle, machine, contract, stages, total, payable };
-        codec.write(customer.name.as_str(), &self.draft.items, &self.draft.lines, &summary)
+        let (contract, stages, customer) =
+            (terms.contract.as_ref().map(version), &terms.stages, customer.name.as_str());
+        let PlainDraft { items, lines, figures, .. } = draft;
+        let content = PlainContent { customer, contract, stages, items, lines, figures, total, payable };
+        Some(PlainBody { bytes: Some(prices.codec.write(&content)), payable })
     }
 }
 
@@ -157,11 +160,14 @@ impl PlainDraft {
         self.items.clear();
         self.nets.clear();
         self.lines.clear();
+        self.figures.items.clear();
+        self.figures.lines.clear();
+        self.total = Money::ZERO;
     }
 
     /// Adds an item with the lines of its fees.
     fn charge_fees(&mut self, prices: &PriceList, item: &ListedItem, day: &DayTerms) -> Option<()> {
-        self.begin(PlainItem::uncounted(prices[item.id].names));
+        self.begin(prices[item.id].names, (0, 0), Quantity::ZERO);
         let mut fees = day.fees.iter().filter(|fee| fee.item == item.id);
         fees.try_for_each(|fee| self.charge(fee.source, fee.quantity, fee.amount))
     }
@@ -172,7 +178,7 @@ impl PlainDraft {
         let sku = prices.catalogue.sku(own.sku);
         let price = prices.catalogue.price(sku.price);
         let mut left = converted(counted.0, own.scale, sku.convert, hours)?;
-        self.begin(PlainItem { names: own.names, counted, quantity: left });
+        self.begin(own.names, counted, left);
 
         if let Some((units, source)) = item.allowance.filter(|_| !left.is_zero()) {
             self.charge(source, left.min(units), Money::ZERO)?;
@@ -186,33 +192,48 @@ impl PlainDraft {
         price.ladder.for_each_slice(left.checked_sub(free)?, charge)
     }
 
-    fn begin(&mut self, item: PlainItem) {
-        self.items.push(item);
+    #[inline(always)]
+    fn begin(&mut self, names: PartId, counted: (i128, u64), quantity: Quantity) {
+        self.items.push(names);
+        self.figures.item(counted, quantity);
         self.nets.push(Money::ZERO);
+    }
+
+    #[inline(always)]
+    fn add(&mut self, line: PlainLine, base: Option<Money>, quantity: Option<Quantity>, amount: Money) -> Option<()> {
+        self.total = self.total.checked_add(amount)?;
+        self.lines.push(line);
+        self.figures.line(base, quantity, amount);
+        Some(())
     }
 
     /// Adds a line to the newest item.
     #[inline(always)]
     fn charge(&mut self, source: PartId, quantity: Quantity, amount: Money) -> Option<()> {
-        let (stage, at, quantity) = (Stage::Usage, self.nets.len() - 1, Some(quantity));
+        let at = self.nets.len() - 1;
         self.nets[at] = self.nets[at].checked_add(amount)?;
-        self.lines.push(PlainLine { stage, item: Some(at as u32), source, base: None, quantity, amount });
-        Some(())
+        self.add(PlainLine { stage: Stage::Usage, item: Some(at as u32), source }, None, Some(quantity), amount)
     }
 
     /// Takes a share off some items together, and divides it over them.
     fn take_off(&mut self, discounted: &[bool], stage: Stage, share: Rate, source: PartId) -> Option<()> {
         let owes = |at: usize, net: Money| discounted[at] && net > Money::ZERO;
         self.bases.clear();
-        self.bases.extend(self.nets.iter().enumerate().filter(|(at, net)| owes(*at, **net)).map(|(_, net)| net.0));
+        self.bases.extend((0..discounted.len()).filter(|at| owes(*at, self.nets[*at])).map(|at| self.nets[at].0));
         let whole = checked_sum(self.bases.iter().copied().map(Money))?;
+        self.prorata.divide(whole.share(share)?.min(whole).0, &self.bases);
 
-        let parts = prorata(whole.share(share)?.min(whole).0, &self.bases);
-        for ((at, net), part) in self.nets.iter_mut().enumerate().filter(|(at, net)| owes(*at, **net)).zip(parts) {
-            let (item, base, amount) = (Some(at as u32), Some(*net), -Money(part).min(*net));
+        let mut next = 0;
+        for at in 0..discounted.len() {
+            let net = self.nets[at];
+            if !owes(at, net) {
+                continue;
+            }
+            let amount = -Money(self.prorata.parts[next]).min(net);
+            next += 1;
             if !amount.is_zero() {
-                *net = net.checked_add(amount)?;
-                self.lines.push(PlainLine { stage, item, source, base, quantity: None, amount });
+                self.nets[at] = net.checked_add(amount)?;
+                self.add(PlainLine { stage, item: Some(at as u32), source }, Some(net), None, amount)?;
             }
         }
         Some(())
@@ -236,12 +257,12 @@ impl PlainDraft {
                 continue;
             }
             let names = items.of(service, id, name, &mut prices.codec);
-            let at = self.items.iter().position(|own| own.names == names).unwrap_or_else(|| {
-                self.items.push(PlainItem::uncounted(names));
+            let at = self.items.iter().position(|own| *own == names).unwrap_or_else(|| {
+                self.begin(names, (0, 0), Quantity::ZERO);
                 self.items.len() - 1
             });
-            let (item, source) = (Some(at as u32), sources[rate]);
-            self.lines.push(PlainLine { stage: Stage::Tax, item, source, base: Some(base), quantity: None, amount });
+            let line = PlainLine { stage: Stage::Tax, item: Some(at as u32), source: sources[rate] };
+            self.add(line, Some(base), None, amount)?;
         }
         Some(())
     }
@@ -257,14 +278,14 @@ fn converted(value: i128, scale: u32, convert: Convert, hours: i128) -> Option<Q
     i128::try_from(divide(scaled, divisor, Rounding::HalfUp)).ok().map(Quantity)
 }
 
-/// A bug that a test injects: the first line of a bill is off by the least amount.
+/// A bug that a test injects: the first figure of a line is off by the least amount.
 #[cfg(test)]
 pub mod injected_bug {
     use std::cell::Cell;
 
     thread_local!(pub static IS_ON: Cell<bool> = const { Cell::new(false) });
 
-    pub(super) fn meet(lines: &mut [super::PlainLine]) {
-        lines.iter_mut().take(IS_ON.get().into()).for_each(|line| line.amount.0 += 1);
+    pub(super) fn meet(figures: &mut super::Figures) {
+        figures.lines.iter_mut().take(IS_ON.get().into()).for_each(|lowest| *lowest ^= 4);
     }
 }

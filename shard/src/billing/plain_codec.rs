@@ -3,7 +3,7 @@
 
 use std::borrow::Borrow;
 use std::hash::{Hash, Hasher};
-use std::mem::swap;
+use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
@@ -12,9 +12,9 @@ use prost::Message;
 use super::bill::{ContractVersion, FIRST_MACHINE, Source};
 use super::codec::{BODY_FORMAT, source_to_wire};
 use super::memo::Memo;
-use super::wire::{self, stage_number, wide};
-use crate::base::money::{Money, Quantity, Rate};
-use crate::base::packed::{Pack, varint};
+use super::wire::{self, Figures, stage_number, wide};
+use crate::base::money::{Money, Rate};
+use crate::base::packed::Pack;
 use crate::base::time::CycleId;
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::order::Stage;
@@ -37,42 +37,44 @@ pub(super) struct ItemNames {
     pub scale: u32,
 }
 
-/// One item of a bill.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct PlainItem {
-    pub names: PartId,
-    /// The sum at the meter's scale, and the number of records.
-    pub counted: (i128, u64),
-    pub quantity: Quantity,
-}
-
-impl PlainItem {
-    /// That of a fee or a tax.
-    pub fn uncounted(names: PartId) -> PlainItem {
-        PlainItem { names, counted: (0, 0), quantity: Quantity::ZERO }
-    }
-}
-
-/// One line of a bill.
+/// A line of a bill without its figures.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PlainLine {
+    /// Those of usage have a quantity, and no others.
     pub stage: Stage,
     pub item: Option<u32>,
     pub source: PartId,
-    pub base: Option<Money>,
-    pub quantity: Option<Quantity>,
-    pub amount: Money,
 }
 
-/// What a body says beside its items and lines.
-pub(super) struct Summary<'a> {
-    pub catalogue: &'a Catalogue,
-    pub cycle: CycleId,
-    pub machine: u32,
+/// What a customer's bill says.
+pub(super) struct PlainContent<'a> {
+    pub customer: &'a str,
     pub contract: Option<ContractVersion>,
     pub stages: &'a [Stage],
+    /// The names of each item.
+    pub items: &'a [PartId],
+    pub lines: &'a [PlainLine],
+    pub figures: &'a Figures,
     pub total: Money,
     pub payable: Money,
+}
+
+/// The canonical bytes of a body, in two parts.
+#[derive(Clone, Copy)]
+pub struct PlainBytes<'a> {
+    layout: &'a Layout,
+    own: &'a [u8],
+}
+
+impl PlainBytes<'_> {
+    /// As [`super::codec::body_hash`] of all of them.
+    pub fn hash(&self) -> [u8; 32] {
+        *self.layout.hashed.clone().update(self.own).finalize().as_bytes()
+    }
+
+    pub fn to_vec(self) -> Vec<u8> {
+        [&self.layout.bytes, self.own].concat()
+    }
 }
 
 /// A source without the numbers of its strings, which differ from bill to bill.
@@ -183,17 +185,12 @@ impl PartTable<Snippet> {
     }
 }
 
-/// All of a body that does not depend on amounts. Bills with the same items and the same sources of lines share it.
+/// What a body begins with. Bills share it that have the same items and the same sources of lines.
 #[derive(Clone, Default)]
 struct Layout {
-    /// The tables of the body, encoded. The strings are those behind the customer's name.
-    strings: Vec<u8>,
-    dimensions: Vec<u8>,
-    sources: Vec<u8>,
-    /// Numbers in those tables: of the currency and the catalogue's name, of each item's names, of each line's source.
-    head: [u32; 2],
-    items: Vec<ItemNames>,
-    lines: Vec<u32>,
+    bytes: Vec<u8>,
+    /// It has taken in those bytes.
+    hashed: blake3::Hasher,
 }
 
 /// All parts that a codec was told.
@@ -205,26 +202,28 @@ struct Parts {
     sources: PartTable<SourceParts>,
     /// The strings of the currency and of the catalogue's name.
     head: [PartId; 2],
+    catalogue: Arc<Catalogue>,
+    cycle: CycleId,
+    machine: u32,
 }
 
-/// Writes bodies of one catalogue version, one after the other.
+/// Writes bodies of one catalogue version and cycle, one after the other.
 pub(super) struct PlainCodec {
     parts: Parts,
     layouts: Memo<Layout>,
-    /// Kept for their memory.
-    numbers: NumberBuffer,
-    body: Vec<u8>,
+    /// What follows the layout; kept for its memory.
+    own: Vec<u8>,
 }
 
 impl PlainCodec {
-    pub fn new(catalogue: &Catalogue) -> PlainCodec {
+    pub fn new(catalogue: Arc<Catalogue>, cycle: CycleId, machine: u32) -> PlainCodec {
         // The customer's id has no look-up, so no other string gets it.
         let mut strings = PartTable { parts: vec![Snippet::default()], numbers: vec![UNUSED], ..PartTable::new() };
         let head =
             [catalogue.currency.as_str(), catalogue.name.as_str()].map(|text| strings.id(Snippet::of_string(text)));
         let (dimensions, items, sources) = (PartTable::new(), PartTable::new(), PartTable::new());
-        let (layouts, numbers, body) = Default::default();
-        PlainCodec { parts: Parts { strings, dimensions, items, sources, head }, layouts, numbers, body }
+        let parts = Parts { strings, dimensions, items, sources, head, catalogue, cycle, machine };
+        PlainCodec { parts, layouts: Memo::default(), own: Vec::new() }
     }
 
     pub fn string(&mut self, text: &str) -> PartId {
@@ -250,52 +249,61 @@ impl PlainCodec {
     }
 
     /// Writes a body. All its parts must have been told by now.
-    pub fn write(&mut self, customer: &str, items: &[PlainItem], lines: &[PlainLine], summary: &Summary<'_>) -> &[u8] {
-        let PlainCodec { parts, layouts, numbers, body: out } = self;
-        out.clear();
-        field(out, 1, BODY_FORMAT);
+    pub fn write(&mut self, content: &PlainContent<'_>) -> PlainBytes<'_> {
+        let (PlainCodec { parts, layouts, own }, PlainContent { items, lines, .. }) = (self, content);
 
         // A customer who is called like anything else on its bill shares that string.
-        let name = out.len();
-        delimited(out, 2, customer.as_bytes());
-        let customer = parts.strings.ids.get(&out[name..]).copied().unwrap_or(CUSTOMER);
+        own.clear();
+        delimited(own, 2, content.customer.as_bytes());
+        let customer = parts.strings.ids.get(own.as_slice()).copied().unwrap_or(CUSTOMER);
         let key = |key: &mut Vec<u32>| {
+            let place = |line: &PlainLine| line.item.map_or(0, |item| item + 1) << 8 | line.stage as u32;
             key.extend([customer, items.len() as u32]);
-            key.extend(items.iter().map(|item| item.names));
+            key.extend_from_slice(items);
             key.extend(lines.iter().map(|line| line.source));
+            key.extend(lines.iter().map(place));
         };
         let layout = layouts.get(key, |layout| parts.lay_out(customer, items, lines, layout));
 
-        out.extend_from_slice(&layout.strings);
-        summary.write_head(layout.head, out);
-        out.extend_from_slice(&layout.dimensions);
-        numbers.append_to(out, items.iter().zip(&layout.items), |out, (item, names)| out.item(item, names));
-        out.extend_from_slice(&layout.sources);
-        numbers.append_to(out, lines.iter().zip(&layout.lines), |out, (line, source)| out.line(line, *source));
-        let sums = [(17, summary.total), (18, summary.payable)];
-        numbers.append_to(out, sums.into_iter(), |out, (tag, sum)| out.amount(tag, sum.0));
-        unless_zero(out, 33, if summary.machine == FIRST_MACHINE { 0 } else { summary.machine });
-        out
+        own.clear();
+        delimited(own, 40, content.customer.as_bytes());
+        content.contract.iter().for_each(|contract| version(own, 41, 0, contract.effective, &contract.hash));
+        nested(own, 42, |out| out.extend(content.stages.iter().map(|stage| stage_number(*stage) as u8)));
+        amount(own, 43, content.total);
+        amount(own, 44, content.payable);
+        delimited(own, 45, &content.figures.items);
+        if !lines.is_empty() {
+            delimited(own, 46, &content.figures.lines);
+        }
+        PlainBytes { layout, own }
     }
 }
 
 impl Parts {
-    /// Numbers the parts of a bill in order of their first use.
-    fn lay_out(&mut self, customer: PartId, items: &[PlainItem], lines: &[PlainLine], layout: &mut Layout) {
+    /// Writes the layout of a bill. Its parts are numbered in order of their first use.
+    fn lay_out(&mut self, customer: PartId, items: &[PartId], lines: &[PlainLine], layout: &mut Layout) {
         self.strings.begin_bill();
         self.dimensions.begin_bill();
         self.sources.begin_bill();
-
         self.strings.number(customer, |_, _| ());
-        layout.head = self.head.map(|id| self.strings.string(id));
-        layout.items.clear();
-        layout.items.extend(items.iter().map(|item| self.number_item(item.names)));
-        layout.lines.clear();
-        layout.lines.extend(lines.iter().map(|line| self.number_source(line.source)));
+        let [currency, catalogue] = self.head.map(|id| self.strings.string(id));
+        let items: Vec<ItemNames> = items.iter().map(|item| self.number_item(*item)).collect();
+        let sources: Vec<u32> = lines.iter().map(|line| self.number_source(line.source)).collect();
 
-        swap(&mut layout.strings, &mut self.strings.bytes);
-        swap(&mut layout.dimensions, &mut self.dimensions.bytes);
-        swap(&mut layout.sources, &mut self.sources.bytes);
+        // The payer is string 0, which is left out.
+        let out = &mut layout.bytes;
+        out.clear();
+        field(out, 1, BODY_FORMAT);
+        out.extend_from_slice(&self.strings.bytes);
+        unless_zero(out, 5, currency);
+        unless_zero(out, 6, self.cycle.ordinal());
+        version(out, 7, catalogue, self.catalogue.effective, &self.catalogue.hash);
+        out.extend_from_slice(&self.dimensions.bytes);
+        items.iter().for_each(|names| nested(out, 12, |out| names.write(out)));
+        out.extend_from_slice(&self.sources.bytes);
+        lines.iter().zip(sources).for_each(|(line, source)| nested(out, 15, |out| line.write(source, out)));
+        unless_zero(out, 33, if self.machine == FIRST_MACHINE { 0 } else { self.machine });
+        layout.hashed.reset().update(out);
     }
 
     fn number_item(&mut self, item: PartId) -> ItemNames {
@@ -328,153 +336,43 @@ impl Parts {
     }
 }
 
-impl Summary<'_> {
-    /// Writes the fields between strings and dimensions. Root and payer are string 0, which is left out.
-    fn write_head(&self, [currency, catalogue]: [u32; 2], out: &mut Vec<u8>) {
-        let version = |out: &mut Vec<u8>, tag, name: u32, effective: CycleId, hash: &[u8; 32]| {
-            nested(out, tag, |out| {
-                unless_zero(out, 1, name);
-                unless_zero(out, 2, effective.ordinal());
-                delimited(out, 3, hash);
-            });
-        };
-        unless_zero(out, 5, currency);
-        unless_zero(out, 6, self.cycle.ordinal());
-        version(out, 7, catalogue, self.catalogue.effective, &self.catalogue.hash);
-        self.contract.iter().for_each(|own| version(out, 8, 0, own.effective, &own.hash));
-        nested(out, 9, |out| self.stages.iter().for_each(|stage| out.number(stage_number(*stage))));
+impl ItemNames {
+    /// Its parts must be numbers in the tables of the body.
+    fn write(&self, out: &mut Vec<u8>) {
+        unless_zero(out, 2, self.dimensions);
+        self.meter.into_iter().for_each(|meter| field(out, 3, meter));
+        unless_zero(out, 4, self.sku);
+        unless_zero(out, 5, self.unit);
+        unless_zero(out, 6, self.scale);
     }
 }
 
-/// Room for eight bytes at any position that a byte can name, so that no write needs a check.
-const MESSAGE_ROOM: usize = 256 + 8;
-
-/// Where messages of numbers are written one behind the other, so that one copy takes them all.
-#[derive(Default)]
-struct NumberBuffer(Vec<u8>);
-
-impl NumberBuffer {
-    #[inline(always)]
-    fn append_to<T>(
-        &mut self,
-        out: &mut Vec<u8>,
-        all: impl ExactSizeIterator<Item = T>,
-        write: impl Fn(&mut Numbers<'_>, T),
-    ) {
-        self.0.resize(self.0.len().max(all.len() * MESSAGE_ROOM), 0);
-        let (buffer, mut end) = (self.0.as_mut_slice(), 0);
-        for message in all {
-            let bytes = buffer[end..].first_chunk_mut().expect("every message has its room");
-            let mut numbers = Numbers { bytes, length: 0 };
-            write(&mut numbers, message);
-            end += usize::from(numbers.length);
-        }
-        out.extend_from_slice(&buffer[..end]);
+impl PlainLine {
+    /// `source` is its number in the table of the body.
+    fn write(&self, source: u32, out: &mut Vec<u8>) {
+        field(out, 1, stage_number(self.stage));
+        self.item.into_iter().for_each(|item| field(out, 2, item));
+        unless_zero(out, 3, source);
+        unless_zero(out, 5, self.stage == Stage::Usage);
     }
 }
 
-/// Writes a message of numbers alone, such as an item or a line. Those have 100 bytes at most.
-struct Numbers<'a> {
-    bytes: &'a mut [u8; MESSAGE_ROOM],
-    length: u8,
+#[inline(always)]
+fn version(out: &mut Vec<u8>, tag: u32, name: u32, effective: CycleId, hash: &[u8; 32]) {
+    nested(out, tag, |out| {
+        unless_zero(out, 1, name);
+        unless_zero(out, 2, effective.ordinal());
+        delimited(out, 3, hash);
+    });
 }
 
-impl Numbers<'_> {
-    /// `names` are numbers in the tables of the body.
-    #[inline(always)]
-    fn item(&mut self, item: &PlainItem, names: &ItemNames) {
-        let begun = self.begin(12);
-        self.unless_zero(2, names.dimensions);
-        if let Some(meter) = names.meter {
-            self.field(3, meter);
-        }
-        self.unless_zero(4, names.sku);
-        self.unless_zero(5, names.unit);
-
-        let counted = self.begin(6);
-        self.amount(1, item.counted.0);
-        self.unless_zero(2, names.scale);
-        self.unless_zero(3, item.counted.1);
-        self.end(counted);
-        self.amount(7, item.quantity.0);
-        self.end(begun);
-    }
-
-    #[inline(always)]
-    fn line(&mut self, line: &PlainLine, source: u32) {
-        let begun = self.begin(15);
-        self.field(1, stage_number(line.stage));
-        if let Some(item) = line.item {
-            self.field(2, item);
-        }
-        self.unless_zero(3, source);
-        if let Some(base) = line.base {
-            self.amount(4, base.0);
-        }
-        if let Some(quantity) = line.quantity {
-            self.amount(5, quantity.0);
-        }
-        self.amount(6, line.amount.0);
-        self.end(begun);
-    }
-
-    #[inline(always)]
-    fn byte(&mut self, byte: u8) {
-        self.bytes[usize::from(self.length)] = byte;
-        self.length += 1;
-    }
-
-    #[inline(always)]
-    fn number(&mut self, mut value: u64) {
-        if value < 0x80 {
-            return self.byte(value as u8);
-        }
-        loop {
-            if let Some((bytes, length)) = varint(value) {
-                self.bytes[usize::from(self.length)..][..8].copy_from_slice(&bytes);
-                return self.length += length as u8;
-            }
-            self.byte(value as u8 | 0x80);
-            value >>= 7;
-        }
-    }
-
-    #[inline(always)]
-    fn field(&mut self, tag: u64, value: impl Into<u64>) {
-        self.number(tag << 3);
-        self.number(value.into());
-    }
-
-    #[inline(always)]
-    fn unless_zero(&mut self, tag: u64, value: impl Into<u64>) {
-        let value = value.into();
-        if value != 0 {
-            self.field(tag, value);
-        }
-    }
-
-    /// Begins a message, and answers where [`Numbers::end`] has to put its length.
-    #[inline(always)]
-    fn begin(&mut self, tag: u64) -> u8 {
-        self.number(tag << 3 | 2);
-        self.byte(0);
-        self.length - 1
-    }
-
-    #[inline(always)]
-    fn end(&mut self, begun: u8) {
-        self.bytes[usize::from(begun)] = self.length - begun - 1;
-    }
-
-    /// A [`wire::Wide`], which has 22 bytes at most.
-    #[inline(always)]
-    fn amount(&mut self, tag: u64, value: i128) {
-        let wire::Wide { low, high } = wide(value);
-        let begun = self.begin(tag);
-        self.unless_zero(1, low);
-        self.unless_zero(2, high);
-        self.end(begun);
-    }
+#[inline(always)]
+fn amount(out: &mut Vec<u8>, tag: u32, value: Money) {
+    let wire::Wide { low, high } = wide(value.0);
+    nested(out, tag, |out| {
+        unless_zero(out, 1, low);
+        unless_zero(out, 2, high);
+    });
 }
 
 #[inline(always)]

@@ -71,10 +71,11 @@ impl std::ops::Index<ItemId> for PriceList {
 
 impl PriceList {
     /// `None` where every line is rounded, or a yearly minimum may be due without usage.
-    pub fn new(catalogue: Arc<Catalogue>, cycle: CycleId) -> Option<PriceList> {
+    pub fn new(catalogue: Arc<Catalogue>, cycle: CycleId, machine: u32) -> Option<PriceList> {
         let has_minimum = |price: &Price| price.period == PoolPeriod::ContractYear && !price.minimum.is_zero();
         let is_plain = catalogue.rounding.at != RoundingAt::Line && !catalogue.prices().iter().any(has_minimum);
-        let (codec, (items, pools, fees, usage)) = (PlainCodec::new(&catalogue), Default::default());
+        let (codec, (items, pools, fees, usage)) =
+            (PlainCodec::new(catalogue.clone(), cycle, machine), Default::default());
         is_plain.then_some(PriceList { catalogue, cycle, codec, items, pools, fees, usage, days: 0 })
     }
 

@@ -1,7 +1,12 @@
-//! The messages of a bill's body as they are stored. Only `codec.rs` reads and writes them. Numbers are never used
+//! The messages of a bill's body as they are stored. Only the codecs read and write them. Numbers are never used
 //! again for something else.
 
+use crate::base::money::{Money, Quantity};
+use crate::base::packed::Pack;
 use crate::pricing::order::{DEFAULT_ORDER, Stage};
+
+/// Number of this encoding; a later one reads this one too.
+pub const BODY_FORMAT: u32 = 2;
 
 /// A 128-bit integer, zigzag, so that small ones of either sign are short.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
@@ -12,14 +17,15 @@ pub struct Wide {
     pub high: u64,
 }
 
+/// The fields below 40 are its layout, which the bills of many customers have in common: a plain writer hashes it once
+/// for all of them. From 40 on come the customer's own name, terms and figures.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Body {
     #[prost(uint32, tag = "1")]
     pub format: u32,
+    /// Numbered from 1. String 0 is `root`.
     #[prost(string, repeated, tag = "2")]
     pub strings: Vec<String>,
-    #[prost(uint32, tag = "3")]
-    pub root: u32,
     #[prost(uint32, tag = "4")]
     pub payer: u32,
     #[prost(uint32, tag = "5")]
@@ -28,10 +34,6 @@ pub struct Body {
     pub cycle: u32,
     #[prost(message, required, tag = "7")]
     pub catalogue: Version,
-    #[prost(message, optional, tag = "8")]
-    pub contract: Option<Version>,
-    #[prost(uint32, repeated, tag = "9")]
-    pub stages: Vec<u32>,
     #[prost(message, optional, tag = "10")]
     pub difference: Option<Difference>,
     #[prost(message, repeated, tag = "11")]
@@ -46,10 +48,6 @@ pub struct Body {
     pub lines: Vec<Line>,
     #[prost(message, repeated, tag = "16")]
     pub unpriced: Vec<UnpricedUsage>,
-    #[prost(message, required, tag = "17")]
-    pub total: Wide,
-    #[prost(message, required, tag = "18")]
-    pub payable: Wide,
     #[prost(message, repeated, tag = "19")]
     pub balances: Vec<Balance>,
     #[prost(message, optional, tag = "30")]
@@ -67,6 +65,50 @@ pub struct Body {
     /// Absent: nothing.
     #[prost(message, optional, tag = "35")]
     pub already_refunded: Option<Wide>,
+    #[prost(string, tag = "40")]
+    pub root: String,
+    #[prost(message, optional, tag = "41")]
+    pub contract: Option<Version>,
+    #[prost(uint32, repeated, tag = "42")]
+    pub stages: Vec<u32>,
+    #[prost(message, required, tag = "43")]
+    pub total: Wide,
+    #[prost(message, required, tag = "44")]
+    pub payable: Wide,
+    /// See [`Figures`].
+    #[prost(bytes = "vec", tag = "45")]
+    pub item_figures: Vec<u8>,
+    #[prost(bytes = "vec", tag = "46")]
+    pub line_figures: Vec<u8>,
+}
+
+/// The numbers of a bill's items and lines, packed in their order.
+#[derive(Default)]
+pub(super) struct Figures {
+    pub items: Vec<u8>,
+    pub lines: Vec<u8>,
+}
+
+impl Figures {
+    /// `counted` is the sum at the meter's scale, and the number of records.
+    #[inline(always)]
+    pub fn item(&mut self, counted: (i128, u64), quantity: Quantity) {
+        self.items.signed(counted.0);
+        self.items.number(counted.1);
+        self.items.signed(quantity.0);
+    }
+
+    /// A line has a base where its source is a clause, and a quantity where it says so.
+    #[inline(always)]
+    pub fn line(&mut self, base: Option<Money>, quantity: Option<Quantity>, amount: Money) {
+        if let Some(base) = base {
+            self.lines.signed(base.0);
+        }
+        if let Some(quantity) = quantity {
+            self.lines.signed(quantity.0);
+        }
+        self.lines.signed(amount.0);
+    }
 }
 
 /// A [`Body`] of which the lines are counted and not read.
@@ -76,7 +118,7 @@ pub struct Overview {
     pub format: u32,
     #[prost(message, repeated, tag = "15")]
     pub lines: Vec<()>,
-    #[prost(message, required, tag = "18")]
+    #[prost(message, required, tag = "44")]
     pub payable: Wide,
 }
 
@@ -177,10 +219,9 @@ pub struct Item {
     pub sku: u32,
     #[prost(uint32, tag = "5")]
     pub unit: u32,
-    #[prost(message, required, tag = "6")]
-    pub counted: CounterValue,
-    #[prost(message, required, tag = "7")]
-    pub quantity: Wide,
+    /// Decimals of its counter.
+    #[prost(uint32, tag = "6")]
+    pub scale: u32,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -255,12 +296,8 @@ pub struct Line {
     pub item: Option<u32>,
     #[prost(uint32, tag = "3")]
     pub source: u32,
-    #[prost(message, optional, tag = "4")]
-    pub base: Option<Wide>,
-    #[prost(message, optional, tag = "5")]
-    pub quantity: Option<Wide>,
-    #[prost(message, required, tag = "6")]
-    pub amount: Wide,
+    #[prost(bool, tag = "5")]
+    pub has_quantity: bool,
     #[prost(uint32, optional, tag = "7")]
     pub pool: Option<u32>,
     #[prost(uint32, optional, tag = "8")]

@@ -80,10 +80,8 @@ fn faults_of_a_slot_move_are_found() {
         ("the owner is switched before the marks of producers arrived", |part| part.producers.clear()),
         ("ids stay behind", |part| part.hours.clear()),
         ("a series number means another series", |part| {
-            if part.rows.len() >= 4 {
-                part.rows.swap(0, 2);
-                part.rows.swap(1, 3);
-            }
+            // The numbers of so few series take a byte each.
+            part.rows.iter_mut().filter_map(|rows| rows.get_mut(..4)).for_each(|two| two.rotate_left(2));
         }),
         ("what was cut counts again", |part| {
             for cycles in part.roots.iter_mut().filter_map(|root| root.cycles.as_mut()) {

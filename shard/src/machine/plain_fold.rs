@@ -3,7 +3,6 @@
 //! and a drawn few a second time. What the bills do to the state is in [`super::plain_close`].
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -12,7 +11,7 @@ use hashbrown::HashMap;
 
 use super::command::PlainBill;
 use super::fold_source::NoSource;
-use super::plain_root::PlainRoot;
+use super::plain_root::{PlainCut, PlainRoot};
 use super::query::View;
 use super::state::{Blobs, ContractVersion, SlotData};
 use crate::base::hash::Hash;
@@ -113,12 +112,12 @@ impl SlotData {
 /// Plain writers by catalogue version, cycle and version of the machine. What they have prepared serves slot after
 /// slot, and no bill depends on it.
 #[derive(Default)]
-pub struct PlainWriters(BTreeMap<(Hash, CycleId, u32), CutWriter>);
+pub struct PlainWriters(Vec<((Hash, CycleId, u32), CutWriter)>);
 
 impl PlainWriters {
     /// Forgets the numbers of the slot before, and writers that have grown large.
     fn begin_slot(&mut self) {
-        self.0.retain(|_, writer| {
+        self.0.retain_mut(|(_, writer)| {
             writer.items.clear();
             writer.writer.as_ref().map_or(0, PlainWriter::prepared) + writer.terms.len() <= PREPARED_MAX
         });
@@ -153,7 +152,12 @@ impl PlainWriters {
                 let writer = self.of(plain, blobs)?;
                 let write = || {
                     let body = writer.write(plain, sums, |metric| data.metric(metric))?;
-                    Some(PlainBill { number, body: body.bytes.map(body_hash), payable: body.payable, archive: None })
+                    Some(PlainBill {
+                        number,
+                        body: body.bytes.map(|own| own.hash()),
+                        payable: body.payable,
+                        archive: None,
+                    })
                 };
                 bills[at] = catch_unwind(AssertUnwindSafe(write)).unwrap_or_default();
             }
@@ -163,14 +167,20 @@ impl PlainWriters {
 
     fn of(&mut self, plain: &PlainRoot, blobs: &dyn Blobs) -> Result<&mut CutWriter, NoSource> {
         let (cut, cycle) = (plain.cut.as_ref().expect("a fold takes customers that are cut"), plain.until);
-        Ok(match self.0.entry((cut.catalogue_hash, cycle, cut.machine)) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(new) => {
-                let catalogue =
-                    blobs.catalogue(&cut.catalogue_hash).ok_or(NoSource::BlobMissing(cut.catalogue_hash))?;
-                new.insert(CutWriter::new(catalogue, cycle, cut.machine))
-            }
-        })
+        let is_it = |(hash, of, machine): &(Hash, CycleId, u32)| {
+            *hash == cut.catalogue_hash && (*of, *machine) == (cycle, cut.machine)
+        };
+        match self.0.iter().position(|(key, _)| is_it(key)) {
+            Some(at) => Ok(&mut self.0[at].1),
+            None => self.add(cut, cycle, blobs),
+        }
+    }
+
+    #[cold]
+    fn add(&mut self, cut: &PlainCut, cycle: CycleId, blobs: &dyn Blobs) -> Result<&mut CutWriter, NoSource> {
+        let catalogue = blobs.catalogue(&cut.catalogue_hash).ok_or(NoSource::BlobMissing(cut.catalogue_hash))?;
+        let writer = CutWriter::new(catalogue, cycle, cut.machine);
+        Ok(&mut self.0.push_mut(((cut.catalogue_hash, cycle, cut.machine), writer)).1)
     }
 }
 

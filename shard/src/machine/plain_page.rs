@@ -30,6 +30,7 @@ use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::billing::codec::body_hash;
 use crate::billing::cycle::{BillHash, CycleBills};
+use crate::billing::plain_bill::PlainBytes;
 use crate::usage::series::{Dimensions, SeriesKey};
 
 /// The rows of a page that is being filled.
@@ -166,8 +167,9 @@ impl PlainPage {
 
         let catalogue = blobs.catalogue(&cut.catalogue_hash).ok_or(NoSource::BlobMissing(cut.catalogue_hash))?;
         let mut writer = CutWriter::new(catalogue, cycle, cut.machine);
-        let body = writer.write(plain, &sums, metric).and_then(|body| body.bytes).filter(|own| body_hash(own) == hash);
-        contents.push(body.ok_or_else(|| differs(plain, cycle, row.payable, &hash))?.to_vec());
+        let body = writer.write(plain, &sums, metric).and_then(|body| body.bytes).map(PlainBytes::to_vec);
+        let body = body.filter(|own| body_hash(own) == hash);
+        contents.push(body.ok_or_else(|| differs(plain, cycle, row.payable, &hash))?);
         Ok(contents)
     }
 }

@@ -82,7 +82,11 @@ fn write_lists(data: &SlotData, put: &mut dyn FnMut(wire_state::SlotPart)) {
             dimensions,
         });
     });
-    in_parts(data.series.rows.iter(), put, |part, row| part.rows.extend([row.member, row.metric]));
+    in_parts(data.series.rows.iter(), put, |part, row| {
+        let packed = packed(&mut part.rows);
+        packed.number(row.member);
+        packed.number(row.metric);
+    });
 
     for (lane, cells) in data.counters.lanes.iter().enumerate() {
         let mut before = 0;
@@ -324,14 +328,16 @@ fn restore_series(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<()
         };
         data.series.add_thing(&mut index, catalogue, meter, &definition);
     }
-    for row in part.rows.chunks_exact(2) {
-        let (member, metric) = (row[0], row[1]);
-        if member as usize >= data.series.members.len() || metric as usize >= data.series.metrics.len() {
-            return Err("a series names an account or dimensions that are missing".to_owned());
+    for mut packed in part.rows.iter().map(|bytes| Unpacker(bytes)) {
+        while !packed.is_empty() {
+            let (member, metric): (u32, u32) = (packed.number()?, packed.number()?);
+            if member as usize >= data.series.members.len() || metric as usize >= data.series.metrics.len() {
+                return Err("a series names an account or dimensions that are missing".to_owned());
+            }
+            data.series.push_row(member, metric);
+            let root = data.series.members[member as usize].root;
+            *data.roots.series_mut(root).0 += 1;
         }
-        data.series.push_row(member, metric);
-        let root = data.series.members[member as usize].root;
-        *data.roots.series_mut(root).0 += 1;
     }
     Ok(())
 }

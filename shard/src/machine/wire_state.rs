@@ -115,9 +115,9 @@ pub struct SlotPart {
     pub members: Vec<Vec<u8>>,
     #[prost(message, repeated, tag = "8")]
     pub metrics: Vec<MeteredDimensions>,
-    /// Member and thing of each series in turn.
-    #[prost(uint32, repeated, tag = "9")]
-    pub rows: Vec<u32>,
+    /// Packed, of each series: the numbers of its member and of its dimensions.
+    #[prost(bytes = "vec", repeated, tag = "9")]
+    pub rows: Vec<Vec<u8>>,
     /// Packed: a lane, then of each of its cells the step from the series before, the sum and the records.
     #[prost(bytes = "vec", repeated, tag = "10")]
     pub cells: Vec<Vec<u8>>,

@@ -121,7 +121,7 @@ impl AccountReader<'_> {
         for (shard, roots) in by_shard {
             let asked = RosterQuery { roots, details: true, ..RosterQuery::default() };
             let part = roster::of(self.0, shard, &asked, freshness).await?;
-            newest.extend(part.rows.into_iter().filter_map(|row| Some((row.root, row.catalogue?))));
+            newest.extend(part.rows.into_iter().filter_map(|row| Some((row.root, *row.catalogue?))));
         }
         Ok(newest)
     }
@@ -173,7 +173,7 @@ impl AccountReader<'_> {
         for (shard, (roots, position)) in wanted {
             let asked = RosterQuery { roots, details: true, ..RosterQuery::default() };
             let part = roster::of(self.0, shard, &asked, Freshness::AtLeast(position.index)).await?;
-            hierarchies.extend(part.rows.into_iter().filter_map(|row| row.hierarchy));
+            hierarchies.extend(part.rows.into_iter().filter_map(|row| Some(*row.hierarchy?)));
         }
         hierarchies.sort_by(|one, other| one.customer.cmp(&other.customer));
         Ok(ListAccountsReply { customers: hierarchies, accounts: Vec::new(), next_page_token, positions })

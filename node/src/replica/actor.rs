@@ -566,7 +566,7 @@ impl Frozen for FrozenShard {
         // After this snapshot the log no longer makes the pages that it names.
         self.bills.write_queue()?;
         let mut result = Ok(());
-        self.view.write(&mut |section, bytes| {
+        Arc::unwrap_or_clone(self.view).write(&mut |section, bytes| {
             if result.is_ok() {
                 result = sink.put(section, bytes);
             }

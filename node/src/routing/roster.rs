@@ -76,9 +76,10 @@ pub struct Row {
     pub standing: CycleStage,
     /// Bills of it are on their way, or counters out of memory. Not told where plain customers are counted.
     pub is_busy: bool,
-    pub hierarchy: Option<Hierarchy>,
+    /// Details are boxed, for a bill run lists a hundred thousand rows without them.
+    pub hierarchy: Option<Box<Hierarchy>>,
     /// The newest version of its catalogue in its shard.
-    pub catalogue: Option<Version>,
+    pub catalogue: Option<Box<Version>>,
 }
 
 /// The hierarchies of one shard.
@@ -254,7 +255,7 @@ fn row(context: &Context, shard: ShardId, view: &View, own: &Root, asked: &Roste
         stage => stage,
     });
     let (hierarchy, catalogue) = match asked.details {
-        true => (Some(hierarchy(context, view, &root, shard)?), newest_catalogue(view, &root)),
+        true => (Some(Box::new(hierarchy(context, view, &root, shard)?)), newest_catalogue(view, &root).map(Box::new)),
         false => (None, None),
     };
     Ok(Row { standing, is_busy: !asked.counts_plain && own.is_busy(), hierarchy, catalogue, root })
@@ -364,8 +365,8 @@ fn part_in(shard: ShardId, part: RootsPart, asked: &RosterQuery) -> Result<Part,
     };
     let row = |row: RootRow| {
         let some = |bytes: bytes::Bytes| Some(bytes).filter(|bytes| !bytes.is_empty());
-        let hierarchy = some(row.hierarchy).map(Hierarchy::decode).transpose();
-        let catalogue = some(row.catalogue).map(Version::decode).transpose();
+        let hierarchy = some(row.hierarchy).map(Box::<Hierarchy>::decode).transpose();
+        let catalogue = some(row.catalogue).map(Box::<Version>::decode).transpose();
         Ok::<_, ApiError>(Row {
             root: AccountId::new(&row.root).map_err(|error| unreadable(error.to_string()))?,
             standing: match row.standing {

@@ -49,7 +49,9 @@ pub struct BadSnapshot {
 
 impl View {
     /// Writes the shard, part by part: header first, then each slot's parts in order.
-    pub fn write(&self, sink: &mut dyn FnMut(u32, &[u8])) {
+    ///
+    /// Each slot is let go once it is written, so that what has changed in it since is not in memory twice.
+    pub fn write(mut self, sink: &mut dyn FnMut(u32, &[u8])) {
         sink(HEADER_SECTION, &with_checksum(&self.header()));
         let told = |(producer, told): (&str, LatestEpoch)| wire_state::ToldEpoch {
             producer: producer.to_owned(),
@@ -60,8 +62,8 @@ impl View {
         for producers in told.chunks(PART_ROWS) {
             sink(EPOCHS_SECTION, &with_checksum(&wire_state::ToldEpochs { producers: producers.to_vec() }));
         }
-        for data in self.slots.values() {
-            write_slot_with_checksums(data, &mut |part| sink(u32::from(data.slot.0), part));
+        for data in std::mem::take(&mut self.slots).into_values() {
+            write_slot_with_checksums(&data, &mut |part| sink(u32::from(data.slot.0), part));
         }
         for (id, arriving) in &self.migrations.arriving {
             let (id, slots) = (*id, Some(range_to_wire(&arriving.slots)));
@@ -86,7 +88,7 @@ impl View {
     /// blake3 over the snapshot: the same on every replica at the same index.
     pub fn hash(&self) -> Hash {
         let mut hasher = blake3::Hasher::new();
-        self.write(&mut |section, bytes| {
+        self.clone().write(&mut |section, bytes| {
             hasher.update(&section.to_le_bytes());
             hasher.update(&(bytes.len() as u64).to_le_bytes());
             hasher.update(bytes);

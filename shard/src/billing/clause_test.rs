@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::case::Case;
 use crate::billing::bill::{BillBody, Source, postings};
 use crate::billing::codec::{decode, encode};
+use crate::billing::difference::difference;
 use crate::billing::explain::explain;
 use crate::billing::overview::Overview;
 
@@ -70,6 +71,22 @@ fn the_sentence_of_a_tier_comes_to_its_amount() {
         json!({"flat": "150"}),
         "150.00 USD for 100 Hrs of box at 0 each, which is 0.00 USD, and 150.00 USD by",
     );
+}
+
+#[test]
+fn a_correction_does_not_tell_a_change_as_a_level() {
+    fn check(mut clause: Value, hours: [u32; 2], expected: &str) {
+        clause["id"] = json!("c");
+        let bill = |hours| clauses(json!([clause])).usage(&[&format!("a ec2 box - {hours}")]).fold().remove(0);
+        let [before, now] = hours.map(bill);
+        let correction = difference(&now, &[&before], false).unwrap();
+        assert_eq!(sentences(&[correction]), [expected]);
+    }
+    let changed = "clause c changes what the cycle's earlier bills had for its minimum or maximum";
+    check(json!({"mechanism": "minimum", "amount": "80"}), [50, 60], &format!("-10.00 USD: {changed}"));
+    check(json!({"mechanism": "minimum", "amount": "80"}), [50, 100], &format!("-30.00 USD: {changed}"));
+    check(json!({"mechanism": "minimum", "amount": "80"}), [60, 50], &format!("10.00 USD: {changed}"));
+    check(json!({"mechanism": "maximum", "amount": "80"}), [100, 90], &format!("10.00 USD: {changed}"));
 }
 
 #[test]

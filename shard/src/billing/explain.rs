@@ -291,7 +291,14 @@ fn clause_sentence(body: &BillBody, line: &Line) -> String {
     let share = line.rate.map(Rate::percent).unwrap_or_default();
     let verb = if line.kind() == LineKind::Surcharge { "adds" } else { "takes off" };
     let tier = tier.as_ref();
+
+    // On a difference the base is a change too, so it cannot be told as how far something has come.
+    let is_change = body.difference.as_ref().is_some_and(|own| !own.earlier.is_empty());
+    let changes = |what: &str| format!("changes what the cycle's earlier bills had for {what}");
     match (line.stage, line.quantity) {
+        (Stage::Limits, None) if is_change && !*drawn => changes("its minimum or maximum"),
+        (Stage::Shortfall, None) if is_change => changes("what is missing of the year's commitment"),
+
         // Usage commitments and lines with a quantity come first.
         (Stage::UsageCommitment, quantity) => match (tier, quantity) {
             (Some(tier), quantity) => {
@@ -303,6 +310,7 @@ fn clause_sentence(body: &BillBody, line: &Line) -> String {
                 let rate = line.rate.unwrap_or_default();
                 format!("charges {quantity} units that are missing of what was committed, at {rate} each")
             }
+            (None, None) if is_change => changes("what is missing of what was committed"),
             (None, None) => format!("charges what is missing of what was committed, of which {base} was met"),
         },
         (Stage::UsageWaiver, Some(quantity)) => {
@@ -339,6 +347,7 @@ fn clause_sentence(body: &BillBody, line: &Line) -> String {
                 format!("charges {share} percent of {base} of spend{range}")
             }
             (None, _) if is_flat => "is a flat line".to_owned(),
+            (None, _) if is_change => changes("the minimum of its fee"),
             (None, _) => format!("fills the fee on {base} of spend up to its minimum"),
         },
         (Stage::Limits, None) if *drawn => {
@@ -348,9 +357,7 @@ fn clause_sentence(body: &BillBody, line: &Line) -> String {
         (Stage::Limits, None) if line.amount > Money::ZERO => {
             format!("fills {base} up to the minimum of its scope")
         }
-        (Stage::Limits, None) if is_charge => {
-            format!("takes back what had filled its scope up to its minimum; by now it comes to {base}")
-        }
+        (Stage::Limits, None) if is_charge => "takes back what had filled its scope up to its minimum".to_owned(),
         (Stage::Limits, None) => {
             format!("takes off what lies above the maximum of its scope; {base} was left of {sku} by the lines below")
         }

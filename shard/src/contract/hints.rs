@@ -4,6 +4,8 @@
 use super::document::ContractDocument;
 use super::document_scope::TierModel;
 use super::steps::Steps;
+use super::subscription::{PlanSubscription, SubscribedItem};
+use super::tax::TaxRate;
 use super::terms::{Clause, Contract, Mechanism};
 use crate::base::id::Currency;
 use crate::base::money::{Money, Quantity, Rate};
@@ -46,6 +48,11 @@ pub fn of_contract(document: &ContractDocument, catalogue: &Catalogue) -> Vec<Pr
     let mut hints = Hints::new(catalogue);
     for (index, clause) in contract.clauses.iter().enumerate() {
         hints.clause(clause, contract.plans().next().is_some(), &DocumentPath::top().key("clauses").index(index));
+    }
+    for (index, own) in contract.subscriptions.iter().enumerate() {
+        if let SubscribedItem::Plan(subscription) = &own.what {
+            hints.seats(subscription, &DocumentPath::top().key("subscriptions").index(index));
+        }
     }
     hints.problems.into_vec()
 }
@@ -138,7 +145,32 @@ impl<'c> Hints<'c> {
                 self.private_rate(clause, own.rate, &skus, path)
             }
             Mechanism::Volume(own) => self.bands(clause, &own.bands, path),
+            Mechanism::Tax(own) => own.rates.iter().for_each(|rate| self.tax(rate, &path.key("rates"))),
             _ => (),
+        }
+    }
+
+    /// Several seats of plans on which nothing goes by the seat.
+    fn seats(&mut self, own: &PlanSubscription, path: &DocumentPath) {
+        let seats = own.changes.iter().filter_map(|change| change.seats).fold(own.seats, Quantity::max);
+        let names = own.changes.iter().filter_map(|change| change.plan.as_deref()).chain([&*own.plan]);
+        let mut plans = names.flat_map(|name| self.catalogue.plan(name)).peekable();
+        let counts_seats = |plan: &Plan| {
+            plan.fees.iter().any(|fee| fee.free_seats.is_some()) || plan.allowances.iter().any(|own| own.per_seat)
+        };
+        if seats > Quantity::ONE && plans.peek().is_some() && !plans.any(counts_seats) {
+            let message = format!("{seats} seats of plan {} cost what 1 seat costs, and bring as much", own.plan);
+            self.problems.hint(path, message, "a fee or an allowance for each seat says per_seat: true");
+        }
+    }
+
+    /// A rate that looks like a share of one.
+    fn tax(&mut self, rate: &TaxRate, path: &DocumentPath) {
+        if (1..Rate::ONE.0 / 100).contains(&rate.share.0) {
+            let (tax, percent) = (EXAMPLE.share(rate.share).unwrap_or_default(), rate.share.percent());
+            let (tax, bill) = (tax.in_currency(self.currency), self.example());
+            let message = format!("tax {} is {percent} percent: {tax} on a bill of {bill}", rate.text);
+            self.problems.hint(path, message, "write 10 for a tenth");
         }
     }
 

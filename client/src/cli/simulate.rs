@@ -1,12 +1,14 @@
 //! `simulate`: bills from files alone, by the function that computes them in the cluster. No server is asked, unless
 //! the usage is what a cycle really counted, which `against` fetches.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::time::CycleId;
 use reckoner_shard::billing::bill::BillBody;
+use reckoner_shard::contract::balance::BalanceKind;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::simulate::{SimulateError, Simulation, simulate};
 use reckoner_shard::pricing::document::CatalogueDocument;
@@ -130,6 +132,11 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: Option<&Path>, out: &Ou
     let refused = refused.into_list();
     let exit = if refused.is_empty() { Exit::Ok } else { Exit::Failed };
 
+    let follows_others = cycle > chosen.contract.map_or(chosen.hierarchy.cycles.first, |own| own.effective);
+    if follows_others && billed.iter().all(|body| body.cycle >= cycle) {
+        warn_of_history(&simulated.bodies, out);
+    }
+
     if out.is_json() {
         out.json(&SimulateReport {
             customer: chosen.hierarchy.root.clone(),
@@ -147,6 +154,9 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: Option<&Path>, out: &Ou
     for body in simulated.bodies.iter().chain(&simulated.pro_forma) {
         show_bill(body, &Envelope::simulated(), arguments.by, out);
     }
+    if simulated.bodies.is_empty() {
+        out.say(&format!("nothing is due for {cycle}, so there is no bill"));
+    }
     out.say(&format!(
         "{} records counted, {} duplicate, {} of other cycles, {} refused",
         simulated.rows.counted,
@@ -155,6 +165,19 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: Option<&Path>, out: &Ou
         refused.len()
     ));
     Ok(exit)
+}
+
+/// Names what these bills take as untouched, though earlier cycles may have used it.
+fn warn_of_history(bodies: &[BillBody], out: &Out) {
+    use BalanceKind::{Credit, Discount, PoolUnits, Prepayment, Purchase, Retired, Spend, Units};
+    let keys = bodies.iter().flat_map(|body| &body.balances).map(|balance| &balance.key);
+    let lasting = keys
+        .filter(|key| [Credit, Discount, Prepayment, Purchase, Retired, Units, Spend, PoolUnits].contains(&key.kind));
+    let names: BTreeSet<&str> = lasting.map(|key| &*key.of).collect();
+    if !names.is_empty() {
+        let names = Vec::from_iter(names).join(", ");
+        out.warn(&format!("earlier cycles are taken to have used nothing of {names}; name their bills with --billed"));
+    }
 }
 
 struct ChosenDocuments<'d> {

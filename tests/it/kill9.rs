@@ -229,7 +229,7 @@ async fn a_spoilt_snapshot_falls_back() -> anyhow::Result<()> {
     process.child.wait().expect("it ends");
 
     let mut spoilt = 0;
-    for entry in fs::read_dir(&spoil).expect("a generation") {
+    for entry in fs::read_dir(spoil.join("0")).expect("its first volume") {
         let path = entry.expect("an entry").path();
         if path.is_file() {
             let mut bytes = fs::read(&path).expect("readable");

@@ -79,8 +79,10 @@ pub(crate) fn remove_dir(dir: &Path) -> io::Result<()> {
 /// Removes `dir` with files that somebody may still hold open: emptied first, they take no room.
 pub(crate) fn discard_dir(dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
-        if entry.file_type()?.is_file() {
-            File::options().write(true).open(entry.path())?.set_len(0)?;
+        match entry.file_type()? {
+            kind if kind.is_dir() => discard_dir(&entry.path())?,
+            kind if kind.is_file() => File::options().write(true).open(entry.path())?.set_len(0)?,
+            _ => (),
         }
     }
     remove_dir(dir)

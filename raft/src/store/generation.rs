@@ -1,10 +1,11 @@
-//! Snapshots in sled, a fresh database a generation: `<dir>/<group>/gen-<index>-<term>/`, and `CURRENT` beside them.
+//! Snapshots in sled, fresh databases for each generation: `<dir>/<group>/gen-<index>-<term>/`, and `CURRENT` beside
+//! them. A generation is its manifest, and the `volumes` with its pages.
 //!
 //! One database that is used again leaks disk, so none is. Every file and folder is synced before `CURRENT` names the
 //! generation. Whatever `CURRENT` does not name is removed at start-up. Pages carry a checksum of ours, the manifest a
 //! digest of them all: sled's word is not taken for it. What a full disk does to sled is told in `database`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,13 +16,12 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::formats::Formats;
-use crate::store::database::{Database, Entries, MAIN_FILE};
 use crate::store::disk::Room;
 use crate::store::files;
-use crate::store::page_cache::CacheTail;
 use crate::store::pages;
 use crate::store::removal::{REMOVING, remove_gently};
 use crate::store::snapshot::{FoundSnapshots, PageSource, SnapshotStore, SnapshotWriter, StoredSnapshot};
+use crate::store::volumes::{VolumeReader, VolumeWriter, Volumes};
 use crate::types::GroupId;
 use crate::wire;
 use crate::wire::proto::{Generations, Manifest};
@@ -29,21 +29,10 @@ use crate::wire::proto::{Generations, Manifest};
 /// Generations kept: the current one, and the one before it to fall back to. The log reaches back to the older.
 const GENERATIONS: usize = 2;
 
-/// sled's cache for one open generation. It reads pages once, in order.
-const CACHE_BYTES: u64 = 16 << 20;
-
-/// Pages in one of sled's trees. It writes a leaf again after ten insertions, and both halves when it splits that: one
-/// tree for all pages took 2.8 times their bytes in writes, and 2.6 times the processor's time.
-const TREE_PAGES: u64 = 8;
-
-/// The checksum before a page's bytes.
-const PAGE_HEADER_BYTES: usize = 4;
-
 const CURRENT: &str = "CURRENT";
 const BUILDING: &str = "building-";
 const GENERATION: &str = "gen-";
-/// The one key outside of the trees of pages.
-const MANIFEST_KEY: &[u8] = b"manifest";
+const MANIFEST: &str = "MANIFEST";
 
 /// A [`SnapshotStore`] in a directory.
 pub struct SledSnapshots {
@@ -72,8 +61,7 @@ struct Generation {
     name: String,
     manifest: Manifest,
     generations: AtomicBool,
-    /// Shared by all readers: sled opens a database once.
-    open: Mutex<Weak<Database>>,
+    volumes: Arc<Volumes>,
     room: Room,
 }
 
@@ -173,16 +161,8 @@ impl SnapshotStore for SledSnapshots {
         let number = self.inner.buildings.fetch_add(1, Ordering::Relaxed);
         let path = dir.join(format!("{BUILDING}{number}"));
         files::remove_dir(&path)?;
-        let database = Database::open(&path, CACHE_BYTES, self.inner.room.clone())?;
-        Ok(Box::new(Writer {
-            group,
-            store: self.inner.clone(),
-            database: Some(database),
-            cached: fs::File::open(path.join(MAIN_FILE)).ok().map(|file| (file, CacheTail::behind(0))),
-            path: Some(path),
-            pages: 0,
-            value: Vec::new(),
-        }))
+        let volumes = Some(VolumeWriter::begin(&path, self.inner.room.clone())?);
+        Ok(Box::new(Writer { group, store: self.inner.clone(), volumes, path: Some(path) }))
     }
 
     fn adopt(&self, group: GroupId, snapshot: &Arc<dyn StoredSnapshot>) -> io::Result<()> {
@@ -261,10 +241,6 @@ fn write_current(dir: &Path, formats: &Formats, generations: &[Arc<Generation>])
     files::replace(dir, CURRENT, &wire::record_out(formats, &current))
 }
 
-fn tree_of(page: u64) -> [u8; 8] {
-    (page / TREE_PAGES).to_be_bytes()
-}
-
 fn index_of(manifest: &Manifest) -> Option<u64> {
     manifest.position.as_ref().map(|position| position.index)
 }
@@ -273,51 +249,28 @@ fn index_of(manifest: &Manifest) -> Option<u64> {
 struct Writer {
     group: GroupId,
     store: Arc<Inner>,
-    database: Option<Database>,
-    /// The database's file. It only grows here, and is flushed every megabyte.
-    cached: Option<(fs::File, CacheTail)>,
-    /// Present until finished.
+    /// Both are present until it is finished.
+    volumes: Option<VolumeWriter>,
     path: Option<PathBuf>,
-    pages: u64,
-    /// Room for a page behind its checksum, used again for each.
-    value: Vec<u8>,
-}
-
-impl Writer {
-    fn database(&self) -> io::Result<&Database> {
-        self.database.as_ref().ok_or_else(|| io::Error::other("the snapshot is finished"))
-    }
 }
 
 impl SnapshotWriter for Writer {
     fn page(&mut self, page: &[u8]) -> io::Result<()> {
-        self.value.clear();
-        self.value.extend_from_slice(&crc32c::crc32c(page).to_le_bytes());
-        self.value.extend_from_slice(page);
-        self.database()?.insert_in(&tree_of(self.pages), &self.pages.to_be_bytes(), &self.value)?;
-        self.pages += 1;
-        if let Some((file, tail)) = &mut self.cached {
-            tail.trim(file, file.metadata()?.len());
-        }
-        Ok(())
+        self.volumes.as_mut().ok_or_else(finished)?.page(page)
     }
 
     fn finish(mut self: Box<Self>, manifest: Manifest) -> io::Result<Arc<dyn StoredSnapshot>> {
         self.store.formats.check(manifest.format, "the snapshot")?;
         let position = manifest.position.unwrap_or_default();
-        // Last: a generation without it was not finished.
-        self.database()?.insert(MANIFEST_KEY, &wire::record_out(&self.store.formats, &manifest))?;
-        self.database()?.flush()?;
-        drop(self.database.take());
-        let built = self.path.take().ok_or_else(|| io::Error::other("the snapshot is finished"))?;
-        let moved = self.store.publish(self.group, &built, &position);
-        if moved.is_err() {
-            // Given back, so that dropping this removes it.
-            self.path = Some(built);
-        }
-        let (path, name) = moved?;
-        let (generations, open, room) = (AtomicBool::new(false), Mutex::default(), self.store.room.clone());
-        let generation = Arc::new(Generation { path, name, manifest, generations, open, room });
+        self.volumes.take().ok_or_else(finished)?.finish()?;
+        let built = self.path.as_ref().ok_or_else(finished)?;
+        fs::write(built.join(MANIFEST), wire::record_out(&self.store.formats, &manifest))?;
+        let (path, name) = self.store.publish(self.group, built, &position)?;
+        self.path = None;
+
+        let (generations, room) = (AtomicBool::new(false), self.store.room.clone());
+        let volumes = Volumes::new(&path, room.clone());
+        let generation = Arc::new(Generation { path, name, manifest, generations, volumes, room });
         let mut state = self.store.state.lock();
         let generations = state.entry(self.group).or_default();
         generations.finished.push(Arc::downgrade(&generation));
@@ -325,8 +278,12 @@ impl SnapshotWriter for Writer {
     }
 }
 
+fn finished() -> io::Error {
+    io::Error::other("the snapshot is finished")
+}
+
 impl Inner {
-    /// Makes a finished database durable and gives it its name.
+    /// Makes a finished generation durable and gives it its name.
     fn publish(
         &self,
         group: GroupId,
@@ -352,7 +309,7 @@ impl Inner {
 
 impl Drop for Writer {
     fn drop(&mut self) {
-        drop(self.database.take());
+        drop(self.volumes.take());
         if let Some(path) = self.path.take()
             && let Err(error) = remove_gently(&path, &self.store.room)
         {
@@ -368,23 +325,17 @@ impl Generation {
         if !path.is_dir() {
             return Err(missing("the folder is missing"));
         }
-        let database = Arc::new(Database::open(&path, CACHE_BYTES, store.room.clone())?);
-        let record = database.get(MANIFEST_KEY)?.ok_or_else(|| missing("it has no manifest: it was not finished"))?;
+        let record = match fs::read(path.join(MANIFEST)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(missing("it has no manifest")),
+            read => read.map_err(|error| io::Error::new(files::kind_of(&error), error))?,
+        };
         let manifest: Manifest = wire::record_in(&store.formats, &record, "the manifest")?;
         store.formats.check(manifest.format, "the snapshot")?;
-        pages::verify(&manifest, Box::new(DatabasePages::new(database, &manifest, None)))?;
-        let (generations, open, room) = (AtomicBool::new(true), Mutex::default(), store.room.clone());
-        Ok(Self { path, name, manifest, generations, open, room })
-    }
 
-    fn database(&self) -> io::Result<Arc<Database>> {
-        let mut open = self.open.lock();
-        if let Some(database) = open.upgrade() {
-            return Ok(database);
-        }
-        let database = Arc::new(Database::open(&self.path, CACHE_BYTES, self.room.clone())?);
-        *open = Arc::downgrade(&database);
-        Ok(database)
+        let (room, volumes) = (store.room.clone(), Volumes::new(&path, store.room.clone()));
+        let reader = volumes.read(manifest.page_count)?;
+        pages::verify(&manifest, Box::new(GenerationPages { reader, _held: None }))?;
+        Ok(Self { path, name, manifest, generations: AtomicBool::new(true), volumes, room })
     }
 }
 
@@ -401,7 +352,8 @@ impl StoredSnapshot for StoredGeneration {
     }
 
     fn pages(&self) -> io::Result<Box<dyn PageSource>> {
-        Ok(Box::new(DatabasePages::new(self.0.database()?, &self.0.manifest, Some(self.0.clone()))))
+        let reader = self.0.volumes.read(self.0.manifest.page_count)?;
+        Ok(Box::new(GenerationPages { reader, _held: Some(self.0.clone()) }))
     }
 }
 
@@ -415,48 +367,15 @@ impl Drop for Generation {
     }
 }
 
-/// Pages in the order of their numbers, each checked.
-struct DatabasePages {
-    next: u64,
-    count: u64,
-    /// Opening a tree that is missing would make it.
-    trees: BTreeSet<sled::IVec>,
-    // Before what it reads from, so that it goes first.
-    of_tree: Option<Entries>,
-    database: Arc<Database>,
+/// A reader that keeps its generation on disk.
+struct GenerationPages {
+    // Before the generation, so that it is closed before that is removed.
+    reader: VolumeReader,
     _held: Option<Arc<Generation>>,
 }
 
-impl DatabasePages {
-    fn new(database: Arc<Database>, manifest: &Manifest, held: Option<Arc<Generation>>) -> Self {
-        Self { next: 0, count: manifest.page_count, trees: database.trees(), of_tree: None, database, _held: held }
-    }
-}
-
-impl PageSource for DatabasePages {
+impl PageSource for GenerationPages {
     fn next(&mut self) -> io::Result<Option<Bytes>> {
-        let damaged = |what: String| Err(io::Error::new(io::ErrorKind::InvalidData, what));
-        let number = self.next;
-        if number == self.count {
-            return Ok(None);
-        }
-        if number.is_multiple_of(TREE_PAGES) {
-            let tree = self.trees.get(&tree_of(number)[..]);
-            self.of_tree = tree.map(|tree| self.database.entries_in(tree)).transpose()?;
-        }
-        let found = self.of_tree.as_mut().map_or(Ok(None), |pages| self.database.next(pages))?;
-        let Some((_, value)) = found.filter(|(key, _)| key[..] == number.to_be_bytes()) else {
-            return damaged(format!("page {number} is missing"));
-        };
-        if value.len() < PAGE_HEADER_BYTES {
-            return damaged(format!("page {number} is too short"));
-        }
-        let (header, page) = value.split_at(PAGE_HEADER_BYTES);
-        let found = crc32c::crc32c(page).to_le_bytes();
-        if header != found {
-            return damaged(format!("page {number} fails its checksum"));
-        }
-        self.next += 1;
-        Ok(Some(Bytes::copy_from_slice(page)))
+        self.reader.next()
     }
 }

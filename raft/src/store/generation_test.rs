@@ -12,6 +12,7 @@ use crate::machine::{ChunkSink, ChunkSource};
 use crate::store::generation::SledSnapshots;
 use crate::store::pages::{ChunkReader, PAGE_BYTES, PageWriter};
 use crate::store::snapshot::{SnapshotStore, StoredSnapshot};
+use crate::store::volumes::VOLUME_PAGES;
 use crate::types::GroupId;
 use crate::wire::proto::LogPosition;
 
@@ -90,6 +91,40 @@ fn chunks_come_back_as_they_were_put() {
 }
 
 #[test]
+fn a_large_one_lies_in_volumes_and_is_good_only_with_each_in_its_place() {
+    // A chunk and its frame fill a page, so these end with the first volume, and just behind it.
+    let dir = tempfile::tempdir().expect("a directory");
+    let store = SledSnapshots::open(dir.path(), Formats::default()).expect("opened");
+    let page = |number: u64| (number as u32, Bytes::from(vec![number as u8; PAGE_BYTES - 8]));
+    for (index, pages, volumes) in [(1, VOLUME_PAGES, 1), (2, VOLUME_PAGES + 1, 2)] {
+        let chunks: Chunks = (0..pages).map(page).collect();
+        let snapshot = write(&store, index, &chunks);
+        store.adopt(GROUP, &snapshot).expect("adopted");
+        let folder = dir.path().join("3").join(snapshot.name());
+        assert_eq!(
+            (snapshot.manifest().page_count, fs::read_dir(folder).expect("listed").count()),
+            (pages, volumes + 1)
+        );
+
+        // Another reader stays in the first volume meanwhile.
+        let mut slow = ChunkReader::new(snapshot.pages().expect("opened"));
+        assert!(read(snapshot.as_ref()) == chunks && slow.next().expect("sound") == Some(page(0)));
+    }
+    drop(store);
+    assert_eq!(load(dir.path()), (vec![2, 1], 0));
+
+    type Damage = fn(&Path);
+    let lose: Damage = |volume| fs::remove_dir_all(volume).expect("removed");
+    let repeat: Damage = |volume| copy_tree(&volume.with_file_name("0"), volume);
+    for damages in [&[lose][..], &[lose, repeat]] {
+        let damaged = tempfile::tempdir().expect("a directory");
+        copy_tree(dir.path(), damaged.path());
+        damages.iter().for_each(|damage| damage(&damaged.path().join("3/gen-2-2/1")));
+        assert_eq!(load(damaged.path()), (vec![1], 1));
+    }
+}
+
+#[test]
 fn two_generations_are_kept_and_nothing_else() {
     let dir = tempfile::tempdir().expect("a directory");
     let store = SledSnapshots::open(dir.path(), Formats::default()).expect("opened");
@@ -154,16 +189,7 @@ fn a_kill_between_the_steps_leaves_the_last_adopted() {
             std::mem::forget(write(store, 30, &chunks(3)));
             fs::write(dir.join("3/CURRENT.new"), b"half a").expect("written");
         }),
-        ("before the oldest is removed", |_, dir| {
-            let (from, to) = (dir.join("3/gen-10-2"), dir.join("3/gen-5-2"));
-            fs::create_dir(&to).expect("made");
-            for entry in fs::read_dir(from).expect("readable") {
-                let path = entry.expect("readable").path();
-                if path.is_file() {
-                    fs::copy(&path, to.join(path.file_name().expect("named"))).expect("copied");
-                }
-            }
-        }),
+        ("before the oldest is removed", |_, dir| copy_tree(&dir.join("3/gen-10-2"), &dir.join("3/gen-5-2"))),
     ];
 
     for (when, step) in steps {
@@ -202,7 +228,7 @@ fn a_damaged_generation_falls_back_to_the_older() {
     // The cases flip bytes, truncate the file, remove the folder or empty it.
     type Damage = fn(&Path);
     let spoil: Damage = |generation| {
-        let path = generation.join("db");
+        let path = generation.join("0/db");
         let mut bytes = fs::read(&path).expect("readable");
         let middle = bytes.len() / 2;
         for byte in &mut bytes[middle..middle + 64] {
@@ -211,7 +237,7 @@ fn a_damaged_generation_falls_back_to_the_older() {
         fs::write(path, bytes).expect("written");
     };
     let cut: Damage = |generation| {
-        let file = fs::OpenOptions::new().write(true).open(generation.join("db")).expect("writable");
+        let file = fs::OpenOptions::new().write(true).open(generation.join("0/db")).expect("writable");
         let length = file.metadata().expect("readable").len();
         file.set_len(length / 2).expect("cut");
     };
@@ -220,8 +246,9 @@ fn a_damaged_generation_falls_back_to_the_older() {
         fs::remove_dir_all(generation).expect("removed");
         fs::create_dir(generation).expect("made");
     };
+    let unlist: Damage = |generation| fs::write(generation.join("MANIFEST"), b"").expect("written");
 
-    for (what, damage) in [("spoilt", spoil), ("cut", cut), ("lost", lose), ("empty", empty)] {
+    for (what, damage) in [("spoilt", spoil), ("cut", cut), ("lost", lose), ("empty", empty), ("manifest", unlist)] {
         let dir = tempfile::tempdir().expect("a directory");
         let store = SledSnapshots::open(dir.path(), Formats::default()).expect("opened");
         adopt(&store, 10, &chunks(1));

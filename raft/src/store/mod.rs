@@ -16,6 +16,7 @@ mod record;
 mod removal;
 pub mod snapshot;
 mod tail;
+mod volumes;
 mod writer;
 
 #[cfg(test)]

@@ -38,6 +38,11 @@ impl CacheTail {
     }
 }
 
+/// Lets a whole file go that is on disk.
+pub(super) fn evict_all(file: &File) {
+    evict(file, 0, file.metadata().map_or(0, |own| own.len()));
+}
+
 #[cfg(target_os = "linux")]
 fn evict(file: &File, begin: u64, bytes: u64) {
     // A system that refuses only keeps more cached.

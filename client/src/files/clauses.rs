@@ -111,6 +111,6 @@ mod tests {
         check("{id: c, mechanism: percent, shade: 1}", "33", "unknown field 'shade'");
         check("{id: c, mechanism: credits, amount: 1}", "24", "did you mean 'credit'?");
         check("{id: c, amount: 1}", "6", "missing field 'mechanism'");
-        check("{id: c, mechanism: credit, amount: 1, priority: high}", "53", "expected u32");
+        check("{id: c, mechanism: credit, amount: 1, priority: high}", "53", "'high' is not a whole number");
     }
 }

@@ -115,9 +115,23 @@ pub fn parse(source: &Arc<Source>) -> Result<Vec<Node>, Finding> {
             None => message,
         };
         let message = message.replace(", set DuplicateKeyPolicy in Options if acceptable", "");
-        Finding::error(source, span, message)
+        let split =
+            span.as_ref().filter(|_| message.starts_with("duplicate")).and_then(|key| split_number(source, key));
+        split.unwrap_or_else(|| Finding::error(source, span, message))
     })?;
     Ok(spanned.into_iter().map(|raw| raw.node(text)).filter(|node| node.kind != Kind::Null).collect())
+}
+
+/// The finding for a key that is the rest of a number: YAML reads `{amount: 1,000}` as `amount: 1` and a key `000`.
+pub(super) fn split_number(source: &Arc<Source>, key: &Range<usize>) -> Option<Finding> {
+    let is_of_number = |letter: char| letter.is_ascii_digit() || matches!(letter, ',' | '.');
+    let (before, rest) = source.text.split_at_checked(key.start)?;
+    let (first, last) = (before.trim_end_matches(is_of_number), rest.trim_start_matches(is_of_number));
+    let number = source.text[first.len()..source.text.len() - last.len()].trim_end_matches(',');
+    let has_digits_around = before.strip_suffix(',')?.ends_with(|own: char| own.is_ascii_digit())
+        && rest.starts_with(|own: char| own.is_ascii_digit());
+    let message = format!("'{number:.40}' has a comma, which ends a value within {{ }}; write it like 1200 or 12.5");
+    has_digits_around.then(|| Finding::error(source, Some(first.len()..first.len() + number.len()), message))
 }
 
 /// Byte range of a location; the parser always counts characters, and bytes only sometimes.

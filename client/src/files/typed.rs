@@ -14,7 +14,7 @@ use serde::de::{
 use serde::forward_to_deserialize_any;
 
 use super::finding::{Finding, Source};
-use super::tree::{Kind, Node};
+use super::tree::{Kind, Node, split_number};
 
 /// Reads a document as a `T`. The type of each field says whether a scalar is a text or a number, so `T` has no tagged
 /// or flattened parts: serde would read these before it knows their types. [`super::clauses`] does without.
@@ -44,6 +44,9 @@ impl ReadError {
             let known: Vec<String> = quoted.map(str::to_owned).collect();
             // An enum that serde buffers loses the place: the word itself is still in the tree.
             let span = if text_at(source, &span) == word { span } else { find(node, &word).unwrap_or(span) };
+            if let Some(finding) = split_number(source, &span) {
+                return finding;
+            }
             let message = self.message.replace('`', "'");
             let finding = Finding::error(source, Some(span), message);
             return match SpellChecker::default().nearest(&word, known.iter().map(String::as_str)) {
@@ -117,9 +120,12 @@ impl<'n> Reader<'n> {
             Kind::Plain(text) => match (text.parse::<u64>(), text.parse::<i64>()) {
                 (Ok(number), _) => visitor.visit_u64(number),
                 (_, Ok(number)) => visitor.visit_i64(number),
-                _ => Err(self.wrong(&visitor)),
+                _ => Err(de::Error::custom(format!("'{text:.40}' is not a whole number; write it like 3"))),
             },
-            _ => Err(self.wrong(&visitor)),
+            Kind::Quoted(text) => {
+                Err(de::Error::custom(format!("'{text:.40}' is a text; write a whole number without quotes")))
+            }
+            _ => Err(self.wrong(&"a whole number")),
         };
         self.placed(result)
     }
@@ -153,7 +159,7 @@ impl<'de> Deserializer<'de> for Reader<'_> {
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadError> {
         match &self.node.kind {
             Kind::Plain(text) if text == "true" || text == "false" => self.placed(visitor.visit_bool(text == "true")),
-            _ => self.placed(Err(self.wrong(&visitor))),
+            _ => self.placed(Err(self.wrong(&"true or false, without quotes"))),
         }
     }
 
@@ -336,6 +342,21 @@ mod tests {
     }
 
     #[test]
+    fn a_comma_in_a_number_is_not_told_as_a_key() {
+        let told = |text: &str| {
+            let source = source(text);
+            parse(&source).and_then(|nodes| read::<Price>(&source, &nodes[0])).unwrap_err().to_string()
+        };
+        for number in ["1,000", "0,5", "1,000,000", "1.200,50", "1,200.50"] {
+            let told = told(&format!("{{rate: {number}, id: a}}"));
+            assert!(told.starts_with("p.yaml:1:8: ") && told.contains(&format!("'{number}' has a comma")), "{told}");
+        }
+        for text in ["{id: a, rate: 1, 5}", "{rate: 1,rats: 2}", "{id: a,5}"] {
+            assert!(told(text).contains("unknown field"), "{text}");
+        }
+    }
+
+    #[test]
     fn a_mistake_is_shown_where_it_is() {
         fn check(text: &str, expected: &str) {
             let finding = price(text).unwrap_err();
@@ -353,7 +374,8 @@ mod tests {
         );
         check(
             "id: a\nblocks: 1.5\n",
-            "error: invalid type: string \"1.5\", expected u32\n --> p.yaml:2:9\n  |\n2 | blocks: 1.5\n  |         ^^^\n",
+            "error: '1.5' is not a whole number; write it like 3\n --> p.yaml:2:9\n  |\n\
+             2 | blocks: 1.5\n  |         ^^^\n",
         );
         check("rate: 1\n", "error: missing field 'id'\n --> p.yaml:1:1\n  |\n1 | rate: 1\n  | ^^^^\n");
         check(

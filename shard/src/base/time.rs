@@ -100,9 +100,15 @@ impl FromStr for Timestamp {
         if let Some(date) = (value.len() == 10).then(|| value.parse::<Date>().ok()).flatten() {
             return Self::of_date(date);
         }
-        Self::parse(value).map_err(|error| match value.parse::<CycleId>() {
-            Ok(_) => BadId::BadForm { kind: "day", value: value.to_owned(), example: "2024-09-18" },
-            Err(_) => error,
+
+        // Who writes 2024-09, 09/18/2024 or 18.9.2024 means a day, and is not shown a time.
+        let is_separator = |letter: char| matches!(letter, '-' | '/' | '.');
+        let means_day = value.len() <= 10
+            && value.contains(is_separator)
+            && value.chars().all(|letter| letter.is_ascii_digit() || is_separator(letter));
+        Self::parse(value).map_err(|error| match means_day {
+            true => BadId::BadForm { kind: "day", value: value.to_owned(), example: "2024-09-18" },
+            false => error,
         })
     }
 }
@@ -305,6 +311,14 @@ as_text!(CycleOrDay, "cycle or day", {"type": "string", "pattern": "^[0-9]{4}-[0
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_day_in_another_form_is_shown_a_day() {
+        for text in ["2024-09", "09/18/2024", "2024/09/18", "18.9.2024", "2024-02-30"] {
+            let told = text.parse::<Timestamp>().unwrap_err().to_string();
+            assert_eq!(told, format!("'{text}' is not a day; write it like 2024-09-18"));
+        }
+    }
 
     #[test]
     fn cycles_are_calendar_months() {

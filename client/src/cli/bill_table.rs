@@ -136,6 +136,9 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
     // What bills remember for later ones, how charges were paid and taxed, is in JSON alone.
     let is_shown =
         |balance: &&BalanceView| balance.name.kind == BalanceKind::PoolUnits || !balance.name.is_of_catalogue();
+    if body.difference.is_some() && body.lines.is_empty() && !body.balances.is_empty() {
+        out.line("no charge changes: this bill only notes what is used of balances");
+    }
     for balance in view.balances.iter().filter(is_shown) {
         let (before, change) = (balance.before.digits(currency), balance.change.digits(currency));
         out.line(&format!("balance {}: {before} used before, {change} by this bill", balance.name));

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reckoner_client::client::Client;
+use reckoner_client::invoice::fetch::InvoiceReader;
 use reckoner_client::proto::{AllowanceRequest, BillForm, RefundRequest, SubscriptionRequest};
+use reckoner_client::task::Offload;
 use reckoner_node::base::clock::ManualClock;
 use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::id::AccountId;
@@ -70,6 +72,15 @@ async fn a_change_costs_what_its_preview_said() -> anyhow::Result<()> {
     client.refund(&root, refund).await?;
     assert_eq!(client.change_subscription(&root, request("time", "end 21")).await?.due, "-10.00");
     assert_eq!(estimate(&client, &root).await?, "-10".parse()?);
+
+    // A credit note names the bill that has charged the days which it gives back, and that bill names none.
+    let credit_note = client.issue(&root, cycle).await?.bills.pop().expect("a bill").number;
+    let reader = InvoiceReader::new(client.clone(), Offload::in_place());
+    assert_eq!(
+        (&*credit_note, reader.one(&root, &credit_note).await?.amended()),
+        ("time-0003", vec!["time-0001".into()])
+    );
+    assert!(reader.one(&root, "time-0001").await?.amended().is_empty());
 
     // 2 seats for 10 days and 5 for 20 are 4 for the month, and each brings 100 calls.
     let (root, customer) = (AccountId::new("seats")?, "seats".to_owned());

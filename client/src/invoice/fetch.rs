@@ -1,13 +1,15 @@
 //! Reads issued bills from the cluster, with the versions of catalogue and contract that they name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::time::Timestamp;
+use reckoner_shard::base::money::Money;
+use reckoner_shard::base::time::{CycleId, Period, Timestamp};
+use reckoner_shard::billing::bill::{Line, Source};
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
@@ -34,7 +36,45 @@ impl InvoiceReader {
     pub async fn one(&self, customer: &AccountId, number: &str) -> Result<Invoice, Error> {
         let request = ShowBillsRequest { number: number.to_owned(), ..ShowBillsRequest::default() };
         let found = self.all(customer, request).await?.pop();
-        found.ok_or_else(|| Error::invalid(format!("'{customer}' has no bill {number}; list its bills")))
+        let mut invoice =
+            found.ok_or_else(|| Error::invalid(format!("'{customer}' has no bill {number}; list its bills")))?;
+        invoice.returns_of = self.bills_that_charged(customer, &invoice).await?;
+        Ok(invoice)
+    }
+
+    /// For each fee of which a bill gives days back, the payer's latest bill before it that charged those days.
+    async fn bills_that_charged(&self, customer: &AccountId, invoice: &Invoice) -> Result<Vec<String>, Error> {
+        let (body, mut found) = (&invoice.body, Vec::new());
+        let is_open = |line: &&Line| !body.lines.iter().any(|own| charges(own, line));
+        let mut returned: Vec<&Line> =
+            body.lines.iter().filter(|line| returned_period(line).is_some()).filter(is_open).collect();
+        let Some(since) = returned.iter().filter_map(|line| Some(returned_period(line)?.from)).min() else {
+            return Ok(found);
+        };
+
+        // No fee is charged before the cycle in which its period begins.
+        let (listed, first) =
+            (self.client.list_bills(customer, Some(&body.payer), None).await?, invoice.calendar.cycle_of(since));
+        let is_wanted = |cycle: &CycleId| (first..=body.cycle).contains(cycle);
+        let cycles: BTreeSet<CycleId> =
+            listed.iter().filter_map(|own| own.cycle.parse().ok()).filter(is_wanted).collect();
+        for cycle in cycles.into_iter().rev() {
+            let request =
+                ShowBillsRequest { payer: body.payer.to_string(), cycle: cycle.to_string(), ..Default::default() };
+            let mut earlier = self.alone(customer, request).await?;
+            earlier.retain(|own| place(&own.number) < place(&invoice.number));
+            earlier.sort_by(|one, other| place(&other.number).cmp(&place(&one.number)));
+            for bill in earlier {
+                let before = returned.len();
+                returned.retain(|line| !bill.body.lines.iter().any(|own| charges(own, line)));
+                found.extend((returned.len() < before).then_some(bill.number));
+            }
+            if returned.is_empty() {
+                break;
+            }
+        }
+        found.sort_by(|one, other| place(one).cmp(&place(other)));
+        Ok(found)
     }
 
     /// A customer's bills that a request finds, each with what it says of the bill that it changes.
@@ -81,6 +121,7 @@ impl InvoiceReader {
                     seller: Arc::default(),
                     follows: None,
                     refunds: None,
+                    returns_of: Vec::new(),
                 });
             }
             Ok(invoices)
@@ -103,6 +144,30 @@ impl InvoiceReader {
         self.sellers.lock().insert(hash, seller.clone());
         Ok(seller)
     }
+}
+
+/// The period of the fee that a line gives days of back.
+fn returned_period(line: &Line) -> Option<&Period> {
+    match &line.source {
+        Source::Fee { of, .. } if line.amount < Money::ZERO => Some(of),
+        _ => None,
+    }
+}
+
+/// Whether a line charges days of the fee that `returned` gives back.
+fn charges(line: &Line, returned: &Line) -> bool {
+    match (&line.source, &returned.source) {
+        (
+            Source::Fee { fee, subscription, part, .. },
+            Source::Fee { fee: its_fee, subscription: its, part: days, .. },
+        ) => line.amount > Money::ZERO && (fee, subscription) == (its_fee, its) && part.overlaps(days),
+        _ => false,
+    }
+}
+
+/// Orders the numbers of one payer's bills, which get longer after 9999.
+fn place(number: &str) -> (usize, &str) {
+    (number.len(), number)
 }
 
 fn contract(

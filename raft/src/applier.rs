@@ -75,7 +75,11 @@ impl ApplierShared {
     /// Makes `stored` the current snapshot unless a newer one came meanwhile.
     pub fn advance_current(&self, stored: Arc<dyn StoredSnapshot>) {
         let mut current = self.current.lock();
-        if current.as_ref().map(index_of) < Some(index_of(&stored)) {
+        let gives_way = |own: &Arc<dyn StoredSnapshot>| match own.is_damaged() {
+            true => index_of(own) <= index_of(&stored),
+            false => index_of(own) < index_of(&stored),
+        };
+        if current.as_ref().is_none_or(gives_way) {
             *current = Some(stored);
             *self.current_since.lock() = Instant::now();
         }

@@ -303,14 +303,14 @@ impl Group {
         let Some(index) = view.applied.map(|id| id.index) else {
             return Ok(());
         };
-        let before = self.current_index();
-        if before >= Some(index) {
+        if self.current_index() >= Some(index) {
             return Ok(());
         }
 
         let store = self.inner.snapshots.clone();
         let write = move || applier::write_view(group, store.as_ref(), writer, view);
         let stored = on_worker(self.inner.workers.as_ref(), write).await.map_err(Error::of_disk)?;
+        let before = self.current_index().filter(|before| *before < index);
         self.inner.shared.advance_current(stored);
         self.note_snapshot(index).await?;
         match before {
@@ -366,8 +366,14 @@ impl Group {
         }
     }
 
+    /// Whether a reader has met damage in the current snapshot.
+    pub(crate) fn is_snapshot_damaged(&self) -> bool {
+        self.inner.shared.current.lock().as_ref().is_some_and(|own| own.is_damaged())
+    }
+
+    /// A damaged snapshot counts as none: it spares no new one, and the log is not purged through it.
     fn current_index(&self) -> Option<u64> {
-        self.inner.shared.current.lock().as_ref().and_then(index_of)
+        self.inner.shared.current.lock().as_ref().filter(|own| !own.is_damaged()).and_then(index_of)
     }
 
     /// Tells openraft of the snapshot on disk and waits until it has noted it.

@@ -471,7 +471,8 @@ async fn keep(host: std::sync::Weak<Inner>) {
             let due = bytes >= log_bytes
                 || work >= replay.max(record.took)
                 || record.since.elapsed() >= interval && bytes >= least
-                || pinned.contains(&group.id());
+                || pinned.contains(&group.id())
+                || group.is_snapshot_damaged();
             if !due || group.status().role == Role::Stopped {
                 continue;
             }

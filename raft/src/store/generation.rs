@@ -62,6 +62,8 @@ struct Generation {
     manifest: Manifest,
     generations: AtomicBool,
     volumes: Arc<Volumes>,
+    /// Set by the first reader that meets damage.
+    is_damaged: AtomicBool,
     room: Room,
 }
 
@@ -169,8 +171,9 @@ impl SnapshotStore for SledSnapshots {
         let mut state = self.inner.state.lock();
         let generations = state.entry(group).or_default();
         let index = index_of(snapshot.manifest());
-        let newest = generations.current.first().map(|g| index_of(&g.manifest));
-        if newest >= Some(index) {
+        let is_damaged = |own: &Arc<Generation>| own.is_damaged.load(Ordering::SeqCst);
+        let (mut older, mut current): (Vec<_>, Vec<_>) = generations.current.iter().cloned().partition(is_damaged);
+        if current.first().map(|g| index_of(&g.manifest)) >= Some(index) {
             return Ok(());
         }
         let generation = generations
@@ -179,9 +182,8 @@ impl SnapshotStore for SledSnapshots {
             .filter_map(Weak::upgrade)
             .find(|generation| generation.name == snapshot.name())
             .ok_or_else(|| io::Error::other(format!("{} was not made by this store", snapshot.name())))?;
-        let mut current = generations.current.clone();
         current.insert(0, generation);
-        let older = current.split_off(current.len().min(GENERATIONS));
+        older.extend(current.split_off(current.len().min(GENERATIONS)));
         write_current(&self.inner.group_dir(group), &self.inner.formats, &current)?;
         current[0].generations.store(true, Ordering::SeqCst);
         generations.current = current;
@@ -269,8 +271,8 @@ impl SnapshotWriter for Writer {
         self.path = None;
 
         let (generations, room) = (AtomicBool::new(false), self.store.room.clone());
-        let volumes = Volumes::new(&path, room.clone());
-        let generation = Arc::new(Generation { path, name, manifest, generations, volumes, room });
+        let (volumes, is_damaged) = (Volumes::new(&path, room.clone()), AtomicBool::new(false));
+        let generation = Arc::new(Generation { path, name, manifest, generations, volumes, is_damaged, room });
         let mut state = self.store.state.lock();
         let generations = state.entry(self.group).or_default();
         generations.finished.push(Arc::downgrade(&generation));
@@ -334,8 +336,15 @@ impl Generation {
 
         let (room, volumes) = (store.room.clone(), Volumes::new(&path, store.room.clone()));
         let reader = volumes.read(manifest.page_count)?;
-        pages::verify(&manifest, Box::new(GenerationPages { reader, _held: None }))?;
-        Ok(Self { path, name, manifest, generations: AtomicBool::new(true), volumes, room })
+        pages::verify(&manifest, Box::new(GenerationPages { reader, held: None }))?;
+        let (generations, is_damaged) = (AtomicBool::new(true), AtomicBool::new(false));
+        Ok(Self { path, name, manifest, generations, volumes, is_damaged, room })
+    }
+
+    fn note(&self, error: &io::Error) {
+        if error.kind() == io::ErrorKind::InvalidData && !self.is_damaged.swap(true, Ordering::SeqCst) {
+            tracing::error!(path = %self.path.display(), %error, "a snapshot is damaged; its group writes another");
+        }
     }
 }
 
@@ -352,8 +361,12 @@ impl StoredSnapshot for StoredGeneration {
     }
 
     fn pages(&self) -> io::Result<Box<dyn PageSource>> {
-        let reader = self.0.volumes.read(self.0.manifest.page_count)?;
-        Ok(Box::new(GenerationPages { reader, _held: Some(self.0.clone()) }))
+        let reader = self.0.volumes.read(self.0.manifest.page_count).inspect_err(|error| self.0.note(error))?;
+        Ok(Box::new(GenerationPages { reader, held: Some(self.0.clone()) }))
+    }
+
+    fn is_damaged(&self) -> bool {
+        self.0.is_damaged.load(Ordering::SeqCst)
     }
 }
 
@@ -367,15 +380,15 @@ impl Drop for Generation {
     }
 }
 
-/// A reader that keeps its generation on disk.
+/// A reader that keeps its generation on disk, and tells it of damage.
 struct GenerationPages {
     // Before the generation, so that it is closed before that is removed.
     reader: VolumeReader,
-    _held: Option<Arc<Generation>>,
+    held: Option<Arc<Generation>>,
 }
 
 impl PageSource for GenerationPages {
     fn next(&mut self) -> io::Result<Option<Bytes>> {
-        self.reader.next()
+        self.reader.next().inspect_err(|error| self.held.iter().for_each(|held| held.note(error)))
     }
 }

@@ -37,6 +37,11 @@ pub trait StoredSnapshot: Send + Sync {
 
     /// Its pages in order. Each is checked against its own checksum as it is read.
     fn pages(&self) -> io::Result<Box<dyn PageSource>>;
+
+    /// Whether a reader has met damage in it. Its group then writes another, and the store keeps the one before it.
+    fn is_damaged(&self) -> bool {
+        false
+    }
 }
 
 /// Gives the pages of a snapshot back.
@@ -75,7 +80,7 @@ pub trait SnapshotStore: Send + Sync + 'static {
     /// [`io::ErrorKind::StorageFull`] where that does not fit the disk now: nothing was begun.
     fn begin(&self, group: GroupId, bytes: u64) -> io::Result<Box<dyn SnapshotWriter>>;
 
-    /// Makes a finished snapshot the current generation and keeps the one before it; older ones go.
+    /// Makes a finished snapshot the current generation and keeps the newest sound one before it; others go.
     fn adopt(&self, group: GroupId, snapshot: &Arc<dyn StoredSnapshot>) -> io::Result<()>;
 
     /// Removes everything kept for `group`.

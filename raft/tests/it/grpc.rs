@@ -1,6 +1,6 @@
 //! Groups over raft-engine, sled and gRPC on loopback: everything as in service.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -264,4 +264,42 @@ fn cpu_seconds() -> f64 {
     let fields: Vec<&str> = stat.rsplit(") ").next().expect("fields").split(' ').collect();
     let ticks = |at: usize| fields[at].parse::<f64>().expect("a number");
     (ticks(11) + ticks(12)) / 100.0
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_snapshot_in_which_a_reader_meets_damage_is_replaced_and_the_sound_one_stays() {
+    logs();
+    let (dir, (listener, address)) = (tempfile::tempdir().expect("a directory"), bind("127.0.0.1:0").await);
+    let node = Server::start(1, dir.path(), listener, 1, Some(&BTreeMap::from([(NodeId(1), address.clone())]))).await;
+    let (group, folder) = (node.groups[&0].clone(), dir.path().join("snapshots/0"));
+    let generations = || {
+        let names = std::fs::read_dir(&folder).expect("listed").flatten().map(|own| own.file_name());
+        names
+            .filter_map(|name| name.into_string().ok())
+            .filter(|name| name.starts_with("gen-"))
+            .collect::<BTreeSet<_>>()
+    };
+    let mut kept = Vec::new();
+    for line in [&b"one;"[..], b"two;"] {
+        propose(std::slice::from_ref(&group), line).await;
+        group.snapshot_now().await.expect("taken");
+        kept.push(generations());
+    }
+    let damaged = kept[1].difference(&kept[0]).next().expect("a second one");
+
+    // Nothing is written meanwhile, so the new one stands at the same entry.
+    std::fs::remove_dir_all(folder.join(damaged).join("0")).expect("removed");
+    assert!(group.image().await.expect("an image").pages().is_err());
+    let expected: BTreeSet<String> = kept[0].iter().cloned().chain([format!("{damaged}.1")]).collect();
+    until("the new snapshot", || (generations() == expected).then_some(())).await;
+    assert!(group.image().await.expect("an image").pages().expect("opened").next().expect("sound").is_some());
+
+    // The log still reaches back to the older one.
+    let lines = node.books[&0].lines();
+    drop(group);
+    node.stop().await;
+    std::fs::remove_dir_all(folder.join(format!("{damaged}.1"))).expect("removed");
+    let node = Server::start(1, dir.path(), bind(&address).await.0, 1, None).await;
+    until("the same state", || (node.books[&0].lines() == lines).then_some(())).await;
+    node.stop().await;
 }

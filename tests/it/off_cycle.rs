@@ -8,7 +8,9 @@ use reckoner_client::cli::Exit;
 use reckoner_client::client::Client;
 use reckoner_client::error::Error;
 use reckoner_client::files::bundle::Bundle;
+use reckoner_client::invoice::fetch::InvoiceReader;
 use reckoner_client::proto;
+use reckoner_client::task::Offload;
 use reckoner_node::base::clock::ManualClock;
 use reckoner_node::local::{LocalCluster, LocalConfig};
 use reckoner_shard::base::id::AccountId;
@@ -111,6 +113,13 @@ async fn bills_outside_the_close_come_to_the_one_bill() -> anyhow::Result<()> {
         of(5, "correction", 450, 500),
     ];
     assert_eq!(all, expected);
+
+    // A printed correction names each bill before it that has its usage. An interim bill only adds, and names none.
+    let reader = InvoiceReader::new(client.clone(), Offload::in_place());
+    let numbers = expected.map(|(number, ..)| number);
+    for (at, amended) in [(1, 0), (3, 3), (4, 4)] {
+        assert_eq!(reader.one(&root, &numbers[at]).await?.amends, numbers[..amended]);
+    }
 
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("cycle.json").display().to_string();

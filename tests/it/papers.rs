@@ -108,7 +108,7 @@ fn invoice_of(number: usize, body: BillBody, seller: &Arc<Seller>) -> Invoice {
         contract: None,
         follows: None,
         refunds: None,
-        returns_of: Vec::new(),
+        amends: Vec::new(),
     }
 }
 

@@ -12,6 +12,7 @@ use reckoner_shard::base::time::{CycleId, Period, Timestamp};
 use reckoner_shard::billing::bill::{Line, Source};
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::document::CatalogueDocument;
+use reckoner_shard::usage::series::SeriesKey;
 
 use super::issued::{Invoice, Seller};
 use crate::client::Client;
@@ -38,12 +39,38 @@ impl InvoiceReader {
         let found = self.all(customer, request).await?.pop();
         let mut invoice =
             found.ok_or_else(|| Error::invalid(format!("'{customer}' has no bill {number}; list its bills")))?;
-        invoice.returns_of = self.bills_that_charged(customer, &invoice).await?;
+
+        let mut amends = self.bills_with_its_fees(customer, &invoice).await?;
+        amends.extend(self.bills_with_its_usage(customer, &invoice).await?.into_iter().chain(invoice.corrected()));
+        amends.sort_by(|one, other| place(one).cmp(&place(other)));
+        amends.dedup();
+        invoice.amends = amends;
         Ok(invoice)
     }
 
+    /// The payer's bills of a cycle that were issued before `invoice`, newest first.
+    async fn before(&self, customer: &AccountId, invoice: &Invoice, cycle: CycleId) -> Result<Vec<Invoice>, Error> {
+        let (payer, cycle) = (invoice.body.payer.to_string(), cycle.to_string());
+        let mut earlier = self.alone(customer, ShowBillsRequest { payer, cycle, ..Default::default() }).await?;
+        earlier.retain(|own| place(&own.number) < place(&invoice.number));
+        earlier.sort_by(|one, other| place(&other.number).cmp(&place(&one.number)));
+        Ok(earlier)
+    }
+
+    /// Of a correction: the earlier bills of its cycle that have any of its series.
+    async fn bills_with_its_usage(&self, customer: &AccountId, invoice: &Invoice) -> Result<Vec<String>, Error> {
+        if invoice.kind != "correction" {
+            return Ok(Vec::new());
+        }
+        let used = invoice.body.items.iter().filter(|item| item.meter.is_some());
+        let used: BTreeSet<&SeriesKey> = used.map(|item| &item.series).collect();
+        let has_any = |own: &Invoice| own.body.items.iter().any(|item| used.contains(&item.series));
+        let earlier = self.before(customer, invoice, invoice.body.cycle).await?;
+        Ok(earlier.into_iter().filter(has_any).map(|own| own.number).collect())
+    }
+
     /// For each fee of which a bill gives days back, the payer's latest bill before it that charged those days.
-    async fn bills_that_charged(&self, customer: &AccountId, invoice: &Invoice) -> Result<Vec<String>, Error> {
+    async fn bills_with_its_fees(&self, customer: &AccountId, invoice: &Invoice) -> Result<Vec<String>, Error> {
         let (body, mut found) = (&invoice.body, Vec::new());
         let is_open = |line: &&Line| !body.lines.iter().any(|own| charges(own, line));
         let mut returned: Vec<&Line> =
@@ -59,12 +86,7 @@ impl InvoiceReader {
         let cycles: BTreeSet<CycleId> =
             listed.iter().filter_map(|own| own.cycle.parse().ok()).filter(is_wanted).collect();
         for cycle in cycles.into_iter().rev() {
-            let request =
-                ShowBillsRequest { payer: body.payer.to_string(), cycle: cycle.to_string(), ..Default::default() };
-            let mut earlier = self.alone(customer, request).await?;
-            earlier.retain(|own| place(&own.number) < place(&invoice.number));
-            earlier.sort_by(|one, other| place(&other.number).cmp(&place(&one.number)));
-            for bill in earlier {
+            for bill in self.before(customer, invoice, cycle).await? {
                 let before = returned.len();
                 returned.retain(|line| !bill.body.lines.iter().any(|own| charges(own, line)));
                 found.extend((returned.len() < before).then_some(bill.number));
@@ -73,7 +95,6 @@ impl InvoiceReader {
                 break;
             }
         }
-        found.sort_by(|one, other| place(one).cmp(&place(other)));
         Ok(found)
     }
 
@@ -121,7 +142,7 @@ impl InvoiceReader {
                     seller: Arc::default(),
                     follows: None,
                     refunds: None,
-                    returns_of: Vec::new(),
+                    amends: Vec::new(),
                 });
             }
             Ok(invoices)

@@ -90,7 +90,7 @@ fn dates(invoice: &Invoice, reference: Option<String>) -> Markup {
         ("Period", Some(days(&invoice.calendar.period(invoice.body.cycle)))),
         ("Due", invoice.due_day().map(|day| day.date().to_string())),
         ("Reference", reference),
-        ("Corrects", Some(invoice.amended().join(", ")).filter(|numbers| !numbers.is_empty())),
+        ("Corrects", Some(invoice.amends.join(", ")).filter(|numbers| !numbers.is_empty())),
     ];
     let stated = rows.into_iter().filter_map(|(word, value)| Some((invoice.word(word), value?)));
     html! { dl { @for (word, value) in stated { dt { (word) } dd { (value) } } } }
@@ -123,6 +123,10 @@ fn sums(invoice: &Invoice, all: &[Sum]) -> Markup {
         }
         _ => false,
     };
+    let rounding = match body.difference.as_ref().is_some_and(|own| !own.earlier.is_empty()) {
+        true => "Taxes are rounded for each service, over all bills of the period.",
+        false => "Taxes are rounded for each service.",
+    };
     let total = word(if body.payable < Money::ZERO { "Amount credited" } else { "Amount due" });
     html! {
         section {
@@ -137,7 +141,7 @@ fn sums(invoice: &Invoice, all: &[Sum]) -> Markup {
                     tr.total { th scope="row" { (total) } td.number { (body.currency) " " (money(body.payable)) } }
                 }
             }
-            @if all.iter().any(is_off) { p.quiet { (word("Taxes are rounded for each service.")) } }
+            @if all.iter().any(is_off) { p.quiet { (word(rounding)) } }
             @if let Some(own) = &body.exchange {
                 p.quiet { (word("Exchange rate")) ": 1 " (own.from) " = " (own.rate) " " (own.to) }
             }

@@ -46,9 +46,9 @@ pub struct Invoice {
     pub follows: Option<String>,
     /// Of a refund: the bill that it pays back of.
     pub refunds: Option<Box<Invoice>>,
-    /// The numbers of the earlier bills whose fees it gives back in part, oldest first. Only a bill that is read by
-    /// itself has them.
-    pub returns_of: Vec<String>,
+    /// The numbers of all earlier bills that it changes, oldest first: a credit note has to name them (Directive
+    /// 2006/112/EC, article 219). Only a bill that is read by itself has them.
+    pub amends: Vec<String>,
 }
 
 impl Seller {
@@ -118,12 +118,6 @@ impl Invoice {
     /// The number of the bill that it pays back of, or that it corrects.
     pub fn corrected(&self) -> Option<String> {
         self.refunded().or(self.follows.clone())
-    }
-
-    /// The numbers of all bills that it changes: a credit note has to name them (Directive 2006/112/EC, article 219).
-    pub fn amended(&self) -> Vec<String> {
-        let corrected = self.corrected().filter(|number| !self.returns_of.contains(number));
-        self.returns_of.iter().cloned().chain(corrected).collect()
     }
 
     /// An amount of its lines in the currency of its payable, to 12 decimals.

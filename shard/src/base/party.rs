@@ -22,7 +22,7 @@ const LOGO_BYTES_MAX: usize = 88_000;
 const LOGO_TYPES: [&str; 3] = ["png", "jpeg", "svg+xml"];
 
 /// The words of a printed bill, which an issuer may translate.
-pub const WORDS: [&str; 41] = [
+pub const WORDS: [&str; 42] = [
     "Invoice",
     "Credit note",
     "Number",
@@ -47,6 +47,7 @@ pub const WORDS: [&str; 41] = [
     "Payment",
     "Exchange rate",
     "Taxes are rounded for each service.",
+    "Taxes are rounded for each service, over all bills of the period.",
     "Lines",
     "Account",
     "Description",

@@ -96,7 +96,7 @@ struct Reader<'n> {
 impl<'n> Reader<'n> {
     fn wrong(self, expected: &dyn Expected) -> ReadError {
         let unexpected = match &self.node.kind {
-            Kind::Null => Unexpected::Other("nothing"),
+            Kind::Null => return de::Error::custom("the value is missing; write one, or leave the key out"),
             Kind::Plain(text) | Kind::Quoted(text) => Unexpected::Str(text),
             Kind::List(_) => Unexpected::Other("a list"),
             Kind::Map(_) => Unexpected::Other("a map"),
@@ -159,6 +159,9 @@ impl<'de> Deserializer<'de> for Reader<'_> {
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadError> {
         match &self.node.kind {
             Kind::Plain(text) if text == "true" || text == "false" => self.placed(visitor.visit_bool(text == "true")),
+            Kind::Plain(text) => self.placed(Err(de::Error::custom(format!(
+                "'{text:.40}' is not true or false; write one of these, in small letters"
+            )))),
             _ => self.placed(Err(self.wrong(&"true or false, without quotes"))),
         }
     }
@@ -369,7 +372,7 @@ mod tests {
         );
         check(
             "id: a\nrate: 1_0\n",
-            "error: '1_0' is not a decimal number; write it like 12.5, without separators\n --> p.yaml:2:7\n  |\n\
+            "error: '1_0' is not a decimal number; write it like 0.5, without separators or units\n --> p.yaml:2:7\n  |\n\
              2 | rate: 1_0\n  |       ^^^\n",
         );
         check(

@@ -20,7 +20,7 @@ pub const RATE_SCALE: u32 = 18;
 /// Why a string is not an exact number of the wanted kind.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadNumber {
-    #[error("'{value}' is not a decimal number; write it like 12.5, without separators")]
+    #[error("'{value}' is not a decimal number; write it like 0.5, without separators or units")]
     Form { value: String },
     #[error("{value} has {decimals} decimals, at most {scale} are kept; round it")]
     TooFine { value: String, decimals: u32, scale: u32 },

@@ -52,8 +52,7 @@ impl Timestamp {
 
     /// The first instant of a day, UTC.
     pub fn of_date(date: Date) -> Result<Self, BadId> {
-        let bad = || BadId::BadForm { kind: "date", value: date.to_string(), example: "2024-09-18" };
-        let time = Offset::UTC.to_timestamp(date.into()).map_err(|_| bad())?;
+        let time = Offset::UTC.to_timestamp(date.into()).map_err(|_| out_of_range("date", &date))?;
         let nanoseconds = i64::try_from(time.as_nanosecond()).map_err(|_| out_of_range("date", &date))?;
         Self(nanoseconds).check_range("date")
     }
@@ -318,6 +317,7 @@ mod tests {
             let told = text.parse::<Timestamp>().unwrap_err().to_string();
             assert_eq!(told, format!("'{text}' is not a day; write it like 2024-09-18"));
         }
+        assert!(matches!("9999-12-31".parse::<Timestamp>(), Err(BadId::OutOfRange { .. })));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 // The console: signing in, the bar, the keys, and which page an address means.
 import { render } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import { call, may, type Operation, session } from "./api";
 import { Frame, Nowhere } from "./frame";
 import { link, type Query, useLoad, useRoute } from "./hooks";
@@ -83,7 +83,7 @@ function Console() {
     async () => (session.me = session.token ? await call("Access.WhoAmI") : undefined) ?? null,
     [round],
   );
-  useEffect(() => {
+  useLayoutEffect(() => {
     session.onEnd = (text) => session.me && end(text);
     tabs.onmessage = ({ data }) => {
       if (data === "ask" && session.me) tabs.postMessage({ token: session.token });
@@ -128,7 +128,8 @@ function Workplace({ onSignOut }: { onSignOut(): void }) {
   const [section, [dialog, setDialog]] = [path[0] === "estimates" ? "bills" : path[0], useState("")];
   const [hasKeys, setKeys] = useState(localStorage.getItem("keys") !== "off");
   useEffect(() => document.documentElement.style.setProperty("--cluster", console_colour), []);
-  useEffect(() => {
+  // Keys work as soon as the page is seen, not a frame later.
+  useLayoutEffect(() => {
     let last = "";
     const press = (event: KeyboardEvent) => {
       if (

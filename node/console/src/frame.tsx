@@ -1,13 +1,13 @@
 // What surrounds every page: the way past the bar, the focus after a step, and a page that fails.
 import type { ComponentChildren as Children } from "preact";
-import { useEffect, useErrorBoundary, useRef } from "preact/hooks";
+import { useErrorBoundary, useLayoutEffect, useRef } from "preact/hooks";
 import { Notice, Page } from "./ui";
 
 const focusTitle = () => document.querySelector<HTMLElement>("h1")?.focus({ preventScroll: true });
 
 export function Frame({ path, bar, children }: { path: string[]; bar: Children; children: Children }) {
   const [key, isFirst] = [path.join("/"), useRef(true)];
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (!isFirst.current) (scrollTo(0, 0), focusTitle());
     isFirst.current = false;
   }, [key]);

@@ -304,7 +304,7 @@ export function Form(props: {
   children?: Children;
 }) {
   const [action, answer] = [useAction(props.action), useRef<HTMLDivElement>(null)];
-  useEffect(() => answer.current?.focus({ preventScroll: true }), [action.value]);
+  useLayoutEffect(() => answer.current?.focus({ preventScroll: true }), [action.value]);
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     const entries = [...new FormData(event.currentTarget as HTMLFormElement)];

@@ -170,9 +170,17 @@ describe("the console", { skip }, () => {
   visit("a contract's draft is applied as it stands, and outlives a look at another page", async (page, go) => {
     await go("prices/change?customer=acme");
     const editor = page.getByLabel("Documents, as YAML or JSON");
-    await editor.fill((await editor.inputValue()).replace('percent: "10"', 'percent: "15"'));
-    await go("customers");
+
+    // The page is left before the browser has drawn the change, as on a busy machine.
+    await editor.evaluate((field) => {
+      field.value = field.value.replace('percent: "10"', 'percent: "15"');
+      field.dispatchEvent(new Event("input"));
+      location.hash = "#/customers";
+      dispatchEvent(new Event("hashchange"));
+    });
+    await editor.waitFor({ state: "detached" });
     await page.goBack();
+    assert.match(await editor.inputValue(), /percent: "15"/);
     await button(page, "See the effect").click();
     await page.getByRole("row", { name: "clauses[programme].percent 10 15" }).waitFor();
     await button(page, "Apply…").click();

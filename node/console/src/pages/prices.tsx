@@ -1,5 +1,5 @@
 // Price lists by version, and a change of documents: nothing is applied before its effect on real usage has been seen.
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { parseAllDocuments } from "yaml";
 import { call, may, Problem, type Schemas } from "../api";
 import { changed, link, type Query, useAction, useLoad } from "../hooks";
@@ -312,9 +312,12 @@ function Editor({ before, cycle }: { before?: Document; cycle: string }) {
   const key = `draft ${before?.customer ?? before?.name}`;
   const [began, kept] = JSON.parse(sessionStorage.getItem(key) ?? "[]");
   const [text, setText] = useState<string>(began === first ? kept : first);
-  useEffect(() => {
-    if (text.length < DRAFT_MAX && first.length < DRAFT_MAX) sessionStorage.setItem(key, JSON.stringify([first, text]));
-  }, [text]);
+  // The change itself stores it: an effect waits for the next frame, and never runs on a page that is left before.
+  const edit = (draft: string) => {
+    setText(draft);
+    if (Math.max(draft.length, first.length) < DRAFT_MAX) sessionStorage.setItem(key, JSON.stringify([first, draft]));
+    else sessionStorage.removeItem(key);
+  };
   const [priced, setPriced] = useState(0);
   const effect = useAction(async (earlier?: Effect): Promise<Effect> => {
     if (!text.trim()) throw new Problem("there is no document yet; write one, or choose a file");
@@ -329,7 +332,7 @@ function Editor({ before, cycle }: { before?: Document; cycle: string }) {
   });
   const seen = effect.value?.text === text && effect.value.cycle === cycle ? effect.value : undefined;
   const choose = async (files: FileList | null) =>
-    setText((await Promise.all([...(files ?? [])].map((file) => file.text()))).join("\n---\n"));
+    edit((await Promise.all([...(files ?? [])].map((file) => file.text()))).join("\n---\n"));
   const months = [0, -1, -2, -3].map((step) => monthAfter(thisMonth(), step));
   return (
     <div class="columns">
@@ -341,7 +344,7 @@ function Editor({ before, cycle }: { before?: Document; cycle: string }) {
               spellcheck={false}
               wrap="off"
               value={text}
-              onInput={(event) => setText(event.currentTarget.value)}
+              onInput={(event) => edit(event.currentTarget.value)}
             />
           </Field>
           <Field label="Or files">

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::thread::JoinHandle;
 
@@ -125,6 +125,7 @@ impl<F: FileSystem + 'static> EngineJournal<F> {
             refused: Mutex::new(None),
             full: Mutex::new(None),
             closing: AtomicBool::new(false),
+            cached_bytes: AtomicU64::new(0),
             pinned: Mutex::new(Vec::new()),
             lost_end: None,
             ends,

@@ -1,14 +1,15 @@
-//! Keeping what is written once out of the system's cache. A month's end writes gigabytes of bills and snapshots that
-//! nobody reads soon. Cached, they push out what is read, count against a container's memory, and are freed in large
-//! pieces later; a virtual machine that hands such a piece back to its host stalls every flush meanwhile.
+//! Keeping what is written once out of the system's cache. A month's end writes gigabytes of bills, snapshots and log
+//! that nobody reads soon. Cached, they push out what is read, count against a container's memory, and are freed in
+//! large pieces later; a virtual machine that hands such a piece back to its host stalls every flush meanwhile.
 
-use std::fs::File;
+use std::fs::{self, File};
+use std::path::Path;
 
 /// The newest bytes of a file that stay cached. So a small file stays whole.
 const CACHED_BYTES: u64 = 32 << 20;
 
 /// Bytes that leave at a time: the next writes take their memory within moments.
-const STEP_BYTES: u64 = 4 << 20;
+pub(super) const STEP_BYTES: u64 = 4 << 20;
 
 /// How far a file that grows at its end has left the cache.
 pub struct CacheTail {
@@ -16,7 +17,7 @@ pub struct CacheTail {
 }
 
 impl CacheTail {
-    /// Of a file that has so many bytes already. Those stay as they are.
+    /// Of a file that has so many bytes already.
     pub fn behind(bytes: u64) -> CacheTail {
         CacheTail { begin: bytes / STEP_BYTES * STEP_BYTES }
     }
@@ -25,7 +26,8 @@ impl CacheTail {
     pub fn trim(&mut self, file: &File, flushed: u64) {
         let end = flushed.saturating_sub(CACHED_BYTES) / STEP_BYTES * STEP_BYTES;
         if end > self.begin {
-            evict(file, self.begin, end - self.begin);
+            // From the start: a writer that looks up what it has written brings older bytes back.
+            evict(file, 0, end);
             self.begin = end;
         }
     }
@@ -41,6 +43,14 @@ impl CacheTail {
 /// Lets a whole file go that is on disk.
 pub(super) fn evict_all(file: &File) {
     evict(file, 0, file.metadata().map_or(0, |own| own.len()));
+}
+
+/// The same for the files in `dir` whose names have that extension. One that goes meanwhile takes its pages with it.
+pub(super) fn evict_files(dir: &Path, extension: &str) {
+    let paths = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    for file in paths.filter(|path| path.extension().is_some_and(|own| own == extension)).flat_map(File::open) {
+        evict_all(&file);
+    }
 }
 
 #[cfg(target_os = "linux")]

@@ -49,7 +49,8 @@ impl VolumeWriter {
 
     pub fn page(&mut self, page: &[u8]) -> io::Result<()> {
         if self.pages > 0 && self.pages.is_multiple_of(VOLUME_PAGES) {
-            self.next_volume()?;
+            self.finish_volume()?;
+            self.volume = Database::open(&volume_of(&self.dir, self.pages), CACHE_BYTES, self.room.clone())?;
         }
         self.value.clear();
         self.value.extend_from_slice(&crc32c::crc32c(page).to_le_bytes());
@@ -59,15 +60,15 @@ impl VolumeWriter {
         Ok(())
     }
 
-    /// Makes the pages durable. The last volume stays in the system's cache, and so does all of a small snapshot.
+    /// Makes the pages durable.
     pub fn finish(self) -> io::Result<()> {
-        self.volume.flush()
+        self.finish_volume()
     }
 
-    fn next_volume(&mut self) -> io::Result<()> {
+    /// The last volume leaves the system's cache too: those of eight groups and two generations held 400 MB of it.
+    fn finish_volume(&self) -> io::Result<()> {
         self.volume.flush()?;
-        page_cache::evict_all(&File::open(volume_of(&self.dir, self.pages - 1).join(MAIN_FILE))?);
-        self.volume = Database::open(&volume_of(&self.dir, self.pages), CACHE_BYTES, self.room.clone())?;
+        page_cache::evict_all(&File::open(volume_of(&self.dir, self.pages.saturating_sub(1)).join(MAIN_FILE))?);
         Ok(())
     }
 }

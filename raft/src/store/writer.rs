@@ -9,7 +9,7 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ use crate::formats::Formats;
 use crate::store::disk::{Bytes as Size, Disk, FileSystemOf};
 use crate::store::ends::{End, Ends};
 use crate::store::journal::{Change, Done, Fatal, StoredGroup};
+use crate::store::page_cache;
 use crate::store::record::{Records, StoredRecord};
 use crate::types::GroupId;
 use crate::wire;
@@ -39,6 +40,9 @@ const ROOM_BESIDE: u64 = 4 << 20;
 
 /// How often the file is written that says how far the logs reach, while they grow.
 const ENDS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Ends the names of the files that raft-engine appends to.
+const LOG_EXTENSION: &str = "raftlog";
 
 /// The end of a log whose last entry cannot be read.
 const END_UNKNOWN: End = (u64::MAX, u64::MAX);
@@ -62,6 +66,8 @@ pub(super) struct WriterShared<F: FileSystem> {
     /// What a batch waits for, while the disk is full.
     pub full: Mutex<Option<String>>,
     pub closing: AtomicBool,
+    /// Bytes that were written since the log last left the system's cache.
+    pub cached_bytes: AtomicU64,
     pub pinned: Mutex<Vec<GroupId>>,
     /// What is lost of what was flushed before the start, in words.
     pub lost_end: Option<String>,
@@ -161,6 +167,7 @@ impl<F: FileSystem> WriterShared<F> {
             if let Err(error) = self.ends.write() {
                 tracing::debug!(%error, "how far the log reaches is written later");
             }
+            self.leave_cache();
             if !is_told {
                 continue;
             }
@@ -175,6 +182,14 @@ impl<F: FileSystem> WriterShared<F> {
                 Ok(Err(error)) => tracing::warn!(%error, "old journal files stay"),
                 Err(_) => self.latch("dropping old journal files panicked"),
             }
+        }
+    }
+
+    /// The newest entries are read from the node's own memory, and older ones only by a start or a replica far behind.
+    fn leave_cache(&self) {
+        if self.cached_bytes.load(Ordering::Relaxed) >= page_cache::STEP_BYTES {
+            self.cached_bytes.store(0, Ordering::Relaxed);
+            page_cache::evict_files(&self.dir, LOG_EXTENSION);
         }
     }
 
@@ -248,6 +263,7 @@ impl<F: FileSystem> Writer<F> {
                     Err(_) => Err(self.shared.refusal()),
                 });
             }
+            self.shared.cached_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
             self.unswept += bytes as u64;
             if self.unswept >= self.sweep_bytes || purges {
                 self.unswept = 0;

@@ -1,6 +1,7 @@
 //! Bills outside a close, on three nodes: all kinds but refunds come to the one bill that would have been made at once,
 //! through restarts of everything; each has its number, and the cycle is exported and computed again as a whole.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -118,7 +119,7 @@ async fn bills_outside_the_close_come_to_the_one_bill() -> anyhow::Result<()> {
     let reader = InvoiceReader::new(client.clone(), Offload::in_place());
     let numbers = expected.map(|(number, ..)| number);
     for (at, amended) in [(1, 0), (3, 3), (4, 4)] {
-        assert_eq!(reader.one(&root, &numbers[at]).await?.amends, numbers[..amended]);
+        assert_eq!(reader.one(&root, &numbers[at]).await?.amends.all, numbers[..amended]);
     }
 
     let folder = tempfile::tempdir()?;
@@ -270,6 +271,39 @@ async fn a_closed_month_has_no_estimate_of_what_will_never_be_billed() -> anyhow
     client.issue(&root, CYCLE.parse()?).await?;
     let estimate = client.estimate(&root, None, Some("2024-10".parse()?), proto::BillForm::Detail).await?;
     assert_eq!(estimate.bills, []);
+    cluster.stop().await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn focus_names_the_bill_that_first_charged_what_a_correction_changes() -> anyhow::Result<()> {
+    let clock = Arc::new(ManualClock::at("2024-10-10T00:00:00Z".parse()?));
+    let config = LocalConfig { nodes: 1, shards: 1, clock: Some(clock), ..LocalConfig::default() };
+    let cluster = LocalCluster::start(config).await?;
+    let (client, folder) = (cluster.client(), tempfile::tempdir()?);
+    set_up(&client).await?;
+
+    // The close has the north. The south comes late, twice, and then more of the north.
+    for (id, region) in ["north", "south", "south", "north"].into_iter().enumerate() {
+        let row = json!({
+            "id": id.to_string(), "account": ROOT, "service": "units", "usage_type": "unit", "region": region,
+            "quantity": "10", "start": format!("{CYCLE}-10T00:00:00Z"),
+        });
+        let file = folder.path().join(format!("{id}.jsonl"));
+        std::fs::write(&file, format!("{row}\n"))?;
+        assert_eq!(reckoner(&cluster, &format!("usage push -f {}", file.display())).await, Exit::Ok);
+        let command = if id == 0 { "cycles close" } else { "bills issue" };
+        assert_eq!(reckoner(&cluster, &format!("{command} --customer {ROOT} --cycle {CYCLE}")).await, Exit::Ok);
+    }
+
+    let out = folder.path().join("focus");
+    assert_eq!(reckoner(&cluster, &format!("export focus --cycle {CYCLE} --out {}", out.display())).await, Exit::Ok);
+    let mut references = Vec::new();
+    for row in csv::Reader::from_path(out.join("invoice_detail.csv"))?.deserialize() {
+        let row: BTreeMap<String, String> = row?;
+        references.push(["InvoiceId", "ReferenceInvoiceId"].map(|column| row[column].clone()));
+    }
+    assert_eq!(references, [[1, 1], [2, 1], [3, 2], [4, 1]].map(|pair| pair.map(|index| format!("{ROOT}-000{index}"))));
     cluster.stop().await;
     Ok(())
 }

@@ -106,9 +106,8 @@ fn invoice_of(number: usize, body: BillBody, seller: &Arc<Seller>) -> Invoice {
         calendar: Default::default(),
         seller,
         contract: None,
-        follows: None,
         refunds: None,
-        amends: Vec::new(),
+        amends: Default::default(),
     }
 }
 

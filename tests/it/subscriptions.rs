@@ -76,8 +76,11 @@ async fn a_change_costs_what_its_preview_said() -> anyhow::Result<()> {
     // A credit note names the bill that has charged the days which it gives back, and that bill names none.
     let credit_note = client.issue(&root, cycle).await?.bills.pop().expect("a bill").number;
     let reader = InvoiceReader::new(client.clone(), Offload::in_place());
-    assert_eq!((&*credit_note, reader.one(&root, &credit_note).await?.amends), ("time-0003", vec!["time-0001".into()]));
-    assert!(reader.one(&root, "time-0001").await?.amends.is_empty());
+    assert_eq!(
+        (&*credit_note, reader.one(&root, &credit_note).await?.amends.all),
+        ("time-0003", vec!["time-0001".into()])
+    );
+    assert!(reader.one(&root, "time-0001").await?.amends.all.is_empty());
 
     // 2 seats for 10 days and 5 for 20 are 4 for the month, and each brings 100 calls.
     let (root, customer) = (AccountId::new("seats")?, "seats".to_owned());

@@ -150,7 +150,7 @@ pub fn invoice_detail(invoice: &Invoice, charges: &[Charge<'_>]) -> Vec<Row> {
     shared.set("InvoiceIssueStatus", "Issued").set("PaymentTerms", format!("Net {}", invoice.payment_days()));
     shared.set("PaymentDueDate", invoice.due_day().map(|day| invoice.calendar.instant(day)));
     shared.set("PurchaseOrderNumber", invoice.bill_to().and_then(|own| own.reference.clone()));
-    shared.set("ReferenceInvoiceId", invoice.corrected().unwrap_or(invoice.number.clone()));
+    shared.set("ReferenceInvoiceId", invoice.amends.original.as_deref().unwrap_or(&invoice.number));
 
     let row = |((category, service), amount): ((Category, &str), Money)| {
         let (mut row, name) = (shared.clone(), invoice.seller.service(service));

@@ -115,10 +115,13 @@ async fn chunk_of(reader: Arc<InvoiceReader>, selection: Arc<Selection>, hierarc
 
     // A cycle without bills is no failure.
     let request = ShowBillsRequest { cycle: cycle.to_string(), ..ShowBillsRequest::default() };
-    let invoices = match reader.all(&customer, request).await {
+    let mut invoices = match reader.all(&customer, request).await {
         Err(error) if error.reason() == Some(Reason::NotFound) => Vec::new(),
         read => read?,
     };
+    if selection.datasets.contains(&Dataset::InvoiceDetail) {
+        reader.find_amended(&customer, &mut invoices).await?;
+    }
     let datasets = selection.datasets.clone();
     let mut chunk = reader.offload.run(move || render(&invoices, &datasets)).await?;
     (chunk.totals.customers, chunk.totals.open) = (1, u64::from(state != CycleState::Issued));

@@ -7,14 +7,12 @@ use parking_lot::Mutex;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::AccountId;
-use reckoner_shard::base::money::Money;
-use reckoner_shard::base::time::{CycleId, Period, Timestamp};
-use reckoner_shard::billing::bill::{Line, Source};
+use reckoner_shard::base::time::{CycleId, Timestamp};
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::pricing::document::CatalogueDocument;
-use reckoner_shard::usage::series::SeriesKey;
 
-use super::issued::{Invoice, Seller};
+use super::amendment::AmendmentSearch;
+use super::issued::{AmendedBills, Invoice, Seller};
 use crate::client::Client;
 use crate::error::Error;
 use crate::proto::{BillForm, DocumentsReply, ShowBillsRequest};
@@ -39,78 +37,57 @@ impl InvoiceReader {
         let found = self.all(customer, request).await?.pop();
         let mut invoice =
             found.ok_or_else(|| Error::invalid(format!("'{customer}' has no bill {number}; list its bills")))?;
-
-        let mut amends = self.bills_with_its_fees(customer, &invoice).await?;
-        amends.extend(self.bills_with_its_usage(customer, &invoice).await?.into_iter().chain(invoice.corrected()));
-        amends.sort_by(|one, other| place(one).cmp(&place(other)));
-        amends.dedup();
-        invoice.amends = amends;
+        invoice.amends = self.amended_by(customer, &invoice, None).await?;
         Ok(invoice)
     }
 
-    /// The payer's bills of a cycle that were issued before `invoice`, newest first.
-    async fn before(&self, customer: &AccountId, invoice: &Invoice, cycle: CycleId) -> Result<Vec<Invoice>, Error> {
-        let (payer, cycle) = (invoice.body.payer.to_string(), cycle.to_string());
-        let mut earlier = self.alone(customer, ShowBillsRequest { payer, cycle, ..Default::default() }).await?;
-        earlier.retain(|own| place(&own.number) < place(&invoice.number));
-        earlier.sort_by(|one, other| place(&other.number).cmp(&place(&one.number)));
-        Ok(earlier)
-    }
-
-    /// Of a correction: the earlier bills of its cycle that have any of its series.
-    async fn bills_with_its_usage(&self, customer: &AccountId, invoice: &Invoice) -> Result<Vec<String>, Error> {
-        if invoice.kind != "correction" {
-            return Ok(Vec::new());
+    /// Tells each of a customer's bills of one cycle which earlier ones it changes. They have to be all of that cycle.
+    pub async fn find_amended(&self, customer: &AccountId, invoices: &mut [Invoice]) -> Result<(), Error> {
+        for at in 0..invoices.len() {
+            invoices[at].amends = self.amended_by(customer, &invoices[at], Some(invoices)).await?;
         }
-        let used = invoice.body.items.iter().filter(|item| item.meter.is_some());
-        let used: BTreeSet<&SeriesKey> = used.map(|item| &item.series).collect();
-        let has_any = |own: &Invoice| own.body.items.iter().any(|item| used.contains(&item.series));
-        let earlier = self.before(customer, invoice, invoice.body.cycle).await?;
-        Ok(earlier.into_iter().filter(has_any).map(|own| own.number).collect())
+        Ok(())
     }
 
-    /// For each fee of which a bill gives days back, the payer's latest bill before it that charged those days.
-    async fn bills_with_its_fees(&self, customer: &AccountId, invoice: &Invoice) -> Result<Vec<String>, Error> {
-        let (body, mut found) = (&invoice.body, Vec::new());
-        let is_open = |line: &&Line| !body.lines.iter().any(|own| charges(own, line));
-        let mut returned: Vec<&Line> =
-            body.lines.iter().filter(|line| returned_period(line).is_some()).filter(is_open).collect();
-        let Some(since) = returned.iter().filter_map(|line| Some(returned_period(line)?.from)).min() else {
-            return Ok(found);
+    /// Most bills change none, and cost no call.
+    async fn amended_by(
+        &self,
+        customer: &AccountId,
+        invoice: &Invoice,
+        of_its_cycle: Option<&[Invoice]>,
+    ) -> Result<AmendedBills, Error> {
+        let (mut search, body) = (AmendmentSearch::of(invoice), &invoice.body);
+        let read = |cycle: CycleId| {
+            let (payer, cycle) = (body.payer.to_string(), cycle.to_string());
+            self.alone(customer, ShowBillsRequest { payer, cycle, ..Default::default() })
         };
-
-        // No fee is charged before the cycle in which its period begins.
-        let (listed, first) =
-            (self.client.list_bills(customer, Some(&body.payer), None).await?, invoice.calendar.cycle_of(since));
-        let is_wanted = |cycle: &CycleId| (first..=body.cycle).contains(cycle);
-        let cycles: BTreeSet<CycleId> =
-            listed.iter().filter_map(|own| own.cycle.parse().ok()).filter(is_wanted).collect();
-        for cycle in cycles.into_iter().rev() {
-            for bill in self.before(customer, invoice, cycle).await? {
-                let before = returned.len();
-                returned.retain(|line| !bill.body.lines.iter().any(|own| charges(own, line)));
-                found.extend((returned.len() < before).then_some(bill.number));
-            }
-            if returned.is_empty() {
-                break;
+        if search.needs(body.cycle) {
+            match of_its_cycle {
+                Some(bills) => search.look_at(bills),
+                None => search.look_at(&read(body.cycle).await?),
             }
         }
-        Ok(found)
+
+        // Days that it gives back may have been charged in earlier cycles, of which not each has a bill.
+        if search.needs(body.cycle.previous()) {
+            let listed = self.client.list_bills(customer, Some(&body.payer), None).await?;
+            let cycles: BTreeSet<CycleId> = listed.iter().filter_map(|own| own.cycle.parse().ok()).collect();
+            for cycle in cycles.range(..body.cycle).rev() {
+                if search.needs(*cycle) {
+                    search.look_at(&read(*cycle).await?);
+                }
+            }
+        }
+        Ok(search.finish())
     }
 
-    /// A customer's bills that a request finds, each with what it says of the bill that it changes.
+    /// A customer's bills that a request finds, each refund with the bill that it pays back of.
     pub async fn all(&self, customer: &AccountId, request: ShowBillsRequest) -> Result<Vec<Invoice>, Error> {
         let mut invoices = self.alone(customer, request).await?;
         for invoice in &mut invoices {
             if let Some(number) = invoice.refunded() {
                 let request = ShowBillsRequest { number, cycle: invoice.body.cycle.to_string(), ..Default::default() };
                 invoice.refunds = self.alone(customer, request).await?.pop().map(Box::new);
-            } else if invoice.kind == "correction" {
-                let listed =
-                    self.client.list_bills(customer, Some(&invoice.body.payer), Some(invoice.body.cycle)).await?;
-                let regular = listed.into_iter().filter(|own| !matches!(&*own.kind, "correction" | "refund"));
-                invoice.follows =
-                    regular.max_by_key(|own| (own.kind == "anniversary", own.issued_at_ns)).map(|own| own.number);
             }
         }
         Ok(invoices)
@@ -140,9 +117,8 @@ impl InvoiceReader {
                     body,
                     calendar: calendar.clone(),
                     seller: Arc::default(),
-                    follows: None,
                     refunds: None,
-                    amends: Vec::new(),
+                    amends: AmendedBills::default(),
                 });
             }
             Ok(invoices)
@@ -165,30 +141,6 @@ impl InvoiceReader {
         self.sellers.lock().insert(hash, seller.clone());
         Ok(seller)
     }
-}
-
-/// The period of the fee that a line gives days of back.
-fn returned_period(line: &Line) -> Option<&Period> {
-    match &line.source {
-        Source::Fee { of, .. } if line.amount < Money::ZERO => Some(of),
-        _ => None,
-    }
-}
-
-/// Whether a line charges days of the fee that `returned` gives back.
-fn charges(line: &Line, returned: &Line) -> bool {
-    match (&line.source, &returned.source) {
-        (
-            Source::Fee { fee, subscription, part, .. },
-            Source::Fee { fee: its_fee, subscription: its, part: days, .. },
-        ) => line.amount > Money::ZERO && (fee, subscription) == (its_fee, its) && part.overlaps(days),
-        _ => false,
-    }
-}
-
-/// Orders the numbers of one payer's bills, which get longer after 9999.
-fn place(number: &str) -> (usize, &str) {
-    (number.len(), number)
 }
 
 fn contract(

@@ -90,7 +90,7 @@ fn dates(invoice: &Invoice, reference: Option<String>) -> Markup {
         ("Period", Some(days(&invoice.calendar.period(invoice.body.cycle)))),
         ("Due", invoice.due_day().map(|day| day.date().to_string())),
         ("Reference", reference),
-        ("Corrects", Some(invoice.amends.join(", ")).filter(|numbers| !numbers.is_empty())),
+        ("Corrects", Some(invoice.amends.all.join(", ")).filter(|numbers| !numbers.is_empty())),
     ];
     let stated = rows.into_iter().filter_map(|(word, value)| Some((invoice.word(word), value?)));
     html! { dl { @for (word, value) in stated { dt { (word) } dd { (value) } } } }

@@ -42,13 +42,20 @@ pub struct Invoice {
     /// The versions that the body names.
     pub seller: Arc<Seller>,
     pub contract: Option<Arc<ContractDocument>>,
-    /// Of a correction: the number of the payer's last bill of the cycle that is none.
-    pub follows: Option<String>,
     /// Of a refund: the bill that it pays back of.
     pub refunds: Option<Box<Invoice>>,
-    /// The numbers of all earlier bills that it changes, oldest first: a credit note has to name them (Directive
-    /// 2006/112/EC, article 219). Only a bill that is read by itself has them.
-    pub amends: Vec<String>,
+    /// Only a bill that is read by itself has them, or one that [`super::fetch::InvoiceReader::find_amended`] has seen.
+    pub amends: AmendedBills,
+}
+
+/// The numbers of the earlier bills that a bill changes.
+#[derive(Debug, Default)]
+pub struct AmendedBills {
+    /// Oldest first.
+    pub all: Vec<String>,
+    /// For forms that take one: the first that charged what it changes. A correction that only brings new usage has
+    /// the bill of its cycle's close here.
+    pub original: Option<String>,
 }
 
 impl Seller {
@@ -113,11 +120,6 @@ impl Invoice {
     /// The number of the bill that it pays back of.
     pub fn refunded(&self) -> Option<String> {
         self.body.refund.as_ref().map(|own| bill_number(&self.body.payer, own.number))
-    }
-
-    /// The number of the bill that it pays back of, or that it corrects.
-    pub fn corrected(&self) -> Option<String> {
-        self.refunded().or(self.follows.clone())
     }
 
     /// An amount of its lines in the currency of its payable, to 12 decimals.

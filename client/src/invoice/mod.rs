@@ -1,6 +1,7 @@
 //! An issued bill as a paper between two parties: who they are, what its first page sums up, and its printed form.
 //! Exports read the same.
 
+mod amendment;
 pub mod fetch;
 pub mod html;
 pub mod issued;

@@ -11,7 +11,9 @@ use super::output::{Out, count};
 use super::{Exit, Globals, counterparts};
 use crate::client::Client;
 use crate::error::Error;
-use crate::files::documents::{Document, JOB_DOCUMENTS_MAX, SourceDocument, expand, hints, read_files};
+use crate::files::documents::{
+    Document, JOB_DOCUMENTS_MAX, SourceDocument, expand, hints, read_files, stray_contracts,
+};
 use crate::files::finding::{Finding, FindingRow};
 use crate::proto;
 
@@ -53,6 +55,7 @@ pub fn validate(files: &Files, out: &Out) -> Result<Exit, Error> {
     let (documents, mut findings) = read_files(&expand(&files.files)?)?;
     let errors = findings.iter().filter(|finding| finding.is_error()).count();
     if errors == 0 {
+        findings.extend(stray_contracts(&documents));
         findings.extend(hints(&documents));
     }
     for alone in documents.iter().filter(|placed| matches!(placed.document, Document::Plan(_))) {

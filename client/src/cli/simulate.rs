@@ -21,7 +21,7 @@ use super::printed::read_billed;
 use super::problems::{Problem, Problems, UNREADABLE};
 use super::{Exit, Globals, against};
 use crate::error::Error;
-use crate::files::documents::{Document, SourceDocument, expand, read_files};
+use crate::files::documents::{Document, SourceDocument, expand, read_files, stray_contracts};
 use crate::files::input::STANDARD_INPUT;
 use crate::files::usage::UsageReader;
 
@@ -94,7 +94,7 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: Option<&Path>, out: &Ou
         return Err(Error::invalid("the files above have errors; nothing was simulated"));
     }
     let chosen = choose(&documents, cycle)?;
-    warn_of_other_customers(&documents, &chosen.hierarchy.root, out);
+    out.findings(&stray_contracts(&documents));
     let mut billed: Vec<BillBody> = Vec::new();
     for file in &arguments.billed {
         billed.extend(read_billed(file)?);
@@ -166,17 +166,6 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: Option<&Path>, out: &Ou
         refused.len()
     ));
     Ok(exit)
-}
-
-/// A contract whose customer is mistyped would leave the bill without a word.
-fn warn_of_other_customers(documents: &[SourceDocument], customer: &AccountId, out: &Out) {
-    let roots = documents.iter().filter_map(|placed| match &placed.document {
-        Document::Contract(contract) => Some(&contract.root).filter(|root| *root != customer),
-        _ => None,
-    });
-    for root in roots.collect::<BTreeSet<_>>() {
-        out.warn(&format!("the contract of '{root}' is left out, for the hierarchy's customer is '{customer}'"));
-    }
 }
 
 /// Names what these bills take as untouched, though earlier cycles may have used it.

@@ -1,7 +1,7 @@
 //! Catalogues, hierarchies and contracts from YAML files: which files, which kind, and all that is wrong with them.
 //! What a document means is the domain's matter.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,8 @@ use std::sync::Arc;
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::tree::Hierarchy;
 use reckoner_shard::base::id::{AccountId, CatalogueName};
-use reckoner_shard::base::problem::{PathPart, Problem};
+use reckoner_shard::base::problem::{DocumentPath, PathPart, Problem, Problems};
+use reckoner_shard::base::spelling::SpellChecker;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::contract::hints;
 use reckoner_shard::pricing::catalogue::Catalogue;
@@ -349,6 +350,30 @@ pub fn hints(documents: &[SourceDocument]) -> Vec<Finding> {
     findings
 }
 
+/// Warns of contracts whose customer none of the hierarchies beside them has: it may be mistyped. Files without any
+/// hierarchy are meant for customers that exist.
+pub fn stray_contracts(documents: &[SourceDocument]) -> Vec<Finding> {
+    let is_hierarchy = |own: &&Document| matches!(own, Document::Hierarchy(_));
+    let customers: BTreeSet<&str> =
+        documents.iter().map(|own| &own.document).filter(is_hierarchy).map(Document::name).collect();
+    let (spelling, mut findings) = (SpellChecker::default(), Vec::new());
+    for placed in documents.iter().filter(|own| matches!(own.document, Document::Contract(_))) {
+        let customer = placed.document.name();
+        if customers.is_empty() || customers.contains(customer) {
+            continue;
+        }
+        let otherwise = "add its hierarchy, unless the cluster has this customer already";
+        let mut problems = Problems::default();
+        problems.warning(
+            &DocumentPath::top().key("customer"),
+            format!("no hierarchy in these files has the customer '{customer}'"),
+            spelling.help(customer, customers.iter().copied(), otherwise),
+        );
+        findings.extend(problems.into_vec().iter().map(|problem| placed.finding(problem)));
+    }
+    findings
+}
+
 /// All that is wrong or doubtful with documents that were read.
 pub fn check(documents: &[SourceDocument]) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -445,6 +470,23 @@ skus:
         let (documents, _) = read_source(&source(&text));
         let findings = check(&documents);
         assert_eq!(findings[0].line_and_column(), Some((13, 11)), "{}", findings[0].plain());
+    }
+
+    #[test]
+    fn a_contract_beside_the_hierarchies_of_others_is_told() {
+        fn told(customers: &[&str], of_contract: &str) -> Vec<String> {
+            let hierarchy = |name| {
+                format!("{{kind: Hierarchy, customer: {name}, catalogue: demo, cycles: {{first: 2024-09}}}}\n---\n")
+            };
+            let contract = format!("{{kind: Contract, customer: {of_contract}, effective: 2024-09}}");
+            let (documents, findings) =
+                read_source(&source(&(customers.iter().map(hierarchy).collect::<String>() + &contract)));
+            assert!(findings.is_empty(), "{findings:?}");
+            stray_contracts(&documents).into_iter().filter_map(|own| own.help).collect()
+        }
+        assert_eq!(told(&["birch", "acme"], "acem"), ["did you mean 'acme'?"]);
+        assert!(told(&["acme"], "birch")[0].starts_with("add its hierarchy"));
+        assert!(told(&["birch", "acme"], "acme").is_empty() && told(&[], "acme").is_empty());
     }
 
     #[test]

@@ -27,8 +27,10 @@ pub struct Node {
 /// What a node is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Nothing, `~` or `null`.
+    /// `~` or `null`: somebody means that there is no value.
     Null,
+    /// Nothing is written: somebody may have forgotten the value.
+    Blank,
     /// A scalar without quotes, exactly as it is written.
     Plain(String),
     /// A quoted or block scalar, decoded.
@@ -43,7 +45,7 @@ impl Node {
     pub fn text(&self) -> Option<&str> {
         match &self.kind {
             Kind::Plain(text) | Kind::Quoted(text) => Some(text),
-            Kind::Null | Kind::List(_) | Kind::Map(_) => None,
+            Kind::Null | Kind::Blank | Kind::List(_) | Kind::Map(_) => None,
         }
     }
 
@@ -85,7 +87,7 @@ impl Node {
         match &self.kind {
             Kind::Map(entries) => entries.first().map_or_else(|| self.span.clone(), |(key, _)| key.span.clone()),
             Kind::List(items) if self.span.is_empty() => items.first().map_or_else(|| self.span.clone(), Node::start),
-            Kind::List(_) | Kind::Null | Kind::Plain(_) | Kind::Quoted(_) => self.span.clone(),
+            Kind::List(_) | Kind::Null | Kind::Blank | Kind::Plain(_) | Kind::Quoted(_) => self.span.clone(),
         }
     }
 
@@ -119,7 +121,11 @@ pub fn parse(source: &Arc<Source>) -> Result<Vec<Node>, Finding> {
             span.as_ref().filter(|_| message.starts_with("duplicate")).and_then(|key| split_number(source, key));
         split.unwrap_or_else(|| Finding::error(source, span, message))
     })?;
-    Ok(spanned.into_iter().map(|raw| raw.node(text)).filter(|node| node.kind != Kind::Null).collect())
+    Ok(spanned
+        .into_iter()
+        .map(|raw| raw.node(text))
+        .filter(|node| !matches!(node.kind, Kind::Null | Kind::Blank))
+        .collect())
 }
 
 /// The finding for a key that is the rest of a number: YAML reads `{amount: 1,000}` as `amount: 1` and a key `000`.
@@ -165,7 +171,8 @@ impl Raw {
         let span = bytes(text, &self.0.defined);
         let written = text.get(span.clone()).unwrap_or_default();
         let kind = match self.0.value {
-            Shape::Null => Kind::Null,
+            Shape::Null if written == "~" || written.eq_ignore_ascii_case("null") => Kind::Null,
+            Shape::Null => Kind::Blank,
             Shape::Typed => Kind::Plain(written.to_owned()),
             // The parser spells 1e999 as .inf; what was written is what is meant.
             Shape::Text(value) if matches!(value.as_str(), ".inf" | "-.inf" | ".nan") && !quoted(written) => {
@@ -281,7 +288,8 @@ mod tests {
         check("\"0.10\"", Kind::Quoted("0.10".to_owned()));
         check("'.inf'", Kind::Quoted(".inf".to_owned()));
         check("~", Kind::Null);
-        check("", Kind::Null);
+        check("null", Kind::Null);
+        check("", Kind::Blank);
     }
 
     #[test]

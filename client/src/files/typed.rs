@@ -66,7 +66,7 @@ fn text_at<'s>(source: &'s Source, span: &Range<usize>) -> &'s str {
 fn find(node: &Node, word: &str) -> Option<Range<usize>> {
     match &node.kind {
         Kind::Plain(text) => (text == word).then(|| node.span.clone()),
-        Kind::Null | Kind::Quoted(_) => None,
+        Kind::Null | Kind::Blank | Kind::Quoted(_) => None,
         Kind::List(items) => items.iter().find_map(|item| find(item, word)),
         Kind::Map(entries) => entries
             .iter()
@@ -96,7 +96,9 @@ struct Reader<'n> {
 impl<'n> Reader<'n> {
     fn wrong(self, expected: &dyn Expected) -> ReadError {
         let unexpected = match &self.node.kind {
-            Kind::Null => return de::Error::custom("the value is missing; write one, or leave the key out"),
+            Kind::Null | Kind::Blank => {
+                return de::Error::custom("the value is missing; write one, or leave the key out");
+            }
             Kind::Plain(text) | Kind::Quoted(text) => Unexpected::Str(text),
             Kind::List(_) => Unexpected::Other("a list"),
             Kind::Map(_) => Unexpected::Other("a map"),
@@ -145,7 +147,7 @@ impl<'de> Deserializer<'de> for Reader<'_> {
     /// Whoever does not say what it wants gets the text.
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadError> {
         self.placed(match &self.node.kind {
-            Kind::Null => visitor.visit_unit(),
+            Kind::Null | Kind::Blank => visitor.visit_unit(),
             Kind::Plain(text) | Kind::Quoted(text) => visitor.visit_str(text),
             Kind::List(items) => visitor.visit_seq(Items { items: items.iter() }),
             Kind::Map(entries) => visitor.visit_map(Entries { entries: entries.iter(), value: None }),
@@ -169,6 +171,8 @@ impl<'de> Deserializer<'de> for Reader<'_> {
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadError> {
         match &self.node.kind {
             Kind::Null => self.placed(visitor.visit_none()),
+            // A default in place of a forgotten value would be billed without a word.
+            Kind::Blank => Err(self.wrong(&visitor)),
             _ => self.placed(visitor.visit_some(self)),
         }
     }
@@ -275,7 +279,7 @@ impl<'de> VariantAccess<'de> for Reader<'_> {
 
     fn unit_variant(self) -> Result<(), ReadError> {
         match self.node.kind {
-            Kind::Null => Ok(()),
+            Kind::Null | Kind::Blank => Ok(()),
             _ => Err(ReadError { message: "takes no value".to_owned(), span: Some(self.node.start()) }),
         }
     }
@@ -342,6 +346,18 @@ mod tests {
         check("1234567890.123456789012345678", "1234567890.123456789012345678");
         check("7", "7");
         check("3.5e-7", "0.00000035");
+    }
+
+    #[test]
+    fn a_value_that_is_left_blank_is_not_taken_for_its_default() {
+        for text in
+            ["id: a\nrate:\n", "rate:   # later\nid: a\n", "blocks:\nid: a\n", "{rate: , id: a}", "id: a\nmodel:"]
+        {
+            assert!(price(text).unwrap_err().to_string().contains("the value is missing"), "{text}");
+        }
+        for text in ["id: a\nrate: null\n", "id: a\nrate: ~\n", r#"{"id":"a","rate":null}"#, "id: a\n"] {
+            assert_eq!(price(text).unwrap().rate, None, "{text}");
+        }
     }
 
     #[test]

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 /// A YAML node as JSON, plain scalars as YAML reads them.
 fn value(node: &Node) -> Value {
     match &node.kind {
-        Form::Null => Value::Null,
+        Form::Null | Form::Blank => Value::Null,
         Form::Quoted(text) => json!(text),
         Form::Plain(text) => match text.as_str() {
             "true" | "false" => json!(text == "true"),

@@ -110,12 +110,19 @@ async fn close(customer: &AccountId, cycle: CycleId, client: &Client, out: &Out)
             ended_grace,
         });
     } else {
-        show_summaries(&reply.bills, out);
+        if !reply.bills.is_empty() {
+            show_summaries(&reply.bills, out);
+        }
         if let Some(until) = ended_grace {
             out.say(&format!(
                 "grace until {until} was ended by this close; later usage of {cycle} becomes corrections"
             ));
         }
+    }
+    if reply.state == "issued" && reply.bills.is_empty() {
+        out.say(&format!("{cycle} is closed; nothing was left to bill to {customer}, so this close made no bill"));
+        out.next(&format!("reckoner bills list --customer {customer}"));
+        return Ok(Exit::Ok);
     }
     if reply.state == "issued" {
         out.next(&format!("reckoner bills show --customer {customer} --cycle {cycle}"));

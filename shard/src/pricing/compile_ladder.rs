@@ -14,10 +14,15 @@ pub fn rate(text: &str, path: &DocumentPath, problems: &mut Problems) -> Rate {
 
 /// Reads a share in percent, 0 to 10,000, of at most 16 decimals.
 pub fn share(text: &str, path: &DocumentPath, problems: &mut Problems) -> Rate {
+    share_up_to(text, MULTIPLIER_MAX, path, problems)
+}
+
+/// The same from 0 to `max`, which is a whole number of percent.
+pub fn share_up_to(text: &str, max: Rate, path: &DocumentPath, problems: &mut Problems) -> Rate {
     match parse_scaled(text, RATE_SCALE - 2) {
         Err(error) => problems.refuse(path, error),
-        Ok(share) if !(0..=MULTIPLIER_MAX.0).contains(&share) => {
-            let message = format!("percent {text} is outside 0 to 10000");
+        Ok(share) if !(0..=max.0).contains(&share) => {
+            let message = format!("percent {text} is outside 0 to {}", max.0 * 100 / Rate::ONE.0);
             problems.error(path, message, "write 2.9 for 2.9 percent");
         }
         Ok(share) => return Rate(share),

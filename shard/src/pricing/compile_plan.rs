@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::catalogue::{Allowance, Discount, DiscountSize, Plan, PlanFee, Price, PriceIndex, Sku, SkuIndex};
 use super::compile::{Compiler, Lists, PAIR_STEPS};
-use super::compile_ladder::{number, share, units};
+use super::compile_ladder::{number, share_up_to, units};
 use super::document_fee::{FeeDocument, FeePeriod, Prorate};
 use super::document_plan::{AllowanceDocument, DiscountDocument, PlanDocument};
 use super::document_pool::PoolPeriod;
@@ -268,11 +268,7 @@ impl Compiler<'_> {
         self.count(own.months.unwrap_or(1), (1, PLAN_PERIODS_MAX), "months", path);
         let size = match (&own.percent, &own.amount) {
             (Some(text), None) => {
-                let share = share(text, &path.key("percent"), &mut self.problems);
-                if share > Rate::ONE {
-                    self.problems.error(&path.key("percent"), format!("percent {text} is above 100"), "write 0 to 100");
-                }
-                DiscountSize::Share(share)
+                DiscountSize::Share(share_up_to(text, Rate::ONE, &path.key("percent"), &mut self.problems))
             }
             (None, Some(text)) => {
                 DiscountSize::Amount(number(text, "amount", CAP_MAX, &path.key("amount"), &mut self.problems))

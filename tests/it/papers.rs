@@ -84,6 +84,20 @@ fn the_refunds_of_a_whole_bill_have_all_its_taxes() {
     }
 }
 
+#[test]
+fn the_printed_lines_lead_to_the_payable_past_what_was_refunded() {
+    let is_plain = |own: &BillBody| own.refund.is_none() && own.already_refunded.is_zero();
+    let mut body = (0..).flat_map(bills_of).find(is_plain).unwrap();
+    let last_amounts = |body: &BillBody| {
+        let page = html::page(&invoice_of(1, body.clone(), &Arc::default())).unwrap();
+        let after_total = page.rsplit_once("class=\"total\"").unwrap().1.split("<td class=\"number\">").skip(2);
+        after_total.map(|cell| cell.split('<').next().unwrap().parse().unwrap()).collect::<Vec<Money>>()
+    };
+    assert_eq!(last_amounts(&body), []);
+    (body.already_refunded, body.payable) = ("92".parse().unwrap(), "-28".parse().unwrap());
+    assert_eq!(last_amounts(&body), [body.already_refunded, body.payable]);
+}
+
 /// The bills of a customer, a refund beside the bill that it pays back of.
 fn with_refunded(seed: u64) -> Vec<(BillBody, Option<BillBody>)> {
     let all = bills_of(seed);

@@ -127,7 +127,7 @@ fn sums(invoice: &Invoice, all: &[Sum]) -> Markup {
         true => "Taxes are rounded for each service, over all bills of the period.",
         false => "Taxes are rounded for each service.",
     };
-    let total = word(if body.payable < Money::ZERO { "Amount credited" } else { "Amount due" });
+    let total = payable_word(invoice);
     html! {
         section {
             table {
@@ -149,9 +149,16 @@ fn sums(invoice: &Invoice, all: &[Sum]) -> Markup {
     }
 }
 
+fn payable_word(invoice: &Invoice) -> &str {
+    invoice.word(if invoice.body.payable < Money::ZERO { "Amount credited" } else { "Amount due" })
+}
+
 fn lines(invoice: &Invoice) -> Markup {
     let (body, word) = (&invoice.body, |word| invoice.word(word));
     let total = Money(body.lines.iter().map(|line| line.amount.0).sum());
+
+    // What refunds have paid back before is no line, and lies between the lines' total and the payable.
+    let to_payable = [(word("Already refunded"), body.already_refunded), (payable_word(invoice), body.payable)];
     html! {
         section #lines tabindex="0" {
             h2 { (word("Lines")) }
@@ -167,6 +174,12 @@ fn lines(invoice: &Invoice) -> Markup {
                     tr.total {
                         th scope="row" colspan="5" { (word("Total")) }
                         td.number { (exact(total, body.priced_in())) }
+                    }
+                    @for (name, amount) in to_payable.into_iter().filter(|_| !body.already_refunded.is_zero()) {
+                        tr {
+                            th scope="row" colspan="5" { (name) ", " (body.currency) }
+                            td.number { (exact(amount, body.currency)) }
+                        }
                     }
                 }
             }

@@ -265,7 +265,7 @@ async fn list(arguments: &ListArguments, client: &Client, out: &Out) -> Result<E
         None => {
             out.say(&format!("{customer} has no bills yet"));
             out.next(&format!(
-                "reckoner accounts list   (shows the cycles), then 'reckoner cycles close --customer {customer}'"
+                "reckoner accounts list   (then 'reckoner cycles close --customer {customer} --cycle CYCLE')"
             ));
         }
         Some(first) => {

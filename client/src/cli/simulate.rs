@@ -98,6 +98,10 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: Option<&Path>, out: &Ou
     let mut billed: Vec<BillBody> = Vec::new();
     for file in &arguments.billed {
         billed.extend(read_billed(file)?);
+        if let Some(other) = billed.iter().find(|body| body.root != chosen.hierarchy.root) {
+            let (file, other, own) = (file.display(), &other.root, &chosen.hierarchy.root);
+            return Err(Error::invalid(format!("{file} has a bill of '{other}'; name only bills of '{own}'")));
+        }
     }
 
     // Each record keeps its line number, so that a refusal can point into the file.

@@ -117,6 +117,13 @@ impl<'n> Reader<'n> {
         })
     }
 
+    fn unsigned<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadError> {
+        match self.node.text().filter(|text| text.parse::<i64>().is_ok_and(i64::is_negative)) {
+            Some(text) => self.placed(Err(de::Error::custom(format!("{text:.40} is below zero; leave the sign out")))),
+            None => self.integer(visitor),
+        }
+    }
+
     fn integer<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadError> {
         let result = match &self.node.kind {
             Kind::Plain(text) => match (text.parse::<u64>(), text.parse::<i64>()) {
@@ -147,7 +154,8 @@ impl<'de> Deserializer<'de> for Reader<'_> {
     /// Whoever does not say what it wants gets the text.
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadError> {
         self.placed(match &self.node.kind {
-            Kind::Null | Kind::Blank => visitor.visit_unit(),
+            Kind::Null => visitor.visit_unit(),
+            Kind::Blank => Err(self.wrong(&visitor)),
             Kind::Plain(text) | Kind::Quoted(text) => visitor.visit_str(text),
             Kind::List(items) => visitor.visit_seq(Items { items: items.iter() }),
             Kind::Map(entries) => visitor.visit_map(Entries { entries: entries.iter(), value: None }),
@@ -156,7 +164,7 @@ impl<'de> Deserializer<'de> for Reader<'_> {
 
     by!(string: deserialize_str deserialize_string deserialize_char deserialize_identifier);
     by!(integer: deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128);
-    by!(integer: deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128);
+    by!(unsigned: deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128);
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadError> {
         match &self.node.kind {
@@ -395,6 +403,10 @@ mod tests {
             "id: a\nblocks: 1.5\n",
             "error: '1.5' is not a whole number; write it like 3\n --> p.yaml:2:9\n  |\n\
              2 | blocks: 1.5\n  |         ^^^\n",
+        );
+        check(
+            "id: a\nblocks: -3\n",
+            "error: -3 is below zero; leave the sign out\n --> p.yaml:2:9\n  |\n2 | blocks: -3\n  |         ^^\n",
         );
         check("rate: 1\n", "error: missing field 'id'\n --> p.yaml:1:1\n  |\n1 | rate: 1\n  | ^^^^\n");
         check(

@@ -13,7 +13,7 @@ use reckoner_shard::machine::state::State;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
 
-use super::layout::{BackupReader, CATALOGUES, CLUSTER, FORMAT, Manifest, ShardRow, damaged, failed};
+use super::layout::{BackupReader, CATALOGUES, CLUSTER, Manifest, ShardRow, damaged, failed};
 use crate::error::Error;
 use crate::proto;
 
@@ -47,7 +47,7 @@ impl Backup {
         check_file(&path, row.bytes, &row.blake3, &mut |_| ())?;
         let bytes = std::fs::read(&path).map_err(|error| failed(&path, &error))?;
         let cluster = proto::BackupReply::decode(&bytes[..]).map_err(|error| damaged(&path, error))?;
-        if cluster.format != FORMAT || cluster.cluster != manifest.cluster {
+        if cluster.format != manifest.format || cluster.cluster != manifest.cluster {
             return Err(damaged(&path, "it is of another format or cluster than the manifest"));
         }
         Ok(Backup { folder: folder.to_owned(), manifest, cluster })

@@ -16,14 +16,18 @@ use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use reckoner_shard::base::formats::FormatRange;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::time::CycleId;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
 
-/// Layout that this version writes and reads.
-pub const FORMAT: u32 = 1;
+/// Layouts that this version reads.
+pub const FORMATS: FormatRange = FormatRange { oldest: 1, newest: 1 };
+
+/// Layout that this version writes.
+pub const FORMAT: u32 = FORMATS.newest;
 
 pub const MANIFEST: &str = "manifest.json";
 pub const UNFINISHED: &str = "unfinished.json";
@@ -159,9 +163,9 @@ impl Manifest {
             Err(error) => return Err(failed(&path, &error)),
         };
         let manifest: Manifest = serde_json::from_str(&text).map_err(|error| damaged(&path, error))?;
-        if manifest.format != FORMAT {
+        if !FORMATS.reads(manifest.format) {
             let found = manifest.format;
-            let why = format!("{}: it has format {found}, this version reads {FORMAT}", path.display());
+            let why = format!("{}: it has format {found}, this version reads {FORMATS}", path.display());
             return Err(Error::invalid(why + "; use the version that wrote it"));
         }
         if manifest.text() != text {

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
 use super::layout::{
-    BackupWriter, CATALOGUES, CLUSTER, FORMAT, FileRow, IncompleteBackup, MANIFEST, Manifest, PACK_BYTES, ShardRow,
+    BackupWriter, CATALOGUES, CLUSTER, FORMATS, FileRow, IncompleteBackup, MANIFEST, Manifest, PACK_BYTES, ShardRow,
     UNFINISHED, failed, image_name, is_part, pack_name, sync_folder,
 };
 use crate::client::Client;
@@ -105,9 +105,9 @@ async fn idle(
     let mut said = String::new();
     loop {
         let reply = client.backup(false).await?;
-        if reply.format != FORMAT {
+        if !FORMATS.reads(reply.format) {
             let found = reply.format;
-            return Err(Error::invalid(format!("the cluster makes backups of format {found}, this version {FORMAT}")));
+            return Err(Error::invalid(format!("the cluster makes backups of format {found}, this version {FORMATS}")));
         }
         if reply.busy.is_empty() {
             return Ok(reply);
@@ -362,7 +362,7 @@ async fn end(
     }
     files.sort_by(|a, b| a.name.cmp(&b.name));
     let manifest = Manifest {
-        format: FORMAT,
+        format: cluster.format,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         cluster: cluster.cluster,
         taken: jiff::Timestamp::now().to_string(),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use reckoner_shard::account::document::HierarchyDocument;
 use reckoner_shard::account::tree::Hierarchy;
+use reckoner_shard::base::formats::FormatRange;
 use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::{Money, print_scaled};
@@ -34,8 +35,11 @@ use super::compare::{Change, changes};
 use crate::error::Error;
 use crate::proto;
 
+/// Versions of the file that this program reads.
+const FORMATS: FormatRange = FormatRange { oldest: 1, newest: 1 };
+
 /// First field of the file.
-pub const FORMAT: u32 = 1;
+pub const FORMAT: u32 = FORMATS.newest;
 
 /// Bills of a hierarchy's cycle with all that they are made of.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -189,8 +193,8 @@ impl Bundle {
         let failed = |why: String| Error::invalid(format!("{}: {why}; give a file of 'bills export'", path.display()));
         let text = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
         let bundle: Bundle = serde_json::from_slice(&text).map_err(|error| failed(error.to_string()))?;
-        if bundle.format != FORMAT {
-            return Err(failed(format!("its format is {}, this program reads {FORMAT}", bundle.format)));
+        if !FORMATS.reads(bundle.format) {
+            return Err(failed(format!("its format is {}, this program reads {FORMATS}", bundle.format)));
         }
         Ok(bundle)
     }

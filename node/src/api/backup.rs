@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use prost::Message as _;
+use reckoner_client::backup::layout::FORMAT;
 use reckoner_client::proto::{
     BackupCatalogue, BackupReply, ContentsPart, ContentsRequest, ImageHead, ImagePart, ImageRequest, SlotRange,
 };
@@ -29,9 +30,6 @@ use crate::routing::context::Context;
 use crate::routing::shard_client;
 use crate::tables::access_rows::Change;
 use crate::tables::state::MetaState;
-
-/// Format of what is told here.
-const FORMAT: u32 = 1;
 
 /// Bytes of one part, about.
 const PART_BYTES: usize = 1 << 20;

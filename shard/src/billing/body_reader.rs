@@ -6,7 +6,8 @@ use super::bill::{
     BalanceChange, BillBody, CatalogueVersion, ContractVersion, CounterValue, Difference, FIRST_MACHINE, Item, Line,
     PoolSlice, PricePart, RefundedBill, SharedPool, Source, Tier, UnpricedReason, UnpricedUsage,
 };
-use super::wire::{self, ATTRIBUTE_KEY, BODY_FORMAT, narrow, stage_of};
+use super::wire::{self, ATTRIBUTE_KEY, narrow, stage_of};
+use crate::base::formats;
 use crate::base::id::{AccountId, BadId, CatalogueName, ClauseId, Currency, GroupName, MeterId, PriceId, SkuId};
 use crate::base::money::{Money, Quantity, Rate, SCALE};
 use crate::base::packed::Unpacker;
@@ -21,7 +22,7 @@ use crate::usage::series::{Dimensions, SeriesKey};
 pub enum CodecError {
     #[error("the bytes are not a bill body: {0}")]
     Malformed(String),
-    #[error("the bill body has format {0}, this version reads {BODY_FORMAT}; use the version that wrote it")]
+    #[error("the bill body has format {0}, this version reads {range}; use the version that wrote it", range = formats::BILL_BODY)]
     UnknownFormat(u32),
 }
 

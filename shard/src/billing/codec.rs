@@ -13,6 +13,7 @@ pub use super::body_reader::CodecError;
 use super::body_reader::Reader;
 pub use super::wire::BODY_FORMAT;
 use super::wire::{self, ATTRIBUTE_KEY, Figures, stage_number, wide};
+use crate::base::formats;
 use crate::base::id::ClauseId;
 use crate::base::money::Rate;
 use crate::base::packed::Pack as _;
@@ -34,7 +35,7 @@ pub fn encode(body: &BillBody) -> Vec<u8> {
 /// Reads what [`encode`] wrote.
 pub fn decode(bytes: &[u8]) -> Result<BillBody, CodecError> {
     let wire = wire::Body::decode(bytes).map_err(|error| CodecError::Malformed(error.to_string()))?;
-    if wire.format != BODY_FORMAT {
+    if !formats::BILL_BODY.reads(wire.format) {
         return Err(CodecError::UnknownFormat(wire.format));
     }
     Reader { wire: &wire }.body()

@@ -2,8 +2,9 @@
 
 use prost::Message;
 
-use super::codec::{BODY_FORMAT, CodecError};
+use super::codec::CodecError;
 use super::wire::{self, narrow};
+use crate::base::formats;
 use crate::base::money::Money;
 
 /// A bill in a row.
@@ -22,7 +23,7 @@ impl Overview {
     /// The bytes are no body, or one of a newer version.
     pub fn read(bytes: &[u8]) -> Result<Overview, CodecError> {
         let wire = wire::Overview::decode(bytes).map_err(|error| CodecError::Malformed(error.to_string()))?;
-        if wire.format != BODY_FORMAT {
+        if !formats::BILL_BODY.reads(wire.format) {
             return Err(CodecError::UnknownFormat(wire.format));
         }
         Ok(Overview { payable: Money(narrow(&wire.payable)), lines: wire.lines.len() as u32 })

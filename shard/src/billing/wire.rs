@@ -1,12 +1,13 @@
 //! The messages of a bill's body as they are stored. Only the codecs read and write them. Numbers are never used
 //! again for something else.
 
+use crate::base::formats;
 use crate::base::money::{Money, Quantity};
 use crate::base::packed::Pack;
 use crate::pricing::order::{DEFAULT_ORDER, Stage};
 
 /// Number of this encoding; a later one reads this one too.
-pub const BODY_FORMAT: u32 = 2;
+pub const BODY_FORMAT: u32 = formats::BILL_BODY.newest;
 
 /// A 128-bit integer, zigzag, so that small ones of either sign are short.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]

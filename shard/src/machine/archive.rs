@@ -10,6 +10,7 @@ use super::fold_source::FoldCounter;
 use super::query::View;
 use super::state::{RootRow, SlotData, join_of};
 use super::{snapshot_rows, wire_state, wire_values};
+use crate::base::formats;
 use crate::base::id::AccountId;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::CycleId;
@@ -21,7 +22,7 @@ use crate::usage::observation::{Entry, Join, Observation, ObservationKey, entrie
 use crate::usage::series::SeriesKey;
 
 /// First field of an archive.
-pub const ARCHIVE_FORMAT: u32 = 2;
+pub const ARCHIVE_FORMAT: u32 = formats::ARCHIVE.newest;
 
 /// Number of the field `series` of [`wire_state::Archive`].
 const SERIES_TAG: u32 = 4;
@@ -244,8 +245,8 @@ fn join(series: &mut ArchivedCounters, late: ArchivedCounters, catalogue: &Catal
 
 fn decode(bytes: &[u8]) -> Result<wire_state::Archive, String> {
     let archive = wire_state::Archive::decode(bytes).map_err(|error| error.to_string())?;
-    if archive.format != ARCHIVE_FORMAT {
-        return Err(format!("its format is {}, this code reads {ARCHIVE_FORMAT}", archive.format));
+    if !formats::ARCHIVE.reads(archive.format) {
+        return Err(format!("its format is {}, this code reads {}", archive.format, formats::ARCHIVE));
     }
     Ok(archive)
 }

@@ -21,6 +21,7 @@ use super::wire_values::{
     hash, period_from_wire, period_to_wire, refusal_from_wire, refusal_to_wire, slot, text,
 };
 use super::{wire_moves, wire_plain};
+use crate::base::formats;
 use crate::base::id::{CatalogueName, GroupName, ProducerId, ShardId};
 use crate::base::refusal::Refusal;
 use crate::base::time::Timestamp;
@@ -29,7 +30,7 @@ use crate::books::action::BooksCommand;
 use crate::placement::SlotRange;
 
 /// First byte of an entry and of an outcome.
-pub const FORMAT: u8 = 1;
+pub const FORMAT: u8 = formats::ENTRY.newest as u8;
 const USAGE: u8 = 1;
 const COMMANDS: u8 = 2;
 const HEADER_BYTES: usize = 14;
@@ -87,8 +88,8 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Entry<'_>, String> {
     let Some((head, body)) = bytes.split_at_checked(HEADER_BYTES) else {
         return Err(format!("it has {} bytes, fewer than its header", bytes.len()));
     };
-    if head[0] != FORMAT {
-        return Err(format!("its format is {}, this code reads {FORMAT}", head[0]));
+    if !formats::ENTRY.reads(head[0]) {
+        return Err(format!("its format is {}, this code reads {}", head[0], formats::ENTRY));
     }
     let stamp = Timestamp(i64::from_le_bytes(head[2..10].try_into().map_err(|_| "its stamp is cut")?));
     let generation = u32::from_le_bytes(head[10..14].try_into().map_err(|_| "its generation is cut")?);
@@ -442,8 +443,8 @@ pub fn encode_outcome(outcome: &Outcome) -> Vec<u8> {
 
 /// The inverse of [`encode_outcome`]; the error says what is wrong with the bytes.
 pub fn decode_outcome(bytes: &[u8]) -> Result<Outcome, String> {
-    let Some((&FORMAT, body)) = bytes.split_first() else {
-        return Err(format!("an outcome of {} bytes does not begin with format {FORMAT}", bytes.len()));
+    let Some((_, body)) = bytes.split_first().filter(|(format, _)| formats::ENTRY.reads(**format)) else {
+        return Err(format!("an outcome of {} bytes does not begin with format {}", bytes.len(), formats::ENTRY));
     };
     let message = wire::Outcome::decode(body).map_err(|error| error.to_string())?;
     Ok(match message.kind.ok_or("an outcome has no kind that this code knows")? {

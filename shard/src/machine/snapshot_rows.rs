@@ -14,6 +14,7 @@ use crate::account::document::{Close, Grace, Interim};
 use crate::account::parts::{AccountParts, Parts, TermParts};
 use crate::account::tree::Hierarchy;
 use crate::base::calendar::{Calendar, ZoneOffsetDocument};
+use crate::base::formats;
 use crate::base::id::{CatalogueName, Currency, GroupName, MeterId};
 use crate::billing::cycle::Cycles;
 use crate::pricing::aggregation::AGGREGATIONS;
@@ -26,7 +27,7 @@ use crate::usage::observation::{Observation, ObservationKey};
 use crate::usage::series::{Dimensions, NONE};
 
 /// First byte of a part.
-pub const FORMAT: u8 = 2;
+pub const FORMAT: u8 = formats::SNAPSHOT_PART.newest as u8;
 
 pub(super) fn dimensions_to_wire(dimensions: &Dimensions) -> wire_state::Dimensions {
     wire_state::Dimensions {
@@ -367,8 +368,9 @@ pub(super) fn with_checksum(message: &impl Message) -> Vec<u8> {
 
 /// A part's message, once its checksum fits.
 pub(super) fn verified(bytes: &[u8]) -> Result<&[u8], String> {
-    let Some(([FORMAT, sum @ ..], body)) = bytes.split_first_chunk::<5>() else {
-        return Err(format!("a part of {} bytes does not begin with format {FORMAT}", bytes.len()));
+    let part = bytes.split_first_chunk::<5>().filter(|(head, _)| formats::SNAPSHOT_PART.reads(head[0]));
+    let Some(([_, sum @ ..], body)) = part else {
+        return Err(format!("a part of {} bytes does not begin with format {}", bytes.len(), formats::SNAPSHOT_PART));
     };
     if crc32c::crc32c(body).to_le_bytes() != *sum {
         return Err("a part's checksum does not match".to_owned());

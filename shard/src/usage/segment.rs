@@ -30,6 +30,7 @@
 //! A generation of 0 says that only definitions are referenced. The number of the first record counts for the next
 //! segment's delta in all modes with numbers; before the first segment the last number is 0.
 
+use crate::base::formats;
 use crate::base::id::{NAME_BYTES_MAX, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
@@ -44,7 +45,7 @@ pub const BATCH_SEGMENTS_MAX: usize = BATCH_RECORDS_MAX;
 /// Definitions of one batch: one a record at the very worst; each costs look-ups.
 pub const BATCH_DEFINITIONS_MAX: usize = BATCH_RECORDS_MAX;
 /// First byte of a batch.
-pub const FORMAT: u8 = 1;
+pub const FORMAT: u8 = formats::USAGE_BATCH.newest as u8;
 
 /// How a segment's records are recognised when they come again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -264,8 +265,8 @@ impl<'a> Batch<'a> {
             return Err(too_large("bytes", bytes.len(), BATCH_BYTES_MAX));
         }
         let mut reader = Reader { rest: bytes };
-        if reader.byte()? != FORMAT {
-            return Err(malformed("its first byte is not format 1"));
+        if !formats::USAGE_BATCH.reads(reader.byte()?) {
+            return Err(malformed("its first byte is not a format that this version reads"));
         }
         let count = reader.count("strings", bytes.len())?;
         let mut strings = Vec::with_capacity(count);

@@ -10,8 +10,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 /// The first format.
 pub const FIRST: u32 = 1;
 
-/// The newest format that this program knows.
-pub const NEWEST: u32 = 1;
+/// The newest format that this program knows. Format 2 is encoded like format 1, but may hold state of machine version
+/// 2, which a program of format 1 cannot apply.
+pub const NEWEST: u32 = 2;
 
 /// A message that cannot be read: what was wrong with it.
 #[derive(Debug, Clone, thiserror::Error)]

@@ -18,6 +18,7 @@ use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::input::{Counter, FoldInput};
 use reckoner_shard::billing::plain_bill::{PlainCustomer, PlainWriter};
 use reckoner_shard::contract::terms::Contract;
+use reckoner_shard::machine::state::MACHINE_VERSION;
 use reckoner_shard::pricing::catalogue::{Catalogue, Meter};
 use reckoner_shard::usage::series::SeriesKey;
 use reckoner_tests::compare::key_of;
@@ -125,8 +126,8 @@ fn compare(seed: u64, met: &mut BTreeMap<&'static str, u32>) {
             records,
             observations: &[],
         });
-        let mut bodies = fold(&input(&hierarchy, cycle, &catalogue, contract.as_ref(), counters.collect())).unwrap();
-        bodies.iter_mut().for_each(|body| body.machine = machine);
+        let input = input(&hierarchy, cycle, &catalogue, contract.as_ref(), counters.collect());
+        let bodies = fold(&FoldInput { machine, ..input }).unwrap();
         let hashed = |bytes: Vec<u8>| (body_hash(&bytes), bytes);
         let same = bodies.iter().map(encode).map(hashed).eq(written.bytes.map(|own| (own.hash(), own.to_vec())));
         assert!(same && bodies.iter().all(|body| body.payable == written.payable), "seed {seed}, {name}: {bodies:#?}");
@@ -269,6 +270,7 @@ fn input<'a>(
     FoldInput {
         hierarchy,
         cycle,
+        machine: MACHINE_VERSION,
         catalogue,
         contract,
         counters,

@@ -17,7 +17,7 @@ use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::machine::billing_runs::UsageSelection;
 use reckoner_shard::machine::codec::{decode_outcome, encode_commands, encode_usage_entry};
 use reckoner_shard::machine::command::{BatchVerdict, BilledRoot, Command, CommandOutcome, Done, Outcome, Verdict};
-use reckoner_shard::machine::state::{Blobs, State};
+use reckoner_shard::machine::state::{Blobs, MACHINE_VERSION, State};
 use reckoner_shard::placement::{SLOTS, SlotRange, slot_of};
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::CatalogueDocument;
@@ -62,6 +62,7 @@ impl Machine {
         let mut machine = Machine { state: State::new(ShardId(1)), store, log, stamp, generation: 1, version: 0 };
         let slots = vec![SlotRange { first: 0, last: SLOTS - 1 }];
         machine.done(Command::Genesis { shard: ShardId(1), slots, epoch: 1, ids_bytes_max });
+        machine.done(Command::UpgradeStateMachine { version: MACHINE_VERSION });
         machine
     }
 

@@ -267,8 +267,21 @@ fn facts_of(billed: &BillBody, cycle: Cycle, others: &[BillBody]) -> RefundedBil
     }
     let bought = billed.balances.iter().filter(|own| own.key.kind == BalanceKind::Purchase);
     let bought = bought.map(|own| (own.key.to_string(), money(own.change))).collect();
-    let (is_converted, decimals) = (billed.exchange.is_some(), billed.currency.minor_unit() as i32);
-    RefundedBill { cycle, own: charges_of(&[billed]), all: charges_of(&bills), before, bought, is_converted, decimals }
+    let (rate, priced_in) = match &billed.exchange {
+        Some(exchange) => (exact(&exchange.rate.to_string()), exchange.from),
+        None => (exact("1"), billed.currency),
+    };
+    let (tax_decimals, decimals) = (priced_in.minor_unit() as i32, billed.currency.minor_unit() as i32);
+    RefundedBill {
+        cycle,
+        own: charges_of(&[billed]),
+        all: charges_of(&bills),
+        before,
+        bought,
+        rate,
+        tax_decimals,
+        decimals,
+    }
 }
 
 fn charges_of(bills: &[&BillBody]) -> Charges {

@@ -12,6 +12,7 @@ use reckoner_shard::billing::codec::encode;
 use reckoner_shard::billing::fold::fold;
 use reckoner_shard::billing::input::{Counter, FoldInput};
 use reckoner_shard::contract::terms::Contract;
+use reckoner_shard::machine::state::MACHINE_VERSION;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::usage::series::SeriesKey;
 use serde_json::{Value, json};
@@ -71,6 +72,7 @@ fn measure(accounts: u32, meters: u32, hourly: bool) -> Result<FoldRun> {
     let input = FoldInput {
         hierarchy: &hierarchy,
         cycle: cycle(),
+        machine: MACHINE_VERSION,
         catalogue: &catalogue,
         contract: Some(&contract),
         counters,

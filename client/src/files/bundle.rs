@@ -13,10 +13,10 @@ use reckoner_shard::base::id::AccountId;
 use reckoner_shard::base::money::{Money, print_scaled};
 use reckoner_shard::base::problem::Problem;
 use reckoner_shard::base::time::{CycleId, Timestamp};
-use reckoner_shard::billing::bill::{BillBody, FIRST_MACHINE, RefundedBill};
+use reckoner_shard::billing::bill::{BillBody, RefundedBill};
 use reckoner_shard::billing::codec;
 use reckoner_shard::billing::kind::{Kind, Refund};
-use reckoner_shard::billing::refund::refund;
+use reckoner_shard::billing::refund::refund_under;
 use reckoner_shard::billing::view::BillView;
 use reckoner_shard::billing::year_terms::YearTerms;
 use reckoner_shard::contract::balance::BalanceKey;
@@ -40,6 +40,10 @@ const FORMATS: FormatRange = FormatRange { oldest: 1, newest: 1 };
 
 /// First field of the file.
 pub const FORMAT: u32 = FORMATS.newest;
+
+/// The kind of a bill, the time up to which fees and gauges count for it, and the machine version that rated it. One
+/// file can have bills of several versions: an interim bill, the close and a refund may each follow an upgrade.
+type RunTerms = (Kind, Timestamp, u32);
 
 /// Bills of a hierarchy's cycle with all that they are made of.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -211,7 +215,8 @@ impl Bundle {
 
     /// The bills that the counters make at once under given documents, by payer.
     pub fn fold(&self, documents: Documents<'_>) -> Result<Vec<BillBody>, Error> {
-        self.bills(documents, &[], Kind::Correction, Timestamp(i64::MAX))
+        let machine = self.latest(&self.bodies()?).map_or(MACHINE_VERSION, |(_, body)| body.machine);
+        self.bills(documents, &[], (Kind::Correction, Timestamp(i64::MAX), machine))
     }
 
     /// The bills that the counters make beside earlier ones of the cycle.
@@ -219,8 +224,7 @@ impl Bundle {
         &self,
         documents: Documents<'_>,
         earlier: &[BillBody],
-        kind: Kind,
-        until: Timestamp,
+        (kind, until, machine): RunTerms,
     ) -> Result<Vec<BillBody>, Error> {
         let catalogue = Catalogue::read(documents.catalogue).map_err(|problems| said("catalogue", &problems))?;
         // A clause may name what a later catalogue has dropped; it then finds nothing, as in the cluster.
@@ -240,7 +244,7 @@ impl Bundle {
         let source = FoldSource {
             hierarchy: Arc::new(Hierarchy::create(documents.hierarchy)),
             cycle: self.cycle,
-            machine: self.machine()?,
+            machine,
             version: CatalogueVersion {
                 version: 0,
                 hash: catalogue.hash,
@@ -262,17 +266,22 @@ impl Bundle {
         source.bills(earlier).map_err(|error| Error::invalid(error.to_string()))
     }
 
-    /// The version of the machine that its bills name.
-    fn machine(&self) -> Result<u32, Error> {
+    /// The bodies of its bills; an error if one was issued under rules that this program does not have.
+    fn bodies(&self) -> Result<Vec<BillBody>, Error> {
         let bodies = self.bills.iter().map(BundledBill::body).collect::<Result<Vec<_>, _>>()?;
-        let machine = bodies.iter().map(|body| body.machine).max().unwrap_or(FIRST_MACHINE);
-        if machine > MACHINE_VERSION {
+        if let Some(machine) = bodies.iter().map(|body| body.machine).find(|machine| *machine > MACHINE_VERSION) {
             return Err(Error::invalid(format!(
                 "a bill was made by version {machine} of the machine, this program knows up to {MACHINE_VERSION}; use a \
                  newer one"
             )));
         }
-        Ok(machine)
+        Ok(bodies)
+    }
+
+    /// The last bill that is not a refund, with its index.
+    fn latest<'b>(&self, bodies: &'b [BillBody]) -> Option<(usize, &'b BillBody)> {
+        let bills = bodies.iter().enumerate().filter(|(_, body)| body.refund.is_none());
+        bills.max_by_key(|(index, _)| self.issued_at(*index))
     }
 
     /// The counters as a fold takes them.
@@ -310,7 +319,7 @@ impl Bundle {
         }
 
         // Only the last bill of each payer is computed from the counters.
-        let bodies = self.bills.iter().map(BundledBill::body).collect::<Result<Vec<_>, _>>()?;
+        let bodies = self.bodies()?;
         let is_refund = |index: usize| bodies[index].refund.is_some();
         let bills: Vec<usize> = (0..bodies.len()).filter(|index| !is_refund(*index)).collect();
         let last: BTreeMap<&AccountId, usize> = bills.iter().map(|index| (&bodies[*index].payer, *index)).collect();
@@ -367,14 +376,12 @@ impl Bundle {
 impl Bundle {
     /// Payers to whom the counters would bill something beside all bills that the cycle has.
     fn further(&self, bodies: &[BillBody]) -> Result<BTreeSet<AccountId>, Error> {
-        let indexes = (0..bodies.len()).filter(|index| bodies[*index].refund.is_none());
-        let latest = indexes.max_by_key(|index| self.issued_at(*index));
         let is_closed = self.bills.iter().any(|bill| Kind::named(&bill.kind).is_some_and(|kind| !kind.is_early()));
-        let (kind, until) = match latest.filter(|_| !is_closed) {
-            Some(index) => self.known_by(index, &bodies[index]),
-            None => (Kind::Correction, Timestamp(i64::MAX)),
+        let terms = match self.latest(bodies) {
+            Some((index, body)) if !is_closed => self.known_by(index, body),
+            latest => (Kind::Correction, Timestamp(i64::MAX), latest.map_or(MACHINE_VERSION, |(_, body)| body.machine)),
         };
-        let further = self.bills(self.documents(), bodies, kind, until)?;
+        let further = self.bills(self.documents(), bodies, terms)?;
         Ok(further.into_iter().map(|body| body.payer).collect())
     }
 
@@ -384,10 +391,10 @@ impl Bundle {
         bill.issued_at_ns.unwrap_or(if bill.kind == Kind::Shortfall.name() { i64::MAX } else { i64::MAX - 1 })
     }
 
-    /// What kind of bill it is, and up to when fees and levels count for it.
-    fn known_by(&self, index: usize, body: &BillBody) -> (Kind, Timestamp) {
+    /// The terms of the run that issued a bill.
+    fn known_by(&self, index: usize, body: &BillBody) -> RunTerms {
         let kind = Kind::named(&self.bills[index].kind).unwrap_or(Kind::Anniversary);
-        (kind, body.until.unwrap_or(Timestamp(i64::MAX)))
+        (kind, body.until.unwrap_or(Timestamp(i64::MAX)), body.machine)
     }
 
     /// The bills that the payer of one had before it: their numbers rise.
@@ -412,17 +419,17 @@ impl Bundle {
         last: &BTreeMap<&AccountId, usize>,
     ) -> Result<BTreeMap<AccountId, BillBody>, Error> {
         let run_of = |index: usize| (self.issued_at(index), self.known_by(index, &bodies[index]));
-        let mut wanted: BTreeSet<(i64, (Kind, Timestamp))> = last.values().map(|index| run_of(*index)).collect();
+        let mut wanted: BTreeSet<(i64, RunTerms)> = last.values().map(|index| run_of(*index)).collect();
         if last.is_empty() {
-            wanted.insert((i64::MAX, (Kind::Anniversary, Timestamp(i64::MAX))));
+            wanted.insert((i64::MAX, (Kind::Anniversary, Timestamp(i64::MAX), MACHINE_VERSION)));
         }
-        let is_of_all = !wanted.iter().all(|(_, (kind, _))| kind.is_early());
+        let is_of_all = !wanted.iter().all(|(_, (kind, ..))| kind.is_early());
         let mut made: BTreeMap<AccountId, BillBody> = BTreeMap::new();
         for run in wanted {
-            let (at, (kind, until)) = run;
+            let (at, terms @ (kind, ..)) = run;
             let earlier = (0..bodies.len()).filter(|index| self.issued_at(*index) < at);
             let earlier: Vec<BillBody> = earlier.map(|index| bodies[index].clone()).collect();
-            for body in self.bills(self.documents(), &earlier, kind, until)? {
+            for body in self.bills(self.documents(), &earlier, terms)? {
                 let is_wanted = match last.get(&body.payer) {
                     Some(index) => run_of(*index) == run,
                     None => is_of_all && !kind.is_early(),
@@ -452,7 +459,7 @@ fn refunded_again(
     };
     let others: Vec<BillBody> =
         before.iter().filter(|own| codec::body_hash(&codec::encode(own)) != refunded.body).cloned().collect();
-    refund(billed, &others, posted, &asked)
+    refund_under(body.machine, billed, &others, posted, &asked)
 }
 
 impl BundledTerms {

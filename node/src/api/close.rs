@@ -20,12 +20,16 @@ use tokio::time::{Instant, sleep};
 
 use super::{issued, wire};
 use crate::base::error::ApiError;
+use crate::drive::versions;
 use crate::routing::context::Context;
 use crate::routing::recall;
 use crate::routing::shard_client::{self, Freshness};
 
 /// How often a waiting call looks; a fold of a small hierarchy takes less.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+
+/// How often a refund checks whether its shard has switched to a newer machine version.
+const UPGRADE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Closes a cycle of one hierarchy and waits for its bills until `deadline`.
 pub async fn one(
@@ -62,7 +66,15 @@ pub async fn refund(context: &Arc<Context>, request: RefundRequest, deadline: In
     let amount = amount.map_err(|error| ApiError::invalid(format!("amount '{}': {error}", request.amount)))?;
     let slot = slot_of(root.as_str());
     let shard = shard_client::shard_of(context, slot)?;
-    let read = shard_client::read(context, shard, Some(slot), Freshness::Linearizable).await?;
+    let mut read = shard_client::read(context, shard, Some(slot), Freshness::Linearizable).await?;
+    // Right after an upgrade the shard is about to switch to newer rules. A refund cannot be corrected, so it waits.
+    while read.view.machine < context.machine && Some(read.view.machine) < versions::supported_by_all(context).await {
+        if Instant::now() + UPGRADE_INTERVAL >= deadline {
+            return Err(ApiError::unavailable("the shard is being upgraded, and nothing was refunded; try again"));
+        }
+        sleep(UPGRADE_INTERVAL).await;
+        read = shard_client::read(context, shard, Some(slot), Freshness::Linearizable).await?;
+    }
     let bill = issued::by_number(context, &read.view, &root, &request.number).await?;
     if bill.kind == Kind::Refund {
         let detail = format!("{} is a refund, which is not paid back; name the bill", request.number);

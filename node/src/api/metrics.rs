@@ -74,6 +74,7 @@ fn node(page: &mut Page, context: &Context) {
 
     let mut set = |name, help, value| page.set(name, help, &[], value);
     let findings = context.findings();
+    set("reckoner_storage_format", "storage format that this node writes", context.host.formats().written().into());
     set("reckoner_ready", "1 while the node serves all that it should", number(health::is_ready(&findings)));
     set("reckoner_findings", "problems of this node and of the groups that it leads", findings.len() as f64);
     set("reckoner_groups_open", "open replicas, with the meta group's", context.host.groups().len() as f64);
@@ -232,6 +233,7 @@ fn shard(page: &mut Page, context: &Context, shard: &Shard) {
     let mut set = |name, help, value| page.set(name, help, &[("shard", &id)], value);
     set("reckoner_bills_waiting", "on the leader: closes and billing runs without bills yet", waiting.tasks as f64);
     set("reckoner_bills_waiting_seconds", "how long the oldest of them waits", waited);
+    set("reckoner_machine_version", "version of the billing rules in force", shard.machine_version().into());
     set("reckoner_bills_missing", "bills and archives that this node's disk lacks", missing as f64);
     set("reckoner_customers_halted", "customers that a defect of the program halted", shard.halted().len() as f64);
     if let Some(check) = context.checks.last(shard.id()) {

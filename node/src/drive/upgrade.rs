@@ -4,15 +4,15 @@
 use std::sync::Weak;
 use std::time::Duration;
 
-use futures::future::join_all;
 use tokio::time::sleep;
 
 use crate::base::datadir::DataDir;
 use crate::peers::calls;
 use crate::routing::context::Context;
 
-/// Between two times that the others are asked.
-const ASK_INTERVAL: Duration = Duration::from_secs(5);
+/// Between two times that the others are asked. It is short because the format must rise about as soon as the machine
+/// version does: only the format makes an older program reject the directory before it opens the log.
+const ASK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Asks the other nodes until this one writes the newest format that it knows. What it may write is kept in `data`
 /// before anything has it.
@@ -41,12 +41,6 @@ pub async fn watch(context: Weak<Context>, data: Weak<DataDir>) {
 
 /// The newest format that every node reads. One that does not answer may be an older program.
 async fn read_by_all(context: &Context) -> Option<u32> {
-    let state = context.meta.state();
-    let own = context.host.formats().newest();
-    let others = state.nodes().filter(|row| row.id != context.node);
-    let asked = others.map(|row| async { calls::greet(context, row).await.map(|reply| reply.format) });
-    let read: Option<Vec<u32>> = join_all(asked).await.into_iter().collect();
-    // A meta group that is only starting names nobody.
-    state.nodes().next()?;
-    read?.into_iter().chain([own]).min()
+    let others = calls::greet_others(context).await?;
+    others.iter().map(|reply| reply.format).chain([context.host.formats().newest()]).min()
 }

@@ -1,10 +1,10 @@
-//! When a shard's machine may behave by a newer version: once every replica supports it, so that none meets in its log
-//! what it does not know. What a version changes is the machine's own.
+//! Raises a shard's machine version once every node of the cluster supports it.
+//!
+//! The replicas of the shard are not enough: slots and replicas move between nodes, and an operator may roll a node
+//! back until the last one has been upgraded.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures::future::join_all;
 use parking_lot::Mutex;
 use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::machine::command::Command;
@@ -14,8 +14,8 @@ use crate::peers::calls;
 use crate::replica::shard::Shard;
 use crate::routing::context::Context;
 
-/// Between two times that the members of a group are asked.
-const ASK_INTERVAL: Duration = Duration::from_secs(5);
+/// Between two times that the other nodes are asked.
+const ASK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Raises of one shard.
 #[derive(Default)]
@@ -24,7 +24,7 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// The entry that raises the machine from version `now`, if every member of the group supports a newer one.
+    /// The entry that raises the machine from version `now`, if every node supports a newer one.
     pub async fn raise(&self, context: &Context, shard: &Shard, now: u32) -> Option<Command> {
         if now >= context.machine {
             return None;
@@ -40,19 +40,14 @@ impl Versions {
         if !is_time {
             return None;
         }
-        let status = shard.group().status();
-        let members: BTreeSet<u64> = status.voters.union(&status.learners).map(|node| node.0).collect();
-        let state = context.meta.state();
-        let asked = members.iter().filter(|node| **node != context.node).map(|node| {
-            let row = state.nodes().find(|row| row.id == *node).cloned();
-            async move {
-                let reply = calls::greet(context, &row?).await?;
-                Some(reply.machine.max(FIRST_MACHINE))
-            }
-        });
-        // One that does not answer may be an older program.
-        let supported: Option<Vec<u32>> = join_all(asked).await.into_iter().collect();
-        let newest = supported?.into_iter().chain([context.machine]).min()?;
-        (newest > now).then_some(Command::UpgradeStateMachine { version: newest })
+        let version = supported_by_all(context).await.filter(|version| *version > now)?;
+        tracing::info!(shard = %shard.id(), version, "every node supports this machine version; the shard switches to it");
+        Some(Command::UpgradeStateMachine { version })
     }
+}
+
+/// The newest machine version that every node supports; `None` while one does not answer, as it may be older.
+pub async fn supported_by_all(context: &Context) -> Option<u32> {
+    let others = calls::greet_others(context).await?;
+    others.iter().map(|reply| reply.machine.max(FIRST_MACHINE)).chain([context.machine]).min()
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use reckoner_client::grpc::service::MessageLimits;
 use reckoner_client::grpc::stub::Stub;
 use tokio::time::timeout;
@@ -65,6 +66,15 @@ pub async fn hello(resources: &Resources, node: &NodeRow) -> Option<(String, i64
     let reply = greet(resources, node).await?;
     let middle = before + (resources.clock.now().0 - before) / 2;
     Some((reply.version, (reply.now_ns - middle) / 1_000_000))
+}
+
+/// The answers of all other nodes of the cluster to a greeting; `None` unless every one of them answers.
+pub async fn greet_others(resources: &Resources) -> Option<Vec<HelloReply>> {
+    let state = resources.meta.state();
+    // A meta group that is still starting lists no nodes.
+    state.nodes().next()?;
+    let others = state.nodes().filter(|row| row.id != resources.node);
+    join_all(others.map(|row| greet(resources, row))).await.into_iter().collect()
 }
 
 /// The answer of another node to a greeting.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -18,6 +18,7 @@ use reckoner_raft::machine::{ChunkSink, ChunkSource, CommittedEntry, Frozen, Hal
 use reckoner_shard::base::hash::{Hash, hex};
 use reckoner_shard::base::id::{AccountId, ShardId, Slot};
 use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::billing::bill::FIRST_MACHINE;
 use reckoner_shard::machine::apply;
 use reckoner_shard::machine::codec::{self, Entry};
 use reckoner_shard::machine::command::{self, Command, Effect, UndonePart};
@@ -153,6 +154,8 @@ pub struct Parts {
     pub(super) telling: Arc<[tokio::sync::Mutex<()>; TURNS]>,
     /// Hierarchies that an error of the program halted, with the entries at which it did.
     pub(super) halted: Arc<Mutex<Vec<(AccountId, u64)>>>,
+    /// The machine version of the applied state.
+    pub(super) machine_version: Arc<AtomicU32>,
     /// Cycles whose bills could not be made, with the reasons.
     pub(super) unbillable: Arc<Mutex<BTreeMap<(AccountId, CycleId), String>>>,
 }
@@ -289,8 +292,9 @@ impl ActorState {
         Ok(attempt.map(|(applied, _)| applied))
     }
 
-    /// Looks for halted hierarchies: where one may have been added, or all may go on.
+    /// Publishes the machine version and the halted hierarchies, which a new version resumes.
     fn note_halted(&mut self) {
+        self.parts.machine_version.store(self.state.machine(), Ordering::Relaxed);
         let halted = self.state.view().halted();
         *self.parts.halted.lock() = halted.into_iter().map(|(_, root, index)| (root, index)).collect();
     }
@@ -512,6 +516,7 @@ pub async fn start(
         limits: Arc::default(),
         telling: Arc::new(std::array::from_fn(|_| tokio::sync::Mutex::default())),
         halted: Arc::default(),
+        machine_version: Arc::new(AtomicU32::new(FIRST_MACHINE)),
         unbillable: Arc::default(),
     };
     let (actor, _) = Actor::spawn_linked(None, ShardActor, (id, parts.clone()), supervisor).await?;

@@ -14,7 +14,7 @@ use reckoner_shard::billing::bill::{BillBody, postings};
 use reckoner_shard::billing::codec;
 use reckoner_shard::billing::cycle::{Cycles, Late, post};
 use reckoner_shard::billing::kind::{Cause, Kind};
-use reckoner_shard::billing::refund::refund;
+use reckoner_shard::billing::refund::refund_under;
 use reckoner_shard::billing::year_terms::YearTerms;
 use reckoner_shard::machine::billing_runs::UsageSelection;
 use reckoner_shard::machine::contents::ContentId;
@@ -226,18 +226,17 @@ pub fn refunded(
     cycle: CycleId,
 ) -> Result<Option<BillBody>, FoldUnavailable> {
     let cycles = view.cycles(root).map_err(FoldUnavailable::Refused)?;
-    let cause = cycles.run.as_ref().map(|run| &run.cause);
-    let found = match cause {
-        Some(Cause::Refund(asked)) => cycles.refund_of(cycle, asked).map(|(billed, earlier)| (asked, billed, earlier)),
+    let found = match cycles.run.as_ref().map(|run| (&run.cause, run.inputs.machine)) {
+        Some((Cause::Refund(asked), machine)) => cycles.refund_of(cycle, asked).map(|bills| (asked, machine, bills)),
         _ => None,
     };
-    let Some((asked, billed, earlier)) = found else {
+    let Some((asked, machine, (billed, earlier))) = found else {
         let detail = format!("no bill of '{root}' for {cycle} is being refunded");
         return Err(FoldUnavailable::Refused(Refusal::new(Reason::NotFound, detail)));
     };
     let earlier =
         earlier.into_iter().map(|hash| body(resources, view, root, cycle, hash)).collect::<Result<Vec<_>, _>>()?;
-    Ok(refund(&body(resources, view, root, cycle, billed)?, &earlier, &cycles.posted(), asked))
+    Ok(refund_under(machine, &body(resources, view, root, cycle, billed)?, &earlier, &cycles.posted(), asked))
 }
 
 /// A bill's body from this node's disk.

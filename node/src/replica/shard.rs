@@ -109,6 +109,11 @@ impl Shard {
         self.parts.halted.lock().clone()
     }
 
+    /// The machine version that this replica has applied.
+    pub fn machine_version(&self) -> u32 {
+        self.parts.machine_version.load(Ordering::Relaxed)
+    }
+
     /// Cycles whose bills could not be made, with the reasons.
     pub fn unbillable(&self) -> BTreeMap<(AccountId, CycleId), String> {
         self.parts.unbillable.lock().clone()

@@ -482,7 +482,7 @@ async fn peers_of_another_cluster_and_calls_for_another_node_are_refused() {
         (request(1, 2, 1, 1), Some(WrongPeer)),
         (request(1, 1, 3, 1), Some(WrongPeer)),
         (request(1, 1, 1, 9), Some(NoGroup)),
-        (request(2, 1, 1, 1), Some(Malformed)),
+        (request(reckoner_raft::formats::NEWEST + 1, 1, 1, 1), Some(Malformed)),
         (request(1, 1, 1, 1), None),
     ] {
         let reply = node.host.handle(call).await;

@@ -1,9 +1,15 @@
-//! Version numbers of the stored and replicated encodings, and the range of them that this program reads.
+//! The machine version, and the versions of the stored and replicated encodings that this program reads.
 //!
 //! To change an encoding, raise its `newest`, leave `oldest` alone, and branch on the number in the reader. Bills are
 //! hashed and replicas compare bytes, so a writer may use the new encoding only under a new machine version.
 
 use std::fmt;
+
+/// The newest version of the state machine's behaviour and billing rules. This program also has every older one, since
+/// a stored log, cycle or bill can name it. The tests replay a golden log of each.
+///
+/// Version 2 limits a refund by the gross amounts that later bills have paid back (`billing/refund/charges.rs`).
+pub const MACHINE_VERSION: u32 = 2;
 
 /// The versions of one encoding that released programs have written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

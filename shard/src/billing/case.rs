@@ -9,6 +9,7 @@ use super::fold::fold;
 use super::input::{Counter, FoldInput};
 use crate::account::document::HierarchyDocument;
 use crate::account::tree::Hierarchy;
+use crate::base::formats::MACHINE_VERSION;
 use crate::base::id::AccountId;
 use crate::base::money::{Money, Quantity};
 use crate::base::time::Timestamp;
@@ -95,6 +96,7 @@ impl Case {
         let input = FoldInput {
             hierarchy: &self.hierarchy,
             cycle: "2024-09".parse().unwrap(),
+            machine: MACHINE_VERSION,
             catalogue: &self.catalogue,
             contract: self.contract.as_ref(),
             counters: counters.collect(),

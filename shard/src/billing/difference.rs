@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use super::bill::{
-    BalanceChange, BillBody, CatalogueVersion, ContractVersion, CounterValue, Difference, FIRST_MACHINE, Item, Line,
-    Source, Tier, UnpricedReason, UnpricedUsage, drawn,
+    BalanceChange, BillBody, CatalogueVersion, ContractVersion, CounterValue, Difference, Item, Line, Source, Tier,
+    UnpricedReason, UnpricedUsage, drawn,
 };
 use super::codec::{body_hash, encode};
 use super::input::{FoldError, FoldInput};
@@ -118,7 +118,7 @@ fn nothing_left(billed: &BillBody, input: &FoldInput<'_>) -> BillBody {
             hash: catalogue.hash,
         },
         contract: contract.map(|contract| ContractVersion { effective: contract.effective, hash: contract.hash }),
-        machine: FIRST_MACHINE,
+        machine: input.machine,
         stages: contract.and_then(|contract| contract.stages.as_ref()).unwrap_or(&catalogue.stages).clone(),
         difference: None,
         refund: None,

@@ -4,9 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::annual_tiers::year_pools;
-use super::bill::{
-    BillBody, CatalogueVersion, ContractVersion, CounterValue, FIRST_MACHINE, Item, Line, Source, UnpricedUsage,
-};
+use super::bill::{BillBody, CatalogueVersion, ContractVersion, CounterValue, Item, Line, Source, UnpricedUsage};
 use super::deficit::charge_deficit;
 use super::draft::{Charge, Draft, Terms, narrowest};
 use super::fees::{self, Fees};
@@ -274,7 +272,7 @@ impl BillBuilder<'_> {
             contract: self
                 .contract
                 .map(|contract| ContractVersion { effective: contract.effective, hash: contract.hash }),
-            machine: FIRST_MACHINE,
+            machine: self.input.machine,
             stages: self.stages.to_vec(),
             difference: None,
             refund: None,

@@ -334,6 +334,7 @@ fn strangers_have_no_bill() {
     let input = FoldInput {
         hierarchy,
         cycle,
+        machine: crate::base::formats::MACHINE_VERSION,
         catalogue,
         contract: None,
         counters,

@@ -23,6 +23,9 @@ pub const LINES_MAX: usize = 12_000_000;
 pub struct FoldInput<'a> {
     pub hierarchy: &'a Hierarchy,
     pub cycle: CycleId,
+    /// The machine version whose rules apply. A rule that changes an amount must keep its old result for older
+    /// versions, or issued bills stop verifying.
+    pub machine: u32,
     pub catalogue: &'a Catalogue,
     /// The version that governs the cycle; one that does not is left aside.
     pub contract: Option<&'a Contract>,

@@ -3,13 +3,16 @@
 //! pool of a contract year or a commitment's shortfall, and of a prepayment that is not used up, it notes what it has
 //! paid back already, so that nothing is paid back twice.
 
+mod charges;
+mod v1;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::bill::{BalanceChange, BillBody, Line, RefundedBill, Source};
+use self::charges::{can_return, reversed_charges, reversed_gross};
+use super::bill::{BalanceChange, BillBody, FIRST_MACHINE, Line, RefundedBill, Source};
 use super::codec::{body_hash, encode};
 use super::kind::Refund;
-use super::paid_terms::taxes_of;
 use super::refunded_taxes::RefundedTaxes;
 use crate::base::money::{Money, checked_sum};
 use crate::base::wide::{Rounding, multiply_divide};
@@ -22,16 +25,32 @@ pub const ALREADY_REFUNDED: &str = "already refunded";
 /// Amounts by balance.
 type Balances = BTreeMap<BalanceKey, Money>;
 
+/// [`refund_under`] the machine version of the refunded bill.
+pub fn refund(billed: &BillBody, others: &[BillBody], posted: &Balances, asked: &Refund) -> Option<BillBody> {
+    refund_under(billed.machine, billed, others, posted, asked)
+}
+
 /// The refund of a bill, in its currency: cut to what the bill's payable leaves after its earlier refunds and after
 /// what other bills have given back of it, and to what all bills that its payer has of the cycle leave in the same way.
 /// `others`: those of the cycle but this one, corrections and refunds. `posted`: what all bills and refunds have
-/// posted. `None` where nothing is left.
-pub fn refund(billed: &BillBody, others: &[BillBody], posted: &Balances, asked: &Refund) -> Option<BillBody> {
+/// posted. `machine`: the version whose rules apply. `None` where nothing is left.
+pub fn refund_under(
+    machine: u32,
+    billed: &BillBody,
+    others: &[BillBody],
+    posted: &Balances,
+    asked: &Refund,
+) -> Option<BillBody> {
     let of = body_hash(&encode(billed));
     let of_bill = |own: &&BillBody| own.refund.as_ref().is_some_and(|own| own.body == of && own.number == asked.number);
     // Refunds are below zero.
     let beside = |others: Vec<&BillBody>, posted| {
-        checked_sum(others.iter().map(|own| own.payable))?.checked_sub(given_back(billed, &others, posted)?)
+        let charges = reversed_charges(billed, &others, posted)?;
+        let reversed = match machine {
+            FIRST_MACHINE => v1::reversed_gross(billed, &others, &charges)?,
+            _ => reversed_gross(billed, &charges)?,
+        };
+        checked_sum(others.iter().map(|own| own.payable))?.checked_sub(reversed)
     };
     let before_set_off = with_set_off(posted, others)?;
     let of_bill = beside(others.iter().filter(of_bill).collect(), &before_set_off)?;
@@ -55,6 +74,7 @@ pub fn refund(billed: &BillBody, others: &[BillBody], posted: &Balances, asked: 
     };
     let (items, pools, unpriced) = Default::default();
     Some(BillBody {
+        machine,
         difference: None,
         exchange: None,
         refund: Some(RefundedBill {
@@ -87,57 +107,6 @@ fn with_set_off(posted: &Balances, others: &[BillBody]) -> Option<Balances> {
         *sum = sum.checked_sub(own.change)?;
     }
     Some(balances)
-}
-
-/// Whether other bills may give a part of it back by themselves.
-fn can_return(own: &&BalanceChange) -> bool {
-    matches!(own.key.kind, BalanceKind::PaidAhead | BalanceKind::PoolPaid | BalanceKind::Shortfall)
-}
-
-/// What further bills have given back, in money and with its taxes, of what some bills of a cycle have charged.
-/// `others` has the refunds of these too. `None` on overflow.
-fn given_back(billed: &BillBody, others: &[&BillBody], posted: &Balances) -> Option<Money> {
-    let (refunds, bills): (Vec<&BillBody>, Vec<&BillBody>) =
-        std::iter::once(billed).chain(others.iter().copied()).partition(|own| own.refund.is_some());
-    let mut charged = Balances::new();
-    for own in bills.iter().flat_map(|own| &own.balances).filter(can_return) {
-        let sum = charged.entry(own.key.clone()).or_default();
-        *sum = sum.checked_add(own.change)?;
-    }
-    let (decimals, mut returned, mut taxes) = (billed.currency.minor_unit() as i32, Money::ZERO, Money::ZERO);
-    let mut met_by_refunds = Balances::new();
-    for (key, charged) in charged.iter().filter(|(_, charged)| **charged > Money::ZERO) {
-        let refunded = key.refunded();
-        if !met_by_refunds.contains_key(&refunded) {
-            let changes = refunds.iter().flat_map(|refund| &refund.balances).filter(|change| change.key == refunded);
-            let unmet = posted.get(&refunded).copied().unwrap_or_default();
-            let met = checked_sum(changes.map(|change| change.change))?.checked_sub(unmet)?.max(Money::ZERO);
-            met_by_refunds.insert(refunded.clone(), met);
-        }
-        // Of what came back refunds had paid a part before, which was no money then.
-        let stays = posted.get(key).copied().unwrap_or_default().clamp(Money::ZERO, *charged);
-        let met = met_by_refunds.entry(refunded).or_default();
-        let whole = charged.checked_sub(stays)?;
-        let back = whole.checked_sub(*met)?.max(Money::ZERO);
-        *met = met.checked_sub(whole.checked_sub(back)?)?;
-        returned = returned.checked_add(back)?;
-        for tax in taxes_of(posted, key) {
-            taxes = taxes.checked_add(back.share(tax.share)?.round(decimals, Rounding::HalfUp)?)?;
-        }
-    }
-
-    let payable = checked_sum(bills.iter().map(|own| own.payable))?;
-    let untaxed = checked_sum(bills.iter().map(|own| untaxed(own)).collect::<Option<Vec<Money>>>()?)?;
-    if returned.is_zero() || untaxed <= Money::ZERO || payable <= Money::ZERO {
-        return Some(Money::ZERO);
-    }
-    let exact = match &billed.exchange {
-        None => returned.checked_add(taxes)?,
-        // In another currency it is worth as much of the payable as it was of the charges. Cutting digits off here
-        // leaves one rounding, the one below.
-        Some(_) => Money(multiply_divide(returned.0, payable.0, untaxed.0, Rounding::Down)?),
-    };
-    exact.round(decimals, Rounding::HalfUp)
 }
 
 /// What a refund pays back of what may still come back or pay for something. It does not say which charges it is for:

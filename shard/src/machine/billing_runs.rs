@@ -32,7 +32,12 @@ impl State {
         let (live, number) = self.root_mut(root)?;
         let row = live.row_mut(number);
         let cut = row.cycles.find(cycle).map(|cut| Inputs::clone(&cut.inputs));
-        let (interim, inputs) = (cut.is_none(), cut.unwrap_or_else(|| row.inputs_at(cycle, &catalogues, machine)));
+        let (interim, mut inputs) = (cut.is_none(), cut.unwrap_or_else(|| row.inputs_at(cycle, &catalogues, machine)));
+        // A correction keeps the rules of its cycle's cutoff, or it would bill the change of rules. A refund takes the
+        // current ones, or an old bill could be over-refunded for ever.
+        if matches!(cause, Cause::Refund(_)) {
+            inputs.machine = inputs.machine.max(machine);
+        }
         if matches!(cause, Cause::Asked | Cause::Late) {
             row.check_settled(cycle)?;
         }

@@ -29,7 +29,7 @@ use crate::billing::bill::{BillBody, postings};
 use crate::billing::codec::{body_hash, encode};
 use crate::billing::cycle::BillHash;
 use crate::billing::kind::Cause;
-use crate::billing::refund::refund;
+use crate::billing::refund::refund_under;
 use crate::placement::{SlotRange, slot_of};
 use crate::usage::segment::Reference;
 use crate::usage::segment_writer::{Head, HeadMode, PackedRecord, Writer};
@@ -254,7 +254,9 @@ impl World {
                 let cycles = view.cycles(root).unwrap();
                 let (billed, earlier) = cycles.refund_of(cycle, asked).unwrap();
                 let earlier: Vec<BillBody> = earlier.iter().filter_map(body_of).collect();
-                let body = body_of(&billed).and_then(|billed| refund(&billed, &earlier, &cycles.posted(), asked));
+                let machine = run.as_ref()?.inputs.machine;
+                let body = body_of(&billed)
+                    .and_then(|billed| refund_under(machine, &billed, &earlier, &cycles.posted(), asked));
                 (body.into_iter().collect(), None)
             }
             _ => {

@@ -73,6 +73,7 @@ impl FoldSource {
         FoldInput {
             hierarchy: &self.hierarchy,
             cycle: self.cycle,
+            machine: self.machine,
             catalogue: &self.catalogue,
             contract: self.contract.as_ref().map(|contract| &*contract.contract),
             counters: self
@@ -130,7 +131,6 @@ impl FoldSource {
         let is_new = |body: &BillBody| !body.lines.is_empty() || !body.balances.is_empty();
         bodies.retain(|body| body.difference.is_none() || is_new(body));
         bodies.retain(|body| self.least.is_none_or(|least| body.total >= least));
-        bodies.iter_mut().for_each(|body| body.machine = self.machine);
         Ok(bodies)
     }
 }

@@ -31,7 +31,8 @@ use crate::base::id::ShardId;
 use crate::billing::bill::BillBody;
 use crate::billing::codec::{body_hash, decode, encode};
 use crate::billing::cycle::Status;
-use crate::billing::kind::Cause;
+use crate::billing::kind::{Cause, Refund};
+use crate::billing::refund::refund_under;
 use crate::books::action::{BooksCommand, SlotAction};
 use crate::books::watch::WatchRule;
 use crate::contract::document::ContractDocument;
@@ -56,7 +57,7 @@ fn priced() -> serde_json::Value {
 fn history() -> Vec<TestShard> {
     let mut store = TestBillStore::new(Some(CLAUSES));
     store.shard.put("globex", r#","accounts":[{"id":"g"}]"#).unwrap();
-    store.shard.ok(Command::UpgradeStateMachine { version: 1 });
+    store.shard.ok(Command::UpgradeStateMachine { version: MACHINE_VERSION });
     let file = Some(FileProgress { lines: 10, digest: [7; 32] });
     let open = |epoch, file| Command::OpenProducer { slot: home("p"), producer: producer("p"), epoch, file };
     store.shard.ok(open(None, None));
@@ -114,6 +115,9 @@ fn history() -> Vec<TestShard> {
     store.shard.ok(Command::ForgetLevelRecords { slot: slot_of("acme"), numbers: vec![1] });
     store.close("2024-10");
     store.run_for("2024-09", Cause::Late);
+    let (amount, reason) = ("0.5".parse().unwrap(), "outage".to_owned());
+    let refund = Refund { payer: account("acme"), number: 1, amount, reference: reason.clone(), reason };
+    assert_eq!(store.run_for("2024-09", Cause::Refund(refund)), [-amount]);
 
     let document = ContractDocument::empty(&account("globex"), cycle("2024-11"), cycle("2024-11")).canonical();
     store.shard.ok(Command::AmendContract { document, replaces: NO_CONTRACT, event: None });
@@ -215,6 +219,13 @@ impl Replay {
             // Told once more.
             return;
         }
+        if let Some((Cause::Refund(asked), machine)) = run.as_ref().map(|run| (&run.cause, run.inputs.machine)) {
+            let cycles = view.cycles(root).unwrap();
+            let (billed, others) = cycles.refund_of(cycle, asked).unwrap();
+            let others: Vec<BillBody> = others.iter().map(|hash| self.bodies[hash].clone()).collect();
+            let body = refund_under(machine, &self.bodies[&billed], &others, &cycles.posted(), asked);
+            return self.compare(agreed, body.into_iter().collect());
+        }
         let archive = view.archives_of(root, cycle).map(|hashes| self.archives[&hashes[0]].as_slice());
         let what = if run.is_some() { UsageSelection::AtRun(archive) } else { UsageSelection::OnTime };
         let source = view.fold_source_for(root, cycle, &self.blobs, what).unwrap();
@@ -227,6 +238,12 @@ impl Replay {
         let hash = *blake3::hash(&archive).as_bytes();
         assert_eq!(Some(hash), agreed.archive, "the counters of {root} for {cycle} are other bytes than they were");
         self.archives.insert(hash, archive);
+        self.compare(agreed, bodies);
+    }
+
+    /// Checks that the bodies are those that the log agreed on.
+    fn compare(&mut self, agreed: &BilledRoot, bodies: Vec<BillBody>) {
+        let (root, cycle) = (&agreed.root, agreed.cycle);
         let hashes: Vec<Hash> = bodies.iter().map(|body| body_hash(&encode(body))).collect();
         let told: Vec<Hash> = agreed.bills.iter().map(|bill| bill.body_hash).collect();
         assert_eq!(hashes, told, "the bills of {root} for {cycle} are other bytes than they were");
@@ -369,7 +386,7 @@ fn versions_rise_by_an_entry_and_are_not_guessed_at() {
     // As a newer program would.
     let mut newer = State::new(ShardId(1)).supporting(MACHINE_VERSION + 1);
     shard.log.iter().zip(1..).for_each(|(entry, index)| drop(newer.apply(index, entry, &shard.blobs).unwrap()));
-    assert_eq!((newer.hash(), newer.machine()), (before, 1));
+    assert_eq!((newer.hash(), newer.machine()), (before, MACHINE_VERSION));
     newer.apply(index, &raise(MACHINE_VERSION + 1), &shard.blobs).unwrap();
     assert_eq!(newer.machine(), MACHINE_VERSION + 1);
     newer.apply(index + 1, &raise(MACHINE_VERSION), &shard.blobs).unwrap();
@@ -377,7 +394,8 @@ fn versions_rise_by_an_entry_and_are_not_guessed_at() {
     let mut parts = Vec::new();
     newer.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
     let refused = State::restore(parts.clone()).unwrap_err().to_string();
-    assert!(refused.contains("follows version 2 of the machine, this program knows up to 1"), "{refused}");
+    let expected = format!("follows version {} of the machine, this program knows up to {known}", known + 1);
+    assert!(refused.contains(&expected), "{refused}");
     let mut again = State::restore_supporting(MACHINE_VERSION + 1, parts).unwrap();
     assert_eq!(again.hash(), newer.hash());
     // What is cut now is billed by the version of now, and says so.

@@ -7,7 +7,7 @@ use super::codec::{decode_outcome, encode_commands, encode_usage_entry};
 use super::command::*;
 use super::due::DueStep;
 use super::plain_fold::DoubleFold;
-use super::state::State;
+use super::state::{MACHINE_VERSION, State};
 use super::test_shard::*;
 use crate::base::refusal::Reason;
 use crate::placement::slot_of;
@@ -105,8 +105,8 @@ fn usage_that_panics_halts_its_hierarchy_alone() {
     assert!(matches!(shard.ok(cut(&neighbour)), Done::Cut { .. }));
 
     // A newer program brings it back.
-    shard.state = restored(&mut shard.state).supporting(2);
-    shard.ok(Command::UpgradeStateMachine { version: 2 });
+    shard.state = restored(&mut shard.state).supporting(MACHINE_VERSION + 1);
+    shard.ok(Command::UpgradeStateMachine { version: MACHINE_VERSION + 1 });
     assert!(shard.state.view().halted().is_empty());
     assert_eq!(shard.sequence(Some(1), 2, &[6]), "1 accepted");
     assert_eq!(shard.value("acme", "2024-09", &key("a", "bytes")).0, 11);

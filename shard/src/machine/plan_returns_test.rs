@@ -1,9 +1,10 @@
 //! A plan that was paid for a year ends or changes, by hand arithmetic: what comes back belongs to the bill that has
 //! charged it, for refunds and in the books.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::command::Command;
+use super::state::MACHINE_VERSION;
 use super::test_bill_store::{TestBillStore, money};
 use super::test_shard::{TestShard, account, document, home, time};
 use crate::base::money::Money;
@@ -14,6 +15,11 @@ use crate::pricing::catalogue::Catalogue;
 /// acme pays 3,650 for the 365 days from 1 September 2024; 304 are left on 1 November, and 273 on 2 December. The
 /// plans `up` and `down` cost 11 and 9 a day. `rest` are further fields of the subscription.
 fn yearly(prorate: &str, rest: &str) -> TestBillStore {
+    yearly_under(MACHINE_VERSION, prorate, rest)
+}
+
+/// The same in a shard of a machine version.
+fn yearly_under(version: u32, prorate: &str, rest: &str) -> TestBillStore {
     let plan = |(name, amount)| {
         let fee = json!({"id": "base", "amount": amount, "period": "year", "in": "advance", "prorate": prorate});
         json!({"kind": "Plan", "name": name, "catalogue": "c", "effective": "2024-09-01", "anchor": "start", "fees": [fee]})
@@ -21,7 +27,8 @@ fn yearly(prorate: &str, rest: &str) -> TestBillStore {
     let mut document = document("2024-09", "0.01", &[]);
     document["plans"] = [("down", "3285"), ("up", "4015"), ("year", "3650")].map(plan).into();
     document["terms"] = json!([{"name": "standard"}]);
-    let (mut shard, document) = (TestShard::acme(), serde_json::from_value(document).unwrap());
+    let (mut shard, document) = (TestShard::under(version, 1 << 20), serde_json::from_value(document).unwrap());
+    shard.put("acme", r#","accounts":[{"id":"a"},{"id":"b"}]"#).unwrap();
     shard.activate(Catalogue::compile(&document).unwrap_or_else(|problems| panic!("{problems:#?}")), 2).unwrap();
 
     let mut store = TestBillStore::of(shard);
@@ -39,6 +46,77 @@ fn refund_of(store: &mut TestBillStore, cycle: &str, amount: &str) -> Vec<Money>
     let (amount, reason, reference) = (amount.parse().unwrap(), "outage".to_owned(), amount.to_owned());
     let number = store.listed(cycle)[0].0;
     store.run_for(cycle, Cause::Refund(Refund { payer: account("acme"), number, amount, reason, reference }))
+}
+
+/// The year ends on 1 November under these clauses, after 100.00 of usage in September. Returns September's and
+/// November's payables.
+fn ended_early(store: &mut TestBillStore, clauses: &[&Value]) -> Vec<Money> {
+    let main = r#"{"id":"main","plan":"year","from":"2024-09-01","to":"2024-11-01"}"#;
+    store.contract(&format!(r#""clauses":{},"subscriptions":[{main}]"#, json!(clauses)));
+    store.push("2024-09", 10_000);
+    let september = store.close("2024-09");
+    store.close("2024-10");
+    [september, store.close("2024-11")].concat()
+}
+
+fn included_vat() -> Value {
+    json!({"id": "vat", "mechanism": "tax", "included": true, "rates": [{"name": "VAT", "percent": "20"}]})
+}
+
+#[test]
+fn proration_credits_and_refunds_add_up_to_the_payment() {
+    let (usage, included) = (json!({"service": "s"}), included_vat());
+    let tax = |rates: Value| json!({"id": "tax", "mechanism": "tax", "rates": rates});
+    let on_fee = tax(json!([{"name": "Zero", "scope": usage, "percent": "0"}, {"name": "Tax", "percent": "10"}]));
+    let on_usage = tax(json!([{"name": "Tax", "scope": usage, "percent": "10"}]));
+    let currency = |to: &str, then: &str, now: &str| {
+        let rates = json!([{"effective": "2024-09-01", "rate": then}, {"effective": "2024-11-01", "rate": now}]);
+        json!({"id": "fx", "mechanism": "currency", "from": "USD", "to": to, "rates": rates})
+    };
+    let (euros, rising, yen) =
+        (currency("EUR", "0.9", "0.9"), currency("EUR", "0.5", "1"), currency("JPY", "150", "150"));
+
+    // The bill has 3,650 + 100, and 3,040 of the fee are credited.
+    for (clauses, paid, credited, refunded) in [
+        (vec![&included], "3750", "-3040", "-710"),
+        // 3,650 x 1.1 + 100 and 3,040 x 1.1.
+        (vec![&on_fee], "4115", "-3344", "-771"),
+        (vec![&included, &on_fee], "4115", "-3344", "-771"),
+        (vec![&included, &euros], "3375", "-2736", "-639"),
+        (vec![&on_fee, &euros], "3703.5", "-3009.6", "-693.9"),
+        // The credit keeps the rate of its charge.
+        (vec![&on_fee, &rising], "2057.5", "-1672", "-385.5"),
+        (vec![&on_fee, &yen], "617250", "-501600", "-115650"),
+        // (3,650 + 110) x 0.9; the fee has less tax than the bill's average.
+        (vec![&on_usage, &euros], "3384", "-2736", "-648"),
+    ] {
+        let mut store = yearly("days", r#""to":"2024-11-01""#);
+        assert_eq!(ended_early(&mut store, &clauses), money(&[paid, credited]), "{clauses:?}");
+        assert_eq!(refund(&mut store, "1000000"), money(&[refunded]), "{clauses:?}");
+        assert_eq!(refund(&mut store, "1"), [], "{clauses:?}");
+    }
+}
+
+#[test]
+fn a_refund_follows_the_current_version_and_a_correction_that_of_its_cycle() {
+    let billed = || {
+        let mut store = yearly_under(1, "days", r#""to":"2024-11-01""#);
+        assert_eq!(ended_early(&mut store, &[&included_vat()]), money(&["3750", "-3040"]));
+        store
+    };
+    // Version 1 takes the included tax off the credit: 3,750 - 3,040 x 0.8.
+    assert_eq!(refund(&mut billed(), "3750"), money(&["-1318"]));
+
+    let mut store = billed();
+    store.shard.ok(Command::UpgradeStateMachine { version: 2 });
+    assert_eq!(refund(&mut store, "3750"), money(&["-710"]));
+    store.restart();
+    store.push("2024-09", 500);
+    assert_eq!(store.start_run("2024-09"), money(&["5"]));
+    let of_september = store.bodies.values().filter(|body| body.cycle.to_string() == "2024-09");
+    let mut versions: Vec<(Money, u32)> = of_september.map(|body| (body.payable, body.machine)).collect();
+    versions.sort();
+    assert_eq!(versions, money(&["-710", "5", "3750"]).into_iter().zip([2, 1, 1]).collect::<Vec<_>>());
 }
 
 #[test]

@@ -11,7 +11,7 @@ use hashbrown::HashMap;
 use super::codec::{decode_outcome, encode_commands, encode_usage_entry};
 use super::command::{BatchVerdict, Command, CommandOutcome, Outcome, Verdict};
 use super::fold_source::{FoldSource, NoSource};
-use super::state::{Blobs, State};
+use super::state::{Blobs, MACHINE_VERSION, State};
 use crate::account::document::HierarchyDocument;
 use crate::account::tree::Hierarchy;
 use crate::base::calendar::Calendar;
@@ -113,6 +113,7 @@ pub fn simulate(simulation: &Simulation<'_>) -> Result<SimulationResult, Simulat
     let source = shard.source(&hierarchy.root, cycle)?;
     let mut input = FoldInput {
         hierarchy: &hierarchy,
+        machine: MACHINE_VERSION,
         catalogue: &catalogue,
         contract: contract.as_ref(),
         balances: drawn(billed, |own| own < cycle),

@@ -4,7 +4,7 @@
 use super::codec::{decode_entry, encode_commands};
 use super::command::*;
 use super::snapshot::ARRIVING_SECTION;
-use super::state::State;
+use super::state::{MACHINE_VERSION, State};
 use super::test_shard::*;
 use crate::base::id::{ShardId, Slot};
 use crate::base::refusal::Reason;
@@ -18,7 +18,9 @@ pub fn empty(ids_bytes_max: u64) -> TestShard {
     let mut shard =
         TestShard { state: State::new(ShardId(2)), index: 0, log: Vec::new(), generation: 78, ..TestShard::new() };
     shard.effects.clear();
-    shard.ok(Command::Genesis { shard: ShardId(2), slots: Vec::new(), epoch: 1, ids_bytes_max });
+    let genesis = Command::Genesis { shard: ShardId(2), slots: Vec::new(), epoch: 1, ids_bytes_max };
+    let upgrade = Command::UpgradeStateMachine { version: MACHINE_VERSION };
+    shard.apply(encode_commands(shard.stamp, shard.generation, &[genesis, upgrade]));
     shard.activate(catalogue("2024-01", "0.01", &[]), 1).unwrap();
     shard
 }

@@ -16,6 +16,7 @@ use super::timetable::Timetable;
 use super::transfer_table::Transfers;
 use super::wire_state;
 use crate::account::directory::{ALWAYS, Directory, Membership};
+pub use crate::base::formats::MACHINE_VERSION;
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, CatalogueName, MeterId, ProducerId, ShardId, Slot};
 use crate::base::refusal::{Reason, Refusal};
@@ -34,9 +35,6 @@ use crate::usage::id_shares::IdShares;
 use crate::usage::observation::Join;
 use crate::usage::series::{SeriesIndex, SeriesTable};
 
-/// The newest behaviour that this code has. A state names the one that it follows, and this code has every one that a
-/// kept log, cycle or bill can name; golden logs of each are replayed in tests.
-pub const MACHINE_VERSION: u32 = 1;
 /// Catalogues of one shard: one a seller and currency.
 pub const CATALOGUES_MAX: usize = 1_000;
 /// Versions of one catalogue: more than twenty years of one a week.

@@ -13,7 +13,7 @@ use crate::billing::bill::{BillBody, postings};
 use crate::billing::codec::{body_hash, encode};
 use crate::billing::cycle::{BillHash, BillingRun, IssuedBill};
 use crate::billing::kind::{Cause, Kind};
-use crate::billing::refund::refund;
+use crate::billing::refund::refund_under;
 use crate::placement::slot_of;
 use crate::usage::segment_writer::HeadMode;
 
@@ -79,7 +79,8 @@ impl TestBillStore {
             let cycles = view.cycles(&root).unwrap();
             let (billed, earlier) = cycles.refund_of(cycle, asked).unwrap();
             let earlier: Vec<BillBody> = earlier.iter().map(|hash| self.bodies[hash].clone()).collect();
-            let body = refund(&self.bodies[&billed], &earlier, &cycles.posted(), asked);
+            let machine = run.as_ref().unwrap().inputs.machine;
+            let body = refund_under(machine, &self.bodies[&billed], &earlier, &cycles.posted(), asked);
             return self.agree(name, body.into_iter().collect(), run.map(|run| run.index), None);
         }
         let source = view.fold_source_for(&root, cycle, &self.shard.blobs, what).unwrap();

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::codec::{decode_outcome, encode_commands, encode_usage_entry};
 use super::command::*;
 use super::history::HistoryPage;
-use super::state::{Blobs, State};
+use super::state::{Blobs, MACHINE_VERSION, State};
 use crate::account::document::{Close, Grace};
 use crate::base::hash::Hash;
 use crate::base::id::{AccountId, ProducerId, ShardId, Slot};
@@ -138,6 +138,11 @@ impl TestShard {
     }
 
     pub fn with_ids(ids_bytes_max: u64) -> TestShard {
+        TestShard::under(MACHINE_VERSION, ids_bytes_max)
+    }
+
+    /// The same under a machine version.
+    pub fn under(version: u32, ids_bytes_max: u64) -> TestShard {
         let state = State::new(ShardId(1));
         let mut shard = TestShard {
             state,
@@ -149,7 +154,12 @@ impl TestShard {
             generation: 77,
         };
         let slots = vec![SlotRange { first: 0, last: SLOTS - 1 }];
-        shard.ok(Command::Genesis { shard: ShardId(1), slots, epoch: 1, ids_bytes_max });
+        let genesis = Command::Genesis { shard: ShardId(1), slots, epoch: 1, ids_bytes_max };
+        shard.apply(encode_commands(
+            shard.stamp,
+            shard.generation,
+            &[genesis, Command::UpgradeStateMachine { version }],
+        ));
         shard.activate(catalogue("2024-01", "0.01", &[]), 1).unwrap();
         shard
     }

@@ -20,6 +20,7 @@ use reckoner_shard::billing::pro_forma::pro_forma;
 use reckoner_shard::contract::balance::BalanceKey;
 use reckoner_shard::contract::document::ContractDocument;
 use reckoner_shard::contract::terms::Contract;
+use reckoner_shard::machine::state::MACHINE_VERSION;
 use reckoner_shard::pricing::catalogue::Catalogue;
 use reckoner_shard::pricing::document::{Bucket, CatalogueDocument};
 use reckoner_shard::usage::record::UsageRecord;
@@ -291,6 +292,7 @@ impl Case {
         let input = FoldInput {
             hierarchy,
             cycle,
+            machine: MACHINE_VERSION,
             catalogue,
             contract,
             counters,

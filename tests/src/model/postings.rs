@@ -34,8 +34,10 @@ pub struct RefundedBill {
     pub before: BTreeMap<String, Exact>,
     /// What it charged of prepayments, by balance.
     pub bought: BTreeMap<String, Exact>,
-    /// Its currency is not that of the price list.
-    pub is_converted: bool,
+    /// The exchange rate from the price list's currency to its own; 1 where they are the same.
+    pub rate: Exact,
+    /// Of the price list's currency.
+    pub tax_decimals: i32,
     /// Of its currency.
     pub decimals: i32,
 }
@@ -139,14 +141,12 @@ impl Root {
             let in_money = (&back - &*kept).max(whole(0));
             *kept -= back - &in_money;
             let shares = taxes_of(&all, name).into_iter().map(|(.., share)| share);
-            taxes += shares.map(|share| rounded(&(&in_money * share), bill.decimals)).total();
+            // A tax that is included in the price is noted below zero, and adds nothing.
+            let added = shares.filter(|share| *share > whole(0));
+            taxes += added.map(|share| rounded(&(&in_money * share), bill.tax_decimals)).total();
             sum += in_money;
         }
-        let Charges { payable, untaxed, .. } = &bill.all;
-        if sum.is_zero() || *untaxed <= whole(0) || *payable <= whole(0) {
-            return whole(0);
-        }
-        rounded(&(if bill.is_converted { sum * payable / untaxed } else { sum + taxes }), bill.decimals)
+        rounded(&((sum + taxes) * &bill.rate), bill.decimals)
     }
 
     /// Notes a refund: it counts first as what may come back by itself.

@@ -5,6 +5,8 @@ COPY . .
 RUN cargo install --locked --path node --root /out
 
 FROM debian:bookworm-slim
+# Webhooks, payment providers and JWK sets are reached by https.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
 RUN useradd --uid 10001 reckoner && install -d -o reckoner -g reckoner /data
 COPY --from=build /out/bin/reckoner /usr/local/bin/reckoner
 USER reckoner

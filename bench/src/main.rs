@@ -150,7 +150,7 @@ enum Scenario {
         #[arg(long, default_value_t = 0, requires = "accounts")]
         idle: u64,
         /// Small customers that are closed at once
-        #[arg(long, default_value_t = 20_000)]
+        #[arg(long, alias = "hierarchies", default_value_t = 20_000)]
         customers: u32,
         /// Counters of the large one
         #[arg(long, default_value_t = 1_000_000)]

@@ -6,6 +6,7 @@ pub mod batch;
 pub mod cli;
 pub mod client;
 pub mod customers;
+pub mod db8d293;
 pub mod directory;
 pub mod effect;
 pub mod error;

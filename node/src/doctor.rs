@@ -17,6 +17,7 @@ use tonic_types::StatusExt as _;
 
 use crate::base::clock::{Clock as _, SystemClock};
 use crate::base::config::{Config, Flags};
+use crate::base::datadir::DataDir;
 use crate::base::internal::HelloRequest;
 use crate::base::internal::rpc::internal;
 use crate::base::net::CONNECTIONS_MAX;
@@ -84,9 +85,10 @@ impl Check {
 
 async fn check_all(config: &Config) -> Vec<Check> {
     let mut checks = vec![Check::new("settings", Grade::Ok, "they fit each other".to_owned()), port(config)];
-    let disk = disk(config).unwrap_or_else(|error| {
-        vec![Check::new("disk", Grade::Failure, format!("{} cannot be written: {error}", config.data_dir.display()))]
-    });
+    let unwritable = |error| format!("{} cannot be written: {error}", config.data_dir.display());
+    let disk = DataDir::check_release(&config.data_dir).map_err(|error| error.to_string());
+    let disk = disk.and_then(|()| self::disk(config).map_err(unwritable));
+    let disk = disk.unwrap_or_else(|why| vec![Check::new("disk", Grade::Failure, why)]);
     checks.extend(disk.into_iter().chain(limits(config)));
 
     let clock = std::sync::Arc::new(SystemClock);

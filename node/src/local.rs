@@ -1,6 +1,7 @@
 //! LocalCluster: several nodes in one process on free loopback ports, over real gRPC and real files; for the demo,
 //! bench and tests. Faults beyond stopping and killing a node are the tests' own.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -62,6 +63,10 @@ pub struct LocalConfig {
     pub environment: Option<Change>,
     /// The newest format that a node reads, by its id; this program's when absent.
     pub reads: Option<Arc<dyn Fn(u64) -> u32 + Send + Sync>>,
+    /// Where the first node listens; a free port on loopback when absent.
+    pub listen: Option<SocketAddr>,
+    /// How long the nodes may take to be ready at the start.
+    pub ready_timeout: Duration,
     /// All other settings.
     pub settings: Config,
 }
@@ -75,6 +80,8 @@ impl Default for LocalConfig {
             clock: None,
             environment: None,
             reads: None,
+            listen: None,
+            ready_timeout: READY_PATIENCE,
             settings: Config::default(),
         }
     }
@@ -105,8 +112,9 @@ impl LocalCluster {
         let mut members = Vec::new();
         let mut listeners = Vec::new();
         for id in 1..=config.nodes.max(1) {
-            let listener = listen_at(address_of(&folder, id), &config.settings).await?;
-            members.push(Member { id, address: listener.address.to_string() });
+            let address = config.listen.filter(|_| id == 1).unwrap_or_else(|| address_of(&folder, id));
+            let listener = listen_at(address, &config.settings).await?;
+            members.push(Member { id, address: Config::default().advertised(listener.address) });
             listeners.push(listener);
         }
         let mut cluster =
@@ -117,7 +125,7 @@ impl LocalCluster {
             let node = Node::open_in(config, secret(), data, listener, cluster.change_of(at)).await?;
             cluster.nodes.push(Some(node));
         }
-        cluster.ready(READY_PATIENCE).await?;
+        cluster.ready(cluster.config.ready_timeout).await?;
         Ok(cluster)
     }
 
@@ -292,7 +300,7 @@ impl LocalCluster {
     }
 }
 
-async fn listen_at(address: std::net::SocketAddr, settings: &Config) -> Result<Listener, StartError> {
+async fn listen_at(address: SocketAddr, settings: &Config) -> Result<Listener, StartError> {
     listen(&Config { listen: address.to_string(), ..settings.clone() }, &secret()).await
 }
 
@@ -301,10 +309,10 @@ fn node_folder(folder: &Path, id: u64) -> PathBuf {
 }
 
 /// A free port; on a directory that was used before, the port of then, since peers know it.
-fn address_of(folder: &Path, id: u64) -> std::net::SocketAddr {
+fn address_of(folder: &Path, id: u64) -> SocketAddr {
     let known = std::fs::read_to_string(node_folder(folder, id).join("identity.json")).ok();
     let identity = known.and_then(|text| serde_json::from_str::<crate::base::datadir::Identity>(&text).ok());
     let member = identity.and_then(|identity| identity.members.into_iter().find(|member| member.id == id));
     let address = member.and_then(|member| member.address.parse().ok());
-    address.unwrap_or_else(|| std::net::SocketAddr::from(([127, 0, 0, 1], 0)))
+    address.unwrap_or_else(|| SocketAddr::from(([127, 0, 0, 1], 0)))
 }

@@ -1,6 +1,7 @@
 //! Arguments to a verb: `serve` here, everything else in the client's command line; and the exit codes of both.
 
 use std::io::Write as _;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -58,6 +59,9 @@ enum Verb {
         /// Customers of the town
         #[arg(long, requires = "stay", default_value_t = 300, value_parser = clap::value_parser!(u32).range(10..=1_000))]
         customers: u32,
+        /// Address of the console, such as 127.0.0.1:7400; by default a free port on 127.0.0.1
+        #[arg(long, requires = "stay", value_name = "ADDR")]
+        listen: Option<SocketAddr>,
     },
     /// Run a node.
     Serve(Serve),
@@ -137,7 +141,7 @@ fn main() -> ExitCode {
         }
     };
     let code = match arguments.verb {
-        Verb::Demo { stay, customers } => runtime.block_on(demo(stay.then_some(customers))),
+        Verb::Demo { stay, customers, listen } => runtime.block_on(demo(stay.then_some(customers), listen)),
         Verb::Serve(flags) => runtime.block_on(serve(flags, &arguments.globals)),
         Verb::Config(ConfigVerb::Show { serve, origin }) => show_config(serve, origin, &arguments.globals),
         Verb::Node(command) => command::run(command, &arguments.globals).into(),
@@ -185,11 +189,11 @@ fn show_version(globals: &Globals) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-async fn demo(town: Option<u32>) -> ExitCode {
+async fn demo(town: Option<u32>, listen: Option<SocketAddr>) -> ExitCode {
     // The demo kills a node: what the others say about it is not for the screen, unless asked for.
     logging::start("off");
     let outcome = match town {
-        Some(customers) => stay(customers).await.map(|()| true),
+        Some(customers) => stay(customers, listen).await.map(|()| true),
         None => reckoner_node::demo::run().await,
     };
     match outcome {
@@ -202,9 +206,9 @@ async fn demo(town: Option<u32>) -> ExitCode {
     }
 }
 
-async fn stay(customers: u32) -> anyhow::Result<()> {
+async fn stay(customers: u32, listen: Option<SocketAddr>) -> anyhow::Result<()> {
     let mut signals = Signals::new()?;
-    reckoner_node::demo::stay(customers, signals.next()).await
+    reckoner_node::demo::stay_at(listen, customers, signals.next()).await
 }
 
 async fn serve(flags: Serve, globals: &Globals) -> ExitCode {

@@ -21,6 +21,7 @@ use reckoner_shard::base::hash::hex;
 use reckoner_shard::base::time::CycleId;
 use serde::{Deserialize, Serialize};
 
+use crate::db8d293::{self, SEE_UPGRADE_PAGE};
 use crate::error::Error;
 
 /// Layouts that this version reads.
@@ -162,7 +163,14 @@ impl Manifest {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => return Err(damaged(&path, "it is no text")),
             Err(error) => return Err(failed(&path, &error)),
         };
-        let manifest: Manifest = serde_json::from_str(&text).map_err(|error| damaged(&path, error))?;
+        let manifest: Manifest =
+            serde_json::from_str(&text).map_err(|error| match db8d293::is_manifest(text.as_bytes()) {
+                true => Error::invalid(format!(
+                    "{} is a backup of release db8d293, which this version cannot restore; {SEE_UPGRADE_PAGE}",
+                    folder.display()
+                )),
+                false => damaged(&path, error),
+            })?;
         if !FORMATS.reads(manifest.format) {
             let found = manifest.format;
             let why = format!("{}: it has format {found}, this version reads {FORMATS}", path.display());

@@ -87,6 +87,7 @@ use clap::{Args, Parser, Subcommand};
 use output::{Form, Out};
 
 use crate::client::{Client, ClientConfig};
+use crate::db8d293;
 use crate::error::Error;
 use crate::task;
 use crate::trust::credentials::Credentials;
@@ -264,7 +265,14 @@ pub fn parse<C: Parser>() -> Result<C, Exit> {
 pub fn parse_from<C: Parser, T: Into<std::ffi::OsString> + Clone>(
     arguments: impl IntoIterator<Item = T>,
 ) -> Result<C, Exit> {
-    C::try_parse_from(arguments).map_err(|error| {
+    let line = db8d293::command_line(arguments.into_iter().map(Into::into).collect());
+    if line.prints_old_keys {
+        db8d293::print_old_keys();
+    }
+    if line.was_insecure {
+        Out::new(Form::Table).warn(db8d293::INSECURE_IS_IGNORED);
+    }
+    C::try_parse_from(line.arguments).map_err(|error| {
         // A closed pipe is no reason to fail twice.
         let _ = error.print();
         match error.kind() {

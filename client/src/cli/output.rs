@@ -8,6 +8,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
 use super::table::{layout, wrap};
+use crate::db8d293;
 use crate::files::finding::Finding;
 
 /// The form of data on stdout.
@@ -41,8 +42,14 @@ impl Out {
 
     /// Prints data as JSON, one document.
     pub fn json(&self, data: &impl Serialize) {
-        let text = serde_json::to_string_pretty(data).expect("rows of strings and numbers are always JSON");
-        print_out(&text);
+        let text = match db8d293::prints_old_keys() {
+            false => serde_json::to_string_pretty(data),
+            true => serde_json::to_value(data).map(|mut value| {
+                db8d293::add_old_keys(&mut value);
+                format!("{value:#}")
+            }),
+        };
+        print_out(&text.expect("rows of strings and numbers are always JSON"));
     }
 
     /// Prints a table; numbers align right, `right` says in which columns.

@@ -32,6 +32,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 
 use super::compare::{Change, changes};
+use crate::db8d293::{self, SEE_UPGRADE_PAGE};
 use crate::error::Error;
 use crate::proto;
 
@@ -196,7 +197,13 @@ impl Bundle {
     pub fn read(path: &Path) -> Result<Bundle, Error> {
         let failed = |why: String| Error::invalid(format!("{}: {why}; give a file of 'bills export'", path.display()));
         let text = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
-        let bundle: Bundle = serde_json::from_slice(&text).map_err(|error| failed(error.to_string()))?;
+        let bundle: Bundle = serde_json::from_slice(&text).map_err(|error| match db8d293::is_export(&text) {
+            true => Error::invalid(format!(
+                "{} was exported by release db8d293, whose bills only that release can verify; {SEE_UPGRADE_PAGE}",
+                path.display()
+            )),
+            false => failed(error.to_string()),
+        })?;
         if !FORMATS.reads(bundle.format) {
             return Err(failed(format!("its format is {}, this program reads {FORMATS}", bundle.format)));
         }

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -98,6 +99,24 @@ pub async fn nothing_here(request: Request) -> Response {
         Code::Unimplemented,
         Problem::unknown_path(request.method().as_str(), request.uri().path()),
     )
+}
+
+/// Answers a request with `status`, in gRPC or in plain HTTP as the caller speaks. gRPC reports a failure with HTTP
+/// status 200, which any other caller would take for success.
+pub fn fail(headers: &HeaderMap, status: Status) -> Response {
+    if is_grpc(headers) { status.into_http() } else { Problem::from(status).into_response() }
+}
+
+/// Answers 504 to a plain HTTP request whose answer has not begun within `limit`.
+pub async fn http_timeout(State(limit): State<Duration>, request: Request, next: Next) -> Response {
+    if is_grpc(request.headers()) {
+        return next.run(request).await;
+    }
+    tokio::time::timeout(limit, next.run(request)).await.unwrap_or_else(|_| {
+        let message =
+            format!("the request took over {} s and may or may not have been done; send it again", limit.as_secs());
+        Problem::from(ApiError::Unknown { message }).into_response()
+    })
 }
 
 /// Refuses what was not meant for this node, and what a page of a stranger wants to change.
@@ -221,7 +240,17 @@ fn check_member(context: &Context, cluster: Option<u128>, node: Option<&str>) ->
 
 #[cfg(test)]
 mod tests {
+    use tonic::codegen::Service as _;
+
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_that_times_out_is_not_answered_as_a_success() {
+        let stalled = Router::new().fallback(std::future::pending::<()>);
+        let mut routes = stalled.layer(from_fn_with_state(Duration::from_secs(59), http_timeout));
+        let response = routes.call(Request::new(axum::body::Body::empty())).await.unwrap();
+        assert_eq!(response.status(), StatusCode::GATEWAY_TIMEOUT);
+    }
 
     #[test]
     fn a_host_is_own_where_no_stranger_can_have_its_name() {

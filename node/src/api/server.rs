@@ -19,6 +19,7 @@ use tonic_health::server::HealthReporter;
 use super::guard::{self, Guard, Hosts};
 use super::{access, bills, cluster, documents, health, internal, pages, usage};
 use super::{events, payments};
+use crate::base::db8d293;
 use crate::base::error::ApiError;
 use crate::base::internal::rpc as node_rpc;
 use crate::base::net::{CONNECTION_WINDOW_BYTES, KEEPALIVE, Listener, STREAM_WINDOW_BYTES};
@@ -36,6 +37,9 @@ const OPEN_REQUEST_BYTES_MAX: usize = 1 << 10;
 
 /// The longest that a call may take until it begins to answer. Closing a cycle waits for its folds.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The same for plain HTTP. It must pass first: tonic reports its own timeout with HTTP status 200.
+const HTTP_TIMEOUT: Duration = REQUEST_TIMEOUT.saturating_sub(Duration::from_secs(1));
 
 /// How long open calls may go on once the server stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(300);
@@ -128,10 +132,11 @@ async fn tell_health(context: Arc<Context>, reporter: HealthReporter, close: Can
 
 fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
     let (reporter, health) = tonic_health::server::health_reporter();
-    let reflection = tonic_reflection::server::Builder::configure()
-        .register_encoded_file_descriptor_set(proto::DESCRIPTORS)
-        .build_v1()
-        .expect("the descriptors were compiled with this program");
+    let reflection =
+        || tonic_reflection::server::Builder::configure().register_encoded_file_descriptor_set(proto::DESCRIPTORS);
+    let v1 = reflection().build_v1().expect("the descriptors were compiled with this program");
+    // Python's reflection client speaks only this version.
+    let v1alpha = reflection().build_v1alpha().expect("as above");
     let services = [
         node_rpc::internal::service(internal::InternalService(context.clone())),
         rpc::access::service(access::AccessService(context.clone())),
@@ -144,18 +149,20 @@ fn routes(context: &Arc<Context>, gate: Arc<Gate>) -> (Routes, HealthReporter) {
         rpc::cluster::service(cluster::ClusterService(context.clone())),
     ];
     let routes = Routes::new(health.max_decoding_message_size(OPEN_REQUEST_BYTES_MAX));
-    let routes = routes.add_service(reflection.max_decoding_message_size(OPEN_REQUEST_BYTES_MAX));
+    let routes = routes.add_service(v1.max_decoding_message_size(OPEN_REQUEST_BYTES_MAX));
+    let routes = routes.add_service(v1alpha.max_decoding_message_size(OPEN_REQUEST_BYTES_MAX));
     let routes = routes.add_service(PeerService::new(context.host.clone()).into_server());
     let routes = services.into_iter().fold(routes, |routes, service| service.add_to(routes, MESSAGE_LIMITS));
 
     // A request meets the layer first that is added last.
     let services = routes.into_axum_router().route_layer(from_fn_with_state(context.clone(), guard::of_this_cluster));
     let services = guard::services(services.route_layer(from_fn_with_state(gate.clone(), grpc::layer)));
-    let all = services
+    let all = db8d293::with_old_methods(services)
         .merge(router::routes(gate.clone()))
         .merge(pages::routes(gate))
         .merge(console::routes())
-        .fallback(guard::nothing_here);
+        .fallback(guard::nothing_here)
+        .layer(from_fn_with_state(HTTP_TIMEOUT, guard::http_timeout));
     let guard = Guard { hosts: Hosts::new(&context.config, &context.address), context: Some(context.clone()) };
     (Routes::from(guard::everything(all, guard)), reporter)
 }

@@ -9,6 +9,7 @@ use reckoner_client::trust::secret::Secret;
 use serde::{Deserialize, Serialize};
 
 use super::admission;
+use super::db8d293;
 
 /// Where a node listens unless told otherwise: this machine only.
 pub const LISTEN: &str = "127.0.0.1:7400";
@@ -61,6 +62,8 @@ pub struct Config {
     pub jwt_roles_claim: String,
     /// The claim that holds the customers which a caller is held to; absent: callers are held to none.
     pub jwt_customers_claim: Option<String>,
+    /// A JWT is rejected if it expires more than so many minutes from now, since it cannot be revoked.
+    pub jwt_lifetime_max_minutes: u32,
     /// This node's id among `members`; 1 when alone.
     pub node_id: Option<u64>,
     /// The founding members of a new cluster, alike on every one of them; empty: this node alone.
@@ -121,6 +124,7 @@ impl Default for Config {
             jwt_keys: None,
             jwt_roles_claim: "roles".to_owned(),
             jwt_customers_claim: None,
+            jwt_lifetime_max_minutes: 90,
             node_id: None,
             members: Vec::new(),
             join: Vec::new(),
@@ -200,8 +204,12 @@ impl Config {
         if let Some(file) = file {
             sources = sources.add_source(file_source(file));
         }
-        let read = sources.add_source(environment()).build().and_then(|read| read.try_deserialize::<Config>());
-        let mut config = read.map_err(unreadable)?;
+        let read = sources.add_source(environment()).build().and_then(|read| read.collect());
+        let mut settings = read.map_err(unreadable)?;
+        if settings.remove(db8d293::INSECURE_SETTING).is_some_and(|value| value.into_bool().unwrap_or(true)) {
+            tracing::warn!("{}", reckoner_client::db8d293::INSECURE_IS_IGNORED);
+        }
+        let mut config: Config = config::Value::new(None, settings).try_deserialize().map_err(unreadable)?;
         config.data_dir = flags.data_dir.unwrap_or(config.data_dir);
         config.listen = flags.listen.unwrap_or(config.listen);
         config.advertise = flags.advertise.or(config.advertise);
@@ -271,6 +279,7 @@ impl Config {
             ("records_in_flight_max", u64::from(self.records_in_flight_max)),
             ("bytes_in_flight_max", self.bytes_in_flight_max as u64),
             ("ids_bytes_max", self.ids_bytes_max),
+            ("jwt_lifetime_max_minutes", u64::from(self.jwt_lifetime_max_minutes)),
             ("cycle_interval_ms", self.cycle_interval_ms),
             ("stop_timeout_ms", self.stop_timeout_ms),
         ];

@@ -7,11 +7,13 @@ use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use reckoner_client::db8d293::SEE_UPGRADE_PAGE;
 use reckoner_raft::formats::{self, Formats};
 use reckoner_raft::store::{ends, files};
 use serde::{Deserialize, Serialize};
 
 use super::config::Member;
+use super::db8d293;
 
 /// Says what was begun on the directory; while it is there, nobody serves from it.
 const UNFINISHED: &str = "unfinished";
@@ -133,6 +135,8 @@ pub enum DataDirError {
     Emptied { path: PathBuf },
     #[error("--data-dir: it has format {found}, this program reads up to {newest}; use the version that wrote it")]
     Format { found: u32, newest: u32 },
+    #[error("--data-dir: {path} was written by release db8d293, which this version cannot open; {SEE_UPGRADE_PAGE}")]
+    OldRelease { path: PathBuf },
 }
 
 impl DataDirError {
@@ -154,8 +158,14 @@ pub struct DataDir {
 }
 
 impl DataDir {
+    /// Rejects a directory of a release that this program cannot open. Writes nothing.
+    pub fn check_release(path: &Path) -> Result<(), DataDirError> {
+        if db8d293::wrote(path) { Err(DataDirError::OldRelease { path: path.to_owned() }) } else { Ok(()) }
+    }
+
     /// Creates the directory where needed and takes its lock.
     pub fn open(path: &Path) -> Result<DataDir, DataDirError> {
+        DataDir::check_release(path)?;
         let io = |source| DataDirError::of_disk(path.to_owned(), source);
         std::fs::create_dir_all(path).map_err(io)?;
         let name = path.join("LOCK");

@@ -6,6 +6,7 @@ pub mod clock;
 pub mod config;
 pub mod counts;
 pub mod datadir;
+pub(crate) mod db8d293;
 pub mod disk;
 pub mod draws;
 pub mod error;

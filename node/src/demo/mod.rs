@@ -9,5 +9,5 @@ mod stay;
 mod story;
 mod town;
 
-pub use stay::stay;
+pub use stay::{stay, stay_at};
 pub use story::run;

@@ -1,19 +1,21 @@
 //! `reckoner demo --stay`: three nodes in one process live through some months of a town of customers. Then they go on
 //! in the present, for people to look at in the console. Nothing is kept afterwards.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use reckoner_client::client::Client;
-use reckoner_client::files::documents::{JOB_DOCUMENTS_MAX, join_plans, read_source};
+use reckoner_client::error::Error;
+use reckoner_client::files::documents::{JOB_DOCUMENTS_MAX, SourceDocument, join_plans, read_source};
 use reckoner_client::files::finding::Source;
 use reckoner_client::proto::{CreateTokenRequest, PushRowsRequest, UsageRow, VerdictKind};
 use reckoner_shard::base::time::{CycleId, DAY, HOUR, Timestamp};
 use reckoner_shard::usage::segment::BATCH_RECORDS_MAX;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::screen::Screen;
 use super::town::{self, Customer};
@@ -28,7 +30,14 @@ const SHARDS: u32 = 4;
 const CLOSED_MONTHS: usize = 3;
 
 const PRODUCER: &str = "town";
-const PATIENCE: Duration = Duration::from_secs(50);
+
+/// How long one step of the town's history may take. On a busy machine calls time out and leaders change, so each step
+/// is idempotent and is repeated until then.
+const STEP_TIMEOUT: Duration = Duration::from_secs(600);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How long one call waits for a job; less than the client allows an attempt.
+const JOB_WAIT: Duration = Duration::from_secs(5);
 
 /// Every second a tenth of the customers use a part of what they use a day, and now and then a record has a mistake.
 const LIVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -52,6 +61,11 @@ impl EarlierClock {
 
 /// Runs the town of so many customers until `end`.
 pub async fn stay(customers: u32, end: impl Future<Output = ()>) -> Result<()> {
+    stay_at(None, customers, end).await
+}
+
+/// The same with the console at `listen`; at a free port on loopback when absent.
+pub async fn stay_at(listen: Option<SocketAddr>, customers: u32, end: impl Future<Output = ()>) -> Result<()> {
     let (screen, today) = (Screen::new(), SystemClock.now());
     let first = (0..=CLOSED_MONTHS).fold(today.cycle(), |cycle, _| cycle.previous());
     let clock = Arc::new(EarlierClock(AtomicI64::new(today.0 - first.start().0)));
@@ -59,8 +73,15 @@ pub async fn stay(customers: u32, end: impl Future<Output = ()>) -> Result<()> {
 
     screen.step(&format!("Start {NODES} nodes in this process"));
     let settings = Config { console_name: "demo".to_owned(), ..Config::default() };
-    let config =
-        LocalConfig { nodes: NODES, shards: SHARDS, clock: Some(clock.clone()), settings, ..LocalConfig::default() };
+    let config = LocalConfig {
+        nodes: NODES,
+        shards: SHARDS,
+        clock: Some(clock.clone()),
+        listen,
+        ready_timeout: STEP_TIMEOUT,
+        settings,
+        ..LocalConfig::default()
+    };
     let mut cluster = LocalCluster::start(config).await?;
     let (client, (switch, runs)) = (cluster.client(), watch::channel(true));
     for node in cluster.running() {
@@ -72,9 +93,12 @@ pub async fn stay(customers: u32, end: impl Future<Output = ()>) -> Result<()> {
         screen.step(&format!("Sign {customers} customers up"));
         sign_up(&client, &town, first).await?;
         history(&screen, &client, &clock, &town, (first, today)).await?;
-        let token = visitor(&client).await?;
+        let token = repeat(|| visitor(&client)).await?;
         anstream::println!("\nThe town is open until you press Ctrl-C:\n\n  http://{address}/#token={token}\n");
         anstream::println!("For the command line:\n\n  export RECKONER_ENDPOINT={address} RECKONER_TOKEN={token}\n");
+        if listen.is_some_and(|address| !address.ip().is_loopback()) {
+            anstream::println!("From other machines, use https and accept the demo's self-made certificate.\n");
+        }
         live(&client, &town).await
     };
     let outcome = tokio::select! {
@@ -84,6 +108,20 @@ pub async fn stay(customers: u32, end: impl Future<Output = ()>) -> Result<()> {
     };
     cluster.stop().await;
     outcome
+}
+
+/// Repeats a step until it gives a value. `None` and errors that a retry can cure mean that it is not done yet.
+async fn repeat<T, F: Future<Output = Result<Option<T>>>>(step: impl Fn() -> F) -> Result<T> {
+    let deadline = Instant::now() + STEP_TIMEOUT;
+    loop {
+        match step().await {
+            Ok(Some(value)) => return Ok(value),
+            Ok(None) => ensure!(Instant::now() < deadline, "a step took longer than {STEP_TIMEOUT:?}"),
+            Err(error) if Instant::now() < deadline && error.downcast_ref().is_some_and(Error::retryable) => (),
+            Err(error) => return Err(error),
+        }
+        sleep(RETRY_INTERVAL).await;
+    }
 }
 
 async fn sign_up(client: &Client, town: &[Customer], first: CycleId) -> Result<()> {
@@ -96,13 +134,7 @@ async fn sign_up(client: &Client, town: &[Customer], first: CycleId) -> Result<(
         let (mut documents, findings) = read_source(&Arc::new(Source { name: job.clone(), text }));
         ensure!(findings.is_empty(), "the {job} are wrong: {findings:?}");
         join_plans(&mut documents);
-        client.apply(&job, documents.iter().map(|own| own.document.wire(&job)).collect()).await?;
-        let reply = client.job(&job, PATIENCE).await?;
-        ensure!(
-            reply.state == "done",
-            "job {job} did not end: {:?}",
-            reply.steps.iter().find(|own| own.state != "done")
-        );
+        repeat(|| apply(client, &job, &documents)).await?;
     }
     Ok(())
 }
@@ -128,22 +160,43 @@ async fn history(
             if index < CLOSED_MONTHS { ", and its bills" } else { "" }
         ));
         for rows in rows.chunks(BATCH_RECORDS_MAX) {
-            let refused = push(client, rows.to_vec()).await?;
-            ensure!(refused.is_none(), "a record of {cycle} was refused: {refused:?}");
+            repeat(|| push(client, rows.to_vec())).await?;
         }
         if index < CLOSED_MONTHS {
-            let mut progress = client.close_all(cycle).await?;
-            while progress.message().await?.is_some() {}
+            repeat(|| close(client, cycle)).await?;
         }
     }
     clock.set(SystemClock.now());
     Ok(())
 }
 
+/// Applies documents as a job; `None` while it runs.
+async fn apply(client: &Client, job: &str, documents: &[SourceDocument]) -> Result<Option<()>> {
+    client.apply(job, documents.iter().map(|own| own.document.wire(job)).collect()).await?;
+    let reply = client.job(job, JOB_WAIT).await?;
+    match reply.state.as_str() {
+        "done" => Ok(Some(())),
+        "refused" => bail!("job {job} was rejected: {:?}", reply.steps.iter().find(|own| own.state != "done")),
+        _ => Ok(None),
+    }
+}
+
+/// Closes a cycle for all customers; `None` if some are left.
+async fn close(client: &Client, cycle: CycleId) -> Result<Option<()>> {
+    let (mut progress, mut is_closed) = (client.close_all(cycle).await?, false);
+    while let Some(step) = progress.message().await.map_err(|status| Error::from_status(&status))? {
+        is_closed = step.done && step.left.is_empty();
+    }
+    Ok(is_closed.then_some(()))
+}
+
 /// A token that may do everything.
-async fn visitor(client: &Client) -> Result<String> {
+async fn visitor(client: &Client) -> Result<Option<String>> {
+    // An attempt whose answer was lost has left a token of this name, and its text cannot be read again.
+    let taken = client.list_tokens().await?.len();
+    let name = if taken == 0 { "visitor".to_owned() } else { format!("visitor-{taken}") };
     let grant = client.who_am_i().await?.token.and_then(|token| token.grant);
-    Ok(client.create_token(CreateTokenRequest { name: "visitor".into(), grant, ..Default::default() }).await?.text)
+    Ok(Some(client.create_token(CreateTokenRequest { name, grant, ..Default::default() }).await?.text))
 }
 
 /// Never ends. What a visitor does to the cluster may cost a round, and the next one goes on.
@@ -165,12 +218,13 @@ async fn live(client: &Client, town: &[Customer]) -> Result<()> {
     Ok(())
 }
 
-/// Answers why the first record that was refused was.
-async fn push(client: &Client, rows: Vec<UsageRow>) -> Result<Option<String>> {
+/// Sends records; `None` if some have to be sent again, and an error if one is rejected.
+async fn push(client: &Client, rows: Vec<UsageRow>) -> Result<Option<()>> {
     let reply = client.push_rows(PushRowsRequest { producer: PRODUCER.to_owned(), epoch: None, rows }).await?;
-    let refused =
-        reply.verdicts.into_iter().find(|own| matches!(own.kind(), VerdictKind::Refused | VerdictKind::Retry));
-    Ok(refused.map(|own| own.refusal.unwrap_or_default().detail))
+    if let Some(verdict) = reply.verdicts.iter().find(|own| own.kind() == VerdictKind::Refused) {
+        bail!("a record was rejected: {:?}", verdict.refusal);
+    }
+    Ok(reply.verdicts.iter().all(|own| own.kind() != VerdictKind::Retry).then_some(()))
 }
 
 /// Kills the last node and starts it again, as the console asks.

@@ -22,7 +22,8 @@ use crate::contract::calls::{CALLS, Call};
 use crate::peers::calls::MESSAGE_BYTES_MAX;
 
 /// The services that anybody may ask.
-const OPEN: [&str; 2] = ["/grpc.health.v1.Health/", "/grpc.reflection.v1.ServerReflection/"];
+const OPEN: [&str; 3] =
+    ["/grpc.health.v1.Health/", "/grpc.reflection.v1.ServerReflection/", "/grpc.reflection.v1alpha.ServerReflection/"];
 
 /// A message stands behind a byte that says whether it is compressed, and four of its length.
 const FRAME_BYTES: usize = 5;

@@ -1,4 +1,4 @@
-//! Callers that an identity provider vouches for. A JWT cannot be revoked, so it may be valid for an hour at most.
+//! Callers that an identity provider vouches for. A JWT cannot be revoked, so a setting limits its lifetime.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,9 +23,6 @@ use crate::base::error::ApiError;
 
 /// Never `none`, and never one with a shared key: the provider's public key would pass for that.
 const ALGORITHMS: [Algorithm; 3] = [Algorithm::RS256, Algorithm::ES256, Algorithm::EdDSA];
-
-/// Seconds from now to a JWT's end, at most.
-const LIFETIME_MAX: i64 = 3_600;
 
 /// Seconds by which the provider's clock may be ahead.
 const LEEWAY: i64 = 60;
@@ -98,8 +95,16 @@ impl Provider {
 fn token_of(config: &Config, claims: &Value, now: Timestamp) -> Result<Token, String> {
     let (now, seconds) = (now.0 / 1_000_000_000, |name: &str| claims[name].as_f64().map(|seconds| seconds as i64));
     let end = seconds("exp").ok_or("it has no end")?;
-    if end <= now || end > now + LIFETIME_MAX + LEEWAY {
-        return Err(format!("it ends at {end}, it is {now}; it may be valid for an hour at most"));
+    if end <= now {
+        return Err(format!("it expired at {end}, and it is {now}; get a new one"));
+    }
+    let minutes = config.jwt_lifetime_max_minutes;
+    if end > now + i64::from(minutes) * 60 + LEEWAY {
+        return Err(format!(
+            "it expires in {} minutes, and at most {minutes} are accepted; issue shorter ones, or raise the node's setting \
+             jwt_lifetime_max_minutes",
+            (end - now) / 60
+        ));
     }
     if !claims["nbf"].is_null() && seconds("nbf").is_none_or(|begin| begin > now + LEEWAY) {
         return Err("it is not valid yet".to_owned());
@@ -126,7 +131,7 @@ fn token_of(config: &Config, claims: &Value, now: Timestamp) -> Result<Token, St
 
     let subject =
         claims["sub"].as_str().filter(|subject| subject.len() <= 255).ok_or("its subject is no short text")?;
-    let (id, expires_at_ns) = (format!("jwt:{subject}"), Some(end * 1_000_000_000));
+    let (id, expires_at_ns) = (format!("jwt:{subject}"), Some(end.saturating_mul(1_000_000_000)));
     Ok(Token { id, name: subject.to_owned(), grant: Some(grant), expires_at_ns, ..Token::default() })
 }
 
@@ -174,9 +179,19 @@ mod tests {
         for bad in [json!({ "org": null }), json!({ "org": [] }), json!({ "org": "a*" }), json!({ "nbf": "9" })] {
             check(bad, None);
         }
-        for bad in [json!({ "exp": 1_000 }), json!({ "exp": 4_661 }), json!({ "exp": "1600" }), json!({ "nbf": 1_061 })]
+        for bad in [json!({ "exp": 1_000 }), json!({ "exp": 6_461 }), json!({ "exp": "1600" }), json!({ "nbf": 1_061 })]
         {
             check(bad, None);
         }
+    }
+
+    #[test]
+    fn the_longest_lifetime_is_a_setting() {
+        let is_accepted = |config: &Config, minutes: i64| {
+            token_of(config, &json!({ "sub": "anna", "exp": minutes * 60 }), Timestamp(0)).is_ok()
+        };
+        assert_eq!([90, 92].map(|minutes| is_accepted(&Config::default(), minutes)), [true, false]);
+        let short = Config { jwt_lifetime_max_minutes: 10, ..Config::default() };
+        assert_eq!([10, 12].map(|minutes| is_accepted(&short, minutes)), [true, false]);
     }
 }

@@ -25,6 +25,7 @@ use tonic::{Request, Response, Status};
 use crate::api::guard::{self, Guard, Hosts};
 use crate::base::config::{Config, Member, SHARDS, SHARDS_MAX};
 use crate::base::datadir::{DataDir, DataDirError, Identity};
+use crate::base::db8d293;
 use crate::base::error::{ApiError, UNAVAILABLE_RETRY};
 use crate::base::internal::rpc::internal;
 use crate::base::internal::{HelloRequest, JoinRequest};
@@ -86,14 +87,15 @@ pub async fn identity(
     let service = founding::service(JoiningService { found, address: address.to_owned() });
     // Clients that were told of this node ask it for everything; they are to try another one.
     let not_yet = waiting(address);
-    let everything_else = move || std::future::ready(not_yet.clone().into_http::<axum::body::Body>());
+    let everything_else = move |headers: http::HeaderMap| std::future::ready(guard::fail(&headers, not_yet.clone()));
     let routes =
         guard::services(service.add_to(Routes::default(), MESSAGE_LIMITS).into_axum_router()).fallback(everything_else);
+    let routes = db8d293::with_old_methods(routes).route("/healthz", axum::routing::get(async || "alive\n"));
     let guard = Guard { hosts: Hosts::new(config, address), context: None };
     let routes = Routes::from(guard::everything(routes, guard));
     let closed = close.clone().cancelled_owned();
-    let server = tonic::transport::Server::builder().add_routes(routes).serve_with_incoming_shutdown(incoming, closed);
-    let mut server = task::spawn(server);
+    let server = tonic::transport::Server::builder().accept_http1(true).add_routes(routes);
+    let mut server = task::spawn(server.serve_with_incoming_shutdown(incoming, closed));
 
     // The identity comes from whichever succeeds first: `cluster init` here, or joining through a seed.
     let request = JoinRequest { address: address.to_owned(), ticket, format: data.formats()?.newest() };

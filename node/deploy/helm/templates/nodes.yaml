@@ -32,7 +32,14 @@ spec:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: RECKONER_SECRET_FILE, value: /secret/secret }
             - name: RECKONER_NODE_HOSTS
-              value: {{ concat (list .Release.Name (printf "%s.%s" .Release.Name .Release.Namespace) (printf "%s.%s.svc" .Release.Name .Release.Namespace)) .Values.hosts | join "," | quote }}
+              value: {{ include "reckoner.hosts" . | quote }}
+            {{- range $name, $value := omit (.Values.settings | default dict) "hosts" }}
+            - name: RECKONER_NODE_{{ upper $name }}
+              value: {{ include "reckoner.setting" $value | quote }}
+            {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           ports: [{ name: reckoner, containerPort: 7400 }]
           # No liveness probe: a node that cannot go on ends by itself, and one that reads a long log must be left alone.
           readinessProbe:
@@ -43,6 +50,9 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: secret, mountPath: /secret, readOnly: true }
+            {{- range $at, $name := .Values.extraSecrets }}
+            - { name: extra-{{ $at }}, mountPath: /secrets/{{ $name }}, readOnly: true }
+            {{- end }}
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:

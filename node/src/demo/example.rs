@@ -20,6 +20,8 @@ pub struct Example {
     pub exact_total: &'static str,
 }
 
+// The files in `node/demo` are links into `examples`: a packaged crate can only include files from its own folder.
+
 /// A real AWS bill: one payer, 66 accounts, 239 prices, September 2024.
 pub const FOCUS: Example = Example {
     name: "focus-aws",
@@ -28,17 +30,17 @@ pub const FOCUS: Example = Example {
     root: "1234567890123",
     cycle: "2024-09",
     documents: &[
-        ("catalogue.yaml", include_str!("../../../examples/focus-aws/catalogue.yaml")),
-        ("hierarchy.yaml", include_str!("../../../examples/focus-aws/hierarchy.yaml")),
+        ("catalogue.yaml", include_str!("../../demo/focus-aws/catalogue.yaml")),
+        ("hierarchy.yaml", include_str!("../../demo/focus-aws/hierarchy.yaml")),
     ],
-    usage: ("usage.jsonl", include_str!("../../../examples/focus-aws/usage.jsonl")),
+    usage: ("usage.jsonl", include_str!("../../demo/focus-aws/usage.jsonl")),
     records: 941,
     payable: "20.76",
     exact_total: "20.763017638709",
 };
 
 /// Row id, account, SKU and list cost of every row, as the source file has them.
-pub const FOCUS_EXPECTED: &str = include_str!("../../../examples/focus-aws/expected.csv");
+pub const FOCUS_EXPECTED: &str = include_str!("../../demo/focus-aws/expected.csv");
 
 /// A real metering trace: each request of a language model, two meters, one family of six accounts.
 pub const TOKENS: Example = Example {
@@ -48,11 +50,11 @@ pub const TOKENS: Example = Example {
     root: "lumen",
     cycle: "2023-11",
     documents: &[
-        ("catalogue.yaml", include_str!("../../../examples/llm-tokens/catalogue.yaml")),
-        ("hierarchy.yaml", include_str!("../../../examples/llm-tokens/hierarchy.yaml")),
-        ("contract.yaml", include_str!("../../../examples/llm-tokens/contract.yaml")),
+        ("catalogue.yaml", include_str!("../../demo/llm-tokens/catalogue.yaml")),
+        ("hierarchy.yaml", include_str!("../../demo/llm-tokens/hierarchy.yaml")),
+        ("contract.yaml", include_str!("../../demo/llm-tokens/contract.yaml")),
     ],
-    usage: ("usage.csv", include_str!("../../../examples/llm-tokens/usage.csv")),
+    usage: ("usage.csv", include_str!("../../demo/llm-tokens/usage.csv")),
     records: 17_638,
     payable: "36.23",
     exact_total: "36.227936725",

@@ -1,0 +1,1 @@
+../../client/build/services.rs

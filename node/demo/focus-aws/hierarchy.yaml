@@ -1,0 +1,1 @@
+../../../examples/focus-aws/hierarchy.yaml

@@ -1,0 +1,1 @@
+../../../examples/llm-tokens/catalogue.yaml

@@ -456,6 +456,7 @@ fn share(
         lost_documents: Mutex::default(),
         damaged_shards: Default::default(),
         unreadable_bills: Mutex::default(),
+        outdated_nodes: Mutex::default(),
         waits: Waits::default(),
         refusals: Default::default(),
         demo_node: Default::default(),

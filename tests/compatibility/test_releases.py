@@ -93,6 +93,8 @@ class Release:
     def test_the_backup_restores_and_goes_on(self):
         self.reckoner.run("cluster backup verify backup")
         self.reckoner.run("node restore --from backup --data-dir restored")
+        # The released program must reject this directory, and not take it for a damaged one of its own.
+        self.assertGreater(json.loads((self.folder / "restored/identity.json").read_text())["format"], 1)
         self.serve("restored")
         self.check_bills()
         self.check_tokens()

@@ -159,3 +159,24 @@ async fn a_format_is_written_when_all_read_it() -> anyhow::Result<()> {
     cluster.stop().await;
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_was_rolled_back_too_late_is_named() -> anyhow::Result<()> {
+    let reads = Arc::new(|node| if node == 3 { NEWEST } else { NEWEST + 1 });
+    let cluster =
+        LocalCluster::start(LocalConfig { nodes: 3, shards: 1, reads: Some(reads), ..LocalConfig::default() }).await?;
+    let context = cluster.node(1).context("it runs")?.context().clone();
+    let is_named = || context.findings().iter().any(|own| own.to_string().starts_with("node 3 runs a version"));
+    ensure!(!is_named(), "a mixed cluster is in order");
+
+    // Node 1 switches, as if it had seen node 3 with the newer program for a moment.
+    context.host.formats().raise(NEWEST + 1);
+    let begin = Instant::now();
+    while !is_named() {
+        ensure!(begin.elapsed() < PATIENCE, "{:?}", context.findings());
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    drop(context);
+    cluster.stop().await;
+    Ok(())
+}

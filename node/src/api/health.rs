@@ -181,6 +181,8 @@ pub struct NodeFacts {
     pub lost_documents: Vec<String>,
     /// Why the bills on its disk cannot be read, if they cannot.
     pub unreadable_bills: Option<String>,
+    /// Nodes that were rolled back too late: they cannot read what this node sends.
+    pub outdated_nodes: Vec<u64>,
 }
 
 /// What is wrong with a node, the worst first.
@@ -212,6 +214,11 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
     }
 
     facts.clocks.iter().for_each(|clock| findings.add_text(Severity::Warning, clock));
+    for node in &facts.outdated_nodes {
+        let text =
+            format!("node {node} runs a version that cannot read the cluster's format; start it with the newer one");
+        findings.add_text(Severity::Unprotected, text);
+    }
     if facts.is_short_of_disk {
         let why = "refuses usage and documents with a delay, since its disk is nearly full; make room";
         findings.add_text(Severity::Warning, format!("node {node} {why}"));
@@ -480,6 +487,11 @@ impl Context {
             log_waits: self.host.log_waits(),
             lost_documents: self.lost_documents.lock().clone(),
             unreadable_bills: self.unreadable_bills.lock().clone(),
+            outdated_nodes: state
+                .nodes()
+                .map(|row| row.id)
+                .filter(|id| self.outdated_nodes.lock().contains(id))
+                .collect(),
         }
     }
 

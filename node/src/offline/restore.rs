@@ -9,6 +9,7 @@ use std::sync::Arc;
 use reckoner_client::backup::check::{Backup, ImageSummary};
 use reckoner_client::backup::layout::BackupReader;
 use reckoner_client::error::Error;
+use reckoner_raft::formats::Formats;
 use reckoner_raft::machine::Position;
 use reckoner_raft::offline::{Image, found_from};
 use reckoner_raft::store::engine::EngineJournal;
@@ -129,8 +130,10 @@ fn fill(
     bills.put(waiting).map_err(broken)?;
     bills.flush().map_err(failed("bills"))?;
 
-    // Each shard is founded from its image, with this node as its only voter.
-    let formats = data.formats()?;
+    // Each shard is founded from its image, with this node as its only voter. The backup may hold state of the newest
+    // machine version, so the directory has the newest format from the start.
+    let formats = Formats::default();
+    let format = formats.written();
     let journal =
         EngineJournal::open_watched(data.folder("log"), formats.clone(), Arc::new(|_| ())).map_err(failed("log"))?;
     let snapshots = SledSnapshots::open(data.folder("snapshots"), formats).map_err(failed("snapshots"))?;
@@ -154,7 +157,7 @@ fn fill(
     journal.close();
 
     // The identity is written last; until then the directory stays marked as unfinished.
-    let identity = Identity::new(cluster, node, backup.cluster.shards.len() as u32, Vec::new());
+    let identity = Identity { format, ..Identity::new(cluster, node, backup.cluster.shards.len() as u32, Vec::new()) };
     data.write_identity(&identity)?;
     data.end_work(unfinished)?;
     Ok(RestoreReport {

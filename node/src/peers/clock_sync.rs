@@ -37,7 +37,7 @@ pub async fn read_closely(resources: &Arc<Resources>, voters: &BTreeSet<u64>) ->
     read(resources, voters)
 }
 
-/// Asks these nodes what their clocks say, and whether their disks have room.
+/// Asks these nodes what their clocks say, whether their disks have room, and which formats they read.
 pub async fn ask(resources: &Arc<Resources>, nodes: &BTreeSet<u64>) {
     let state = resources.meta.state();
     let rows: Vec<_> = state.nodes().filter(|row| row.id != resources.node && nodes.contains(&row.id)).collect();
@@ -46,6 +46,10 @@ pub async fn ask(resources: &Arc<Resources>, nodes: &BTreeSet<u64>) {
         let answer = calls::greet(resources, row).await?;
         let way = before.elapsed();
         resources.disks.hear(row.id, answer.disk_is_short);
+        match answer.format < resources.host.formats().written() {
+            true => resources.outdated_nodes.lock().insert(row.id),
+            false => resources.outdated_nodes.lock().remove(&row.id),
+        };
         (way <= ROUND_TRIP_MAX).then(|| (row.id, ClockReading { now: answer.now_ns, at: before + way / 2 }))
     }))
     .await;

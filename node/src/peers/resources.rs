@@ -95,6 +95,8 @@ pub struct Resources {
     pub lost_documents: Mutex<Vec<String>>,
     /// Why the bills on this node's disk cannot be read, if they cannot.
     pub unreadable_bills: Mutex<Option<String>>,
+    /// Nodes whose program cannot read the format that this node writes, as of their last answer.
+    pub outdated_nodes: Mutex<BTreeSet<u64>>,
     /// What the steps of jobs wait for.
     pub waits: Waits,
     /// Jobs that wait for their turn between slot moves.

@@ -102,9 +102,9 @@ def check_result(cluster: Cluster, sent: int) -> None:
     new = cluster.new
     counters = new.json("usage get --customer acme --cycle 2025-12")["counters"]
     expect("records counted once", sum(Decimal(counter["quantity"]) for counter in counters), sent)
-    # 365.00 were paid, 334.00 credited, and 1.00 refunded in each phase.
+    # 365.00 were paid and 334.00 credited. Each phase refunded 1.00, and the credit absorbed the first of these.
     refund = new.json("bills refund --customer included --bill included-0001 --amount 365 --reason rest")
-    expect("the rest of an old bill", refund["bills"][0]["payable"], f"-{31 - cluster.month}.00")
+    expect("the rest of an old bill", refund["bills"][0]["payable"], f"-{31 - (cluster.month - 1)}.00")
     for customer in ["plain-1", "included"]:
         for cycle in sorted({bill["cycle"] for bill in new.json(f"bills list --customer {customer}")["bills"]}):
             new.run(f"bills export --customer {customer} --cycle {cycle} --out bills.json")

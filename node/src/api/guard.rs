@@ -13,6 +13,7 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
+use futures::TryStreamExt as _;
 use reckoner_client::routes::CLUSTER_KEY;
 use tonic::{Code, Status};
 
@@ -26,6 +27,9 @@ use crate::tables::survival::Former;
 
 /// Ends of names that no public server of names answers for: a page of a stranger cannot have come from there.
 const PRIVATE_DOMAINS: [&str; 6] = ["localhost", "local", "internal", "svc", "lan", "home.arpa"];
+
+/// How long the body of a request that fails anyway is read.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The nodes' own service.
 const INTERNAL: &str = "/reckoner.node.v1.Internal/";
@@ -103,8 +107,14 @@ pub async fn nothing_here(request: Request) -> Response {
 
 /// Answers a request with `status`, in gRPC or in plain HTTP as the caller speaks. gRPC reports a failure with HTTP
 /// status 200, which any other caller would take for success.
-pub fn fail(headers: &HeaderMap, status: Status) -> Response {
-    if is_grpc(headers) { status.into_http() } else { Problem::from(status).into_response() }
+pub async fn fail(request: Request, status: Status) -> Response {
+    if is_grpc(request.headers()) {
+        return status.into_http();
+    }
+    // An answer before the end of the body resets the stream, and some clients then discard the answer.
+    let discard = request.into_body().into_data_stream().try_for_each(|_| std::future::ready(Ok(())));
+    let _ = tokio::time::timeout(DISCARD_TIMEOUT, discard).await;
+    Problem::from(status).into_response()
 }
 
 /// Answers 504 to a plain HTTP request whose answer has not begun within `limit`.

@@ -87,7 +87,7 @@ pub async fn identity(
     let service = founding::service(JoiningService { found, address: address.to_owned() });
     // Clients that were told of this node ask it for everything; they are to try another one.
     let not_yet = waiting(address);
-    let everything_else = move |headers: http::HeaderMap| std::future::ready(guard::fail(&headers, not_yet.clone()));
+    let everything_else = move |request: axum::extract::Request| guard::fail(request, not_yet.clone());
     let routes =
         guard::services(service.add_to(Routes::default(), MESSAGE_LIMITS).into_axum_router()).fallback(everything_else);
     let routes = db8d293::with_old_methods(routes).route("/healthz", axum::routing::get(async || "alive\n"));

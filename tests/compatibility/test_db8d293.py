@@ -96,7 +96,12 @@ class Db8d293(unittest.TestCase):
         command += [word for header in headers for word in ["-H", header]]
         frame = b"\0" + len(message).to_bytes(4, "big") + message
         url = f"http://{self.reckoner.address}/{method}"
-        return subprocess.run([*command, url], input=frame, capture_output=True, timeout=60, check=False).stdout
+        # A node rejects a caller before it reads the message. Older versions of curl drop an answer that comes so early.
+        answers = (
+            subprocess.run([*command, url], input=frame, capture_output=True, timeout=60, check=False).stdout
+            for _ in range(100)
+        )
+        return next(filter(None, answers), b"")
 
     def test_its_grpc_paths_work_under_the_same_authorization(self):
         self.reckoner.serve("new", flags="--shards 1")

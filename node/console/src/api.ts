@@ -64,7 +64,7 @@ export function requestOf(operation: Operation, fields: Fields = {}, text?: stri
 export async function send(request: ReturnType<typeof requestOf>, type: string, signal?: AbortSignal) {
   const headers = { authorization: `Bearer ${session.token}`, ...(request.body && { "content-type": type }) };
   return fetch(request.url, { method: request.verb, headers, body: request.body, signal }).catch(() => {
-    throw new Problem("the node does not answer; try again, or open another node");
+    throw new Problem("the node did not respond; try again, or open the console on another node");
   });
 }
 
@@ -73,7 +73,7 @@ async function respond(operation: Operation, fields?: Fields, text?: string, sig
   const response = await send(requestOf(operation, fields, text), type, signal);
   if (response.ok) return response;
   const said = await response.json().catch(() => ({}));
-  const detail = said.detail ?? `the node answered ${response.status}`;
+  const detail = said.detail ?? `the node returned HTTP status ${response.status}`;
   if (response.status === 401) session.onEnd(detail);
   throw new Problem(detail, response.status, said.reason);
 }
@@ -100,7 +100,7 @@ export async function download(operation: Operation, fields: Fields) {
   const response = await respond(operation, fields);
   const name = decodeURIComponent(response.headers.get("content-disposition")?.split("''")[1] ?? "export");
   const file = await response.blob().catch(() => {
-    throw new Problem("the file broke off and was not saved; try again");
+    throw new Problem("the download was interrupted and the file was not saved; try again");
   });
   save(file, name);
 }

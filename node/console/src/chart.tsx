@@ -75,7 +75,7 @@ export function Chart(props: { label: string; windows: string[]; series: [name: 
 
   return (
     <>
-      <div class="chart" role="img" aria-label={`${props.label}; the table has its numbers`} ref={box} />
+      <div class="chart" role="img" aria-label={`${props.label}; the table below lists the values`} ref={box} />
       {series.length > 1 && (
         <ul class="legend">
           {series.map(([name], at) => (

@@ -23,7 +23,7 @@ const SECTIONS: [string, string, string, Operation[]][] = [
   ["prices", "Prices", "p", ["Documents.ListCatalogues"]],
   ["customers", "Customers", "c", ["Documents.ListAccounts"]],
   ["usage", "Usage", "u", ["Documents.ListAccounts"]],
-  ["work", "Work", "w", ["Payments.ListWork"]],
+  ["work", "Exceptions", "w", ["Payments.ListWork"]],
   ["events", "Events", "e", ["Usage.ListRefusals"]],
   ["api", "API", "i", ["Access.WhoAmI"]],
   ["cluster", "Cluster", "l", ["Cluster.Status"]],
@@ -110,8 +110,8 @@ function Console() {
               <input name="token" type="password" autocomplete="current-password" pattern="[ -~]+" required />
             </Field>
             <p class="quiet">
-              <code>reckoner console</code> prints an address that signs you in. An administrator makes tokens for
-              others with <code>reckoner token create</code>.
+              Run <code>reckoner console</code> to get a sign-in URL. An administrator can create tokens for other users
+              with <code>reckoner token create</code>.
             </p>
           </Form>
         </Card>
@@ -165,7 +165,7 @@ function Workplace({ onSignOut }: { onSignOut(): void }) {
       <div class="actions">
         {may("Documents.ListAccounts") && (
           <button onClick={() => setDialog("/")}>
-            Find <kbd aria-hidden="true">/</kbd>
+            Search <kbd aria-hidden="true">/</kbd>
           </button>
         )}
         <Opener label={token!.name}>
@@ -174,7 +174,7 @@ function Workplace({ onSignOut }: { onSignOut(): void }) {
               Roles: {token!.grant!.roles.join(", ")}.{" "}
               {token!.expires_at && (
                 <>
-                  The token ends on <Time at={token!.expires_at} />.
+                  Your token expires on <Time at={token!.expires_at} />.
                 </>
               )}
             </p>
@@ -184,7 +184,7 @@ function Workplace({ onSignOut }: { onSignOut(): void }) {
                 checked={hasKeys}
                 onChange={() => (localStorage.setItem("keys", hasKeys ? "off" : "on"), setKeys(!hasKeys))}
               />{" "}
-              Keys lead to pages; <kbd>?</kbd> lists them
+              Enable keyboard shortcuts (press <kbd>?</kbd> to list them)
             </label>
             <p>
               <button onClick={onSignOut}>Sign out</button>
@@ -193,22 +193,22 @@ function Workplace({ onSignOut }: { onSignOut(): void }) {
         </Opener>
       </div>
       {dialog === "/" && (
-        <Dialog title="Find" onClose={() => setDialog("")}>
+        <Dialog title="Search" onClose={() => setDialog("")}>
           <Find onGo={() => setDialog("")} />
         </Dialog>
       )}
       {dialog === "?" && (
-        <Dialog title="Keys" onClose={() => setDialog("")}>
+        <Dialog title="Keyboard shortcuts" onClose={() => setDialog("")}>
           <Table
-            label="Keys"
+            label="Keyboard shortcuts"
             rows={[
-              ["/", "Find a customer, an account or a bill"],
+              ["/", "Search for a customer, account or bill"],
               ...sections().map(([, text, key]) => [`g ${key}`, text]),
               ["Esc", "Close a dialog"],
             ]}
             columns={[
-              { name: "Keys", cell: ([keys]) => <kbd>{keys}</kbd> },
-              { name: "What", as: "prose", cell: ([, text]) => text },
+              { name: "Shortcut", cell: ([keys]) => <kbd>{keys}</kbd> },
+              { name: "Action", as: "prose", cell: ([, text]) => text },
             ]}
           />
         </Dialog>
@@ -244,7 +244,7 @@ async function find(text: string): Promise<[name: string, kind: string, target: 
   ]);
   if (owner && owner !== text)
     found.unshift([text, `account of ${owner}`, link(["usage"], { customer: owner, account: text })]);
-  if (biller) found.unshift([text, `bill of ${biller}`, link(["bills", biller, text])]);
+  if (biller) found.unshift([text, `bill for ${biller}`, link(["bills", biller, text])]);
   return found;
 }
 
@@ -258,7 +258,7 @@ function Find({ onGo }: { onGo(): void }) {
   };
   return (
     <form class="stack" onSubmit={go}>
-      <Field label="A customer, an account or the number of a bill">
+      <Field label="Customer, account or bill number">
         <input type="search" onInput={(event) => setText(event.currentTarget.value.trim())} />
       </Field>
       <ul class="found" aria-live="polite">
@@ -270,7 +270,7 @@ function Find({ onGo }: { onGo(): void }) {
             <span class="quiet">{kind}</span>
           </li>
         ))}
-        {text && found?.length === 0 && <li class="quiet">Nothing is called so.</li>}
+        {text && found?.length === 0 && <li class="quiet">No results.</li>}
       </ul>
     </form>
   );

@@ -47,8 +47,8 @@ function OwnPage() {
   if (hasEnded) {
     return (
       <main class="alone">
-        <Page title="This link does not work any more">
-          <Notice tone="quiet">Open the link again as you got it, or ask whoever sent it for a new one.</Notice>
+        <Page title="This link is no longer valid">
+          <Notice tone="quiet">Open the original link again, or ask the sender for a new link.</Notice>
         </Page>
       </main>
     );

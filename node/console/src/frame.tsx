@@ -15,7 +15,7 @@ export function Frame({ path, bar, children }: { path: string[]; bar: Children; 
     <>
       <header class="top">
         <button class="skip" onClick={focusTitle}>
-          Skip to the page
+          Skip to main content
         </button>
         {bar}
       </header>
@@ -31,7 +31,7 @@ function Guard({ children }: { children: Children }) {
   return (
     <>
       {error ? (
-        <Page title="This page cannot be shown">
+        <Page title="This page could not be displayed">
           <Notice tone="bad">{String(error)}</Notice>
         </Page>
       ) : (
@@ -42,9 +42,9 @@ function Guard({ children }: { children: Children }) {
 }
 
 export const Nowhere = () => (
-  <Page title="There is no such page">
+  <Page title="Page not found">
     <Notice tone="quiet">
-      The address is wrong, or your token may not see it. <a href="#/">Go to the first page.</a>
+      This page does not exist, or your token does not have permission to view it. <a href="#/">Go to the home page.</a>
     </Notice>
   </Page>
 );

@@ -74,7 +74,7 @@ export function useWatch<T>(topic: string): State<T> {
             if (name === "problem") fail(new Problem(data.problem.detail));
           }
         } catch (problem) {
-          fail(problem instanceof Problem ? problem : new Problem("the connection broke; it is opened again"));
+          fail(problem instanceof Problem ? problem : new Problem("the connection was lost; reconnecting"));
         }
         await new Promise((wake) => setTimeout(wake, 2000));
       }

@@ -77,7 +77,20 @@ const TONES: Record<string, Tone> = {
   ...{ contested: "warn", unknown: "warn", weak: "warn", unplaced: "warn", off: "warn" },
   ...{ overdue: "bad", returned: "bad", unclear: "bad", dead: "bad" },
 };
-export const Status = ({ of }: { of: string }) => <Badge tone={TONES[of] ?? "quiet"}>{of.replaceAll("_", " ")}</Badge>;
+
+/** Display names for the API values that differ from the usual billing term. */
+const LABELS: Record<string, string> = {
+  ...{ grace: "grace period", refund: "credit note", payback: "cash refund", free: "unapplied" },
+  ...{ under_way: "pending", contested: "disputed", objected: "disputed", refused: "declined", dropped: "cancelled" },
+  ...{ weak: "soft decline", dead: "unusable", asked: "evidence requested", taken: "funds withdrawn" },
+  ...{ unplaced: "unmatched", set_aside: "undelivered", step: "dunning", terms: "collection policy" },
+  ...{ dispute: "card dispute", untold: "inconclusive" },
+};
+export const labelOf = (value: string) => LABELS[value] ?? value.replaceAll("_", " ");
+
+export const Status = ({ of, label = labelOf(of) }: { of: string; label?: string }) => (
+  <Badge tone={TONES[of] ?? "quiet"}>{label}</Badge>
+);
 
 export const Notice = (props: { tone: Tone; children: Children }) => (
   <p class={`notice ${props.tone}`} role={props.tone === "bad" ? "alert" : "status"}>
@@ -144,7 +157,7 @@ export function Table<T>(props: {
 }) {
   const [more, setMore] = useState(0);
   const [columns, shown] = [props.columns.filter((own) => own !== false), Math.max(props.least ?? ROWS_AT_ONCE, more)];
-  if (!props.rows.length) return <p class="quiet empty">{props.empty ?? "There are none."}</p>;
+  if (!props.rows.length) return <p class="quiet empty">{props.empty ?? "No results."}</p>;
   return (
     <>
       <div class="scroll" role="group" aria-label={props.label} tabIndex={0}>
@@ -346,7 +359,7 @@ export function Action(props: { label: string; tone?: string; action(): Promise<
         {props.label}
       </button>
       {action.problem && (
-        <Dialog title="That did not work" onClose={action.reset}>
+        <Dialog title="The action failed" onClose={action.reset}>
           <Failure of={action.problem} />
         </Dialog>
       )}

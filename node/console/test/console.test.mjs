@@ -16,18 +16,18 @@ const LOOKS = [
   [3840, "dark"],
 ];
 const PAGES = {
-  bills: ["bills", /So far/],
+  bills: ["bills", /Total so far/],
   closed: [`bills?cycle=${monthsAgo(2)}&order=growth`, /Billed/],
-  bill: ["bills/acme/acme-0001?q=transfer&line=8", /price list cloud, version 1/],
-  estimate: [`estimates/acme/${monthsAgo(0)}`, /So far/],
+  bill: ["bills/acme/acme-0001?q=transfer&line=8", /catalogue cloud, version 1/],
+  estimate: [`estimates/acme/${monthsAgo(0)}`, /Estimated total/],
   prices: ["prices", /0\.09 up to 1\s024/],
-  change: ["prices/change?catalogue=cloud", /See the effect/],
+  change: ["prices/change?catalogue=cloud", /Preview effect/],
   customers: ["customers?q=a", /acme/],
   customer: ["customers/acme", /acme-0003/],
   contract: ["customers/acme?tab=contract", /partner programme/],
   usage: [`usage?customer=acme&meter=requests&from=${monthsAgo(1)}-01`, /acme-web/],
   events: ["events", /UNKNOWN_METER/],
-  api: ["api?call=Bills.Estimate", /Try it/],
+  api: ["api?call=Bills.Estimate", /Send request/],
   cluster: ["cluster", /3 of 3/],
   jobs: ["jobs?job=prices", /register catalogue cloud/],
   access: ["access", /visitor/],
@@ -100,8 +100,8 @@ describe("the console", { skip }, () => {
     // The address holds the open line, also for a new tab.
     const other = await page.context().newPage();
     await other.goto(page.url());
-    await other.getByRole("link", { name: "price list cloud, version 1" }).click();
-    await other.getByText("beyond (graduated)").waitFor();
+    await other.getByRole("link", { name: "catalogue cloud, version 1" }).click();
+    await other.getByText("above that (graduated)").waitFor();
 
     const counted = /quantity: (\d+)/.exec(await page.locator(".sources").innerText())[1];
     await page.getByRole("link", { name: "usage by day" }).click();
@@ -112,16 +112,16 @@ describe("the console", { skip }, () => {
 
   visit("a price change shows its effect before it can be applied", async (page, go) => {
     await go("prices/change?catalogue=cloud");
-    const [editor, cycle] = [page.getByLabel("Documents, as YAML or JSON"), monthsAgo(1)];
+    const [editor, cycle] = [page.getByLabel("Documents (YAML or JSON)"), monthsAgo(1)];
     const text = await editor.inputValue();
     await editor.fill(text.replace('rate: "0.042"', "rate: cheap"));
-    await button(page, "See the effect").click();
+    await button(page, "Preview effect").click();
     assert.match(await page.getByRole("alert").innerText(), /Line \d+.*cheap/);
     assert.equal(await button(page, "Apply…").count(), 0);
 
     // acme pays 90 percent of the list for compute, and 20 percent tax on that.
     await editor.fill(text.replace('rate: "0.042"', 'rate: "0.052"'));
-    await button(page, "See the effect").click();
+    await button(page, "Preview effect").click();
     const { lines } = (await town.call(`/v1/customers/acme/estimate?cycle=${cycle}`)).bills[0].detail;
     const hours = lines
       .filter((own) => own.sku === "compute" && own.rate === "0.042")
@@ -140,7 +140,7 @@ describe("the console", { skip }, () => {
     assert.equal((await town.call("/v1/catalogues")).versions.length, 1);
     await button(page, "Apply…").click();
     await button(page, "Apply").click();
-    await page.getByText(/The documents are/).waitFor();
+    await page.getByText(/The documents (were|are being) applied/).waitFor();
     await go("prices");
     await page.getByRole("row", { name: "skus[compute].rate 0.042 0.052" }).waitFor();
   });
@@ -169,7 +169,7 @@ describe("the console", { skip }, () => {
 
   visit("a contract's draft is applied as it stands, and outlives a look at another page", async (page, go) => {
     await go("prices/change?customer=acme");
-    const editor = page.getByLabel("Documents, as YAML or JSON");
+    const editor = page.getByLabel("Documents (YAML or JSON)");
 
     // The page is left before the browser has drawn the change, as on a busy machine.
     await editor.evaluate((field) => {
@@ -181,26 +181,26 @@ describe("the console", { skip }, () => {
     await editor.waitFor({ state: "detached" });
     await page.goBack();
     assert.match(await editor.inputValue(), /percent: "15"/);
-    await button(page, "See the effect").click();
+    await button(page, "Preview effect").click();
     await page.getByRole("row", { name: "clauses[programme].percent 10 15" }).waitFor();
     await button(page, "Apply…").click();
     await button(page, "Apply").click();
-    await page.getByText("The documents are applied").waitFor();
+    await page.getByText("The documents were applied").waitFor();
   });
 
   visit("a refund is checked, shown before it is issued, and then stands on its bill", async (page, go) => {
     await go("bills/birch-foods/birch-foods-0003");
-    await button(page, "Refund…").click();
+    await button(page, "Credit note…").click();
     await page.getByLabel(/^Amount/).fill("1000000");
     await page.getByLabel(/^Reason/).fill("outage");
     await button(page, "Review").click();
-    assert.match(await page.getByRole("alert").innerText(), /are left of this bill/);
+    assert.match(await page.getByRole("alert").innerText(), /You can credit at most .* on this bill/);
     await page.getByLabel(/^Amount/).fill("11.90");
     await button(page, "Review").click();
-    await button(page, "Issue the refund").click();
-    await page.getByText("pays back USD 11.90").waitFor();
+    await button(page, "Issue credit note").click();
+    await page.getByText("was issued for USD 11.90").waitFor();
     await page.keyboard.press("Escape");
-    await page.getByText("has paid back USD 11.90: outage").waitFor();
+    await page.getByText("credited USD 11.90: outage").waitFor();
     const printed = await (await town.fetch("/v1/customers/birch-foods/bills/birch-foods-0004/print")).text();
     assert.match(printed, /Credit note.*birch-foods-0003.*19 % of -10\.00<.*>-1\.90</s);
   });
@@ -216,7 +216,7 @@ describe("the console", { skip }, () => {
     };
     await town.fetch("/v1/usage", { body: { producer: "by-hand", rows: [row] } });
     await go("events");
-    await button(page, "Send an event…").click();
+    await button(page, "Send usage event…").click();
     await page.getByRole("textbox", { name: "Account" }).fill("acme-web");
     await page.getByRole("textbox", { name: "Meter" }).fill("computee");
     await button(page, "Send").click();
@@ -231,8 +231,8 @@ describe("the console", { skip }, () => {
     const estimated = digits(await page.locator(".value").first().innerText());
     await page.getByRole("button", { name: /^Close / }).click();
     assert.deepEqual(await violations(page), []);
-    await button(page, "Issue the bills").click();
-    await page.getByText(`${CUSTOMERS} of ${CUSTOMERS} customers are closed`).waitFor();
+    await button(page, "Issue bills").click();
+    await page.getByText(`Closed ${CUSTOMERS} of ${CUSTOMERS} customers`).waitFor();
     await page.keyboard.press("Escape");
     await page.getByText("Billed", { exact: true }).waitFor();
     assert.equal(digits(await page.locator(".value").first().innerText()), estimated);
@@ -251,13 +251,13 @@ describe("the console", { skip }, () => {
 
   visit("a customer's link opens its own page and no other, until it is revoked", async (page, go) => {
     await go("customers/acme");
-    await button(page, "Customer's link…").click();
-    await button(page, "Make a link").click();
+    await button(page, "Customer link…").click();
+    await button(page, "Create link").click();
     const link = await page.locator("dialog pre").innerText();
     const [token, own] = [link.split("#")[1], await newPage(browser, town)];
     await own.goto(link);
     await own.getByRole("heading", { name: "Acme SARL" }).waitFor();
-    await own.getByRole("link", { name: "See its lines" }).first().waitFor();
+    await own.getByRole("link", { name: "View estimate" }).first().waitFor();
     assert.ok(!own.url().includes(token));
     assert.deepEqual(await look(own, "own"), []);
     await picture(own, "customer", { clip: { x: 0, y: 0, width: 1440, height: 560 } });
@@ -294,7 +294,7 @@ describe("the console", { skip }, () => {
     town.run("token", "revoke", (await town.call("/v1/me", { token })).token.name);
     await new Promise((wake) => setTimeout(wake, 1000));
     assert.equal((await town.fetch("/v1/customers/acme/bills", { token })).status, 401);
-    await own.getByText("This link does not work any more").waitFor();
+    await own.getByText("This link is no longer valid").waitFor();
     const audit = JSON.stringify(await town.call("/v1/audit"));
     assert.ok(
       audit.includes("Access.CreateLink") &&
@@ -304,7 +304,7 @@ describe("the console", { skip }, () => {
   });
 
   const ROLES = {
-    reader: "Bills Prices Customers Usage Work Events API",
+    reader: "Bills Prices Customers Usage Exceptions Events API",
     operator: "Events API Cluster Jobs",
     producer: "Events API",
   };
@@ -315,7 +315,7 @@ describe("the console", { skip }, () => {
       async (page, go) => {
         assert.deepEqual(await page.getByRole("navigation").getByRole("link").allTextContents(), sections.split(" "));
         for (const address of [
-          ...sections.toLowerCase().split(" "),
+          ...sections.toLowerCase().replace("exceptions", "work").split(" "),
           "customers/acme",
           "bills/acme/acme-0001",
           "access",
@@ -323,7 +323,7 @@ describe("the console", { skip }, () => {
           await go(address);
           const offered = await page
             .locator("main")
-            .getByRole("button", { name: /Refund|Close |link…|New / })
+            .getByRole("button", { name: /Credit note|Refund|Close |link…|New / })
             .count();
           assert.deepEqual([await page.getByRole("alert").allTextContents(), offered], [[], 0], address);
         }
@@ -335,12 +335,12 @@ describe("the console", { skip }, () => {
   visit("slots move after their plan was seen, and a killed node is told", async (page, go) => {
     await go("cluster");
     await button(page, "Split or merge…").click();
-    await button(page, "See the plan").click();
+    await button(page, "Preview plan").click();
     await page.getByText("512 slots will move. New shards: 5.").waitFor();
     assert.deepEqual(await violations(page), []);
     assert.equal((await town.call("/v1/cluster")).shards.length, 4);
-    await button(page, "Do it").click();
-    await page.getByText("The change has begun").waitFor();
+    await button(page, "Apply plan").click();
+    await page.getByText("The change has started").waitFor();
     await page.keyboard.press("Escape");
     await page
       .getByRole("group", { name: "Shards" })
@@ -350,7 +350,7 @@ describe("the console", { skip }, () => {
     await button(page, "Kill node 3").click();
     await page.getByText("degraded").waitFor();
     await page.waitForFunction(
-      () => [...document.querySelectorAll(".badge.good")].filter((own) => own.textContent === "leads").length === 5,
+      () => [...document.querySelectorAll(".badge.good")].filter((own) => own.textContent === "leader").length === 5,
     );
     await picture(page, "cluster");
     assert.deepEqual(await look(page, "degraded"), []);

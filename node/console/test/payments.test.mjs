@@ -103,79 +103,72 @@ describe("payments in the console", { skip }, () => {
     clerk,
     async (page, go) => {
       await go("customers/acme?tab=payments");
-      await button(page, "Book a receipt…").click();
+      await button(page, "Record payment…").click();
       await page.getByLabel("Amount").fill("30");
       await button(page, "Review").click();
       assert.deepEqual((await payer("acme")).payments, []);
       await page.route("**/receipts", async (route) => (await route.fetch(), route.abort()), { times: 1 });
-      await button(page, "Book the receipt").click();
-      await page.getByText("The node does not answer").waitFor();
-      await button(page, "Book the receipt").click();
-      await page.getByText("The receipt is booked").waitFor();
+      await button(page, "Record payment").click();
+      await page.getByText("The node did not respond").waitFor();
+      await button(page, "Record payment").click();
+      await page.getByText("The payment was recorded").waitFor();
       await page.keyboard.press("Escape");
       assert.equal((await payer("acme")).balances[0].balance, "170.00");
 
-      await submit(button(page, "Hold…"), { reason: "they have called" }, "Hold", "is held");
-      await submit(
-        button(page, "Add an instrument…"),
-        { name: "visa", token: "tok_visa" },
-        "Add the instrument",
-        "is added",
-      );
-      await row(page, "Instruments of acme", /visa/).waitFor();
+      await submit(button(page, "Place hold…"), { reason: "they have called" }, "Place hold", "was placed");
+      await submit(button(page, "Add method…"), { name: "visa", token: "tok_visa" }, "Add payment method", "was added");
+      await row(page, "Payment methods of acme", /visa/).waitFor();
       await look(page, "payments");
       await picture(page, "payments");
 
-      await submit(button(row(page, "Open items", /old-b/), "Write off…"), null, "Write off", "old-b is written off");
+      await submit(button(row(page, "Open items", /old-b/), "Write off…"), null, "Write off", "old-b was written off");
       await row(page, "Open items", /old-b/).waitFor({ state: "detached" });
-      await submit(button(page, "Release…"), null, "Release", "has ended");
+      await submit(button(page, "Release…"), null, "Release", "was released");
       while ((await payer("acme")).balances[0].balance !== "0.00") await page.waitForTimeout(50);
       await go("events?tab=feed&type=payment.*");
-      await row(page, "Feed", /90.00 EUR is received/).waitFor();
+      await row(page, "Event feed", /90.00 EUR is received/).waitFor();
       await look(page, "feed");
 
       await go("customers/dune?tab=payments");
-      await page.getByText("to get books, give its price list terms").waitFor();
+      await page.getByText("To track them, add a collection policy to the catalogue").waitFor();
     },
   );
 
   visit("a clerk places money of a statement, and sends it back in a file", clerk, async (page, go) => {
     await put("cedar", "instruments/giro", { kind: "transfer", iban: IBAN, holder: "Cedar" });
     await go("work");
-    await page.getByText("Nobody is needed").waitFor();
-    await button(page, "Import a statement…").click();
-    await page.getByLabel("A camt.053 file").setInputFiles(statement("45.00"));
+    await page.getByText("No exceptions need attention").waitFor();
+    await button(page, "Import statement…").click();
+    await page.getByLabel("Statement file (camt.053)").setInputFiles(statement("45.00"));
     await button(page, "Review").click();
-    await button(page, "Book the statement").click();
-    await page.getByText("1 to place").waitFor();
+    await button(page, "Import statement").click();
+    await page.getByText("1 unmatched, now in the exception queue").waitFor();
     await page.keyboard.press("Escape");
-    await button(page, "Place…").waitFor();
+    await button(page, "Match…").waitFor();
     await look(page, "work");
-    await submit(button(page, "Place…"), { customer: "cedar" }, "Place the entry", "is placed");
+    await submit(button(page, "Match…"), { customer: "cedar" }, "Match entry", "was matched");
 
     await go("customers/cedar?tab=payments");
-    await submit(button(page, "Pay back…"), {}, "Pay back", "planned to go back");
+    await submit(button(page, "Refund cash…"), {}, "Refund cash", "was scheduled");
     await go("work");
-    await button(page, "Make it…").click();
-    await page.getByLabel("Our name").fill("Reckoner");
+    await button(page, "Create file…").click();
+    await page.getByLabel("Account holder").fill("Reckoner");
     await page.getByLabel("IBAN").fill("DE02120300000000202051");
     await button(page, "Review").click();
-    await button(page, "Make the file").click();
-    assert.match(await page.getByRole("dialog").locator(".notice").innerText(), /has 1 payment of EUR\s45\.00/);
+    await button(page, "Create file").click();
+    assert.match(
+      await page.getByRole("dialog").locator(".notice").innerText(),
+      /contains 1 payment totalling EUR\s45\.00/,
+    );
     const [file] = await Promise.all([page.waitForEvent("download"), button(page, "Download").click()]);
     assert.match((await (await file.createReadStream()).toArray()).join(""), new RegExp(`45\\.00.*${IBAN}`, "s"));
 
     await go("events?tab=endpoints");
-    await submit(
-      button(page, "New endpoint…"),
-      { name: "erp", url: "http://127.0.0.1:9/" },
-      "Add the endpoint",
-      /^whsec_/,
-    );
-    await row(page, "Endpoints", /erp/).waitFor();
+    await submit(button(page, "New endpoint…"), { name: "erp", url: "http://127.0.0.1:9/" }, "Add endpoint", /^whsec_/);
+    await row(page, "Webhook endpoints", /erp/).waitFor();
     assert.doesNotMatch(await page.content(), /whsec_/);
     await look(page, "endpoints");
-    await submit(button(page, "Remove…"), null, "Remove", "is removed");
+    await submit(button(page, "Remove…"), null, "Remove", "was removed");
   });
 
   const reader = async () =>
@@ -195,17 +188,17 @@ describe("payments in the console", { skip }, () => {
       assert.equal(await button(page, "Pay now…").count(), 0);
       await put("birch", "instruments/old", { kind: "card", token: "tok_no_funds" });
       await page.reload();
-      await submit(button(page, "Pay now…"), null, "Pay EUR 50.00", "was refused");
+      await submit(button(page, "Pay now…"), null, "Pay EUR 50.00", "was declined");
       await town.call(`${books("birch")}/instruments/old`, { method: "DELETE" });
       await put("birch", "instruments/new", { kind: "card", token: "tok_good" });
-      await row(page, "Statement", /refused/).waitFor();
+      await row(page, "Statement", /declined/).waitFor();
       await look(page, "own-books");
-      await submit(button(page, "Pay now…"), null, "Pay EUR 50.00", "are paid");
-      await page.getByText("Nothing is open").waitFor();
+      await submit(button(page, "Pay now…"), null, "Pay EUR 50.00", "was received");
+      await page.getByText("No open bills").waitFor();
       const rows = await row(page, "Statement", /birch-0001/).allInnerTexts();
       assert.deepEqual(
-        rows.map((own) => /settled|refused|received/.exec(own)[0]),
-        ["settled", "refused", "received"],
+        rows.map((own) => /settled|declined|received/.exec(own)[0]),
+        ["settled", "declined", "received"],
       );
 
       await page.goto("about:blank");

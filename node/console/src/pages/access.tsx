@@ -8,10 +8,10 @@ const AUDIT_PAGE = 100;
 const ROLES: Record<string, string> = {
   producer: "sends usage",
   reader: "reads usage, bills and documents",
-  billing: "also changes prices, closes, refunds and moves money",
-  operator: "runs the cluster",
-  auditor: "reads, and reads the audit log",
-  grant: "makes and revokes tokens",
+  billing: "also changes prices, issues bills and credit notes, and manages payments",
+  operator: "operates the cluster",
+  auditor: "reads usage, bills, documents and the audit log",
+  grant: "creates and revokes tokens",
 };
 
 export function Access({ query }: { query: Query }) {
@@ -26,7 +26,7 @@ export function Access({ query }: { query: Query }) {
 const secret = ({ text, token }: Schemas["NewToken"]) => (
   <>
     <Copy text={text} />
-    <p>Token {token!.name} is shown this once.</p>
+    <p>Copy token {token!.name} now, because it is shown only once.</p>
   </>
 );
 
@@ -46,8 +46,8 @@ function Tokens() {
   };
   const actions = (
     <Opener label="New token…" tone="primary" onClose={state.reload}>
-      <Form submit="Make the token" action={create}>
-        <Field label="Name, as the audit log will have it">
+      <Form submit="Create token" action={create}>
+        <Field label="Name (appears in the audit log)">
           <input name="name" required />
         </Field>
         <fieldset>
@@ -58,11 +58,11 @@ function Tokens() {
             </label>
           ))}
         </fieldset>
-        <Field label="Only these customers, with commas; acme-* is a pattern">
+        <Field label="Restrict to customers (optional, comma-separated, such as acme-*)">
           <input name="customers" />
         </Field>
-        <Field label="Lifetime: 30d, 12h or never">
-          <input name="lifetime" placeholder="90d; never for a producer" />
+        <Field label="Lifetime (such as 30d, 12h or never)">
+          <input name="lifetime" placeholder="90d, or never for a producer" />
         </Field>
       </Form>
     </Opener>
@@ -78,12 +78,12 @@ function Tokens() {
             rows={tokens}
             columns={[
               { name: "Name", as: "prose", cell: (own) => own.name },
-              { name: "Made", as: "wide", cell: (own) => <Time at={own.created_at} /> },
+              { name: "Created", as: "wide", cell: (own) => <Time at={own.created_at} /> },
               { name: "Roles", as: "prose", cell: (own) => own.grant!.roles.join(", ") },
-              { name: "Only", as: "prose wide", cell: (own) => only(own.grant!) },
-              { name: "Ends", as: "wide", cell: (own) => (own.expires_at ? <Time at={own.expires_at} /> : "never") },
+              { name: "Restricted to", as: "prose wide", cell: (own) => only(own.grant!) },
+              { name: "Expires", as: "wide", cell: (own) => (own.expires_at ? <Time at={own.expires_at} /> : "never") },
               {
-                name: "Change",
+                name: "Actions",
                 as: "number",
                 cell: (own) => <TokenChange key={own.id} token={own} onClose={state.reload} />,
               },
@@ -98,22 +98,22 @@ function Tokens() {
 function TokenChange({ token, onClose }: { token: Schemas["Token"]; onClose(): void }) {
   const revoke = async () => (
     await call("Access.RevokeToken", { name: token.id }),
-    (<Notice tone="good">The token has ended.</Notice>)
+    (<Notice tone="good">The token was revoked.</Notice>)
   );
   return (
-    <Opener label="Change…" title={`Token ${token.name}`} onClose={onClose}>
+    <Opener label="Manage…" title={`Token ${token.name}`} onClose={onClose}>
       {!token.grant!.roles.includes("customer") && (
         <>
           <Form submit="Rotate" action={async () => secret(await call("Access.RotateToken", { name: token.name }))}>
-            <p>A rotation makes another token with the same rights. The old one goes on for 24 hours.</p>
+            <p>Rotating creates a new token with the same permissions. The old token remains valid for 24 hours.</p>
           </Form>
           <hr />
         </>
       )}
       <Form submit="Revoke" tone="danger" action={revoke}>
         <p>
-          A revoked token ends at once, on all nodes.
-          {token.id === session.me!.token!.id && " You are signed in with this one."}
+          A revoked token stops working immediately on all nodes.
+          {token.id === session.me!.token!.id && " You are signed in with this token."}
         </p>
       </Form>
     </Opener>
@@ -150,10 +150,10 @@ function Audit({ before }: { before: number }) {
               rows={calls}
               least={AUDIT_PAGE}
               columns={[
-                { name: "When", as: "wide", cell: (own) => <Time at={own.at} /> },
-                { name: "Who", as: "prose", cell: (own) => own.who },
+                { name: "Time", as: "wide", cell: (own) => <Time at={own.at} /> },
+                { name: "Caller", as: "prose", cell: (own) => own.who },
                 { name: "Call", as: "prose", cell: (own) => own.call },
-                { name: "About", as: "prose wide", cell: (own) => about(own.about) },
+                { name: "Details", as: "prose wide", cell: (own) => about(own.about) },
                 {
                   name: "Result",
                   cell: (own) => (

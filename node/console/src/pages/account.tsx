@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { call, print, type Schemas } from "../api";
 import { link, useLoad } from "../hooks";
 import { groups, money, monthName, number, rounded, sum } from "../numbers";
-import { Action, Bar, Card, Figures, Loaded, Status, Table, Time } from "../ui";
+import { Action, Bar, Card, Figures, labelOf, Loaded, Status, Table, Time } from "../ui";
 
 /** The estimates of those of some cycles that have one. */
 export function SoFar({ customer, cycles }: { customer: string; cycles: string[] }) {
@@ -27,9 +27,9 @@ export function SoFar({ customer, cycles }: { customer: string; cycles: string[]
           ).map(([, all]) => {
             const [{ cycle, currency }, payable] = [all[0], sum(all.map((own) => own.payable))];
             return [
-              `${monthName(cycle)}, not billed yet`,
+              `${monthName(cycle)}, unbilled`,
               `${currency}\u00a0${money(payable, currency)}`,
-              <a href={link(["estimates", customer, cycle])}>See its lines</a>,
+              <a href={link(["estimates", customer, cycle])}>View estimate</a>,
             ];
           })}
         />
@@ -39,7 +39,7 @@ export function SoFar({ customer, cycles }: { customer: string; cycles: string[]
 }
 
 const month = (bill: Schemas["BillSummary"]) =>
-  monthName(bill.cycle) + (bill.kind === "anniversary" ? "" : `, ${bill.kind}`);
+  monthName(bill.cycle) + (bill.kind === "anniversary" ? "" : `, ${labelOf(bill.kind)}`);
 
 export function BillList({ customer }: { customer: string }) {
   const [size, setSize] = useState(24);
@@ -53,7 +53,7 @@ export function BillList({ customer }: { customer: string }) {
               label="Bills"
               rows={bills}
               least={size}
-              empty="No bill has been issued yet."
+              empty="No bills have been issued yet."
               columns={[
                 {
                   name: "Number",
@@ -74,12 +74,12 @@ export function BillList({ customer }: { customer: string }) {
                 },
                 { name: "Issued", as: "wide", cell: (bill) => <Time at={bill.issued_at} dayOnly /> },
                 {
-                  name: "Payable",
+                  name: "Total",
                   as: "number",
                   cell: (bill) => `${bill.currency}\u00a0${money(bill.payable, bill.currency)}`,
                 },
                 {
-                  name: "Paper",
+                  name: "Invoice",
                   as: "number",
                   cell: (bill) => bill.number && <Action label="Print" action={() => print(customer, bill.number)} />,
                 },
@@ -111,25 +111,25 @@ export function Terms({ customer }: { customer: string }) {
             <Table
               label="Subscriptions"
               rows={phases}
-              empty="There is no subscription to a plan."
+              empty="No subscriptions."
               columns={[
                 { name: "Plan", cell: (own) => own.plan },
                 { name: "Seats", as: "number", cell: (own) => number(own.seats) },
-                { name: "State", cell: (own) => <Status of={own.status} /> },
-                { name: "When", as: "prose", cell: (own) => `from ${own.from}${own.to && `, ends ${own.to}`}` },
+                { name: "Status", cell: (own) => <Status of={own.status} /> },
+                { name: "Period", as: "prose", cell: (own) => `from ${own.from}${own.to && `, ends ${own.to}`}` },
               ]}
             />
           )}
         </Loaded>
       </Card>
       {!!left.value?.allowances.length && (
-        <Card title={`Left in ${monthName(left.value.cycle, false)}`}>
+        <Card title={`Remaining in ${monthName(left.value.cycle, false)}`}>
           <Table
             label="Allowances"
             rows={left.value.allowances}
             columns={[
               {
-                name: "What",
+                name: "Description",
                 as: "prose",
                 cell: (own) => (
                   <>
@@ -138,8 +138,8 @@ export function Terms({ customer }: { customer: string }) {
                   </>
                 ),
               },
-              { name: "Left", as: "number", cell: (own) => own.left && shown(own.kind, own.left, own.unit) },
-              { name: "Of", as: "number", cell: (own) => `${shown(own.kind, own.granted, own.unit)} ${own.unit}` },
+              { name: "Remaining", as: "number", cell: (own) => own.left && shown(own.kind, own.left, own.unit) },
+              { name: "Granted", as: "number", cell: (own) => `${shown(own.kind, own.granted, own.unit)} ${own.unit}` },
             ]}
           />
         </Card>

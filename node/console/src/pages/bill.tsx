@@ -25,6 +25,7 @@ import {
   Figures,
   Form,
   Input,
+  labelOf,
   Loaded,
   Notice,
   Opener,
@@ -80,7 +81,7 @@ export function IssuedBill({ customer, number, query }: { customer: string; numb
           <>
             {refunds.map(({ number, detail }) => (
               <Notice tone="warn">
-                <a href={link(["bills", customer, number])}>{number}</a> has paid back {detail.currency}{" "}
+                Credit note <a href={link(["bills", customer, number])}>{number}</a> credited {detail.currency}{" "}
                 {money(detail.payable.slice(1), detail.currency)}: {detail.refund!.reason}
               </Notice>
             ))}
@@ -133,9 +134,10 @@ export function Estimate({ customer, cycle: written, query }: { customer: string
       )}
       {may("Bills.Issue") && (
         <Opener label="Bill now…" onClose={state.reload}>
-          <Form submit="Issue" action={issue}>
+          <Form submit="Issue bill" action={issue}>
             <p>
-              This issues what has no bill yet: an interim bill while the month counts, a correction after its close.
+              This bills all unbilled charges for the month. It issues an interim bill if the month is not closed yet,
+              or a correction if it is.
             </p>
           </Form>
         </Opener>
@@ -144,9 +146,9 @@ export function Estimate({ customer, cycle: written, query }: { customer: string
   );
   return (
     <Page
-      title={`Estimate of ${monthName(cycle)}`}
+      title={`Estimate for ${monthName(cycle)}`}
       above={<Above customer={customer} cycle={cycle} />}
-      lead="This is what will be billed if no more usage arrives."
+      lead="These charges will be billed if no more usage arrives."
       actions={actions}
     >
       <Loaded state={state}>
@@ -154,7 +156,7 @@ export function Estimate({ customer, cycle: written, query }: { customer: string
           <>
             {issued.length > 0 && (
               <Notice tone="quiet">
-                Billed already, and left out here:{" "}
+                Already billed and not included in this estimate:{" "}
                 {issued.map((own) => (
                   <>
                     <a href={link(["bills", customer, own.number])}>{own.number}</a>{" "}
@@ -166,7 +168,7 @@ export function Estimate({ customer, cycle: written, query }: { customer: string
               <Body bill={bill} query={query} />
             ) : (
               <Card>
-                <p class="quiet empty">Nothing is left to bill.</p>
+                <p class="quiet empty">No unbilled charges.</p>
               </Card>
             )}
           </>
@@ -188,7 +190,7 @@ function Above({ customer, cycle }: { customer: string; cycle?: string }) {
 function Body({ bill, query }: { bill: Bill; query: Query }) {
   const { detail } = bill;
   const [currency, view] = [detail.exchange?.from ?? detail.currency, query.by! in VIEWS ? query.by! : "service"];
-  const sums = groups(detail.lines, (line) => APART[line.kind] ?? (VIEWS[view](line) || "Refund")).map(
+  const sums = groups(detail.lines, (line) => APART[line.kind] ?? (VIEWS[view](line) || "Credit note")).map(
     ([name, lines]) => ({
       name,
       isApart: lines[0].kind in APART,
@@ -207,12 +209,12 @@ function Body({ bill, query }: { bill: Bill; query: Query }) {
       <Figures
         of={[
           [
-            bill.number ? "Payable" : "So far",
+            bill.number ? "Total" : "Estimated total",
             `${detail.currency}\u00a0${money(detail.payable, detail.currency)}`,
             detail.exchange && `1 ${currency} = ${detail.exchange.rate} ${detail.currency}`,
           ],
           ["Payer", detail.payer],
-          ["Month", monthName(detail.cycle), bill.kind !== "anniversary" && bill.kind],
+          ["Month", monthName(detail.cycle), bill.kind !== "anniversary" && labelOf(bill.kind)],
           !!bill.issued_at && [
             "Issued",
             <Time at={bill.issued_at} dayOnly />,
@@ -222,31 +224,34 @@ function Body({ bill, query }: { bill: Bill; query: Query }) {
       />
       {paidBack && (
         <Notice tone="quiet">
-          It pays back of <a href={link(["bills", detail.customer, paidBack])}>{paidBack}</a>: {detail.refund!.reason}
+          This is a credit note for <a href={link(["bills", detail.customer, paidBack])}>{paidBack}</a>:{" "}
+          {detail.refund!.reason}
         </Notice>
       )}
       {detail.unpriced
         .map((own) => (
           <Notice tone="warn">
-            {own.account} used {number(own.quantity)} {own.usage_type} of {own.service}, which has no price here (
+            {own.account} used {number(own.quantity)} {own.usage_type} of {own.service}, which has no price (
             {own.reason.replaceAll("_", " ")}).
           </Notice>
         ))
         .slice(0, 5)}
       {detail.unpriced.length > 5 && (
-        <Notice tone="warn">So it is with {count(detail.unpriced.length - 5, "more counter")}.</Notice>
+        <Notice tone="warn">
+          There is also unpriced usage in {count(detail.unpriced.length - 5, "more counter")}.
+        </Notice>
       )}
       <div class="columns narrow-first">
         <Card
           title="Summary"
-          actions={<Select label="By" name="by" value={view} of={["service", "account", ["sku", "SKU"]]} />}
+          actions={<Select label="Group by" name="by" value={view} of={["service", "account", ["sku", "SKU"]]} />}
         >
           <Table
-            label="Sums"
+            label="Summary"
             rows={sums.filter((own) => own.name !== APART.rounding)}
             columns={[
               {
-                name: "What",
+                name: "Description",
                 as: "prose",
                 cell: (own) => (
                   <>
@@ -267,8 +272,16 @@ function Body({ bill, query }: { bill: Bill; query: Query }) {
           title={count(detail.lines.length, "line")}
           actions={
             <>
-              <Select label="Digits" name="digits" value={query.digits} of={[["", "rounded"], "all"]} />
-              <Input label="Find" name="q" type="search" value={query.q} />
+              <Select
+                label="Precision"
+                name="digits"
+                value={query.digits}
+                of={[
+                  ["", "rounded"],
+                  ["all", "exact"],
+                ]}
+              />
+              <Input label="Search" name="q" type="search" value={query.q} />
             </>
           }
         >
@@ -276,13 +289,13 @@ function Body({ bill, query }: { bill: Bill; query: Query }) {
             label="Lines"
             rows={lines}
             least={lines.findIndex(isOpen) + 50}
-            empty="No line fits."
+            empty="No lines match your search."
             below={(line) => isOpen(line) && <Why bill={bill} line={line} />}
             columns={[
               { name: "Line", as: "quiet wide", cell: (line) => line.id },
               { name: "Account", as: "wide", cell: (line) => line.account },
               {
-                name: "What",
+                name: "Description",
                 as: "prose",
                 cell: (line) => (
                   <>
@@ -294,7 +307,7 @@ function Body({ bill, query }: { bill: Bill; query: Query }) {
                       {what(line)}
                     </button>{" "}
                     {line.kind !== "usage" && line.kind !== "rounding" && (
-                      <Badge tone="quiet">{line.kind.replace("_", " ")}</Badge>
+                      <Badge tone="quiet">{labelOf(line.kind)}</Badge>
                     )}
                   </>
                 ),
@@ -334,7 +347,7 @@ function Body({ bill, query }: { bill: Bill; query: Query }) {
 }
 
 function what(line: Line): string {
-  if (line.kind === "refund" && !line.account) return "paid back";
+  if (line.kind === "refund" && !line.account) return "amount credited";
   if (line.kind === "usage")
     return (
       line.sku +
@@ -358,7 +371,7 @@ function Why({ bill, line }: { bill: Bill; line: Line }) {
   const document = ({ kind, id, version }: Schemas["ExplainEntry"]) => {
     if (!version) return null;
     const isOfContract = version.hash === bill.detail.contract?.hash;
-    const text = `${isOfContract ? "contract" : `price list ${version.name}`}, version ${version.version}`;
+    const text = `${isOfContract ? "contract" : `catalogue ${version.name}`}, version ${version.version}`;
     const target = isOfContract
       ? link(["customers", customer], { tab: "contract", version: String(version.version) })
       : link(["prices"], { catalogue: version.name, version: String(version.version), q: kind === "price" ? id : "" });
@@ -411,7 +424,7 @@ function Why({ bill, line }: { bill: Bill; line: Line }) {
           </div>
           {line.slice && (
             <p>
-              It changes <a href={changed({ line: String(line.slice), q: "" })}>line {line.slice}</a>.
+              This line adjusts <a href={changed({ line: String(line.slice), q: "" })}>line {line.slice}</a>.
             </p>
           )}
         </div>
@@ -424,41 +437,43 @@ function Why({ bill, line }: { bill: Bill; line: Line }) {
 function Refund({ bill, left, onClose }: { bill: Bill; left: string; onClose(): void }) {
   const { customer, payer, currency } = bill.detail;
   const review = async ({ amount, reason }: Record<string, string>) => {
-    if (!/^\d+(\.\d+)?$/.test(amount)) throw new Problem(`'${amount}' is no amount; write it like 12.50`);
-    if (exact(amount) > exact(left)) throw new Problem(`only ${money(left, currency)} are left of this bill`);
+    if (!/^\d+(\.\d+)?$/.test(amount))
+      throw new Problem(`'${amount}' is not a valid amount; enter a number such as 12.50`);
+    if (exact(amount) > exact(left)) throw new Problem(`you can credit at most ${money(left, currency)} on this bill`);
 
     // A second try after a lost answer has the same reference, and so pays nothing back twice.
     const reference = newReference();
     const refund = async () => {
       const [made] = (await call("Bills.Refund", { customer, number: bill.number, amount, reason, reference })).bills;
-      if (!made) throw new Problem("later bills have given back all that was left of this one");
+      if (!made)
+        throw new Problem("no credit note was issued, because later bills already credited the rest of this bill");
       const isCut = exact(made.payable) !== -exact(amount);
       return (
         <Notice tone={isCut ? "warn" : "good"}>
-          <a href={link(["bills", customer, made.number])}>{made.number}</a> pays back {currency}{" "}
-          {money(made.payable.slice(1), currency)}.{isCut && " Later bills have given back the rest."}
+          Credit note <a href={link(["bills", customer, made.number])}>{made.number}</a> was issued for {currency}{" "}
+          {money(made.payable.slice(1), currency)}.{isCut && " Later bills already credited the rest."}
         </Notice>
       );
     };
     return (
-      <Form submit="Issue the refund" tone="danger" action={refund}>
+      <Form submit="Issue credit note" tone="danger" action={refund}>
         <p>
-          {payer} gets{" "}
+          {payer} will be credited{" "}
           <strong>
             {currency} {money(amount, currency)}
           </strong>{" "}
-          back for “{reason}”. This cannot be undone.
+          for “{reason}”. This cannot be undone.
         </p>
       </Form>
     );
   };
   return (
-    <Opener label="Refund…" title={`Refund of ${bill.number}`} onClose={onClose}>
+    <Opener label="Credit note…" title={`Credit note for ${bill.number}`} onClose={onClose}>
       <Form submit="Review" action={review}>
-        <Field label={`Amount in ${currency}, with taxes; at most ${money(left, currency)}`}>
+        <Field label={`Amount in ${currency}, including tax (at most ${money(left, currency)})`}>
           <input name="amount" inputMode="decimal" required />
         </Field>
-        <Field label="Reason, as the payer will read it">
+        <Field label="Reason (visible to the payer)">
           <input name="reason" required />
         </Field>
       </Form>

@@ -43,9 +43,9 @@ const PAGE = 250;
 
 const FILTERS: Record<string, [text: string, holds: (row: Row) => boolean]> = {
   open: ["Not closed", (row) => row.state !== "issued"],
-  unpriced: ["Usage without a price", (row) => row.unpriced_records > 0],
-  late: ["Waits for a correction", (row) => row.state === "issued" && exact(row.unbilled) !== 0n],
-  problem: ["Cannot be read", (row) => row.problem !== ""],
+  unpriced: ["Unpriced usage", (row) => row.unpriced_records > 0],
+  late: ["Correction pending", (row) => row.state === "issued" && exact(row.unbilled) !== 0n],
+  problem: ["Failed to load", (row) => row.problem !== ""],
 };
 
 const ORDERS: Record<string, (one: Row, other: Row) => number> = {
@@ -55,8 +55,8 @@ const ORDERS: Record<string, (one: Row, other: Row) => number> = {
 };
 
 const DATASETS: [string, string][] = [
-  ["bills", "Bills, a row each (CSV)"],
-  ["lines", "Lines of bills (CSV)"],
+  ["bills", "Bills (CSV)"],
+  ["lines", "Line items (CSV)"],
   ["usage", "Usage (CSV)"],
   ["cost-and-usage", "FOCUS 1.4: cost and usage"],
   ["invoice-detail", "FOCUS 1.4: invoice detail"],
@@ -94,7 +94,7 @@ export function Bills({ query }: { query: Query }) {
       <Opener label="Export…" title={`Export ${monthName(cycle)}`}>
         <Form submit="Download" action={({ dataset }) => download("Bills.Export", { cycle, dataset }).then(() => null)}>
           <p>
-            An export holds the bills that are issued. For Parquet, or for many customers, use{" "}
+            Exports contain issued bills only. For Parquet files or large numbers of customers, use{" "}
             <code>reckoner export</code>.
           </p>
           <Field label="Dataset">
@@ -113,7 +113,7 @@ export function Bills({ query }: { query: Query }) {
     <Page
       title={monthName(cycle)}
       above="Bills"
-      lead="Months are those of UTC, unless a customer has a calendar of its own."
+      lead="Billing cycles are calendar months in UTC, unless a customer has a custom billing calendar."
       actions={actions}
     >
       <Loaded state={state}>
@@ -121,7 +121,7 @@ export function Bills({ query }: { query: Query }) {
           <>
             {(next || query.after) && (
               <Notice tone="quiet">
-                Sums and filters are of the customers {rows[0]?.customer} to {rows.at(-1)?.customer} alone.{" "}
+                Totals and filters cover only customers {rows[0]?.customer} to {rows.at(-1)?.customer}.{" "}
                 {next && <a href={changed({ after: next })}>Next customers</a>}{" "}
                 {query.after && <a href={changed({ after: "" })}>First customers</a>}
               </Notice>
@@ -141,13 +141,13 @@ export function Bills({ query }: { query: Query }) {
                   ]}
                 />
                 <Select
-                  label="Order"
+                  label="Sort by"
                   name="order"
                   value={query.order}
                   of={[
-                    ["", "Largest first"],
-                    ["growth", "Most growth first"],
-                    ["name", "By name"],
+                    ["", "Highest amount"],
+                    ["growth", "Largest increase"],
+                    ["name", "Name"],
                   ]}
                 />
               </div>
@@ -155,7 +155,9 @@ export function Bills({ query }: { query: Query }) {
                 cycle={cycle}
                 rows={rows}
                 query={query}
-                empty={rows.length ? "No customer fits these filters." : `No customer has a cycle in ${month}.`}
+                empty={
+                  rows.length ? "No customers match these filters." : `No customer has a billing cycle in ${month}.`
+                }
               />
             </Card>
           </>
@@ -177,8 +179,8 @@ function Sums({ cycle, rows }: { cycle: string; rows: Row[] }) {
   const sums = groups(rows, (row) => row.currency).map(([currency, own]) => {
     const [amount, previous] = [sum(own.map((row) => row.amount)), sum(own.map((row) => row.previous))];
     const note =
-      exact(previous) > 0n && `${compared(cycle, previous, amount)} ${cycle < thisMonth() ? "on" : "of"} ${before}`;
-    return [open ? "So far" : "Billed", `${currency}\u00a0${money(amount, currency)}`, note] as [
+      exact(previous) > 0n && `${compared(cycle, previous, amount)} ${cycle < thisMonth() ? "vs" : "of"} ${before}`;
+    return [open ? "Total so far" : "Billed", `${currency}\u00a0${money(amount, currency)}`, note] as [
       string,
       string,
       string,
@@ -205,9 +207,9 @@ function Attention({ cycle, rows }: { cycle: string; rows: Row[] }) {
     "record",
   );
   const texts = {
-    problem: "Cannot be read now, and missing in the sums",
-    unpriced: `Usage without a price, ${records}`,
-    late: "Late usage waits for a correction",
+    problem: "Failed to load and excluded from the totals",
+    unpriced: `Unpriced usage (${records})`,
+    late: "Late usage awaiting a correction",
   };
   return (
     <>
@@ -223,7 +225,7 @@ function Attention({ cycle, rows }: { cycle: string; rows: Row[] }) {
       })}
       {waiting && (
         <Notice tone="quiet">
-          <a href={link(["bills"], { cycle: waiting.cycle })}>{monthName(waiting.cycle)}</a> has ended and is not closed
+          <a href={link(["bills"], { cycle: waiting.cycle })}>{monthName(waiting.cycle)}</a> has ended but is not closed
           yet.
         </Notice>
       )}
@@ -256,13 +258,13 @@ function Payers({ cycle, rows, query, empty }: { cycle: string; rows: Row[]; que
       columns={[
         { name: "Customer", cell: (row) => <a href={target(row)}>{row.customer}</a> },
         rows.some((row) => row.problem) && {
-          name: "Problem",
+          name: "Error",
           as: "prose",
           cell: (row) => row.problem && sentence(row.problem),
         },
         rows.some((row) => row.payer !== row.customer) && { name: "Payer", cell: (row) => row.payer },
         {
-          name: "State",
+          name: "Status",
           as: "wide",
           cell: (row) => (
             <>
@@ -273,11 +275,15 @@ function Payers({ cycle, rows, query, empty }: { cycle: string; rows: Row[]; que
         { name: before, as: "number wide", cell: (row) => amount(row, row.previous) },
         { name: monthName(cycle, false), as: "number strong", cell: (row) => amount(row, row.amount) },
         {
-          name: cycle < thisMonth() ? "Change" : `Of ${before.slice(0, 3)}`,
+          name: cycle < thisMonth() ? "Change" : `% of ${before.slice(0, 3)}`,
           as: "number",
           cell: (row) => compared(cycle, row.previous, row.amount),
         },
-        hasOneCurrency && { name: "Size", as: "wide", cell: (row) => <Bar share={Number(row.amount) / most} /> },
+        hasOneCurrency && {
+          name: "Relative size",
+          as: "wide",
+          cell: (row) => <Bar share={Number(row.amount) / most} />,
+        },
       ]}
     />
   );
@@ -294,7 +300,7 @@ function Close({ cycle, isDue, onClose }: { cycle: string; isDue: boolean; onClo
       return (
         <>
           <Notice tone={left.length ? "warn" : "good"}>
-            {number(data.issued)} of {count(data.customers, "customer")} are closed, with {count(data.bills, "bill")}.
+            Closed {number(data.issued)} of {count(data.customers, "customer")} and issued {count(data.bills, "bill")}.
           </Notice>
           {left.map((own) => (
             <p>
@@ -304,7 +310,9 @@ function Close({ cycle, isDue, onClose }: { cycle: string; isDue: boolean; onClo
         </>
       );
     }
-    throw new Problem("the node stopped telling; close the month again, which bills nobody twice");
+    throw new Problem(
+      "the node stopped reporting progress; close the month again, and no customer will be billed twice",
+    );
   };
   if (!isDue && !progress) return null;
   return (
@@ -314,14 +322,12 @@ function Close({ cycle, isDue, onClose }: { cycle: string; isDue: boolean; onClo
       tone="primary"
       onClose={() => (setProgress(undefined), onClose())}
     >
-      <Form submit="Issue the bills" action={close}>
+      <Form submit="Issue bills" action={close}>
         <p>
-          Every customer gets its bill for this month, and an issued bill never changes. Usage that comes later is
-          billed as a correction.
+          Closing issues every customer's bill for this month. Issued bills cannot be changed. Usage that arrives later
+          is billed in a correction.
         </p>
-        {progress && (
-          <progress aria-label="Customers that are closed" value={progress.issued} max={progress.customers} />
-        )}
+        {progress && <progress aria-label="Customers closed" value={progress.issued} max={progress.customers} />}
       </Form>
     </Opener>
   );

@@ -3,7 +3,7 @@ import { call, type Schemas } from "../api";
 import { Confirmed, Offer, Offers } from "../confirm";
 import { link, useLoad } from "../hooks";
 import { amountIn, count, exact, sum, today } from "../numbers";
-import { Card, Day, Failure, Figures, Notice, Status, Table } from "../ui";
+import { Card, Day, Failure, Figures, labelOf, Notice, Status, Table } from "../ui";
 
 export type Payer = Schemas["Payer"];
 export type Item = Schemas["Item"];
@@ -15,10 +15,10 @@ const ITEMS_MAX = 100;
 const ITEM_KINDS: Record<string, string> = {
   bill: "Bill",
   credit: "Credit note",
-  opening: "Earlier bill",
-  opening_credit: "Earlier credit",
+  opening: "Opening balance",
+  opening_credit: "Opening credit",
   payment: "Payment",
-  payback: "Money back",
+  payback: "Cash refund",
 };
 
 export const usePayers = (customer: string) =>
@@ -89,12 +89,12 @@ function PaymentProgress({ payer, reference }: { payer: Payer; reference: string
   const state = useLoad(() => call("Payments.ListPayers.2", keyOf(payer)), [reference], 1);
   const payment = state.value?.payers[0].payments.find((own) => own.reference === reference);
   const amount = payment && amountIn(payment.amount, payment.currency);
-  if (payment?.state === "received") return <Notice tone="good">{amount} are paid.</Notice>;
+  if (payment?.state === "received") return <Notice tone="good">The payment of {amount} was received.</Notice>;
   if (payment && ["refused", "returned", "dropped"].includes(payment.state)) {
     return (
       <Notice tone="bad">
-        The payment was {payment.state}
-        {payment.code && ` (code ${payment.code})`}, and has paid nothing.
+        The payment was {labelOf(payment.state)}
+        {payment.code && ` (code ${payment.code})`}. No bills were paid.
       </Notice>
     );
   }
@@ -105,7 +105,7 @@ function PaymentProgress({ payer, reference }: { payer: Payer; reference: string
           {amount} will be collected on <Day of={payment.day} />.
         </>
       ) : (
-        "The payment is under way. It goes on if you close this."
+        "The payment is being processed. You can close this dialog."
       )}
     </Notice>
   );
@@ -125,12 +125,12 @@ export function OwnBooks({ state }: { state: ReturnType<typeof usePayers> }) {
             <Table
               label={`Open bills${whose(payer)}`}
               rows={payer.items.filter((own) => isOwed(own) && isOpen(own))}
-              empty="Nothing is open."
+              empty="No open bills."
               columns={[
-                { name: "What", as: "prose", cell: (own) => <ItemName customer={payer.customer} item={own} /> },
+                { name: "Description", as: "prose", cell: (own) => <ItemName customer={payer.customer} item={own} /> },
                 { name: "Due", cell: (own) => <DayAndState day={own.due} state={own.state} /> },
-                { name: "State", as: "wide", cell: (own) => <Status of={own.state} /> },
-                { name: "Open", as: "number", cell: (own) => amountIn(own.open, own.currency) },
+                { name: "Status", as: "wide", cell: (own) => <Status of={own.state} /> },
+                { name: "Outstanding", as: "number", cell: (own) => amountIn(own.open, own.currency) },
               ]}
             />
           </Card>
@@ -140,7 +140,7 @@ export function OwnBooks({ state }: { state: ReturnType<typeof usePayers> }) {
   );
 }
 
-const whose = (payer: Payer) => (payer.payer === payer.customer ? "" : ` of ${payer.payer}`);
+const whose = (payer: Payer) => (payer.payer === payer.customer ? "" : ` for ${payer.payer}`);
 
 /** On a small screen the state stands under the day, in place of its own column. */
 export const DayAndState = ({ day, state }: { day: string; state: string }) => (
@@ -163,7 +163,7 @@ export function Statement({ payer }: { payer: Payer }) {
       ...own,
       state: own.state,
       what:
-        own.direction === "out" ? "Money back" : `Payment${own.covers.length ? ` for ${own.covers.join(", ")}` : ""}`,
+        own.direction === "out" ? "Cash refund" : `Payment${own.covers.length ? ` for ${own.covers.join(", ")}` : ""}`,
       raises: own.direction === "out",
     }));
   const rows = [...items, ...payments].sort((one, other) => one.day.localeCompare(other.day));
@@ -177,11 +177,11 @@ export function Statement({ payer }: { payer: Payer }) {
         label={`Statement${whose(payer)}`}
         rows={rows}
         least={rows.length}
-        empty="Nothing was billed or paid in the last 400 days."
+        empty="No bills or payments in the last 450 days."
         columns={[
-          { name: "Day", cell: (own) => <DayAndState day={own.day} state={own.state} /> },
-          { name: "What", as: "prose", cell: (own) => own.what },
-          { name: "State", as: "wide", cell: (own) => <Status of={own.state} /> },
+          { name: "Date", cell: (own) => <DayAndState day={own.day} state={own.state} /> },
+          { name: "Description", as: "prose", cell: (own) => own.what },
+          { name: "Status", as: "wide", cell: (own) => <Status of={own.state} /> },
           { name: "Amount", as: "number", cell: amount },
         ]}
       />

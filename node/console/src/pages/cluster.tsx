@@ -49,10 +49,10 @@ export function Cluster() {
       </Opener>
       <Opener label="Scale shards…" tone="primary">
         <Form
-          submit="See the plan"
+          submit="Preview plan"
           action={async ({ shards }) => <Plan change="Cluster.SetLayout" fields={{ scale: Number(shards) }} />}
         >
-          <Field label={`Shards; there are ${cluster.shards.length}`}>
+          <Field label={`Number of shards (currently ${cluster.shards.length})`}>
             <input
               name="shards"
               type="number"
@@ -88,10 +88,10 @@ function State({ cluster }: { cluster: Cluster }) {
     <>
       <Figures
         of={[
-          ["Health", <Status of={cluster.health} />, `as node ${cluster.node} sees it`],
-          ["Nodes that answer", `${cluster.nodes.filter((node) => node.reachable).length} of ${cluster.nodes.length}`],
+          ["Health", <Status of={cluster.health} />, `reported by node ${cluster.node}`],
+          ["Reachable nodes", `${cluster.nodes.filter((node) => node.reachable).length} of ${cluster.nodes.length}`],
           ["Customers", number(total("customers"))],
-          ["Records a second", rate],
+          ["Records per second", rate],
         ]}
       />
       {[...cluster.reasons, cluster.halted].filter(Boolean).map((own) => (
@@ -99,10 +99,10 @@ function State({ cluster }: { cluster: Cluster }) {
       ))}
       {left > 0 && (
         <Card
-          title={`${count(left, "slot")} to move, ${number(cluster.slots_moving)} on their way`}
+          title={`${count(left, "slot")} to move, ${number(cluster.slots_moving)} in progress`}
           actions={isOperator && <Action label="Stop moves" action={() => call("Cluster.SetLayout", { stop: {} })} />}
         >
-          <progress aria-label="Slots that have moved" value={mostToMove.current - left} max={mostToMove.current} />
+          <progress aria-label="Slots moved" value={mostToMove.current - left} max={mostToMove.current} />
         </Card>
       )}
       <Card title="Shards" actions={isOperator && <Reshape shards={cluster.shards} />}>
@@ -120,7 +120,7 @@ function State({ cluster }: { cluster: Cluster }) {
             { name: "Customers", as: "number wide", cell: (shard) => number(shard.customers) },
             { name: "Counters", as: "number wide", cell: (shard) => number(shard.counters) },
             {
-              name: "Replicas compared",
+              name: "Last replica check",
               as: "wide",
               cell: ({ check }) =>
                 check ? (
@@ -128,7 +128,7 @@ function State({ cluster }: { cluster: Cluster }) {
                     <Status of={check.result} /> <Time at={check.at} />
                   </>
                 ) : (
-                  <span class="quiet">not yet</span>
+                  <span class="quiet">never</span>
                 ),
             },
           ]}
@@ -143,17 +143,17 @@ function State({ cluster }: { cluster: Cluster }) {
             { name: "Node", cell: (node) => node.id },
             { name: "Address", as: "wide", cell: (node) => node.address },
             {
-              name: "State",
-              cell: (node) => (node.reachable ? <Status of={node.state} /> : <Badge tone="bad">no answer</Badge>),
+              name: "Status",
+              cell: (node) => (node.reachable ? <Status of={node.state} /> : <Badge tone="bad">unreachable</Badge>),
             },
-            { name: "Leads", as: "number", cell: (node) => `${node.leads.length} of ${node.replicas}` },
+            { name: "Shards led", as: "number", cell: (node) => `${node.leads.length} of ${node.replicas}` },
             {
-              name: "Clock",
+              name: "Clock offset",
               as: "number wide",
               cell: (node) => node.reachable && `${number(node.clock_offset_ms)} ms`,
             },
             { name: "Version", as: "wide", cell: (node) => node.version },
-            isOperator && { name: "Change", as: "number", cell: (node) => <NodeChange key={node.id} node={node} /> },
+            isOperator && { name: "Actions", as: "number", cell: (node) => <NodeChange key={node.id} node={node} /> },
           ]}
         />
       </Card>
@@ -167,35 +167,35 @@ function Replica({ shard, node }: { shard: Shard; node: Schemas["NodeStatus"] })
     !replica && !shard.desired.includes(node.id)
       ? []
       : !node.reachable
-        ? ["bad", "away"]
+        ? ["bad", "offline"]
         : shard.leader_node === node.id
-          ? ["good", "leads"]
+          ? ["good", "leader"]
           : replica?.role !== "voter"
-            ? ["warn", "filling"]
+            ? ["warn", "syncing"]
             : !shard.desired.includes(node.id)
               ? ["warn", "leaving"]
-              : ["quiet", "copy"];
+              : ["quiet", "follower"];
   return tone ? <Badge tone={tone}>{text}</Badge> : <span class="quiet">–</span>;
 }
 
 function NodeChange({ node }: { node: Schemas["NodeStatus"] }) {
   const states: [string, string][] = [
-    ["draining", "Drain: move its replicas to others"],
-    ["active", "Undrain: let it hold replicas"],
-    ["removed", "Remove it for good"],
+    ["draining", "Drain: move replicas to other nodes"],
+    ["active", "Undrain: allow replicas again"],
+    ["removed", "Remove permanently"],
   ];
   return (
-    <Opener label="Change…" title={`Node ${node.id}`}>
+    <Opener label="Manage…" title={`Node ${node.id}`}>
       <Form
-        submit="See the plan"
+        submit="Preview plan"
         action={async (fields) => <Plan change="Cluster.SetNode" fields={{ name: node.id, ...fields }} />}
       >
-        <Field label="What to do">
+        <Field label="Action">
           <select name="state">
             <Options of={states.filter(([own]) => own !== node.state)} />
           </select>
         </Field>
-        <Field label="For a removal, the node that takes its place, if any">
+        <Field label="Replacement node (optional, for removal only)">
           <input name="replacement" />
         </Field>
       </Form>
@@ -213,18 +213,18 @@ function Reshape({ shards }: { shards: Shard[] }) {
   );
   return (
     <Opener label="Split or merge…">
-      <Form submit="See the plan" action={plan}>
+      <Form submit="Preview plan" action={plan}>
         <Field label="Shard">
           <select name="from">
             <Options of={ids} />
           </select>
         </Field>
-        <Field label="What to do">
+        <Field label="Action">
           <select name="into">
             <Options
               of={[
-                ["", "Split: half of its slots go to a new shard"],
-                ...ids.map((id): [string, string] => [id, `Merge it into shard ${id}`]),
+                ["", "Split: move half the slots to a new shard"],
+                ...ids.map((id): [string, string] => [id, `Merge into shard ${id}`]),
               ]}
             />
           </select>
@@ -239,16 +239,16 @@ function Plan({ change, fields }: { change: Change; fields: Fields }) {
   const state = useLoad(() => call(change, { ...fields, plan: true }), [change, fields]);
   const carryOut = async () => (
     await call(change, fields),
-    (<Notice tone="good">The change has begun. The map shows how far it is.</Notice>)
+    (<Notice tone="good">The change has started. The shard table shows its progress.</Notice>)
   );
   const size = (bytes?: number): Children => bytes !== undefined && `${number((bytes / 1e6).toFixed(1))} MB`;
   return (
     <Loaded state={state}>
       {(plan) =>
         !plan.changes ? (
-          <Notice tone="good">It is so already.</Notice>
+          <Notice tone="good">No changes are needed.</Notice>
         ) : (
-          <Form submit="Do it" action={carryOut}>
+          <Form submit="Apply plan" action={carryOut}>
             {"created" in plan ? (
               <>
                 <p>
@@ -256,7 +256,7 @@ function Plan({ change, fields }: { change: Change; fields: Fields }) {
                     plan.moves.reduce((all, own) => all + own.last - own.first + 1, 0),
                     "slot",
                   )}{" "}
-                  will move. New shards: {plan.created.join(", ") || "none"}. Given up:{" "}
+                  will move. New shards: {plan.created.join(", ") || "none"}. Retired shards:{" "}
                   {plan.retired.join(", ") || "none"}.
                 </p>
                 <Table
@@ -276,11 +276,11 @@ function Plan({ change, fields }: { change: Change; fields: Fields }) {
                 label="Moves"
                 rows={plan.moves}
                 least={8}
-                empty="No replica has to move."
+                empty="No replicas need to move."
                 columns={[
                   { name: "Shard", cell: (own) => own.shard },
-                  { name: "Nodes now, leader first", cell: (own) => own.from.join(", ") },
-                  { name: "Then", cell: (own) => own.to.join(", ") },
+                  { name: "Current nodes (leader first)", cell: (own) => own.from.join(", ") },
+                  { name: "Planned nodes", cell: (own) => own.to.join(", ") },
                   { name: "Size", as: "number", cell: (own) => size(own.bytes) },
                 ]}
               />

@@ -61,7 +61,7 @@ export function Customers({ query }: { query: Query }) {
     >
       <Card>
         <div class="filters">
-          <Input label="Name begins with" name="q" type="search" value={query.q} />
+          <Input label="Name starts with" name="q" type="search" value={query.q} />
         </div>
         <Loaded state={state}>
           {({ customers, next }) => (
@@ -70,10 +70,10 @@ export function Customers({ query }: { query: Query }) {
                 label="Customers"
                 rows={customers}
                 least={PAGE + 1}
-                empty={query.q ? "No customer's name begins so." : "There is no customer yet."}
+                empty={query.q ? "No customers match your search." : "No customers yet."}
                 columns={[
                   { name: "Customer", cell: (own) => <a href={link(["customers", own.customer])}>{own.customer}</a> },
-                  { name: "Price list", as: "wide", cell: (own) => own.catalogue },
+                  { name: "Catalogue", as: "wide", cell: (own) => own.catalogue },
                   { name: "Since", as: "wide", cell: (own) => monthName(own.first_cycle) },
                   { name: "Accounts", as: "number wide", cell: (own) => number(own.accounts) },
                   {
@@ -118,10 +118,10 @@ function SignUp() {
   const state = useLoad(() => call("Documents.ListCatalogues"), []);
   const signUp = async ({ customer, catalogue }: Record<string, string>) => {
     const { verdict } = await call("Documents.PutCustomer", { customer }, JSON.stringify({ catalogue }));
-    if (verdict === "same") throw new Problem(`there is a customer ${customer} already; choose another name`);
+    if (verdict === "same") throw new Problem(`customer ${customer} already exists; choose another name`);
     return (
       <Notice tone="good">
-        <a href={link(["customers", customer])}>{customer}</a> is signed up, from this month on.
+        Customer <a href={link(["customers", customer])}>{customer}</a> was created. Billing starts this month.
       </Notice>
     );
   };
@@ -130,14 +130,14 @@ function SignUp() {
       {({ versions }) =>
         !versions.length ? (
           <p>
-            A customer needs a price list. <a href="#/prices/change">Apply one first.</a>
+            A customer requires a catalogue. <a href="#/prices/change">Create a catalogue first.</a>
           </p>
         ) : (
-          <Form submit="Sign up" action={signUp}>
-            <Field label="Name; it never changes">
+          <Form submit="Create customer" action={signUp}>
+            <Field label="Name (cannot be changed later)">
               <input name="customer" required />
             </Field>
-            <Field label="Price list">
+            <Field label="Catalogue">
               <select name="catalogue" required>
                 <Options of={[...new Set(versions.map((own) => own.version!.name))]} />
               </select>
@@ -161,7 +161,7 @@ export function Customer({ customer, query }: { customer: string; query: Query }
     own &&
     [
       parties?.name !== customer && parties?.name,
-      `price list ${own.catalogue}`,
+      `catalogue ${own.catalogue}`,
       count(own.accounts, "account"),
       `since ${monthName(own.first_cycle)}`,
     ]
@@ -173,7 +173,7 @@ export function Customer({ customer, query }: { customer: string; query: Query }
         Usage
       </a>
       {may("Access.CreateLink") && (
-        <Opener label="Customer's link…" title={`A link for ${customer}`}>
+        <Opener label="Customer link…" title={`Self-service link for ${customer}`}>
           <Links customer={customer} />
         </Opener>
       )}
@@ -184,7 +184,7 @@ export function Customer({ customer, query }: { customer: string; query: Query }
       <Loaded state={state}>
         {({ accounts, next_page_token }) => (
           <>
-            <nav class="tabs" aria-label="Of this customer">
+            <nav class="tabs" aria-label="Customer sections">
               {TABS.map(([name, text]) => (
                 <a href={link(["customers", customer], { tab: name })} aria-current={name === tab ? "page" : undefined}>
                   {text}
@@ -210,7 +210,7 @@ export function Customer({ customer, query }: { customer: string; query: Query }
                       cell: (row) => <a href={link(["usage"], { customer, account: row.id })}>{row.id}</a>,
                     },
                     { name: "Payer", cell: (row) => row.payer },
-                    accounts.some((row) => row.group) && { name: "Group", cell: (row) => row.group },
+                    accounts.some((row) => row.group) && { name: "Billing group", cell: (row) => row.group },
                     accounts.some((row) => row.from) && { name: "From", cell: (row) => <Time at={row.from} /> },
                     accounts.some((row) => row.until) && { name: "Until", cell: (row) => <Time at={row.until} /> },
                   ]}
@@ -261,7 +261,7 @@ function Contract({ customer, version }: { customer: string; version: number }) 
           shown ? (
             <Code text={yamlOf(shown.document)} />
           ) : (
-            <p class="quiet empty">It has none, and pays the prices of the list.</p>
+            <p class="quiet empty">This customer has no contract and pays catalogue prices.</p>
           )
         }
       </Loaded>
@@ -276,27 +276,29 @@ function Links({ customer }: { customer: string }) {
       <>
         <Copy text={location.origin + path} />
         <p>
-          It is shown this once, and works until <Time at={token!.expires_at} />.
+          Copy the link now, because it is shown only once. It expires on <Time at={token!.expires_at} />.
         </p>
       </>
     );
   };
   const revoke = async () => (
-    <Notice tone="good">{count((await call("Access.RevokeLinks", { customer })).tokens.length, "link")} ended.</Notice>
+    <Notice tone="good">
+      {count((await call("Access.RevokeLinks", { customer })).tokens.length, "link")} revoked.
+    </Notice>
   );
   return (
     <>
-      <Form submit="Make a link" action={create}>
+      <Form submit="Create link" action={create}>
         <p>
-          Whoever has the link reads the bills and the usage of this customer, of all its payers. They can have open
-          bills collected from a card or a mandate that is there, and change nothing else.
+          Anyone with the link can view the bills and usage of this customer, including all of its payers. They can also
+          pay open bills with a saved card or direct debit mandate. They cannot change anything else.
         </p>
-        <Field label="Days that it works">
+        <Field label="Expires after (days)">
           <input name="days" type="number" min={1} max={90} defaultValue="7" required />
         </Field>
       </Form>
       <hr />
-      <Form submit="End all its links" tone="danger" action={revoke} />
+      <Form submit="Revoke all links" tone="danger" action={revoke} />
     </>
   );
 }

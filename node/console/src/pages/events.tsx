@@ -6,35 +6,35 @@ import { Card, Code, Field, Form, Input, Loaded, Notice, Opener, Page, Select, s
 import { Endpoints, Feed } from "./feed";
 
 const VERDICTS: Record<string, string> = {
-  accepted: "the event is counted",
-  duplicate: "this event was counted before, and counts once",
-  late: "the event is counted; its month is closed, so a correction will bill it",
+  accepted: "the event was counted",
+  duplicate: "the event is a duplicate and was not counted again",
+  late: "the event was counted; its billing cycle is closed, so it will be billed in a correction",
 };
 
 /** Name in the address, text, the call that a token needs, and what the tab is for. */
 const TABS: [string, string, Operation, string][] = [
   [
     "",
-    "Refused records",
+    "Rejected usage",
     "Usage.ListRefusals",
-    "The latest records that were refused. None of them is counted; mend the cause and send it again.",
+    "Recently rejected usage records. They were not counted. Fix the cause and send them again.",
   ],
-  ["feed", "Feed", "Events.ListAllEvents", "What happened to bills, payments and payers, and the signals of watches."],
-  ["endpoints", "Endpoints", "Events.ListEndpoints", "Where the feed is sent as webhooks."],
+  ["feed", "Event feed", "Events.ListAllEvents", "Events for bills, payments and payers, and usage alerts."],
+  ["endpoints", "Webhooks", "Events.ListEndpoints", "The endpoints that receive events as webhooks."],
 ];
 
 export function Events({ query }: { query: Query }) {
   const tabs = TABS.filter(([, , operation]) => may(operation));
   const [tab, , , lead] = tabs.find(([name]) => name === query.tab) ?? TABS[0];
   const actions = !tab && may("Usage.Events") && (
-    <Opener label="Send an event…" tone="primary">
+    <Opener label="Send usage event…" tone="primary">
       <Send />
     </Opener>
   );
   return (
     <Page title="Events" lead={lead} actions={actions}>
       {tabs.length > 1 && (
-        <nav class="tabs" aria-label="Kinds of events">
+        <nav class="tabs" aria-label="Event sections">
           {tabs.map(([name, text]) => (
             <a href={link(["events"], { tab: name })} aria-current={name === tab ? "page" : undefined}>
               {text}
@@ -62,19 +62,19 @@ function Refusals({ query }: { query: Query }) {
         {({ refusals, silent }) => (
           <>
             {silent.length > 0 && (
-              <Notice tone="warn">Node {silent.join(", ")} does not answer, so its refusals are missing.</Notice>
+              <Notice tone="warn">Node {silent.join(", ")} did not respond, so this list is incomplete.</Notice>
             )}
             <Table
-              label="Refusals"
+              label="Rejected usage"
               rows={refusals.filter((own) => !query.reason || own.reason === query.reason)}
-              empty="No record was refused since the nodes started."
+              empty="No usage records have been rejected since the nodes started."
               columns={[
-                { name: "When", as: "wide", cell: (own) => <Time at={own.at} /> },
+                { name: "Time", as: "wide", cell: (own) => <Time at={own.at} /> },
                 { name: "Producer", as: "prose", cell: (own) => own.producer },
-                { name: "First id", as: "prose wide", cell: (own) => own.id },
+                { name: "First ID", as: "prose wide", cell: (own) => own.id },
                 { name: "Records", as: "number wide", cell: (own) => number(own.records) },
                 {
-                  name: "Why",
+                  name: "Reason",
                   as: "prose",
                   cell: (own) => (
                     <>
@@ -108,7 +108,7 @@ function Send() {
   };
   return (
     <Form submit="Send" action={push} stays>
-      <p>The event is real usage, and is billed like any other.</p>
+      <p>This event counts as real usage and will be billed.</p>
       <div class="filters">
         <Field label="Account">
           <input name="subject" required />
@@ -122,7 +122,7 @@ function Send() {
         <Field label="Producer">
           <input name="source" defaultValue={session.me!.token!.grant!.producers[0] ?? "console"} required />
         </Field>
-        <Field label="Id">
+        <Field label="ID">
           <input name="id" defaultValue={`try-${Date.now()}`} required />
         </Field>
         <Field label="Time">

@@ -14,15 +14,15 @@ const CUSTOMER_DAYS = 35;
 
 const TYPES: [string, string][] = [
   ["", "any"],
-  ["signal.*", "signals"],
+  ["signal.*", "alerts"],
   ["bill.*", "bills"],
   ["payment.*", "payments"],
-  ["payment.refused", "refused payments"],
+  ["payment.refused", "declined payments"],
   ["payment.returned", "returned payments"],
-  ["payback.*", "money back"],
+  ["payback.*", "cash refunds"],
   ["dispute.*", "disputes"],
-  ["payer.*", "steps, holds, openings"],
-  ["instrument.*", "instruments"],
+  ["payer.*", "dunning, holds, opening balances"],
+  ["instrument.*", "payment methods"],
   ["subscription.*", "subscriptions"],
   ["bank.*", "bank entries"],
 ];
@@ -50,9 +50,9 @@ export function Feed({ customer, query }: { customer?: string; query: Query }) {
   const customerLink = (own: Schemas["Event"]) =>
     own.customer && <a href={link(["customers", own.customer], { tab: "payments" })}>{own.customer}</a>;
   return (
-    <Card title={customer && "Feed"}>
+    <Card title={customer && "Event feed"}>
       <div class="filters">
-        <Input label={customer ? "From, in UTC" : "Day, in UTC"} name="day" type="date" value={from} />
+        <Input label={customer ? "From (UTC)" : "Date (UTC)"} name="day" type="date" value={from} />
         <Select label="Type" name="type" value={query.type} of={TYPES} />
       </div>
       <Loaded state={state}>
@@ -60,22 +60,22 @@ export function Feed({ customer, query }: { customer?: string; query: Query }) {
           <>
             {isCut && (
               <Notice tone="warn">
-                There are more than {number(EVENTS_MAX)} events, and these are{" "}
-                {customer ? "the newest" : "those of some customers only"}. Choose a type, or read all with{" "}
+                There are more than {number(EVENTS_MAX)} events. This list shows only{" "}
+                {customer ? "the newest" : "the events of some customers"}. Filter by type, or list all events with{" "}
                 <code>reckoner events list</code>.
               </Notice>
             )}
             <Table
-              label="Feed"
+              label="Event feed"
               rows={events}
               least={customer ? 10 : undefined}
-              empty="Nothing has happened."
+              empty="No events found."
               columns={[
-                { name: "When", as: "wide", cell: (own) => <Time at={own.at} /> },
+                { name: "Time", as: "wide", cell: (own) => <Time at={own.at} /> },
                 !customer && { name: "Customer", as: "wide", cell: customerLink },
                 { name: "Type", as: "wide", cell: (own) => <code>{own.type}</code> },
                 {
-                  name: "What",
+                  name: "Description",
                   as: "prose",
                   cell: (own) => (
                     <>
@@ -102,7 +102,10 @@ export function Endpoints() {
     return (
       <>
         <Copy text={secret} />
-        <p>The secret is shown this once. The receiver checks each webhook with it, by Standard Webhooks.</p>
+        <p>
+          Copy the signing secret now, because the console shows it only once. Use it with a Standard Webhooks library
+          to verify each webhook.
+        </p>
       </>
     );
   };
@@ -110,23 +113,23 @@ export function Endpoints() {
   // The call would give a known endpoint another address without a word.
   const review = ({ name, url, types, customer }: Values) => {
     if (state.value?.endpoints.some((own) => own.name === name)) {
-      throw new Problem(`there is an endpoint ${name} already; choose another name`);
+      throw new Problem(`endpoint ${name} already exists; choose another name`);
     }
-    return `From now on ${url} gets ${types ? `the events ${types}` : "all events"} of ${customer || "all customers"}.`;
+    return `From now on, ${url} will receive ${types ? `${types} events` : "all events"} for ${customer || "all customers"}.`;
   };
   const add = state.value && (
     <Offer needs="Events.PutEndpoint" label="New endpoint…" title="New endpoint" tone="primary">
-      <Confirmed submit="Add the endpoint" review={review} action={put}>
+      <Confirmed submit="Add endpoint" review={review} action={put}>
         <Field label="Name">
           <input name="name" required />
         </Field>
-        <Field label="Address">
+        <Field label="URL">
           <input name="url" type="url" placeholder="https://" required />
         </Field>
-        <Field label="Only these types, with commas; payment.* is a pattern">
+        <Field label="Event types (optional, comma-separated, such as payment.*)">
           <input name="types" />
         </Field>
-        <Field label="Only this customer">
+        <Field label="Customer (optional)">
           <input name="customer" />
         </Field>
       </Confirmed>
@@ -137,34 +140,34 @@ export function Endpoints() {
       <Confirmed
         submit="Remove"
         tone="danger"
-        review={() => `${url} gets nothing more, not even the events that still wait for it.`}
+        review={() => `${url} will receive no more webhooks, including events that have not been delivered yet.`}
         action={async () => (
           await call("Events.RemoveEndpoint", { name }),
-          (<Notice tone="good">The endpoint is removed.</Notice>)
+          (<Notice tone="good">The endpoint was removed.</Notice>)
         )}
       />
     </Offer>
   );
   return (
     <Offers onClose={state.reload}>
-      <Card title="Endpoints" actions={add}>
+      <Card title="Webhook endpoints" actions={add}>
         <Loaded state={state}>
           {({ endpoints }) => (
             <Table
-              label="Endpoints"
+              label="Webhook endpoints"
               rows={endpoints}
-              empty="No event is sent anywhere."
+              empty="No webhook endpoints."
               columns={[
                 { name: "Name", as: "prose", cell: (own) => own.name },
-                { name: "Address", as: "prose", cell: (own) => own.url },
+                { name: "URL", as: "prose", cell: (own) => own.url },
                 {
-                  name: "Gets",
+                  name: "Events",
                   as: "prose wide",
-                  cell: (own) => `${own.types.join(", ") || "all"}${own.customer && ` of ${own.customer}`}`,
+                  cell: (own) => `${own.types.join(", ") || "all"}${own.customer && ` for ${own.customer}`}`,
                 },
                 { name: "Since", as: "wide", cell: (own) => <Time at={own.since} /> },
                 {
-                  name: "State",
+                  name: "Status",
                   as: "number",
                   cell: (own) => (
                     <>
@@ -183,57 +186,57 @@ export function Endpoints() {
 
 /** What each kind watches, and what its amount is. */
 const WATCHES: Record<string, [what: string, amount: string]> = {
-  budget: ["a month's estimate", "Money"],
-  limit: ["a meter's sum in a month", "Quantity"],
-  burst: ["an hour that costs far more than usual", "The least rise that is told, in money"],
+  budget: ["estimated monthly cost", "Budget amount"],
+  limit: ["monthly usage of a meter", "Quantity limit"],
+  burst: ["a spike in hourly cost", "Minimum cost increase (default 10)"],
 };
 
 export function Watches({ customer }: { customer: string }) {
   const state = useLoad(() => call("Events.ListWatches", { customer }), [customer], 15);
   const add = (
-    <Offer needs="Events.PutWatch" label="New watch…" title={`Watch the usage of ${customer}`}>
+    <Offer needs="Events.PutWatch" label="New alert rule…" title={`Alert rule for ${customer}`}>
       <NewWatch customer={customer} />
     </Offer>
   );
   const end = ({ name }: Schemas["UsageWatch"]) => (
-    <Offer needs="Events.RemoveWatch" label="End…" title={`End ${name}`}>
+    <Offer needs="Events.RemoveWatch" label="Delete…" title={`Delete ${name}`}>
       <Confirmed
-        submit="End the watch"
+        submit="Delete alert rule"
         tone="danger"
-        review={() => `The watch “${name}” raises no more signals.`}
+        review={() => `The rule “${name}” will stop raising alerts.`}
         action={async () => (
           await call("Events.RemoveWatch", { customer, name }),
-          (<Notice tone="good">The watch has ended.</Notice>)
+          (<Notice tone="good">The alert rule was deleted.</Notice>)
         )}
       />
     </Offer>
   );
   return (
     <Offers onClose={state.reload}>
-      <Card title="Watches" actions={add}>
+      <Card title="Alert rules" actions={add}>
         <Loaded state={state}>
           {({ watches }) => (
             <Table
-              label="Watches"
+              label="Alert rules"
               rows={watches}
-              empty="Nothing is watched."
+              empty="No alert rules."
               columns={[
                 {
-                  name: "Watch",
+                  name: "Rule",
                   as: "prose",
                   cell: (own) => (
                     <>
-                      {own.name} <span class="quiet">{own.kind + (own.meter && ` of ${own.meter}`)}</span>
+                      {own.name} <span class="quiet">{own.kind + (own.meter && ` on ${own.meter}`)}</span>
                     </>
                   ),
                 },
                 {
-                  name: "Last told",
+                  name: "Last alert",
                   as: "prose",
-                  cell: (own) => (own.cycle ? `${own.percent}\u00a0% in ${monthName(own.cycle)}` : "nothing"),
+                  cell: (own) => (own.cycle ? `${own.percent}\u00a0% in ${monthName(own.cycle)}` : "never"),
                 },
                 {
-                  name: "Amount",
+                  name: "Threshold",
                   as: "number",
                   cell: (own) => (
                     <>
@@ -254,14 +257,18 @@ function NewWatch({ customer }: { customer: string }) {
   const [kind, setKind] = useState("budget");
   const put = async (fields: Values) => (
     await call("Events.PutWatch", { ...fields, customer }),
-    (<Notice tone="good">Its signals will stand in the feed. No usage is refused for it.</Notice>)
+    (
+      <Notice tone="good">
+        The alert rule was saved. Its alerts will appear in the event feed. It never blocks usage.
+      </Notice>
+    )
   );
   return (
-    <Form submit="Watch" action={put}>
-      <Field label="Name; the same one again replaces a watch">
+    <Form submit="Save alert rule" action={put}>
+      <Field label="Name (an existing rule with this name is replaced)">
         <input name="name" required />
       </Field>
-      <Field label="Kind">
+      <Field label="Type">
         <select name="kind" value={kind} onChange={(event) => setKind(event.currentTarget.value)}>
           <Options of={Object.entries(WATCHES).map(([name, [what]]) => [name, `${name}: ${what}`])} chosen={kind} />
         </select>

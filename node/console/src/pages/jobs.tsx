@@ -4,15 +4,22 @@ import { filter, type Query, useLoad } from "../hooks";
 import { number } from "../numbers";
 import { Card, Loaded, Page, Select, Status, Table } from "../ui";
 
+const JobStatus = ({ of }: { of: string }) => <Status of={of} label={of === "refused" ? "rejected" : of} />;
+
 export function Jobs({ query }: { query: Query }) {
   const state = useLoad(() => call("Documents.ListJobs"), [], 2);
   const isOpen = (job: string) => job === query.job && may("Documents.Job");
   return (
     <Page
       title="Jobs"
-      lead="A job brings documents to all shards that they concern. The newest stands first."
+      lead="A job applies documents to all affected shards. The newest job is listed first."
       actions={
-        <Select label="State" name="state" value={query.state} of={[["", "any"], "running", "done", "refused"]} />
+        <Select
+          label="Status"
+          name="state"
+          value={query.state}
+          of={[["", "any"], "running", "done", ["refused", "rejected"]]}
+        />
       }
     >
       <Card>
@@ -21,7 +28,7 @@ export function Jobs({ query }: { query: Query }) {
             <Table
               label="Jobs"
               rows={jobs.filter((own) => !query.state || own.state === query.state)}
-              empty="There is no such job."
+              empty="No jobs found."
               below={({ job }) => isOpen(job) && <Steps job={job} />}
               columns={[
                 {
@@ -41,10 +48,10 @@ export function Jobs({ query }: { query: Query }) {
                       job.slice(0, 24)
                     ),
                 },
-                { name: "State", cell: (own) => <Status of={own.state} /> },
+                { name: "Status", cell: (own) => <JobStatus of={own.state} /> },
                 { name: "Documents", as: "wide", cell: (own) => `${number(own.documents)}: ${own.kinds.join(", ")}` },
                 { name: "Steps", as: "number", cell: (own) => `${number(own.done)} of ${number(own.steps)}` },
-                { name: "Latest", as: "prose wide", cell: (own) => own.detail },
+                { name: "Latest step", as: "prose wide", cell: (own) => own.detail },
               ]}
             />
           )}
@@ -65,7 +72,7 @@ function Steps({ job }: { job: string }) {
           least={12}
           columns={[
             { name: "Step", as: "prose", cell: (own) => own.name + (own.shard ? `, shard ${own.shard}` : "") },
-            { name: "State", cell: (own) => <Status of={own.state} /> },
+            { name: "Status", cell: (own) => <JobStatus of={own.state} /> },
             { name: "Detail", as: "prose", cell: (own) => own.detail },
           ]}
         />

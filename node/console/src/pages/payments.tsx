@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { call, type Fields, type Operation, Problem } from "../api";
 import { Confirmed, Offer, Offers, type Values } from "../confirm";
 import { amountIn, dayAfter, exact, today } from "../numbers";
-import { Card, Day, Field, Figures, Loaded, Notice, Options, Status, Table } from "../ui";
+import { Card, Day, Field, Figures, labelOf, Loaded, Notice, Options, Status, Table } from "../ui";
 import {
   balanceFigures,
   DayAndState,
@@ -27,7 +27,8 @@ async function change(operation: Operation, payer: Payer, fields: Fields, done: 
 
 /** An amount that somebody has typed, as a confirmation shows it. */
 function typedAmount(amount: string, currency: string) {
-  if (!/^\d+(\.\d+)?$/.test(amount)) throw new Problem(`'${amount}' is no amount; write it like 12.50`);
+  if (!/^\d+(\.\d+)?$/.test(amount))
+    throw new Problem(`'${amount}' is not a valid amount; enter a number such as 12.50`);
   return <strong>{amountIn(amount, currency)}</strong>;
 }
 
@@ -43,7 +44,7 @@ export function Payments({ customer }: { customer: string }) {
 function PayerBooks({ payer }: { payer: Payer }) {
   const noTerms = !payer.terms && (
     <Notice tone="quiet">
-      The bills of {payer.payer} are not booked: to get books, give its price list terms, such as{" "}
+      Receivables are not tracked for {payer.payer}. To track them, add a collection policy to the catalogue, such as{" "}
       <code>{"terms: [{name: standard}]"}</code>.
     </Notice>
   );
@@ -59,7 +60,7 @@ function PayerBooks({ payer }: { payer: Payer }) {
       <div class="head">
         <div>
           <h2>Payer {payer.payer}</h2>
-          {payer.terms && <p class="quiet">terms {payer.terms}</p>}
+          {payer.terms && <p class="quiet">Collection policy: {payer.terms}</p>}
         </div>
         <div class="actions">
           <PayNow payer={payer} />
@@ -69,7 +70,7 @@ function PayerBooks({ payer }: { payer: Payer }) {
         </div>
       </div>
       {noTerms}
-      <Figures of={[...payer.balances.flatMap(balanceFigures), ["Step", payer.step, nextStep]]} />
+      <Figures of={[...payer.balances.flatMap(balanceFigures), ["Dunning level", payer.step, nextStep]]} />
       <OpenItems payer={payer} />
       <PaymentList payer={payer} />
       <div class="columns">
@@ -97,18 +98,21 @@ function Receipt({ payer }: { payer: Payer }) {
   const owed = payer.items.filter((own) => isOwed(own) && isOpen(own));
   const review = ({ amount, currency, item }: Values) => (
     <>
-      {typedAmount(amount, currency)} will be booked as received from {payer.payer}
-      {item && `, first for ${item}`}.
+      {typedAmount(amount, currency)} will be recorded as received from {payer.payer}
+      {item && ` and applied to ${item} first`}.
     </>
   );
   const book = ({ item, ...fields }: Values, reference: string) =>
-    change("Payments.Receive", payer, { ...fields, reference, items: item ? [item] : [] }, "The receipt is booked.");
+    change("Payments.Receive", payer, { ...fields, reference, items: item ? [item] : [] }, "The payment was recorded.");
   return (
-    <Offer needs="Payments.Receive" label="Book a receipt…" title={`Money from ${payer.payer}`}>
-      <Confirmed submit="Book the receipt" review={review} action={book}>
-        <p>This is for cash and cheques. A transfer is booked with its bank statement, and would count twice.</p>
+    <Offer needs="Payments.Receive" label="Record payment…" title={`Payment from ${payer.payer}`}>
+      <Confirmed submit="Record payment" review={review} action={book}>
+        <p>
+          Use this form for cash and cheques. Bank transfers are recorded when you import the bank statement, so
+          entering a transfer here would count it twice.
+        </p>
         <AmountFields currencies={payer.balances.map((own) => own.currency)} />
-        <Field label="The bill that the payer names">
+        <Field label="Apply to this bill first">
           <select name="item">
             <Options of={[["", "none"], ...owed.map((own) => own.name)]} />
           </select>
@@ -124,21 +128,23 @@ function PayBack({ payer }: { payer: Payer }) {
   const review = ({ amount, currency, by_hand }: Values) => (
     <>
       {typedAmount(amount, currency)}{" "}
-      {by_hand ? `will be booked as paid back to ${payer.payer}` : `will go back to ${payer.payer} the way they came`}.
-      This cannot be undone.
+      {by_hand
+        ? `will be recorded as already refunded to ${payer.payer}`
+        : `will be refunded to the original payment method of ${payer.payer}`}
+      . This cannot be undone.
     </>
   );
   const payBack = ({ by_hand, ...fields }: Values, reference: string) => {
-    const done = by_hand ? "The money is booked as paid back." : "The money is planned to go back.";
+    const done = by_hand ? "The cash refund was recorded." : "The cash refund was scheduled.";
     return change("Payments.PayBack", payer, { ...fields, reference, by_hand: !!by_hand }, done);
   };
   return (
-    <Offer needs="Payments.PayBack" label="Pay back…" title={`Money back to ${payer.payer}`}>
-      <Confirmed submit="Pay back" tone="danger" review={review} action={payBack}>
-        <p>{free.map((own) => amountIn(own.free, own.currency)).join(" and ")} are free.</p>
+    <Offer needs="Payments.PayBack" label="Refund cash…" title={`Cash refund to ${payer.payer}`}>
+      <Confirmed submit="Refund cash" tone="danger" review={review} action={payBack}>
+        <p>Unapplied cash: {free.map((own) => amountIn(own.free, own.currency)).join(" and ")}.</p>
         <AmountFields currencies={free.map((own) => own.currency)} amount={free[0].free} />
         <label>
-          <input type="checkbox" name="by_hand" /> It was paid outside; only book it
+          <input type="checkbox" name="by_hand" /> Already refunded outside Reckoner (record only)
         </label>
       </Confirmed>
     </Offer>
@@ -150,12 +156,14 @@ function NextStep({ payer }: { payer: Payer }) {
   const step = payer.next_step;
   if (!step || payer.next_step_on > today()) return null;
   return (
-    <Offer needs="Payments.SetPayer" label="Take the step…" title={`Step ${step}`}>
+    <Offer needs="Payments.SetPayer" label="Advance dunning…" title={`Advance to dunning level ${step}`}>
       <Confirmed
-        submit="Take the step"
+        submit="Advance"
         tone="danger"
-        review={() => `${payer.payer} goes from ${payer.step} to ${step}. Steps fall again when the money comes.`}
-        action={() => change("Payments.SetPayer", payer, { step }, "The step is taken.")}
+        review={() =>
+          `The dunning level of ${payer.payer} will change from ${payer.step} to ${step}. The level drops again when the overdue bills are paid.`
+        }
+        action={() => change("Payments.SetPayer", payer, { step }, "The dunning level was changed.")}
       />
     </Offer>
   );
@@ -165,18 +173,22 @@ function OpenItems({ payer }: { payer: Payer }) {
   const writeOff = async (name: string) => {
     const { items } = (await call("Payments.WriteOff", { ...keyOf(payer), items: [name] })).payer!;
     const isPaid = items.find((own) => own.name === name)?.state === "settled";
-    return <Notice tone="good">{isPaid ? `${name} was paid meanwhile.` : `${name} is written off.`}</Notice>;
+    return (
+      <Notice tone="good">
+        {isPaid ? `${name} has been paid, so nothing was written off.` : `${name} was written off.`}
+      </Notice>
+    );
   };
   const offers = ({ name, open, currency, state }: Item) => (
     <div class="actions">
       {state === "contested" && (
-        <Offer needs="Payments.Uphold" label="Uphold…" title={`Uphold ${name}`}>
+        <Offer needs="Payments.Uphold" label="Uphold…" title={`Uphold disputed item ${name}`}>
           <Confirmed
             submit="Uphold"
             review={() => (
-              <>{typedAmount(open, currency)} are owed despite the objection, and will be collected again.</>
+              <>{typedAmount(open, currency)} will remain owed despite the dispute, and collection will resume.</>
             )}
-            action={() => change("Payments.Uphold", payer, { items: [name] }, `${name} is upheld.`)}
+            action={() => change("Payments.Uphold", payer, { items: [name] }, `${name} was upheld.`)}
           />
         </Offer>
       )}
@@ -185,7 +197,7 @@ function OpenItems({ payer }: { payer: Payer }) {
           submit="Write off"
           tone="danger"
           review={() => (
-            <>{typedAmount(open, currency)} will be written off. Only money that comes later undoes that.</>
+            <>{typedAmount(open, currency)} will be written off. Only a later payment can reverse a write-off.</>
           )}
           action={() => writeOff(name)}
         />
@@ -197,12 +209,12 @@ function OpenItems({ payer }: { payer: Payer }) {
       <Table
         label={`Open items of ${payer.payer}`}
         rows={payer.items.filter(isOpen)}
-        empty="Nothing is open."
+        empty="No open items."
         columns={[
           { name: "Item", as: "prose", cell: (own) => <ItemName customer={payer.customer} item={own} /> },
-          { name: "Booked", as: "wide", cell: (own) => <Day of={own.day} /> },
+          { name: "Posted", as: "wide", cell: (own) => <Day of={own.day} /> },
           { name: "Due", cell: (own) => <DayAndState day={own.due} state={own.state} /> },
-          { name: "State", as: "wide", cell: (own) => <Status of={own.state} /> },
+          { name: "Status", as: "wide", cell: (own) => <Status of={own.state} /> },
           { name: "Amount", as: "number wide", cell: (own) => amountIn(own.amount, own.currency) },
           {
             name: "Open",
@@ -223,11 +235,11 @@ function OpenItems({ payer }: { payer: Payer }) {
 function PaymentList({ payer }: { payer: Payer }) {
   const what = (own: Payment) =>
     [
-      `${own.direction === "out" ? "back " : ""}by ${own.instrument || own.route}`,
+      `${own.direction === "out" ? "cash refund " : ""}via ${own.instrument || (own.route === "hand" ? "manual entry" : own.route)}`,
       own.covers.length > 0 && `for ${own.covers.join(", ")}`,
       own.file && `in file ${own.file}`,
-      own.class && `${own.class} ${own.code}`,
-      own.dispute && `dispute ${own.dispute}`,
+      own.class && `${labelOf(own.class)} ${own.code}`,
+      own.dispute && `dispute: ${labelOf(own.dispute)}`,
     ]
       .filter(Boolean)
       .join(" · ");
@@ -237,12 +249,12 @@ function PaymentList({ payer }: { payer: Payer }) {
         label={`Payments of ${payer.payer}`}
         rows={payer.payments.toReversed()}
         least={10}
-        empty="There is no payment yet."
+        empty="No payments yet."
         columns={[
-          { name: "Day", cell: (own) => <DayAndState day={own.day} state={own.state} /> },
-          { name: "Id", as: "wide", cell: (own) => <code>{own.id}</code> },
-          { name: "What", as: "prose", cell: what },
-          { name: "State", as: "wide", cell: (own) => <Status of={own.state} /> },
+          { name: "Date", cell: (own) => <DayAndState day={own.day} state={own.state} /> },
+          { name: "ID", as: "wide", cell: (own) => <code>{own.id}</code> },
+          { name: "Description", as: "prose", cell: what },
+          { name: "Status", as: "wide", cell: (own) => <Status of={own.state} /> },
           {
             name: "Amount",
             as: "number",
@@ -260,35 +272,36 @@ function PaymentList({ payer }: { payer: Payer }) {
 }
 
 const OUTCOMES: [string, string][] = [
-  ["received", "the money has arrived"],
-  ["refused", "it was refused"],
-  ["lost", "it never happened"],
+  ["received", "received: the money arrived"],
+  ["refused", "declined"],
+  ["lost", "lost: it never took place"],
 ];
 
 function Report({ payer, payment }: { payer: Payer; payment: Payment }) {
   const review = ({ outcome, fee }: Values) => (
     <>
-      The payment of {typedAmount(payment.amount, payment.currency)} will be booked as {outcome}
-      {fee && <>, with a charge of {typedAmount(fee, payment.currency)}</>}.
-      {outcome !== "received" && " Another may follow it, so if the money did move, it moves twice."}
+      The payment of {typedAmount(payment.amount, payment.currency)} will be recorded as {labelOf(outcome)}
+      {fee && <>, with a fee of {typedAmount(fee, payment.currency)}</>}.
+      {outcome !== "received" &&
+        " The payment may then be retried. If it actually succeeded, the money will be paid twice."}
     </>
   );
   const report = (fields: Values) =>
-    change("Payments.ReportPayment", payer, { ...fields, payment: payment.id }, "The outcome is booked.");
+    change("Payments.ReportPayment", payer, { ...fields, payment: payment.id }, "The outcome was recorded.");
   return (
     <div class="actions">
-      <Offer needs="Payments.ReportPayment" label="Report…" title={`Payment ${payment.id}`}>
-        <Confirmed submit="Book the outcome" tone="danger" review={review} action={report}>
-          <Field label="What the provider or the bank says">
+      <Offer needs="Payments.ReportPayment" label="Set outcome…" title={`Payment ${payment.id}`}>
+        <Confirmed submit="Record outcome" tone="danger" review={review} action={report}>
+          <Field label="Outcome according to the provider or bank">
             <select name="outcome" required>
-              <Options of={[["", "choose"], ...OUTCOMES]} />
+              <Options of={[["", "select an outcome"], ...OUTCOMES]} />
             </select>
           </Field>
           <div class="filters">
-            <Field label="Code of a refusal">
+            <Field label="Decline code">
               <input name="code" placeholder="AM04" />
             </Field>
-            <Field label={`Charge in ${payment.currency}`}>
+            <Field label={`Fee in ${payment.currency}`}>
               <input name="fee" inputMode="decimal" />
             </Field>
           </div>
@@ -301,14 +314,14 @@ function Report({ payer, payment }: { payer: Payer; payment: Payment }) {
 function Instruments({ payer }: { payer: Payer }) {
   const review = ({ kind, name, iban }: Values) =>
     kind === "transfer"
-      ? `Money that goes back to ${payer.payer} may go to ${iban}.`
-      : `Bills of ${payer.payer} may be collected from ${iban ?? `the card “${name}”`}, also those that are due already.`;
+      ? `Cash refunds to ${payer.payer} can be sent to ${iban}.`
+      : `Bills for ${payer.payer} can be collected from ${iban ?? `the card “${name}”`}, including bills that are already due.`;
   const add = (
-    <Offer needs="Payments.PutInstrument" label="Add an instrument…" title={`How ${payer.payer} pays`}>
+    <Offer needs="Payments.PutInstrument" label="Add method…" title={`Payment method for ${payer.payer}`}>
       <Confirmed
-        submit="Add the instrument"
+        submit="Add payment method"
         review={review}
-        action={(fields) => change("Payments.PutInstrument", payer, fields, "The instrument is added.")}
+        action={(fields) => change("Payments.PutInstrument", payer, fields, "The payment method was added.")}
       >
         <InstrumentFields />
       </Confirmed>
@@ -319,20 +332,20 @@ function Instruments({ payer }: { payer: Payer }) {
       <Confirmed
         submit="Remove"
         tone="danger"
-        review={() => `Nothing more is collected from “${name}”. Payments that have left go on.`}
-        action={() => change("Payments.RemoveInstrument", payer, { name }, "The instrument is removed.")}
+        review={() => `No further payments will be collected from “${name}”. Payments already submitted will continue.`}
+        action={() => change("Payments.RemoveInstrument", payer, { name }, "The payment method was removed.")}
       />
     </Offer>
   );
   return (
-    <Card title="Instruments" actions={add}>
+    <Card title="Payment methods" actions={add}>
       <Table
-        label={`Instruments of ${payer.payer}`}
+        label={`Payment methods of ${payer.payer}`}
         rows={payer.instruments}
-        empty="There is none, so nothing is collected."
+        empty="No payment methods. Bills cannot be collected automatically."
         columns={[
           {
-            name: "In the order of trying",
+            name: "Method, in order of use",
             as: "prose",
             cell: (own) => (
               <>
@@ -342,7 +355,7 @@ function Instruments({ payer }: { payer: Payer }) {
             ),
           },
           {
-            name: "State",
+            name: "Status",
             as: "number",
             cell: (own) => (
               <>
@@ -365,22 +378,22 @@ function InstrumentFields() {
   );
   return (
     <>
-      {text("name", "Name, such as visa or giro")}
-      <Field label="Kind">
+      {text("name", "Name (for example, visa or main-account)")}
+      <Field label="Type">
         <select name="kind" value={kind} onChange={(event) => setKind(event.currentTarget.value)}>
           <Options
-            of={["card", ["debit", "SEPA direct debit"], ["transfer", "transfer; the payer sends it"]]}
+            of={["card", ["debit", "SEPA direct debit"], ["transfer", "bank transfer from the payer"]]}
             chosen={kind}
           />
         </select>
       </Field>
       {kind === "card"
-        ? text("token", "The provider's token, never the card's number")
-        : [text("iban", "IBAN"), text("holder", "Holder")]}
+        ? text("token", "Card token from the provider (never the card number)")
+        : [text("iban", "IBAN"), text("holder", "Account holder")]}
       {kind === "debit" && (
         <div class="filters">
-          {text("mandate", "Id of the mandate")}
-          <Field label="Signed on">
+          {text("mandate", "Mandate ID")}
+          <Field label="Date signed">
             <input name="signed" type="date" required />
           </Field>
         </div>
@@ -392,44 +405,43 @@ function InstrumentFields() {
 function Holds({ payer }: { payer: Payer }) {
   const review = ({ until }: Values) => (
     <>
-      Nothing will be collected from {payer.payer} and no step taken before <Day of={until} />. The days of overdue
-      bills go on counting.
+      Collection and dunning for {payer.payer} will be paused until <Day of={until} />. Overdue bills continue to age.
     </>
   );
   const add = (
-    <Offer needs="Payments.PutHold" label="Hold…" title={`Hold collection from ${payer.payer}`}>
+    <Offer needs="Payments.PutHold" label="Place hold…" title={`Collection hold for ${payer.payer}`}>
       <Confirmed
-        submit="Hold"
+        submit="Place hold"
         review={review}
-        action={(fields, name) => change("Payments.PutHold", payer, { ...fields, name }, "Collection is held.")}
+        action={(fields, name) => change("Payments.PutHold", payer, { ...fields, name }, "The hold was placed.")}
       >
-        <Field label="Reason; the payer does not see it">
+        <Field label="Reason (not visible to the payer)">
           <input name="reason" required />
         </Field>
-        <Field label="Collection goes on from; at most 90 days ahead">
+        <Field label="Resume collection on (at most 90 days ahead)">
           <input name="until" type="date" defaultValue={dayAfter(today(), 14)} required />
         </Field>
       </Confirmed>
     </Offer>
   );
   const release = ({ name, reason }: { name: string; reason: string }) => (
-    <Offer needs="Payments.RemoveHold" label="Release…" title="Release a hold">
+    <Offer needs="Payments.RemoveHold" label="Release…" title="Release hold">
       <Confirmed
         submit="Release"
-        review={() => `The hold for “${reason}” ends now. What is due may be collected at once.`}
-        action={() => change("Payments.RemoveHold", payer, { name }, "The hold has ended.")}
+        review={() => `The hold for “${reason}” will end now. Bills that are due may be collected immediately.`}
+        action={() => change("Payments.RemoveHold", payer, { name }, "The hold was released.")}
       />
     </Offer>
   );
   return (
-    <Card title="Holds" actions={add}>
+    <Card title="Collection holds" actions={add}>
       <Table
         label={`Holds of ${payer.payer}`}
         rows={payer.holds}
-        empty="Collection is not held."
+        empty="No active holds."
         columns={[
           {
-            name: "Why",
+            name: "Reason",
             as: "prose",
             cell: (own) => (
               <>

@@ -59,7 +59,7 @@ export function Prices({ query }: { query: Query }) {
     <>
       {all.length > 0 && (
         <Select
-          label="Price list"
+          label="Catalogue"
           name="catalogue"
           resets="version"
           value={name}
@@ -90,7 +90,7 @@ export function Prices({ query }: { query: Query }) {
           ) : (
             <Card>
               <p class="quiet empty">
-                There is no price list yet. <code>reckoner apply</code> brings the first.
+                No catalogues yet. Create one with <code>reckoner apply</code>.
               </p>
             </Card>
           )
@@ -112,7 +112,7 @@ function Catalogue({ name, version, query }: { name: string; version: number; qu
         .includes(query.q?.toLowerCase() ?? ""),
     );
   const fee = (own: Document) =>
-    `${own.amount}${own.per_seat ? " a seat" : ""}${own.period === "once" ? ", once" : `, each ${own.period ?? "month"}`}`;
+    `${own.amount}${own.per_seat ? " per seat" : ""}${own.period === "once" ? ", one-time" : `, every ${own.period ?? "month"}`}`;
   return (
     <Loaded state={state}>
       {([document, before]) => (
@@ -123,8 +123,8 @@ function Catalogue({ name, version, query }: { name: string; version: number; qu
             </Card>
           )}
           <Card
-            title={`Usage, in ${document.currency} from ${monthName(document.effective)}`}
-            actions={<Input label="Find" name="q" type="search" value={query.q} />}
+            title={`Usage prices in ${document.currency}, effective ${monthName(document.effective)}`}
+            actions={<Input label="Search" name="q" type="search" value={query.q} />}
           >
             <Table
               label="SKUs"
@@ -134,7 +134,7 @@ function Catalogue({ name, version, query }: { name: string; version: number; qu
                   pools: document.pools?.filter((pool: Document) => pool.skus?.includes(own.id)),
                 })),
               )}
-              empty="No SKU fits."
+              empty="No SKUs match your search."
               columns={[
                 { name: "SKU", cell: (sku) => sku.id },
                 { name: "Name", as: "wide", cell: (sku) => sku.name },
@@ -159,7 +159,7 @@ function Catalogue({ name, version, query }: { name: string; version: number; qu
                 rows={document.plans as Document[]}
                 columns={[
                   { name: "Plan", cell: (plan) => plan.name },
-                  { name: "From", as: "wide", cell: (plan) => plan.effective.slice(0, 10) },
+                  { name: "Effective", as: "wide", cell: (plan) => plan.effective.slice(0, 10) },
                   {
                     name: "Fees",
                     as: "prose",
@@ -172,7 +172,7 @@ function Catalogue({ name, version, query }: { name: string; version: number; qu
                       plan.allowances?.map((own: Document) => (
                         <div>
                           {number(own.units)} of {own.id}
-                          {own.per_seat && " a seat"}
+                          {own.per_seat && " per seat"}
                         </div>
                       )),
                   },
@@ -193,8 +193,8 @@ function Catalogue({ name, version, query }: { name: string; version: number; qu
             </Card>
           )}
           <Card
-            title="The document"
-            actions={<a href={changed({ text: query.text ? "" : "yes" })}>{query.text ? "Hide" : "Show"} all of it</a>}
+            title="Catalogue document"
+            actions={<a href={changed({ text: query.text ? "" : "yes" })}>{query.text ? "Hide" : "Show"} YAML</a>}
           >
             {query.text && <Code text={yamlOf(document)} />}
           </Card>
@@ -219,7 +219,7 @@ function Price({ of, pools = [] }: { of: Document; pools?: Document[] }) {
       ) : (
         of.tiers.map((tier: Document) => (
           <div>
-            <strong>{tier.rate}</strong> {tier.up_to ? `up to ${number(tier.up_to)}` : `beyond (${of.model})`}
+            <strong>{tier.rate}</strong> {tier.up_to ? `up to ${number(tier.up_to)}` : `above that (${of.model})`}
           </div>
         ))
       )}
@@ -252,11 +252,11 @@ function Changes({ before, after }: { before: Document; after: Document }) {
       label="Changed fields"
       rows={paths}
       least={12}
-      empty="No field differs."
+      empty="No fields changed."
       columns={[
         { name: "Field", as: "prose", cell: (path) => <code>{path}</code> },
-        { name: "Was", as: "prose", cell: value(old) },
-        { name: "Is", as: "prose strong", cell: value(now) },
+        { name: "Before", as: "prose", cell: value(old) },
+        { name: "After", as: "prose strong", cell: value(now) },
       ]}
     />
   );
@@ -282,9 +282,9 @@ export function PriceChange({ query }: { query: Query }) {
   );
   return (
     <Page
-      title={query.customer ? "Change the contract" : "Change prices"}
+      title={query.customer ? "Change contract" : "Change prices"}
       above={above}
-      lead="Edit the document or choose files. You see what it does to real usage before you can apply it."
+      lead="Edit the document or upload files. You must preview the effect on actual usage before you can apply the change."
     >
       <Loaded state={state}>
         {({ before }) => <Editor before={before} cycle={cycleOr(query.cycle, monthAfter(thisMonth(), -1))} />}
@@ -320,7 +320,7 @@ function Editor({ before, cycle }: { before?: Document; cycle: string }) {
   };
   const [priced, setPriced] = useState(0);
   const effect = useAction(async (earlier?: Effect): Promise<Effect> => {
-    if (!text.trim()) throw new Problem("there is no document yet; write one, or choose a file");
+    if (!text.trim()) throw new Problem("the editor is empty; enter a document or upload a file");
     let [rows, after] = [earlier?.rows ?? [], earlier?.next ?? ""];
     for (let pages = 0; pages < CUSTOMERS_AT_ONCE / PAGE; pages++) {
       setPriced(rows.length);
@@ -338,7 +338,7 @@ function Editor({ before, cycle }: { before?: Document; cycle: string }) {
     <div class="columns">
       <Card>
         <div class="stack">
-          <Field label="Documents, as YAML or JSON">
+          <Field label="Documents (YAML or JSON)">
             <textarea
               rows={22}
               spellcheck={false}
@@ -347,7 +347,7 @@ function Editor({ before, cycle }: { before?: Document; cycle: string }) {
               onInput={(event) => edit(event.currentTarget.value)}
             />
           </Field>
-          <Field label="Or files">
+          <Field label="Or upload files">
             <input
               type="file"
               multiple
@@ -357,13 +357,13 @@ function Editor({ before, cycle }: { before?: Document; cycle: string }) {
           </Field>
           <div class="filters">
             <Select
-              label="With the usage of"
+              label="Use usage from"
               name="cycle"
               value={cycle}
               of={[...new Set([...months, cycle])].map((own) => [own, monthName(own)])}
             />
             <button class={seen ? "" : "primary"} aria-busy={effect.isBusy} onClick={() => effect.run()}>
-              See the effect
+              Preview effect
             </button>
           </div>
         </div>
@@ -377,7 +377,7 @@ function Editor({ before, cycle }: { before?: Document; cycle: string }) {
           !effect.isBusy &&
           !effect.problem && (
             <Card>
-              <p class="quiet empty">The effect on each customer will stand here.</p>
+              <p class="quiet empty">The effect on each customer will appear here.</p>
             </Card>
           )
         )}
@@ -426,16 +426,16 @@ function EffectOf({
     const { job, state } = await call("Documents.ApplyText", {}, text);
     return (
       <Notice tone="good">
-        {state === "done" ? "The documents are applied" : "The documents are being applied"}:{" "}
-        <a href={link(["jobs"], { job })}>see the job</a>.
+        {state === "done" ? "The documents were applied" : "The documents are being applied"}:{" "}
+        <a href={link(["jobs"], { job })}>view job</a>.
       </Notice>
     );
   };
   const actions = (
-    <Opener label="Apply…" title="Apply the documents" tone="primary">
+    <Opener label="Apply…" title="Apply documents" tone="primary">
       <Form submit="Apply" action={apply}>
         <p>
-          Each document holds from its <code>effective</code> on. Bills that are issued stay as they are.
+          Each document takes effect on its <code>effective</code> date. Issued bills do not change.
         </p>
       </Form>
     </Opener>
@@ -443,11 +443,18 @@ function EffectOf({
   return (
     <>
       <Figures
-        of={[...sums, ["Pay more", number(having(1)), `${number(having(-1))} less, ${number(having(0))} the same`]]}
+        of={[
+          ...sums,
+          [
+            "Payers paying more",
+            number(having(1)),
+            `${number(having(-1))} paying less, ${number(having(0))} unchanged`,
+          ],
+        ]}
       />
       {next && (
         <Notice tone="quiet">
-          This is of the customers up to {next}. <button onClick={onMore}>Price more</button>
+          This preview covers customers up to {next}. <button onClick={onMore}>Load more</button>
         </Notice>
       )}
       {failed.length > 0 && (
@@ -457,24 +464,24 @@ function EffectOf({
       )}
       {documents.some((own) => own?.kind === "Plan" && (own.for ?? "new") === "new") && (
         <Notice tone="warn">
-          A version of a plan reaches its present subscribers only if it says <code>for: all</code> or{" "}
+          A new plan version applies to existing subscribers only if it sets <code>for: all</code> or{" "}
           <code>for: renewal</code>.
         </Notice>
       )}
       {after && (
-        <Card title="What changes">
+        <Card title="Document changes">
           <Changes before={before} after={after} />
         </Card>
       )}
-      <Card title="Who pays something else" actions={actions}>
+      <Card title="Affected payers" actions={actions}>
         <Table
           label="Effect by payer"
           rows={shown}
           least={12}
           empty={
             rows.length
-              ? "Everybody would pay the same."
-              : `The documents concern no customer that has a cycle in ${monthName(cycle)}.`
+              ? "No payer's total would change."
+              : `The documents do not apply to any customer with a billing cycle in ${monthName(cycle)}.`
           }
           columns={[
             {
@@ -485,11 +492,11 @@ function EffectOf({
                 </a>
               ),
             },
-            { name: "Was", as: "number wide", cell: (row) => money(row.before, row.currency) },
-            { name: "Would be", as: "number wide", cell: (row) => money(row.after, row.currency) },
+            { name: "Current", as: "number wide", cell: (row) => money(row.before, row.currency) },
+            { name: "Proposed", as: "number wide", cell: (row) => money(row.after, row.currency) },
             { name: "Difference", as: "number strong", cell: (row) => signed(row.difference, row.currency) },
             {
-              name: "Because",
+              name: "Main causes",
               as: "prose quiet",
               cell: (row) =>
                 row.because

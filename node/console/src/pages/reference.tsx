@@ -36,17 +36,17 @@ export function Reference({ query }: { query: Query }) {
       title="API"
       lead={
         <>
-          The calls that your token may make, from <a href="/v1/openapi.json">openapi.json</a>.
+          The API calls that your token can make, generated from <a href="/v1/openapi.json">openapi.json</a>.
         </>
       }
-      actions={<Input label="Find" name="q" type="search" value={query.q} />}
+      actions={<Input label="Search" name="q" type="search" value={query.q} />}
     >
       <Loaded state={state}>
         {({ calls, schemas }) =>
           groups(calls.filter(isFound), (own) => own.tags[0]).map(([tag, own]) => (
             <Card title={tag}>
               <Table
-                label={`Calls of ${tag}`}
+                label={`${tag} calls`}
                 rows={own}
                 below={(call) =>
                   call.operationId === query.call && <Trial key={call.operationId} call={call} schemas={schemas} />
@@ -64,7 +64,7 @@ export function Reference({ query }: { query: Query }) {
                       </>
                     ),
                   },
-                  { name: "What it does", as: "prose wide", cell: (call) => call.description.split(/(?<=\.) /)[0] },
+                  { name: "Description", as: "prose wide", cell: (call) => call.description.split(/(?<=\.) /)[0] },
                 ]}
               />
             </Card>
@@ -91,7 +91,7 @@ function Trial({ call, schemas }: { call: Call; schemas: Record<string, Schema> 
   };
   return (
     <Form
-      submit={call.verb === "GET" ? "Try it" : "Do it for real"}
+      submit={call.verb === "GET" ? "Send request" : "Send live request"}
       tone={call.verb === "GET" ? "primary" : "danger"}
       action={attempt}
       stays
@@ -100,12 +100,14 @@ function Trial({ call, schemas }: { call: Call; schemas: Record<string, Schema> 
       {call.parameters
         ?.filter((own) => own.in)
         .map((own) => (
-          <Field label={`${own.name}${own.required ? " (needed)" : ""}: ${own.description ?? own.schema.description}`}>
+          <Field
+            label={`${own.name}${own.required ? " (required)" : ""}: ${own.description ?? own.schema.description}`}
+          >
             <input name={own.name} required={own.required} />
           </Field>
         ))}
       {type && (
-        <Field label={`Body, as ${type}`}>
+        <Field label={`Request body (${type})`}>
           <textarea name="_body" rows={6} spellcheck={false} defaultValue={type.endsWith("ndjson") ? "" : "{}"} />
         </Field>
       )}

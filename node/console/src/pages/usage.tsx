@@ -53,7 +53,7 @@ export function Usage({ customer: fixed, query }: { customer?: string; query: Qu
     <Page
       title="Usage"
       above={fixed && <a href="#/">‹ All bills</a>}
-      lead="Quantities are in the meter's own unit."
+      lead="Quantities are in the meter's unit."
       actions={actions}
     >
       <Card>
@@ -66,14 +66,9 @@ export function Usage({ customer: fixed, query }: { customer?: string; query: Qu
             of={[...new Set([...(meters.value ?? []), ...(meter ? [meter] : [])])]}
           />
           <Input label="From" name="from" type="date" value={from} />
-          <Input label="Before" name="to" type="date" value={to} />
-          <Select label="By" name="window" value={fields.window} of={["hour", "day", "week", "month"]} />
-          <Select
-            label="Split by"
-            name="split"
-            value={query.split ?? "account"}
-            of={[...SPLITS, ["none", "nothing"]]}
-          />
+          <Input label="To (exclusive)" name="to" type="date" value={to} />
+          <Select label="Interval" name="window" value={fields.window} of={["hour", "day", "week", "month"]} />
+          <Select label="Group by" name="split" value={query.split ?? "account"} of={[...SPLITS, "none"]} />
           <Input label="Account" name="account" value={query.account} hint="any" />
           <Input label="Region" name="region" value={query.region} hint="any" />
           <Input label="Time zone" name="zone" value={query.zone} hint="UTC" />
@@ -85,7 +80,7 @@ export function Usage({ customer: fixed, query }: { customer?: string; query: Qu
             <Counted fields={fields} isChosen={!!query.window} />
           ) : (
             <Card>
-              <p class="quiet empty">Nothing has been counted lately.</p>
+              <p class="quiet empty">No recent usage.</p>
             </Card>
           )
         }
@@ -134,7 +129,7 @@ function Counted({ fields, isChosen }: { fields: Record<string, string | undefin
         if (!rows.length)
           return (
             <Card>
-              <p class="quiet empty">Meter {fields.meter} has counted nothing in this time.</p>
+              <p class="quiet empty">Meter {fields.meter} has no usage in this period.</p>
             </Card>
           );
         const whole = (all: string[]) => (additive ? sum(all) : all.toSorted(descending)[0]);
@@ -156,7 +151,7 @@ function Counted({ fields, isChosen }: { fields: Record<string, string | undefin
               />
             </Card>
             <div class="columns narrow-first">
-              <Card title={additive ? "In all" : "At most"}>
+              <Card title={additive ? "Total" : "Maximum"}>
                 <Table
                   label="Totals"
                   rows={series}
@@ -181,13 +176,13 @@ function Counted({ fields, isChosen }: { fields: Record<string, string | undefin
                   ]}
                 />
               </Card>
-              <Card title={`Each ${window}`}>
+              <Card title={`Usage per ${window}`}>
                 <Table
                   label="Quantities"
                   rows={begun.reverse()}
                   least={10}
                   columns={[
-                    { name: "From", cell: (at) => windows[at] },
+                    { name: "Start", cell: (at) => windows[at] },
                     ...series
                       .slice(0, 20)
                       .map(({ name, own }) => ({ name, as: "number", cell: (at: number) => number(own[at].quantity) })),

@@ -23,23 +23,23 @@ async function readWork() {
 export function Work() {
   const state = useLoad(readWork, [], 15);
   return (
-    <Page title="Work" lead="Everything about payments that only a person can do.">
+    <Page title="Exception queue" lead="Payment and webhook exceptions that need manual action.">
       <Offers onClose={state.reload}>
         <Card>
           <Loaded state={state}>
             {({ tasks, isCut }) => (
               <>
                 {isCut && (
-                  <Notice tone="warn">These are the first {number(tasks.length)} tasks; there may be more.</Notice>
+                  <Notice tone="warn">Showing the first {number(tasks.length)} exceptions. There may be more.</Notice>
                 )}
                 <Table
-                  label="Tasks"
+                  label="Exceptions"
                   rows={tasks}
-                  empty="Nobody is needed."
+                  empty="No exceptions need attention."
                   columns={[
-                    { name: "Kind", as: "wide", cell: (own) => <Status of={own.kind} /> },
-                    { name: "What", as: "prose", cell: (own) => <Matter task={own} /> },
-                    { name: "Next", as: "number", cell: (own) => <Remedy task={own} /> },
+                    { name: "Type", as: "wide", cell: (own) => <Status of={own.kind} /> },
+                    { name: "Description", as: "prose", cell: (own) => <Matter task={own} /> },
+                    { name: "Action", as: "number", cell: (own) => <Remedy task={own} /> },
                   ]}
                 />
               </>
@@ -51,18 +51,18 @@ export function Work() {
             title="Bank"
             actions={
               <>
-                <Offer needs="Payments.PutBankFile" label="Make a SEPA file…" title="A SEPA file">
+                <Offer needs="Payments.PutBankFile" label="Create SEPA file…" title="Create SEPA file">
                   <BankFile kind="debits" />
                 </Offer>
-                <Offer needs="Payments.ImportStatement" label="Import a statement…" title="A bank statement">
+                <Offer needs="Payments.ImportStatement" label="Import statement…" title="Import bank statement">
                   <ImportStatement />
                 </Offer>
               </>
             }
           >
             <p class="quiet">
-              Direct debits and money that goes back leave in a file, which you give to the bank. Its statements tell
-              what has come; each entry is booked once, however often it is imported.
+              Create a SEPA file of direct debits or cash refunds, and submit it to your bank. Import bank statements to
+              record incoming payments. Each entry is recorded only once, even if you import a statement again.
             </p>
           </Card>
         )}
@@ -87,25 +87,25 @@ function Remedy({ task }: { task: Task }) {
   switch (task.kind) {
     case "unplaced":
       return (
-        <Offer needs="Payments.PlaceEntry" label="Place…" title="Whose money is it?">
+        <Offer needs="Payments.PlaceEntry" label="Match…" title="Match bank entry">
           <PlaceEntry task={task} />
         </Offer>
       );
     case "reconcile":
       return (
-        <Offer needs="Payments.Reconcile" label="Reconcile…" title="Reconcile">
+        <Offer needs="Payments.Reconcile" label="Reconcile…" title="Reconcile payments">
           <Reconcile />
         </Offer>
       );
     case "set_aside":
       return (
-        <Offer needs="Events.Replay" label="Replay…" title={`Send ${task.subject} again`}>
+        <Offer needs="Events.Replay" label="Resend…" title={`Resend ${task.subject}`}>
           <Replay task={task} />
         </Offer>
       );
     case "bank_file":
       return (
-        <Offer needs="Payments.PutBankFile" label="Make it…" title="A SEPA file">
+        <Offer needs="Payments.PutBankFile" label="Create file…" title="Create SEPA file">
           <BankFile kind={task.subject} />
         </Offer>
       );
@@ -119,10 +119,10 @@ function Remedy({ task }: { task: Task }) {
 }
 
 const OWNERS: Record<string, string> = {
-  customer: "a customer's money",
-  payment: "a payment of ours, or its return",
-  provider: "what the provider pays out to us",
-  other: "no payer's money, such as rent or interest",
+  customer: "a transfer from a customer",
+  payment: "an existing payment or its return",
+  provider: "a payout from the payment provider",
+  other: "another item, such as rent or interest",
 };
 
 function PlaceEntry({ task }: { task: Task }) {
@@ -130,21 +130,21 @@ function PlaceEntry({ task }: { task: Task }) {
   const entry = task.detail.replace(/; use 'bank place'.*$/, "");
   const review = ({ customer, payer, item, payment }: Values) => (
     <>
-      <strong>{entry}</strong> will be booked as{" "}
-      {customer ? `money of ${payer || customer}` : payment ? `payment ${payment}, or its return` : OWNERS[owner]}
-      {item && `, first for ${item}`}. This cannot be undone.
+      <strong>{entry}</strong> will be recorded as{" "}
+      {customer ? `a transfer from ${payer || customer}` : payment ? `payment ${payment} or its return` : OWNERS[owner]}
+      {item && ` and applied to ${item} first`}. You cannot undo this in the console.
     </>
   );
   const place = async ({ item, payment, ...fields }: Values) => {
     const flags = { provider: owner === "provider", other: owner === "other" };
     const lists = { items: item ? [item] : [], payments: payment ? payment.trim().split(/[\s,]+/) : [] };
     await call("Payments.PlaceEntry", { ...fields, ...flags, ...lists, entry: task.subject });
-    return <Notice tone="good">The entry is placed.</Notice>;
+    return <Notice tone="good">The entry was matched.</Notice>;
   };
   return (
-    <Confirmed submit="Place the entry" review={review} action={place}>
+    <Confirmed submit="Match entry" review={review} action={place}>
       <p>{entry}</p>
-      <Field label="It is">
+      <Field label="Record as">
         <select value={owner} onChange={(event) => setOwner(event.currentTarget.value)}>
           <Options of={Object.entries(OWNERS)} chosen={owner} />
         </select>
@@ -155,15 +155,15 @@ function PlaceEntry({ task }: { task: Task }) {
             <input name="customer" required />
           </Field>
           <Field label="Payer">
-            <input name="payer" placeholder="the customer" />
+            <input name="payer" placeholder="same as customer" />
           </Field>
-          <Field label="First for the bill">
+          <Field label="Apply to this bill first">
             <input name="item" placeholder="any" />
           </Field>
         </div>
       )}
       {owner === "payment" && (
-        <Field label="Id of the payment, or of each part">
+        <Field label="Payment IDs (comma-separated)">
           <input name="payment" required />
         </Field>
       )}
@@ -174,18 +174,18 @@ function PlaceEntry({ task }: { task: Task }) {
 function Reconcile() {
   const [files, setFiles] = useState<File[]>([]);
   const review = ({ resume, despite }: Values) =>
-    `Payments of the provider's book and of ${count(files.length, "bank file")} will be taken in. ` +
+    `Missing payments will be recovered from the provider's records and ${count(files.length, "bank file")}. ` +
     (resume
-      ? `Then money moves again${despite ? ", even if some could not be taken in" : ""}. A debit of a file that is missing here may be collected twice.`
-      : "What is held stays held.");
+      ? `Payments will then resume${despite ? ", even if some could not be recovered" : ""}. If you left out a SEPA file, its direct debits may be collected twice.`
+      : "Payments and webhooks that are paused will stay paused.");
   const reconcile = async ({ resume, despite }: Values) => {
     const bank_files = await Promise.all(files.map((own) => own.text()));
     const found = await call("Payments.Reconcile", { bank_files, resume: !!resume, despite: !!despite });
     return (
       <>
         <Notice tone={found.held ? "warn" : "good"}>
-          {number(found.read)} read, {number(found.taken_in)} taken in.{" "}
-          {found.held ? "Money and webhooks still wait." : "Money moves and webhooks go out."}
+          Payments: {number(found.read)} read, {number(found.taken_in)} recovered.{" "}
+          {found.held ? "Payments and webhooks are still paused." : "Payments and webhooks are running."}
         </Notice>
         {found.problems.length > 0 && <Notice tone="bad">{found.problems.join("\n")}</Notice>}
       </>
@@ -193,14 +193,14 @@ function Reconcile() {
   };
   return (
     <Confirmed submit="Reconcile" tone="danger" review={review} action={reconcile}>
-      <Field label="All SEPA files that were made since the backup">
+      <Field label="All SEPA files created since the backup">
         <input type="file" accept=".xml" multiple onChange={(event) => setFiles([...event.currentTarget.files!])} />
       </Field>
       <label>
-        <input type="checkbox" name="resume" /> Afterwards let money move and webhooks go out
+        <input type="checkbox" name="resume" /> Resume payments and webhooks afterwards
       </label>
       <label>
-        <input type="checkbox" name="despite" /> Do so even if some payments cannot be taken in
+        <input type="checkbox" name="despite" /> Resume even if some payments cannot be recovered
       </label>
     </Confirmed>
   );
@@ -211,12 +211,12 @@ function Replay({ task }: { task: Task }) {
   const suggested = /^endpoint (\S+)/.exec(task.detail)?.[1];
   const replay = async ({ name }: Values) => (
     await call("Events.Replay", { name, from: task.subject }),
-    (<Notice tone="good">The events are sent again.</Notice>)
+    (<Notice tone="good">The events are being resent.</Notice>)
   );
   const review = ({ name }: Values) =>
-    `${name} gets this event again, and all later ones of its slot, under the ids that they had.`;
+    `Endpoint ${name} will receive this event and all later events in the same slot again, with their original IDs.`;
   return (
-    <Confirmed submit="Replay" review={review} action={replay}>
+    <Confirmed submit="Resend" review={review} action={replay}>
       <Field label="Endpoint">
         <input name="name" defaultValue={suggested} required />
       </Field>
@@ -226,18 +226,18 @@ function Replay({ task }: { task: Task }) {
 
 function BankFile({ kind }: { kind: string }) {
   const review = ({ name, kind }: Values) =>
-    `All planned ${kind === "debits" ? "direct debits" : "money that goes back"} will stand in the file ${name} and in ` +
-    "no other, so the bank must get it.";
+    `All planned ${kind === "debits" ? "direct debits" : "cash refunds"} will be written to the file ${name}. ` +
+    "They will not appear in any other file, so you must submit this file to your bank.";
   const make = async (fields: Values) => {
     const file = await call("Payments.PutBankFile", fields);
     if (!file.payments)
-      return <Notice tone="quiet">{file.name} has no payment. A later file needs another name.</Notice>;
+      return <Notice tone="quiet">{file.name} contains no payments. Use a different name for the next file.</Notice>;
     return (
       <>
         <Notice tone={file.again ? "warn" : "good"}>
-          {file.name} has {count(file.payments, "payment")} of {amountIn(file.sum, "EUR")}.
-          {file.again && " It was made before: do not give it to the bank twice."}
-          {file.more && " It is full; make another for the rest."}
+          {file.name} contains {count(file.payments, "payment")} totalling {amountIn(file.sum, "EUR")}.
+          {file.again && " This file was already created earlier. Do not submit it to the bank twice."}
+          {file.more && " The file is full. Create another file for the remaining payments."}
         </Notice>
         <p>
           <button class="primary" onClick={() => save(new Blob([file.xml]), `${file.name}.xml`)}>
@@ -248,17 +248,17 @@ function BankFile({ kind }: { kind: string }) {
     );
   };
   return (
-    <Confirmed submit="Make the file" review={review} action={make}>
+    <Confirmed submit="Create file" review={review} action={make}>
       <div class="filters">
-        <Field label="Name; the same gives the same file">
+        <Field label="Name (reuse to get the same file)">
           <input name="name" defaultValue={today() + (kind === "debits" ? "" : "-back")} maxLength={20} required />
         </Field>
-        <Field label="Of">
+        <Field label="Type">
           <select name="kind">
             <Options
               of={[
                 ["debits", "direct debits"],
-                ["paybacks", "money that goes back"],
+                ["paybacks", "cash refunds"],
               ]}
               chosen={kind}
             />
@@ -266,14 +266,17 @@ function BankFile({ kind }: { kind: string }) {
         </Field>
       </div>
       <fieldset>
-        <legend>Our account; leave all empty for that of the file before</legend>
-        {Object.entries({ creditor: "Our name", iban: "IBAN", bic: "BIC", creditor_id: "Creditor identifier" }).map(
-          ([name, label]) => (
-            <Field label={label}>
-              <input name={name} />
-            </Field>
-          ),
-        )}
+        <legend>Your bank account (leave empty to reuse the last one)</legend>
+        {Object.entries({
+          creditor: "Account holder",
+          iban: "IBAN",
+          bic: "BIC",
+          creditor_id: "Creditor identifier",
+        }).map(([name, label]) => (
+          <Field label={label}>
+            <input name={name} />
+          </Field>
+        ))}
       </fieldset>
     </Confirmed>
   );
@@ -287,18 +290,18 @@ function ImportStatement() {
     return (
       <>
         <Notice tone={unplaced ? "warn" : "good"}>
-          Entries: {number(entries.length)} new, {number(known)} booked before.
-          {unplaced > 0 && ` The list of work has ${number(unplaced)} to place.`}
+          Entries: {number(entries.length)} new, {number(known)} already imported.
+          {unplaced > 0 && ` ${number(unplaced)} unmatched, now in the exception queue.`}
         </Notice>
         {entries.length > 0 && (
           <Table
             label="Entries"
             rows={entries}
             columns={[
-              { name: "Day", as: "wide", cell: (own) => <Day of={own.day} /> },
-              { name: "Text", as: "prose", cell: (own) => own.text },
+              { name: "Date", as: "wide", cell: (own) => <Day of={own.day} /> },
+              { name: "Description", as: "prose", cell: (own) => own.text },
               {
-                name: "Went to",
+                name: "Matched to",
                 as: "prose",
                 cell: (own) => (own.state === "placed" ? own.placed : <Status of={own.state} />),
               },
@@ -311,11 +314,11 @@ function ImportStatement() {
   };
   return (
     <Confirmed
-      submit="Book the statement"
-      review={() => `The new entries of ${file!.name} will be booked.`}
+      submit="Import statement"
+      review={() => `The new entries in ${file!.name} will be imported and recorded.`}
       action={book}
     >
-      <Field label="A camt.053 file">
+      <Field label="Statement file (camt.053)">
         <input type="file" accept=".xml" required onChange={(event) => setFile(event.currentTarget.files![0])} />
       </Field>
     </Confirmed>

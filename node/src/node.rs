@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::api::health;
+use crate::api::admin::health;
 use crate::api::server::{self, Server};
 use crate::apply::job::DOCUMENT_BYTES_MAX;
 use crate::base::admission::Admission;
@@ -30,8 +30,12 @@ use crate::base::disk::Disks;
 use crate::base::draws::Draws;
 use crate::base::net::Listener;
 use crate::base::tls;
+use crate::drive::admin::clock_watch;
+use crate::drive::admin::disk_watch;
+use crate::drive::admin::document_sweep;
+use crate::drive::admin::replica_manager;
+use crate::drive::admin::upgrade;
 use crate::drive::supervisor::{self, Supervisor};
-use crate::drive::{clock_watch, disk_watch, document_sweep, replica_manager, upgrade};
 use crate::outside::https::Outbound;
 use crate::outside::provider::{HttpProvider, Provider};
 use crate::peers::channel::connector;
@@ -447,7 +451,7 @@ fn share(
         entry_turns: Default::default(),
         plain_writers: Default::default(),
         text_room: tokio::sync::Semaphore::new(crate::peers::resources::TEXT_ROOM_BYTES),
-        backfill_turns: tokio::sync::Semaphore::new(crate::drive::backfill::TURNS),
+        backfill_turns: tokio::sync::Semaphore::new(crate::drive::admin::backfill::TURNS),
         machine: environment.machine,
         draws: Draws::new(environment.seed),
         fatal_error: environment.fatal_error,

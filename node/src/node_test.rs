@@ -30,7 +30,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::api::usage::CONFIRM_MAX;
+use crate::api::metering::usage::CONFIRM_MAX;
 use crate::base::clock::{ManualClock, SystemClock};
 use crate::base::config::{Config, Member};
 use crate::base::datadir::{DataDirError, Identity};

@@ -24,6 +24,7 @@ mod payments;
 mod plain_writer;
 mod plan_years;
 mod processes;
+mod public_paths;
 mod resharding;
 mod restart;
 mod rolling;

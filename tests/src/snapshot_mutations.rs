@@ -1,6 +1,6 @@
 //! Snapshots that lack something or say something else: a field of a shard's snapshot is changed in its bytes, and its
 //! checksum made right again, as a machine would have written them that is wrong. The format is the product's
-//! (`shard/src/machine/snapshot.rs`).
+//! (`shard/src/machine/encoding/snapshot.rs`).
 
 use prost::Message as _;
 use reckoner_shard::base::packed::{Pack as _, Unpacker};

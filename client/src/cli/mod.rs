@@ -31,52 +31,23 @@
 //! # }
 //! ```
 
-pub mod access;
-pub mod accounts;
-mod accounts_import;
-mod accounts_move;
-pub mod against;
-pub mod backup;
-pub mod bank;
-pub mod bill_table;
-pub mod bills;
-pub mod catalogue;
-pub mod checks;
-pub mod close;
-pub mod cluster;
+// One folder for each subject. Public modules keep the paths they were released with.
+mod admin;
+mod customers;
+mod invoicing;
+mod metering;
+mod receivables;
+
+pub use admin::{access, backup, checks, cluster, nodes, shards};
+pub use customers::{accounts, catalogue, diff, documents, import, schema, subscriptions};
+pub use invoicing::{against, bill_table, bills, close, export, printed, simulate, verify};
+pub use metering::{push, push_arguments, usage};
+pub use receivables::{bank, endpoints, events, instruments, journal, payer_books, payments, signals, work};
+
 mod connect;
-mod counterparts;
-pub mod diff;
-pub mod documents;
-pub mod endpoints;
-pub mod events;
-pub mod export;
-pub mod import;
-pub mod instruments;
-mod invoice;
-pub mod journal;
-pub mod nodes;
 pub mod output;
-mod payer;
-pub mod payer_books;
-mod payers_import;
-pub mod payments;
-pub mod printed;
-mod problems;
-pub mod push;
-pub mod push_arguments;
 mod reply_json;
-pub mod schema;
-pub mod shards;
-pub mod signals;
-pub mod simulate;
-pub mod subscriptions;
-mod summary;
-mod survey;
 mod table;
-pub mod usage;
-pub mod verify;
-pub mod work;
 
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -1,46 +1,20 @@
 //! The services: each takes calls from the wire, asks, and answers on the wire. Health and metrics are among them.
 
-mod access;
-pub mod accounts;
-mod allowance;
-pub mod backup;
-mod bank_files;
-mod bill_run;
-pub mod bills;
-mod books_wire;
-pub mod catalogue;
-mod close;
-pub mod cluster;
-mod counters;
-pub mod documents;
-mod events;
-mod explain;
+// One folder for each subject. Public modules keep the paths they were released with.
+pub(crate) mod admin;
+mod customers;
+mod invoicing;
+pub(crate) mod metering;
+mod receivables;
+
+pub use admin::{backup, cluster, health, internal, metrics, nodes};
+pub use customers::{accounts, catalogue, documents};
+pub use invoicing::{bills, issued};
+pub use metering::usage;
+
 pub mod guard;
-pub mod health;
-mod import;
-mod intake;
-pub mod internal;
-pub mod issued;
-mod jobs;
-pub mod metrics;
-pub mod nodes;
-mod overview;
 mod pages;
-mod papers;
-mod payments;
-mod reconcile;
-mod refusals;
-mod remittance;
 pub mod server;
-mod shards;
-mod sign_up;
-mod statements;
 #[cfg(test)]
 mod strangers_test;
-mod subscriptions;
-mod survey;
-mod texts;
-pub mod usage;
-mod usage_query;
 mod wire;
-mod work;

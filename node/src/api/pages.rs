@@ -9,8 +9,9 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::{Extension, Router};
 
-use super::survey::Surveys;
-use super::{health, metrics};
+use super::admin::health;
+use super::admin::metrics;
+use super::admin::survey::Surveys;
 use crate::base::net::Peer;
 use crate::contract::calls::Call;
 use crate::gate::check::Gate;

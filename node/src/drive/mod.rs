@@ -1,24 +1,16 @@
 //! The loops that make things what the tables say: replicas, members, slots, jobs, closes.
 
-mod agreement;
-pub mod backfill;
-pub mod bookkeeper;
-pub mod clock_watch;
-pub mod cycle_clock;
-pub(crate) mod disk_watch;
-pub mod document_sweep;
-mod errands;
+// One folder for each subject. Public modules keep the paths they were released with.
+pub(crate) mod admin;
+pub(crate) mod invoicing;
+pub(crate) mod moves;
+pub(crate) mod receivables;
+
+pub use admin::{backfill, clock_watch, document_sweep, rebuild, replica_manager};
+pub use invoicing::cycle_clock;
+pub use moves::{rebalancer, slot_migration};
+pub use receivables::bookkeeper;
+
 pub mod job_runner;
-pub(crate) mod levels;
-pub(crate) mod provider_book;
-pub mod rebalancer;
-pub mod rebuild;
 pub(crate) mod reconciler;
-pub mod replica_manager;
-pub mod slot_migration;
 pub mod supervisor;
-pub(crate) mod thresholds;
-pub(crate) mod upgrade;
-pub(crate) mod versions;
-mod watcher;
-pub(crate) mod webhooks;

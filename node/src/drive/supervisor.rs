@@ -10,12 +10,12 @@ use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, SpawnErr, 
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::bookkeeper::Bookkeeper;
+use super::admin::replica_manager::{self, ReplicaManager};
 use super::job_runner::JobRunner;
-use super::rebalancer::Rebalancer;
+use super::moves::rebalancer::Rebalancer;
+use super::moves::slot_migration::SlotMigrator;
+use super::receivables::bookkeeper::Bookkeeper;
 use super::reconciler::{Reconcile, Reconciler};
-use super::replica_manager::{self, ReplicaManager};
-use super::slot_migration::SlotMigrator;
 use crate::routing::context::Context;
 
 /// A child that fails more often than this within [`RESTART_WINDOW`] fails for a reason that a restart does not heal.

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::caller::{self, Caller};
 use crate::base::error::ApiError;
 use crate::contract::{fields, json_out};
-use crate::drive::rebalancer;
+use crate::drive::moves::rebalancer;
 use crate::routing::context::Context;
 use crate::tables::access_rows::{AccessChange, Change};
 use crate::tables::command::{Command, Outcome};

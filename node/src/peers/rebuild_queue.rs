@@ -1,6 +1,6 @@
 //! Replicas of this node whose state is wrong or lost, from the moment that it is known. [`crate::replica`] and the
-//! replica manager find them, and [`crate::drive::rebuild`] rebuilds them. One that lost its state to a panic of the
-//! machine needs no peer: it is opened again, and applies that entry part by part.
+//! replica manager find them, and [`crate::drive::admin::rebuild`] rebuilds them. One that lost its state to a panic of
+//! the machine needs no peer: it is opened again, and applies that entry part by part.
 
 use std::collections::{BTreeMap, BTreeSet};
 

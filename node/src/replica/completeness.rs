@@ -1,5 +1,5 @@
-//! How many of the bills and archives that a replica's state names its node's disk lacks. [`crate::drive::backfill`]
-//! fetches them through [`crate::peers::contents`].
+//! How many of the bills and archives that a replica's state names its node's disk lacks.
+//! [`crate::drive::admin::backfill`] fetches them through [`crate::peers::contents`].
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! Whether the replicas of a shard are equal. An entry fixes an index; every replica keeps the view that it has there,
 //! hashes it in the background, asks the others and decides for itself: one that a majority differs from gives up its
-//! state and is rebuilt (`crate::drive::rebuild`); where all differ and no majority is left, each stops.
+//! state and is rebuilt (`crate::drive::admin::rebuild`); where all differ and no majority is left, each stops.
 //!
 //! Behind it every check looks through a part of the bills and archives that the shard names, and mends what this disk
 //! has lost. When checks are made is the cycle clock's and the operator's.

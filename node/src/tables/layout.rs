@@ -1,5 +1,5 @@
 //! Which shard has which slots: what operators want, the moves that bring it about, and their decisions. Pure, like the
-//! rest of the meta group's state: who carries slots is [`crate::drive::slot_migration`], what moves replicas is
+//! rest of the meta group's state: who carries slots is [`crate::drive::moves::slot_migration`], what moves replicas is
 //! [`super::plan`].
 
 use std::collections::{BTreeMap, BTreeSet};

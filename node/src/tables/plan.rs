@@ -1,5 +1,5 @@
 //! The planner: where replicas should be, given the nodes. Pure, and at rest once its plan is followed: planning again
-//! changes nothing. Who carries a plan out is in [`crate::drive::rebalancer`].
+//! changes nothing. Who carries a plan out is in [`crate::drive::moves::rebalancer`].
 
 use std::collections::BTreeMap;
 

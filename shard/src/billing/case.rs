@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::bill::{BillBody, Line, Source};
+use super::body::bill::{BillBody, Line, Source};
 use super::fold::fold;
 use super::input::{Counter, FoldInput};
 use crate::account::document::HierarchyDocument;

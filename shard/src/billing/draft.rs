@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::attribute::{prorata, prorata_steps};
-use super::bill::{BalanceChange, Line, Source};
-use super::derived::{DerivedLine, derived};
+use super::adjustments::returned::ReturnedCharge;
+use super::adjustments::tallies::ReturnedTally;
+use super::body::bill::{BalanceChange, Line, Source};
+use super::clauses::derived::{DerivedLine, derived};
 use super::input::{Counter, FoldError, FoldInput, LINES_MAX};
-use super::returned::ReturnedCharge;
-use super::tallies::ReturnedTally;
-use super::usage_stage::{ChargeReason, PricedSeries};
+use super::rating::attribute::{prorata, prorata_steps};
+use super::rating::usage_stage::{ChargeReason, PricedSeries};
 use crate::account::tree::Hierarchy;
 use crate::base::id::{AccountId, ClauseId};
 use crate::base::money::{Money, Quantity, checked_sum};

@@ -3,22 +3,22 @@
 
 use std::collections::BTreeMap;
 
-use super::annual_tiers::year_pools;
-use super::bill::{BillBody, CatalogueVersion, ContractVersion, CounterValue, Item, Line, Source, UnpricedUsage};
-use super::deficit::charge_deficit;
+use super::adjustments::paid_terms::{exchange_of, return_taxes};
+use super::adjustments::payments::PaymentNotes;
+use super::adjustments::return_stage::{Returns, give_back};
+use super::adjustments::tallies::{ReturnedTally, Tallies};
+use super::adjustments::year_returns::{self, YearReturns, year_returns};
+use super::annual::annual_tiers::year_pools;
+use super::annual::year_ladders::{YearLadders, year_of_fold};
+use super::body::bill::{BillBody, CatalogueVersion, ContractVersion, CounterValue, Item, Line, Source, UnpricedUsage};
+use super::clauses::deficit::charge_deficit;
 use super::draft::{Charge, Draft, Terms, narrowest};
-use super::fees::{self, Fees};
-use super::grants::Grant;
 use super::input::{FoldError, FoldInput};
-use super::paid_terms::{exchange_of, return_taxes};
-use super::payments::PaymentNotes;
-use super::plan_terms::{PlanTerms, expand};
-use super::rating_input::{RatingInput, gather, sized_series, with_sizes};
-use super::return_stage::{Returns, give_back};
-use super::tallies::{ReturnedTally, Tallies};
-use super::usage_stage::{ChargeContext, Draw, PricedSeries, UsageCharges, charge};
-use super::year_ladders::{YearLadders, year_of_fold};
-use super::year_returns::{self, YearReturns, year_returns};
+use super::plans::fees::{self, Fees};
+use super::plans::grants::Grant;
+use super::plans::plan_terms::{PlanTerms, expand};
+use super::rating::rating_input::{RatingInput, gather, sized_series, with_sizes};
+use super::rating::usage_stage::{ChargeContext, Draw, PricedSeries, UsageCharges, charge};
 use crate::base::id::{AccountId, SkuId};
 use crate::base::money::{Money, Quantity, checked_sum};
 use crate::contract::balance::BalanceKind;

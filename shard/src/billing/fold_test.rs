@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::base::time::Timestamp;
-use crate::billing::bill::{LineKind, UnpricedReason};
+use crate::billing::body::bill::{LineKind, UnpricedReason};
 use crate::billing::case::{Case, data_transfer, family_of_95_tb, graduated, instance_hours, transfer};
 use crate::billing::input::Counter;
 use crate::pricing::catalogue::MeterIndex;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::year_terms::YearTerms;
+use super::annual::year_terms::YearTerms;
 use crate::account::tree::Hierarchy;
 use crate::base::id::AccountId;
 use crate::base::money::Money;

@@ -1,7 +1,7 @@
 //! Pro forma bills: a billing group's usage, climbed and priced by itself under terms of its own, beside the real bills
 //! and never in their totals (BILLING.md section 2.10). It is the same fold, over a hierarchy that has only the group.
 
-use super::bill::BillBody;
+use super::body::bill::BillBody;
 use super::fold::fold;
 use super::input::{Counter, FoldError, FoldInput};
 use crate::base::id::GroupName;

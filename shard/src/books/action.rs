@@ -2,16 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::bank_entry::{BankEntry, Placement, UndoStep};
+use super::bank::bank_entry::{BankEntry, Placement, UndoStep};
+use super::cash::instrument::Means;
+use super::cash::payment::{Direction, Notice, Payment, Route};
+use super::cash::reference::Reference;
 use super::day::Day;
-use super::feed::LaneProgress;
-use super::instrument::Means;
 use super::ledger::PaymentId;
-use super::page::{PageId, StoredPayments};
+use super::notify::feed::LaneProgress;
+use super::notify::watch::{Measurement, WatchRule};
 use super::payer::{Hold, Purchase};
-use super::payment::{Direction, Notice, Payment, Route};
-use super::reference::Reference;
-use super::watch::{Measurement, WatchRule};
+use super::storage::page::{PageId, StoredPayments};
 use crate::base::id::{AccountId, Currency, Slot};
 use crate::base::money::Money;
 use crate::base::time::Timestamp;

@@ -4,14 +4,14 @@
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::action::{Amount, PayerAction};
-use super::collection::{COVERS_MAX, collection_day};
+use super::cash::collection::{COVERS_MAX, collection_day};
+use super::cash::instrument::{INSTRUMENTS_MAX, Instrument, InstrumentState, Means};
+use super::cash::payment::{Direction, Dispute, Payment, PaymentState, RefusalClass, Route};
+use super::cash::reference::Reference;
 use super::day::Day;
-use super::event::{EventKind, Signal};
-use super::instrument::{INSTRUMENTS_MAX, Instrument, InstrumentState, Means};
 use super::ledger::{ITEMS_MAX, Item, ItemKey, MEMORY_DAYS, total};
+use super::notify::event::{EventKind, Signal};
 use super::payer::{HOLD_DAYS_MAX, HOLDS_MAX, Hold};
-use super::payment::{Direction, Dispute, Payment, PaymentState, RefusalClass, Route};
-use super::reference::Reference;
 use super::session::{AMOUNT_LIMIT, Session, invalid};
 use crate::base::id::{Currency, check_name};
 use crate::base::money::{Money, SCALE};

@@ -1,8 +1,8 @@
 //! What an event does to the accounts. No posting is stored, so none can be forgotten or differ between replicas. Each
 //! event moves one amount between two accounts, so the journal sums to zero by its form.
 
-use super::event::{Event, EventKind};
-use super::payment::{Direction, PaymentState, Route};
+use super::cash::payment::{Direction, PaymentState, Route};
+use super::notify::event::{Event, EventKind};
 use crate::base::id::Currency;
 use crate::base::money::Money;
 

@@ -11,7 +11,7 @@ use super::day::Day;
 use crate::base::id::{AccountId, BadId, Currency, Slot};
 use crate::base::money::Money;
 use crate::base::time::CycleId;
-use crate::billing::bill::bill_number;
+use crate::billing::body::bill::bill_number;
 
 /// Items of one payer beyond which none is added by hand. A bill is booked whatever their number.
 pub const ITEMS_MAX: usize = 10_000;

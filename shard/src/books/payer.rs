@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::cash::instrument::Instrument;
+use super::cash::payment::{Direction, Payment, PaymentState};
 use super::day::Day;
-use super::instrument::Instrument;
 use super::ledger::{Item, ItemKey, Ledger, PaymentId, total};
-use super::page::PageId;
-use super::payment::{Direction, Payment, PaymentState};
+use super::storage::page::PageId;
 use crate::base::hash::Hash;
 use crate::base::id::Currency;
 use crate::base::money::Money;

@@ -5,13 +5,13 @@
 use std::collections::BTreeSet;
 use std::mem::replace;
 
+use super::cash::payment::{Direction, Payment, PaymentState, Route};
+use super::cash::reference::Reference;
 use super::day::Day;
-use super::event::{EventKind, PaymentSummary};
 use super::ledger::{Item, ItemKey, MEMORY_DAYS, PaymentId, Reversal, total};
-use super::page::{PageId, StoredPayments};
+use super::notify::event::{EventKind, PaymentSummary};
 use super::payer::Payer;
-use super::payment::{Direction, Payment, PaymentState, Route};
-use super::reference::Reference;
+use super::storage::page::{PageId, StoredPayments};
 use crate::base::id::{AccountId, Currency, Slot};
 use crate::base::money::Money;
 use crate::base::payment_terms::PaymentTerms;

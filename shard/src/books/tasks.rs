@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use super::cash::payment::{Direction, Dispute, Payment, PaymentState, RefusalClass, Route};
+use super::cash::reference::Reference;
 use super::day::Day;
 use super::ledger::{Item, ItemKey, MEMORY_DAYS};
 use super::payer::{Payer, QueueTimes};
-use super::payment::{Direction, Dispute, Payment, PaymentState, RefusalClass, Route};
-use super::reference::Reference;
 use super::session::PayerClock;
 use crate::base::id::AccountId;
 use crate::base::payment_terms::{FreeMoney, PaymentTerms};

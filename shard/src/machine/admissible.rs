@@ -3,7 +3,7 @@
 //! a long time. What a command does to the state, and most reasons why it is refused, are known where it is applied.
 
 use super::command::{COMMANDS_MAX, Command, DOCUMENT_BYTES_MAX};
-use super::enrolment::{ENROLLED_MAX, ENROLMENTS_MAX};
+use super::customers::enrolment::{ENROLLED_MAX, ENROLMENTS_MAX};
 use super::query::View;
 use super::state::{Blobs, CONTRACT_BYTES_MAX, newest};
 use crate::account::document::GRACE_HOURS_MAX;

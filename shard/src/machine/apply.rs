@@ -2,9 +2,9 @@
 
 use serde::Deserialize;
 
-use super::catalogues::needed_blob;
-use super::codec::{Entry, decode_entry, encode_outcome};
 use super::command::{Command, CommandOutcome, Done, Effect, Halt, Outcome, TransferStep};
+use super::customers::catalogues::needed_blob;
+use super::encoding::codec::{Entry, decode_entry, encode_outcome};
 use super::state::{Blobs, CatalogueVersion, Identity, State};
 use crate::base::id::{AccountId, ShardId};
 use crate::base::refusal::{Reason, Refusal};

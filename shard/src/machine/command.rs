@@ -1,5 +1,5 @@
 //! Everything that is ever replicated, and everything that comes back: commands, outcomes, verdicts, effects. All are
-//! plain data; their bytes live in [`super::codec`], what they do in [`super::apply`].
+//! plain data; their bytes live in [`super::encoding::codec`], what they do in [`super::apply`].
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use crate::base::id::{AccountId, CatalogueName, GroupName, ProducerId, ShardId, 
 use crate::base::money::Money;
 use crate::base::refusal::Refusal;
 use crate::base::time::{CycleId, Period, Timestamp};
-use crate::billing::cycle::{BillHash, Posting};
-use crate::billing::kind::Cause;
+use crate::billing::invoicing::cycle::{BillHash, Posting};
+use crate::billing::invoicing::kind::Cause;
 use crate::books::action::BooksCommand;
-use crate::books::event::EventKind;
+use crate::books::notify::event::EventKind;
 use crate::placement::SlotRange;
 
 /// Commands of one entry that a leader proposes: what one step of a job may carry at once without holding up usage
@@ -116,7 +116,7 @@ pub struct Enrolment {
 /// One customer's stored cycle.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredCycle {
-    /// For [`super::history::read_record`].
+    /// For [`super::invoicing::history::read_record`].
     pub record: Vec<u8>,
     /// The archive and the body that the record names, where nothing but its page holds them.
     pub contents: Vec<Vec<u8>>,
@@ -356,7 +356,7 @@ pub enum Effect {
     AccountLeft,
     /// A caller has changed the books: a payment or a webhook may be due at once.
     BooksChanged,
-    /// Other writers may push now: see [`super::epochs`].
+    /// Other writers may push now: see [`super::metering::epochs`].
     ProducerFenced,
     /// The catalogue version is in use: keep its blob.
     CatalogueActivated { name: CatalogueName, version: u64, hash: Hash },

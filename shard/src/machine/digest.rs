@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use super::encoding::snapshot_slot::write_slot_with_checksums;
 use super::query::View;
-use super::snapshot_slot::write_slot_with_checksums;
 use crate::base::hash::Hash;
 use crate::base::id::Slot;
 

@@ -3,12 +3,12 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use super::codec::{decode_outcome, encode_commands, encode_usage_entry};
 use super::command::*;
-use super::due::DueStep;
-use super::plain_fold::DoubleFold;
+use super::encoding::codec::{decode_outcome, encode_commands, encode_usage_entry};
+use super::invoicing::due::DueStep;
+use super::plain::plain_fold::DoubleFold;
 use super::state::{MACHINE_VERSION, State};
-use super::test_shard::*;
+use super::tests::test_shard::*;
 use crate::base::refusal::Reason;
 use crate::placement::slot_of;
 use crate::usage::segment_writer::{HeadMode, Writer};

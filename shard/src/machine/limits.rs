@@ -1,9 +1,9 @@
 //! How much of each limit is used, so that nobody meets one unwarned. What a limit protects, and the way back from it,
 //! is said at its constant and in docs/reference/limits.md.
 
-use super::level_outbox::LEVEL_RECORDS_MAX;
+use super::moves::level_outbox::LEVEL_RECORDS_MAX;
+use super::moves::transfer_table::TRANSFERS_PER_SLOT_MAX;
 use super::state::{HOMES_PER_SLOT_MAX, LiveSlot, State};
-use super::transfer_table::TRANSFERS_PER_SLOT_MAX;
 use crate::usage::counter::{BUCKET_CELLS_MAX, LATE_CELLS_MAX};
 use crate::usage::deduplication::PRODUCERS_MAX;
 use crate::usage::ids::ID_BYTES;

@@ -5,10 +5,10 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::epochs::Epochs;
-use super::fold_source::{FoldContract, FoldCounter, FoldSource, NoSource};
-use super::migration_table::SlotMigrations;
-use super::roots::Root;
+use super::customers::roots::Root;
+use super::invoicing::fold_source::{FoldContract, FoldCounter, FoldSource, NoSource};
+use super::metering::epochs::Epochs;
+use super::moves::migration_table::SlotMigrations;
 use super::state::{
     Blobs, CatalogueVersion, ContractVersion, Home, Identity, MeterRow, PendingCatalogue, RootRow, SlotData, State,
     check_owned, governing, unknown_root,
@@ -20,9 +20,9 @@ use crate::base::money::{Money, Quantity, SCALE};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{CycleId, Timestamp};
 use crate::base::wide::power_of_ten;
-use crate::billing::cycle::{BillingRun, Cycles, Inputs, Status};
-use crate::billing::kind::{Cause, Kind};
-use crate::billing::year_terms::{BilledTerms, YearTerms};
+use crate::billing::annual::year_terms::{BilledTerms, YearTerms};
+use crate::billing::invoicing::cycle::{BillingRun, Cycles, Inputs, Status};
+use crate::billing::invoicing::kind::{Cause, Kind};
 use crate::contract::balance::BalanceKey;
 use crate::placement::slot_of;
 use crate::pricing::document::Aggregation;

@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 use super::*;
 use crate::base::money::{Money, checked_sum};
 use crate::base::refusal::Reason;
-use crate::billing::bill::{Line, Source};
-use crate::billing::codec::{CodecError, decode, encode};
-use crate::billing::difference::difference;
-use crate::billing::explain::explain;
-use crate::billing::view::BillView;
+use crate::billing::body::bill::{Line, Source};
+use crate::billing::body::codec::{CodecError, decode, encode};
+use crate::billing::body::explain::explain;
+use crate::billing::body::view::BillView;
+use crate::billing::invoicing::difference::difference;
 
 struct Documents {
     catalogue: CatalogueDocument,

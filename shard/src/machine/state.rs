@@ -6,15 +6,15 @@ use std::sync::{Arc, OnceLock};
 
 pub use super::command::CatalogueVersion;
 use super::command::{FileProgress, Halt, UndonePart};
-use super::epochs::Epochs;
-use super::level_outbox::LevelOutbox;
-use super::migration_table::SlotMigrations;
-use super::plain_root::{PlainRoot, Profiles};
-pub use super::root_row::{AutomaticBills, ContractVersion, RootRow, governing, newest};
-use super::roots::Roots;
-use super::timetable::Timetable;
-use super::transfer_table::Transfers;
-use super::wire_state;
+pub use super::customers::root_row::{AutomaticBills, ContractVersion, RootRow, governing, newest};
+use super::customers::roots::Roots;
+use super::encoding::wire_state;
+use super::invoicing::timetable::Timetable;
+use super::metering::epochs::Epochs;
+use super::moves::level_outbox::LevelOutbox;
+use super::moves::migration_table::SlotMigrations;
+use super::moves::transfer_table::Transfers;
+use super::plain::plain_root::{PlainRoot, Profiles};
 use crate::account::directory::{ALWAYS, Directory, Membership};
 pub use crate::base::formats::MACHINE_VERSION;
 use crate::base::hash::Hash;
@@ -22,8 +22,8 @@ use crate::base::id::{AccountId, CatalogueName, MeterId, ProducerId, ShardId, Sl
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::sorted_map::SortedMap;
 use crate::base::time::{CycleId, Timestamp};
-use crate::billing::bill::FIRST_MACHINE;
-use crate::books::slot_books::SlotBooks;
+use crate::billing::body::bill::FIRST_MACHINE;
+use crate::books::storage::slot_books::SlotBooks;
 use crate::contract::terms::Contract;
 use crate::placement::{SLOTS, SlotRange, slot_of};
 use crate::pricing::catalogue::Catalogue;
@@ -160,7 +160,7 @@ pub struct SlotData {
     pub(super) level_records: Option<Arc<LevelOutbox>>,
     /// What billing runs froze of hierarchies' counters, by root number, until its bills are agreed on.
     pub(super) frozen: Arc<BTreeMap<u32, FrozenCounters>>,
-    /// Pages of history, by cycle and then oldest first ([`super::history`]).
+    /// Pages of history, by cycle and then oldest first ([`super::invoicing::history`]).
     pub(super) pages: Arc<Vec<(CycleId, Hash)>>,
     /// How many bills each cycle gave to plain customers.
     pub(super) plain_bills: Arc<BTreeMap<CycleId, u64>>,

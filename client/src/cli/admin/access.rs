@@ -1,0 +1,311 @@
+//! `token ...`, `audit ...`, and what hands credentials to other programs: `secret`, `authority`, `env`.
+
+use std::io::{Read as _, Write as _};
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand, ValueEnum};
+use reckoner_shard::base::time::Timestamp;
+use serde_json::{Value, json};
+
+use crate::cli::output::{Out, count};
+use crate::cli::{Exit, Globals};
+use crate::client::Client;
+use crate::error::Error;
+use crate::files::input::Input;
+use crate::proto::{self, CreateTokenRequest, Grant, NewToken, Token};
+use crate::trust::audit;
+use crate::trust::secret::Secret;
+
+/// `token ...`
+#[derive(Subcommand, Clone, Debug)]
+pub enum TokenCommand {
+    /// Make a token; it is printed once
+    Create(CreateArguments),
+    /// Make a link to a customer's own page, where it reads its bills and usage
+    Link {
+        /// The customer: the root account of its hierarchy
+        #[arg(long, value_name = "ACCOUNT")]
+        customer: String,
+        /// How long the link works, 90 at most
+        #[arg(long, default_value_t = 7, value_parser = clap::value_parser!(u32).range(1..=90))]
+        days: u32,
+    },
+    /// All tokens, without their secret parts
+    List,
+    /// Make another token of the same name and rights; both work for a while
+    Rotate {
+        /// Name of the token
+        name: String,
+        /// How long the old one goes on
+        #[arg(long, default_value = "24h", value_name = "TIME")]
+        overlap: String,
+    },
+    /// End a token at once, on all nodes and open streams
+    Revoke {
+        /// Name or id of the token
+        name: String,
+    },
+    /// Who the cluster takes this command for
+    Whoami,
+}
+
+/// Arguments of `token create`. Lists take commas.
+#[derive(Args, Clone, Debug)]
+pub struct CreateArguments {
+    /// Stands in the audit log
+    name: String,
+    /// What it is for
+    #[arg(long, required = true, value_enum, value_delimiter = ',')]
+    role: Vec<RoleName>,
+    /// Only for these customers; 'acme-*' is a pattern
+    #[arg(long, value_delimiter = ',')]
+    customer: Vec<String>,
+    /// Only under these producers' names; patterns as above
+    #[arg(long, value_delimiter = ',')]
+    producer: Vec<String>,
+    /// Only for these kinds of documents: Catalogue, Hierarchy, Contract, AccountMove
+    #[arg(long, value_delimiter = ',', value_name = "KIND")]
+    document: Vec<String>,
+    /// Only from these networks, such as 10.0.0.0/8
+    #[arg(long, value_delimiter = ',')]
+    network: Vec<String>,
+    /// At most so many calls a second, on each node
+    #[arg(long, value_name = "N")]
+    calls_per_second: Option<u32>,
+    /// At most so many records a second, on each node
+    #[arg(long, value_name = "N")]
+    records_per_second: Option<u32>,
+    /// Such as 30d, 12h or never; by default never for a producer, else 90d
+    #[arg(long, value_name = "TIME")]
+    lifetime: Option<String>,
+}
+
+/// The roles, with the numbers of the contract.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum RoleName {
+    Producer = 1,
+    Reader,
+    Billing,
+    Operator,
+    Auditor,
+    Grant,
+}
+
+/// `audit ...`
+#[derive(Subcommand, Clone, Debug)]
+pub enum AuditCommand {
+    /// Print the entries that the cluster keeps, one JSON object a line
+    Export {
+        /// Only those after this number, to be appended to an earlier export
+        #[arg(long, default_value_t = 0, value_name = "N")]
+        after: u64,
+    },
+    /// Check without a server that no line of an export was changed or taken out
+    Verify {
+        /// The export; - is standard input
+        file: PathBuf,
+        /// The head of an earlier export, which this one must continue
+        #[arg(long, value_name = "HASH")]
+        from: Option<String>,
+    },
+}
+
+/// Runs `token ...`.
+pub async fn token(command: TokenCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let client = globals.connect().await?;
+    match command {
+        TokenCommand::Create(arguments) => show_new(client.create_token(request(arguments)).await?, out),
+        TokenCommand::Rotate { name, overlap } => show_new(client.rotate_token(&name, &overlap).await?, out),
+        TokenCommand::Link { customer, days } => {
+            let link = client.create_link(customer, days).await?;
+            let (url, token) = (address_of(&client).await + &link.path, link.token.unwrap_or_default());
+            match out.is_json() {
+                true => out.json(&json!({ "url": url, "token": token_json(&token) })),
+                false => out.line(&url),
+            }
+            out.next(&format!("send it to the customer; 'reckoner token revoke {}' ends it early", token.name));
+        }
+        TokenCommand::List => show(&client.list_tokens().await?, out),
+        TokenCommand::Whoami => show(client.who_am_i().await?.token.as_slice(), out),
+        TokenCommand::Revoke { name } => {
+            let revoked = client.revoke_token(&name).await?;
+            if revoked.is_empty() {
+                return Err(Error::invalid(format!("there is no token '{name}' now; see 'reckoner token list'")));
+            }
+            show(&revoked, out);
+            out.say(&format!("{} revoked", count(revoked.len(), "token")));
+        }
+    }
+    Ok(Exit::Ok)
+}
+
+fn request(arguments: CreateArguments) -> CreateTokenRequest {
+    let grant = Grant {
+        roles: arguments.role.into_iter().map(|role| role as i32).collect(),
+        customers: arguments.customer,
+        producers: arguments.producer,
+        documents: arguments.document,
+        networks: arguments.network,
+        calls_per_second: arguments.calls_per_second.unwrap_or(0),
+        records_per_second: arguments.records_per_second.unwrap_or(0),
+    };
+    let lifetime = arguments.lifetime.unwrap_or_default();
+    CreateTokenRequest { name: arguments.name, grant: Some(grant), lifetime, seed: String::new() }
+}
+
+/// A role as people write it: `billing`.
+pub fn role_name(role: proto::Role) -> String {
+    role.as_str_name().trim_start_matches("ROLE_").to_ascii_lowercase()
+}
+
+fn show_new(NewToken { text, token }: NewToken, out: &Out) {
+    let token = token.unwrap_or_default();
+    if out.is_json() {
+        return out.json(&json!({ "text": text, "token": token_json(&token) }));
+    }
+    out.line(&text);
+    let end = token.expires_at_ns.map_or("it never ends".to_owned(), |at| format!("it ends at {}", Timestamp(at)));
+    out.say(&format!("token {} is shown this once; {end}", token.name));
+    out.next("give it to its user as RECKONER_TOKEN");
+}
+
+fn token_json(token: &Token) -> Value {
+    let (grant, time) = (token.grant.clone().unwrap_or_default(), |at: Option<i64>| at.map(Timestamp));
+    json!({
+        "id": token.id,
+        "name": token.name,
+        "grant": {
+            "roles": grant.roles().map(role_name).collect::<Vec<_>>(),
+            "customers": grant.customers,
+            "producers": grant.producers,
+            "documents": grant.documents,
+            "networks": grant.networks,
+            "calls_per_second": grant.calls_per_second,
+            "records_per_second": grant.records_per_second,
+        },
+        "created_at": time(token.created_at_ns),
+        "created_by": token.created_by,
+        "expires_at": time(token.expires_at_ns),
+    })
+}
+
+fn show(tokens: &[Token], out: &Out) {
+    if out.is_json() {
+        return out.json(&json!({ "tokens": tokens.iter().map(token_json).collect::<Vec<_>>() }));
+    }
+    let row = |token: &Token| {
+        let grant = token.grant.clone().unwrap_or_default();
+        let roles: Vec<String> = grant.roles().map(role_name).collect();
+        let rates = [(grant.calls_per_second, "calls"), (grant.records_per_second, "records")];
+        let rates = rates.iter().filter(|(rate, _)| *rate > 0).map(|(rate, what)| format!("{rate} {what}/s")).collect();
+        let only = [grant.customers, grant.producers, grant.documents, grant.networks, rates].concat();
+        let end = token.expires_at_ns.map_or("never".to_owned(), |at| Timestamp(at).date().to_string());
+        vec![token.name.clone(), token.id.clone(), roles.join(" "), only.join(" "), end]
+    };
+    out.table(&["name", "id", "roles", "only", "ends"], &[], tokens.iter().map(row).collect());
+}
+
+/// Runs `audit ...`.
+pub async fn audit(command: AuditCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    match command {
+        AuditCommand::Export { after } => export(after, globals, out).await,
+        AuditCommand::Verify { file, from } => {
+            let (input, mut text) = (Input::open(&file)?, String::new());
+            input.text()?.read_to_string(&mut text).map_err(|error| input.failed(&error))?;
+            let head = audit::verify(&text, from.as_deref());
+            let head = head.map_err(|why| Error::invalid(format!("{}: {why}", input.name)))?.unwrap_or_default();
+            match out.is_json() {
+                true => out.json(&json!({ "lines": text.lines().count(), "head": head })),
+                false => out.line(&format!("{} fit; the head is {head}", count(text.lines().count(), "line"))),
+            }
+            Ok(Exit::Ok)
+        }
+    }
+}
+
+async fn export(mut after: u64, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let (client, mut exit) = (globals.connect().await?, Exit::Ok);
+    loop {
+        let page = client.audit(after).await?;
+        let Some(last) = page.lines.last() else { return Ok(exit) };
+        if after > 0 && page.first > after + 1 {
+            out.warn(&format!("entries {} to {} are no longer kept; export more often", after + 1, page.first - 1));
+            exit = Exit::Degraded;
+        }
+        writeln!(std::io::stdout(), "{}", page.lines.join("\n")).map_err(|error| Error::invalid(error.to_string()))?;
+        after = page.first + page.lines.len() as u64 - 1;
+        if after >= page.newest {
+            out.say(&format!("the head is {}, of entry {after}; keep it elsewhere", audit::link(last)));
+            return Ok(exit);
+        }
+    }
+}
+
+/// Runs `secret`. A file that the shell made for it is closed to others first.
+pub fn secret(out: &Out) -> Result<Exit, Error> {
+    let failed = |error: std::io::Error| Error::invalid(format!("the secret cannot be written: {error}"));
+    let mut file = std::fs::File::from(std::io::stdout().as_fd().try_clone_to_owned().map_err(failed)?);
+    if file.metadata().is_ok_and(|metadata| metadata.is_file()) {
+        file.set_permissions(std::fs::Permissions::from_mode(0o600)).map_err(failed)?;
+    }
+    writeln!(file, "{}", Secret::draw()).map_err(failed)?;
+    out.next("bring it to each machine, and start its node with --secret FILE");
+    Ok(Exit::Ok)
+}
+
+/// Runs `authority`.
+pub async fn authority(globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let pem = globals.connect().await?.who_am_i().await?.authority;
+    if out.is_json() {
+        out.json(&json!({ "authority": pem }));
+    }
+    out.line(pem.trim_end());
+    Ok(Exit::Ok)
+}
+
+/// Runs `console`.
+pub async fn console(globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let client = globals.connect().await?;
+    let url = format!("{}/#token={}", address_of(&client).await, own_token(&client, "console").await?);
+    match out.is_json() {
+        true => out.json(&json!({ "url": url })),
+        false => out.line(&url),
+    }
+    out.next("open it in a browser, and pass it on to nobody: it may do all that you may");
+    Ok(Exit::Ok)
+}
+
+/// The caller's token. The secret itself never leaves its file: its holder gets a token that can be revoked.
+async fn own_token(client: &Client, purpose: &str) -> Result<String, Error> {
+    if let Some(token) = client.config().credentials.token() {
+        return Ok(token.to_owned());
+    }
+    let grant = client.who_am_i().await?.token.and_then(|token| token.grant);
+    let name = format!("{purpose}-{:08x}", rand::random::<u32>());
+    Ok(client.create_token(CreateTokenRequest { name, grant, lifetime: "12h".into(), seed: String::new() }).await?.text)
+}
+
+/// Of a node that answers, without a path. Only loopback is plain.
+async fn address_of(client: &Client) -> String {
+    let address = crate::cli::connect::answering(client).await;
+    let is_here = address.parse::<std::net::SocketAddr>().is_ok_and(|address| address.ip().is_loopback());
+    format!("{}://{address}", if is_here { "http" } else { "https" })
+}
+
+/// Runs `env`.
+pub async fn env(globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let client = globals.connect().await?;
+    let (token, url) = (own_token(&client, "env").await?, address_of(&client).await);
+    let header = format!("authorization: Bearer {token}");
+    if out.is_json() {
+        out.json(&json!({ "url": url, "auth": header }));
+    }
+    let quoted = |value: &str| format!("'{}'", value.replace('\'', r"'\''"));
+    out.line(&format!("export RECKONER_URL={}\nexport RECKONER_AUTH={}", quoted(&url), quoted(&header)));
+    if url.starts_with("https") {
+        out.next("reckoner authority > ca.pem; export CURL_CA_BUNDLE=$PWD/ca.pem");
+    }
+    Ok(Exit::Ok)
+}

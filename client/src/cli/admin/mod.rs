@@ -1,0 +1,8 @@
+//! Commands for operators: access, backup, nodes and shards.
+
+pub mod access;
+pub mod backup;
+pub mod checks;
+pub mod cluster;
+pub mod nodes;
+pub mod shards;

@@ -1,0 +1,235 @@
+//! `accounts list`, `accounts show`; `accounts import` and `accounts move` have files of their own.
+
+use clap::{Args, Subcommand};
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::time::Timestamp;
+use serde::Serialize;
+
+use super::accounts_import;
+use super::accounts_move;
+use crate::cli::Exit;
+use crate::cli::Globals;
+use crate::cli::output::Out;
+use crate::error::Error;
+use crate::proto;
+
+/// Rows of one answer.
+const PAGE: u32 = 5_000;
+
+/// `accounts ...`
+#[derive(Subcommand, Clone, Debug)]
+pub enum AccountsCommand {
+    /// List the customers, or the accounts of one
+    List(ListArguments),
+    /// Show one account: its hierarchies over time, its payer, the cycles
+    Show(ShowArguments),
+    /// Create customers of one account each from a file of rows
+    Import(accounts_import::CustomerImportArguments),
+    /// Move an account to another hierarchy, from a date on
+    Move(accounts_move::MoveArguments),
+}
+
+/// Arguments of `accounts list`.
+#[derive(Args, Clone, Debug)]
+pub struct ListArguments {
+    /// A customer: list its accounts
+    #[arg(long, value_name = "ACCOUNT")]
+    pub customer: Option<AccountId>,
+}
+
+/// Arguments of `accounts show`.
+#[derive(Args, Clone, Debug)]
+pub struct ShowArguments {
+    /// The account
+    pub account: AccountId,
+}
+
+/// Runs `accounts ...`.
+pub async fn run(command: AccountsCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    match command {
+        AccountsCommand::List(arguments) => list(&arguments, globals, out).await,
+        AccountsCommand::Show(arguments) => show(&arguments, globals, out).await,
+        AccountsCommand::Import(arguments) => accounts_import::run(&arguments, globals, out).await,
+        AccountsCommand::Move(arguments) => accounts_move::run(&arguments, globals, out).await,
+    }
+}
+
+#[derive(Serialize)]
+struct HierarchyRow {
+    customer: String,
+    catalogue: String,
+    currency: String,
+    payers: u32,
+    accounts: u64,
+    slot: u32,
+    shard: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    contract: Option<String>,
+    cycles: Vec<CycleRow>,
+}
+
+#[derive(Serialize)]
+struct CycleRow {
+    cycle: String,
+    state: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    grace_until: Option<String>,
+}
+
+#[derive(Serialize)]
+struct AccountRow {
+    account: String,
+    customer: String,
+    payer: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    group: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    from: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    until: Option<String>,
+}
+
+#[derive(Serialize)]
+struct AccountsReport {
+    customers: Vec<HierarchyRow>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    accounts: Vec<AccountRow>,
+}
+
+fn hierarchy_row(hierarchy: &proto::Hierarchy) -> HierarchyRow {
+    let cycles = hierarchy.cycles.iter().map(|cycle| CycleRow {
+        cycle: cycle.cycle.clone(),
+        state: cycle.state.clone(),
+        grace_until: cycle.grace_until_ns.map(instant),
+    });
+    HierarchyRow {
+        customer: hierarchy.customer.clone(),
+        catalogue: hierarchy.catalogue.clone(),
+        currency: hierarchy.currency.clone(),
+        payers: hierarchy.payers,
+        accounts: hierarchy.accounts,
+        slot: hierarchy.slot,
+        shard: hierarchy.shard,
+        contract: hierarchy.contract.as_ref().map(|contract| format!("version {}", contract.version)),
+        cycles: cycles.collect(),
+    }
+}
+
+fn account_row(customer: &str, account: &proto::Account) -> AccountRow {
+    AccountRow {
+        account: account.id.clone(),
+        customer: customer.to_owned(),
+        payer: account.payer.clone(),
+        group: account.group.clone(),
+        from: account.from_ns.map(instant),
+        until: account.until_ns.map(instant),
+    }
+}
+
+fn instant(ns: i64) -> String {
+    Timestamp(ns).to_string()
+}
+
+async fn list(arguments: &ListArguments, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let client = globals.connect().await?;
+    let customer = arguments.customer.as_ref().map(ToString::to_string).unwrap_or_default();
+    let mut listed = AccountsReport { customers: Vec::new(), accounts: Vec::new() };
+    let mut request = proto::ListAccountsRequest {
+        customer: customer.clone(),
+        page_size: PAGE,
+        page_token: String::new(),
+        freshness: None,
+    };
+    loop {
+        let reply = client.list_accounts(request.clone()).await?;
+        // With a root named, each page repeats the one hierarchy.
+        if customer.is_empty() || listed.customers.is_empty() {
+            listed.customers.extend(reply.customers.iter().map(hierarchy_row));
+        }
+        listed.accounts.extend(reply.accounts.iter().map(|account| account_row(&customer, account)));
+        if reply.next_page_token.is_empty() {
+            break;
+        }
+        request.page_token = reply.next_page_token;
+    }
+
+    // Programs get all of it; people get a table and the next step.
+    if out.is_json() {
+        out.json(&listed);
+        return Ok(Exit::Ok);
+    }
+    if customer.is_empty() {
+        if listed.customers.is_empty() {
+            out.say("there is no customer yet");
+            out.next("reckoner apply -f catalogue.yaml hierarchy.yaml");
+            return Ok(Exit::Ok);
+        }
+        let first = listed.customers[0].customer.clone();
+        show_hierarchies(listed.customers, out);
+        out.next(&format!("reckoner accounts list --customer {first}"));
+    } else {
+        show_accounts(listed.accounts, out);
+        out.next(&format!("reckoner usage get --customer {customer}"));
+    }
+    Ok(Exit::Ok)
+}
+
+fn show_hierarchies(customers: Vec<HierarchyRow>, out: &Out) {
+    let rows = customers.into_iter().map(|row| {
+        let cycles: Vec<String> = row.cycles.iter().map(|cycle| format!("{} {}", cycle.cycle, cycle.state)).collect();
+        vec![
+            row.customer,
+            row.catalogue,
+            row.currency,
+            row.payers.to_string(),
+            row.accounts.to_string(),
+            row.shard.to_string(),
+            row.contract.unwrap_or_default(),
+            cycles.join(", "),
+        ]
+    });
+    let header = ["customer", "catalogue", "currency", "payers", "accounts", "shard", "contract", "cycles"];
+    out.table(&header, &[3, 4, 5], rows.collect());
+}
+
+fn show_accounts(accounts: Vec<AccountRow>, out: &Out) {
+    let rows = accounts.into_iter().map(|row| {
+        let open = "-".to_owned();
+        vec![
+            row.account,
+            row.customer,
+            row.payer,
+            row.group,
+            row.from.unwrap_or_else(|| open.clone()),
+            row.until.unwrap_or(open),
+        ]
+    });
+    out.table(&["account", "customer", "payer", "group", "from", "until"], &[], rows.collect());
+}
+
+async fn show(arguments: &ShowArguments, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let client = globals.connect().await?;
+    let reply = client.show_account(&arguments.account).await?;
+    let mut listed = AccountsReport { customers: Vec::new(), accounts: Vec::new() };
+    for membership in &reply.memberships {
+        let Some(hierarchy) = &membership.hierarchy else { continue };
+        if !listed.customers.iter().any(|row| row.customer == hierarchy.customer) {
+            listed.customers.push(hierarchy_row(hierarchy));
+        }
+        if let Some(account) = &membership.account {
+            listed.accounts.push(account_row(&hierarchy.customer, account));
+        }
+    }
+    if out.is_json() {
+        out.json(&listed);
+        return Ok(Exit::Ok);
+    }
+    let customer = listed.customers.first().map(|row| row.customer.clone());
+    show_accounts(listed.accounts, out);
+    out.line("");
+    show_hierarchies(listed.customers, out);
+    if let Some(customer) = customer {
+        out.next(&format!("reckoner usage get --customer {customer} --account {}", arguments.account));
+    }
+    Ok(Exit::Ok)
+}

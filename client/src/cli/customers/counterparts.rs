@@ -1,0 +1,98 @@
+//! Contracts in files whose hierarchy or price list is in the cluster alone: what of them matches nothing there. Where
+//! the files have both, it was told when they were read.
+
+use std::collections::BTreeMap;
+
+use reckoner_shard::account::document::HierarchyDocument;
+use reckoner_shard::account::tree::Hierarchy;
+use reckoner_shard::base::refusal::Reason;
+use reckoner_shard::base::time::{CycleId, Timestamp};
+use reckoner_shard::pricing::catalogue::Catalogue;
+
+use crate::cli::output::Out;
+use crate::client::Client;
+use crate::error::Error;
+use crate::files::documents::{Document, SourceDocument, check};
+use crate::files::finding::Finding;
+
+/// Joins plans and catalogues with what the cluster has of them, and shows what is found beside the `told` findings.
+pub(in crate::cli) async fn complete(
+    documents: &mut Vec<SourceDocument>,
+    told: &[Finding],
+    client: &Client,
+    out: &Out,
+) -> Result<(), Error> {
+    if client.complete_plans(documents, this_month()).await? {
+        let mut findings = check(documents);
+        findings.retain(|own| own.is_error() || told.is_empty());
+        out.findings(&findings);
+        if findings.iter().any(Finding::is_error) {
+            return Err(Error::invalid("the plans and their catalogue do not fit each other; nothing was applied"));
+        }
+    }
+    out.findings(&warnings(documents, client).await?);
+    Ok(())
+}
+
+/// By the clock of this machine, which only chooses among cycles that the cluster checks.
+pub(super) fn this_month() -> CycleId {
+    Timestamp(i64::try_from(jiff::Timestamp::now().as_nanosecond()).unwrap_or_default()).cycle()
+}
+
+/// Warnings alone: what is refused is for the cluster to say.
+async fn warnings(documents: &[SourceDocument], client: &Client) -> Result<Vec<Finding>, Error> {
+    let (mut hierarchies, mut catalogues, mut findings) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
+    for placed in documents {
+        match &placed.document {
+            Document::Hierarchy(document) if document.partial => {}
+            Document::Hierarchy(document) => drop(hierarchies.insert(&document.root, document)),
+            Document::Catalogue(document) => drop(catalogues.insert(document.name.clone(), None)),
+            Document::Contract(_) | Document::Plan(_) => {}
+        }
+    }
+
+    for placed in documents {
+        let Document::Contract(contract) = &placed.document else { continue };
+        let of_files = hierarchies.get(&contract.root).map(|document| Hierarchy::create(document));
+        let hierarchy = match &of_files {
+            Some(hierarchy) if catalogues.get(&hierarchy.catalogue).is_some_and(Option::is_none) => continue,
+            Some(hierarchy) => hierarchy.clone(),
+            None => {
+                let Some(reply) = found(client.documents(&contract.root, None).await)? else { continue };
+                Hierarchy::create(&HierarchyDocument::from_json(&reply.hierarchy).map_err(unreadable)?)
+            }
+        };
+        let name = &hierarchy.catalogue;
+        if !catalogues.get(name).is_some_and(Option::is_some) {
+            let newest = client.newest_catalogue(name).await?;
+            catalogues.insert(name.clone(), newest.and_then(|document| Catalogue::read(&document).ok()));
+        }
+        let catalogue = catalogues.get(name).and_then(Option::as_ref);
+
+        let told = contract.check(None, of_files.as_ref());
+        let problems = contract.check(catalogue, Some(&hierarchy)).into_iter();
+        let news = problems.filter(|problem| !problem.is_error() && !told.contains(problem));
+        findings.extend(news.map(|problem| placed.finding(&problem)));
+    }
+    Ok(findings)
+}
+
+/// An answer, or nothing where the cluster does not know what was asked for.
+pub(in crate::cli) fn found<T>(reply: Result<T, Error>) -> Result<Option<T>, Error> {
+    match reply {
+        Ok(reply) => Ok(Some(reply)),
+        Err(error)
+            if matches!(
+                error.reason(),
+                Some(Reason::UnknownCustomer | Reason::UnknownCatalogue | Reason::NotFound)
+            ) =>
+        {
+            Ok(None)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+fn unreadable(error: serde_json::Error) -> Error {
+    Error::invalid(format!("the cluster's document cannot be read: {error}"))
+}

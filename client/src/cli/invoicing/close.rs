@@ -1,0 +1,303 @@
+//! `cycles close`, `bills issue` and `bills refund`: what makes bills, and what came of it.
+
+use std::time::Duration;
+
+use clap::{ArgGroup, Args, Subcommand};
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::money::Money;
+use reckoner_shard::base::time::{CycleId, Timestamp};
+use serde::Serialize;
+
+use super::summary::{SummaryRow, show_summaries, summary};
+use crate::cli::output::Out;
+use crate::cli::{Exit, Globals};
+use crate::client::Client;
+use crate::error::Error;
+use crate::proto;
+
+/// `cycles ...`
+#[derive(Subcommand, Clone, Debug)]
+pub enum CyclesCommand {
+    /// Close a cycle: cut it, compute and issue its bills
+    Close(CloseArguments),
+}
+
+/// Arguments of `cycles close`.
+#[derive(Args, Clone, Debug)]
+#[command(group = ArgGroup::new("whose").required(true))]
+pub struct CloseArguments {
+    /// The customer: the root account of its hierarchy
+    #[arg(long, value_name = "ACCOUNT", group = "whose")]
+    pub customer: Option<AccountId>,
+    /// All customers; waits for the last bill, is safe to repeat and goes on where it stopped
+    #[arg(long, group = "whose")]
+    pub all: bool,
+    /// Cycle, like 2024-09
+    #[arg(long)]
+    pub cycle: CycleId,
+}
+
+/// Arguments of `bills issue`.
+#[derive(Args, Clone, Debug)]
+pub struct IssueArguments {
+    /// The customer: the root account of its hierarchy
+    #[arg(long, value_name = "ACCOUNT")]
+    pub customer: AccountId,
+    /// Cycle, like 2024-09: the one that is open, or a closed one with late usage
+    #[arg(long)]
+    pub cycle: CycleId,
+}
+
+/// Arguments of `bills refund`.
+#[derive(Args, Clone, Debug)]
+pub struct RefundArguments {
+    /// The customer: the root account of its hierarchy
+    #[arg(long, value_name = "ACCOUNT")]
+    pub customer: AccountId,
+    /// Number of the bill, like acme-0001
+    #[arg(long, value_name = "NUMBER")]
+    pub bill: String,
+    /// What to pay back, in the bill's currency; what the bill does not leave is not paid back
+    #[arg(long, value_name = "DECIMAL")]
+    pub amount: Money,
+    /// Why, for people
+    #[arg(long, value_name = "TEXT")]
+    pub reason: String,
+    /// Names the refund: the same again pays nothing twice; default: the reason
+    #[arg(long, value_name = "NAME", default_value = "")]
+    pub reference: String,
+}
+
+#[derive(Serialize)]
+struct RefundReport {
+    customer: String,
+    bill: String,
+    state: String,
+    /// The document; none where nothing of the bill is left.
+    bills: Vec<SummaryRow>,
+}
+
+#[derive(Serialize)]
+struct CloseReport {
+    customer: String,
+    cycle: CycleId,
+    state: String,
+    bills: Vec<SummaryRow>,
+    /// End of the grace that this close cut short.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ended_grace: Option<String>,
+}
+
+pub async fn run(command: CyclesCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let CyclesCommand::Close(CloseArguments { customer, cycle, .. }) = command;
+    let client = globals.connect().await?;
+    match &customer {
+        Some(customer) => close(customer, cycle, &client, out).await,
+        None => close_all(cycle, &client, out).await,
+    }
+}
+
+async fn close(customer: &AccountId, cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, Error> {
+    let reply = client.close(customer, cycle).await?;
+    let ended_grace = reply.grace_until_ns.map(|ns| Timestamp(ns).to_string());
+    if out.is_json() {
+        let bills = reply.bills.iter().map(summary).collect();
+        out.json(&CloseReport {
+            customer: customer.to_string(),
+            cycle,
+            state: reply.state.clone(),
+            bills,
+            ended_grace,
+        });
+    } else {
+        if !reply.bills.is_empty() {
+            show_summaries(&reply.bills, out);
+        }
+        if let Some(until) = ended_grace {
+            out.say(&format!(
+                "grace until {until} was ended by this close; later usage of {cycle} becomes corrections"
+            ));
+        }
+    }
+    if reply.state == "issued" && reply.bills.is_empty() {
+        out.say(&format!("{cycle} is closed; nothing was left to bill to {customer}, so this close made no bill"));
+        out.next(&format!("reckoner bills list --customer {customer}"));
+        return Ok(Exit::Ok);
+    }
+    if reply.state == "issued" {
+        out.next(&format!("reckoner bills show --customer {customer} --cycle {cycle}"));
+        return Ok(Exit::Ok);
+    }
+    out.say(&format!("the cycle is {}: its bills are being computed", reply.state));
+    out.next("give the same command again; it goes on and changes nothing that is done");
+    Ok(Exit::Unavailable)
+}
+
+pub async fn issue(arguments: &IssueArguments, client: &Client, out: &Out) -> Result<Exit, Error> {
+    let IssueArguments { customer, cycle } = arguments;
+    let reply = client.issue(customer, *cycle).await?;
+    if out.is_json() {
+        let bills = reply.bills.iter().map(summary).collect();
+        let (customer, state) = (customer.to_string(), reply.state.clone());
+        out.json(&CloseReport { customer, cycle: *cycle, state, bills, ended_grace: None });
+    } else if !reply.bills.is_empty() {
+        show_summaries(&reply.bills, out);
+    }
+    match (reply.state.as_str(), reply.bills.first()) {
+        ("issued", Some(bill)) => {
+            out.next(&format!("reckoner bills explain --customer {customer} --cycle {cycle} --bill {}", bill.number));
+            Ok(Exit::Ok)
+        }
+        ("issued", None) => {
+            out.say(&format!("nothing more is due of {customer} for {cycle}; bills show names usage without a charge"));
+            Ok(Exit::Ok)
+        }
+        (state, _) => {
+            out.say(&format!("the bills are {state}: they are being computed"));
+            out.next("give the same command again; it goes on and bills nothing twice");
+            Ok(Exit::Unavailable)
+        }
+    }
+}
+
+pub async fn refund(arguments: &RefundArguments, client: &Client, out: &Out) -> Result<Exit, Error> {
+    let RefundArguments { customer, bill, amount, reason, reference } = arguments;
+    let request = proto::RefundRequest {
+        customer: customer.to_string(),
+        number: bill.clone(),
+        amount: amount.to_string(),
+        reason: reason.clone(),
+        reference: reference.clone(),
+    };
+    let reply = client.refund(customer, request).await?;
+    if out.is_json() {
+        let bills = reply.bills.iter().map(summary).collect();
+        out.json(&RefundReport {
+            customer: customer.to_string(),
+            bill: bill.clone(),
+            state: reply.state.clone(),
+            bills,
+        });
+    } else if !reply.bills.is_empty() {
+        show_summaries(&reply.bills, out);
+    }
+    match (reply.state.as_str(), reply.bills.first()) {
+        ("issued", Some(made)) => {
+            let (cycle, number) = (&made.cycle, &made.number);
+            if let Some(paid) = made.payable.strip_prefix('-').filter(|paid| paid.parse() != Ok(*amount)) {
+                out.warn(&format!("{amount} were asked for, but only {paid} {} were left to pay back", made.currency));
+            }
+            out.next(&format!("reckoner bills explain --customer {customer} --cycle {cycle} --bill {number}"));
+            Ok(Exit::Ok)
+        }
+        ("issued", None) => {
+            out.say(&format!("nothing of {bill} is left to be paid back"));
+            Ok(Exit::Failed)
+        }
+        _ => {
+            out.say("the refund is being made");
+            out.next("give the same command again; it goes on and pays nothing twice");
+            Ok(Exit::Unavailable)
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct ClosedAll {
+    cycle: CycleId,
+    customers: u64,
+    issued: u64,
+    bills: u64,
+    left: Vec<LeftRow>,
+    done: bool,
+}
+
+#[derive(Serialize)]
+struct LeftRow {
+    #[serde(skip_serializing_if = "String::is_empty")]
+    customer: String,
+    customers: u64,
+    reason: String,
+    detail: String,
+}
+
+/// How often a bill run is taken up again without a new bill between.
+const TRIES_MAX: u32 = 5;
+const TRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Whether asking again cannot help: the call itself was refused.
+fn is_final(status: &tonic::Status) -> bool {
+    use tonic::Code;
+    let refusals = [Code::InvalidArgument, Code::FailedPrecondition, Code::NotFound, Code::Unimplemented];
+    refusals.contains(&status.code()) || matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied)
+}
+
+async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, Error> {
+    let mut progress = client.close_all(cycle).await?;
+    let bar = out.progress(0, "customers");
+
+    // A broken stream is reopened a limited number of times; any progress resets that count.
+    let mut last = proto::CloseProgress::default();
+    let mut broken = None;
+    let mut tries = 0;
+    while !last.done && broken.is_none() {
+        match progress.message().await {
+            Ok(Some(message)) => {
+                bar.set_length(message.customers);
+                bar.set_position(message.issued);
+                tries = if message.issued > last.issued { 0 } else { tries };
+                last = message;
+            }
+            Ok(None) => break,
+            // The node that told it may be gone; another one goes on.
+            Err(status) if tries < TRIES_MAX && !is_final(&status) => {
+                tries += 1;
+                tokio::time::sleep(TRY_INTERVAL).await;
+                match client.close_all(cycle).await {
+                    Ok(reopened) => progress = reopened,
+                    Err(error) => broken = Some(error),
+                }
+            }
+            Err(status) => broken = Some(Error::from_status(&status)),
+        }
+    }
+    bar.finish_and_clear();
+
+    // The last progress message is reported even if the stream broke.
+    let left = last.left.iter().map(|left| {
+        let (reason, detail) = match &left.refusal {
+            Some(refusal) => (refusal.reason.clone(), refusal.detail.clone()),
+            None => Default::default(),
+        };
+        LeftRow { customer: left.customer.clone(), customers: left.customers, reason, detail }
+    });
+    let left: Vec<LeftRow> = left.collect();
+    // Whoever is left when a run breaks off was mostly just under way.
+    for row in left.iter().filter(|_| broken.is_none()) {
+        let who = if row.customer.is_empty() {
+            crate::cli::output::count(row.customers as usize, "customer")
+        } else {
+            row.customer.clone()
+        };
+        out.warn(&format!("{who}: {}: {}", row.reason, row.detail));
+    }
+    let (customers, issued, bills, done) = (last.customers, last.issued, last.bills, last.done);
+    if out.is_json() {
+        out.json(&ClosedAll { cycle, customers, issued, bills, left, done });
+    } else {
+        out.line(&format!("{cycle}: {issued} of {customers} customers issued, {bills} bills"));
+    }
+
+    // The command succeeds only if the bills of every hierarchy are issued.
+    match broken {
+        Some(error) => {
+            out.next("give the same command again; it goes on where it stopped");
+            Err(error)
+        }
+        None if issued == customers && done => Ok(Exit::Ok),
+        None => {
+            out.next("give the same command again once what is named above is settled");
+            Ok(Exit::Failed)
+        }
+    }
+}

@@ -1,0 +1,13 @@
+//! Commands that close cycles, and show, verify, export and simulate bills.
+
+pub mod against;
+pub mod bill_table;
+pub mod bills;
+pub mod close;
+pub mod export;
+mod invoice;
+mod payer;
+pub mod printed;
+pub mod simulate;
+mod summary;
+pub mod verify;

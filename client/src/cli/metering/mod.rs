@@ -1,0 +1,7 @@
+//! Commands that push and query usage.
+
+pub(super) mod problems;
+pub mod push;
+pub mod push_arguments;
+mod survey;
+pub mod usage;

@@ -1,0 +1,12 @@
+//! Commands for payers, payments, bank files, events and the journal.
+
+pub mod bank;
+pub mod endpoints;
+pub mod events;
+pub mod instruments;
+pub mod journal;
+pub mod payer_books;
+mod payers_import;
+pub mod payments;
+pub mod signals;
+pub mod work;

@@ -1,0 +1,245 @@
+//! `payers`: what a payer owes and has paid, and what a person decides about it. The verbs that move its money are in
+//! `payments`, and show the books as this file does.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use reckoner_shard::base::id::AccountId;
+
+use super::payers_import;
+use crate::cli::Exit;
+use crate::cli::Globals;
+use crate::cli::output::Out;
+use crate::error::Error;
+use crate::proto::{
+    Balance, Hold, Instrument, Item, ItemsRequest, ListPayersRequest, Payer, PayerPartRequest, PayerReply, Payment,
+    PutHoldRequest, SetPayerRequest,
+};
+
+/// The latest payments that are shown although they have ended.
+const RECENT_PAYMENTS: usize = 5;
+
+/// The states in which a payment has ended.
+const END_STATES: [&str; 5] = ["paid", "dropped", "received", "refused", "returned"];
+
+/// The verbs of `payers`.
+#[derive(Subcommand, Clone, Debug)]
+pub enum PayersCommand {
+    /// Show what is open, what was paid and what comes next
+    Show {
+        /// The customer: the root account of its hierarchy
+        #[arg(long, value_name = "ACCOUNT")]
+        customer: AccountId,
+        /// Only this payer
+        #[arg(long, value_name = "ACCOUNT")]
+        payer: Option<AccountId>,
+        /// Also settled items and all payments
+        #[arg(long)]
+        all: bool,
+    },
+    /// Give a payer other terms, or take a step that its terms leave to a person
+    Set {
+        #[command(flatten)]
+        whose: PayerArguments,
+        /// The name of terms in its catalogue
+        #[arg(long, value_name = "NAME", required_unless_present = "step")]
+        terms: Option<String>,
+        /// The next step of collection
+        #[arg(long, value_name = "NAME")]
+        step: Option<String>,
+    },
+    /// Stop collection and steps for a while
+    Hold {
+        /// A name for the hold
+        name: String,
+        #[command(flatten)]
+        whose: PayerArguments,
+        /// Why
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+        /// The first day on which it no longer holds, at most 90 days ahead
+        #[arg(long, value_name = "DAY")]
+        until: String,
+    },
+    /// End a hold before its day
+    Release {
+        /// The name of the hold
+        name: String,
+        #[command(flatten)]
+        whose: PayerArguments,
+    },
+    /// Write off what is open of some items
+    WriteOff(ItemArguments),
+    /// Decide that contested items are owed, so that they are collected again
+    Uphold(ItemArguments),
+    /// Take over open items, free money and instruments from another system
+    Import {
+        /// CSV with customer, payer, name, and amount, currency, due or kind, token, iban, holder, mandate, signed
+        #[arg(short, long, value_name = "FILE")]
+        file: PathBuf,
+    },
+}
+
+/// Whose books a verb changes.
+#[derive(Args, Clone, Debug)]
+pub struct PayerArguments {
+    /// The customer: the root account of its hierarchy
+    #[arg(long, value_name = "ACCOUNT")]
+    pub customer: AccountId,
+    /// The payer; by default the customer itself
+    #[arg(long, value_name = "ACCOUNT")]
+    pub payer: Option<AccountId>,
+}
+
+/// Some items of a payer.
+#[derive(Args, Clone, Debug)]
+pub struct ItemArguments {
+    /// The items, such as acme-0007
+    #[arg(required = true, value_name = "ITEM")]
+    items: Vec<String>,
+    #[command(flatten)]
+    whose: PayerArguments,
+}
+
+impl PayerArguments {
+    /// Customer and payer as requests have them.
+    pub fn names(self) -> (String, String) {
+        (self.customer.to_string(), self.payer.map(|payer| payer.to_string()).unwrap_or_default())
+    }
+
+    /// The request for the instrument or hold of that name.
+    pub fn part(self, name: String) -> PayerPartRequest {
+        let (customer, payer) = self.names();
+        PayerPartRequest { customer, payer, name }
+    }
+}
+
+impl From<ItemArguments> for ItemsRequest {
+    fn from(ItemArguments { items, whose }: ItemArguments) -> ItemsRequest {
+        let (customer, payer) = whose.names();
+        ItemsRequest { customer, payer, items }
+    }
+}
+
+/// Runs a verb of `payers`.
+pub async fn run(command: PayersCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let (client, text) = (globals.connect().await?, Option::<String>::unwrap_or_default);
+    let reply = match command {
+        PayersCommand::Import { file } => return payers_import::run(&file, &client, out).await,
+        PayersCommand::Show { customer, payer, all } => {
+            let (customer, payer) = PayerArguments { customer, payer }.names();
+            let request = ListPayersRequest { customer: customer.clone(), payer, freshness: None };
+            let reply = client.list_payers(request).await?;
+            match (out.is_json(), reply.payers.is_empty()) {
+                (true, _) => out.json(&reply),
+                (false, true) => out.say(&format!("nothing is booked for {customer}")),
+                (false, false) => show_books(reply.payers, all, out),
+            }
+            return Ok(Exit::Ok);
+        }
+        PayersCommand::Set { whose, terms, step } => {
+            let (customer, payer) = whose.names();
+            client.set_payer(SetPayerRequest { customer, payer, terms: text(terms), step: text(step) }).await?
+        }
+        PayersCommand::Hold { name, whose, reason, until } => {
+            let (customer, payer) = whose.names();
+            client.put_hold(PutHoldRequest { customer, payer, name, reason, until }).await?
+        }
+        PayersCommand::Release { name, whose } => client.remove_hold(whose.part(name)).await?,
+        PayersCommand::WriteOff(items) => client.write_off(items.into()).await?,
+        PayersCommand::Uphold(items) => client.uphold(items.into()).await?,
+    };
+    show_change(reply, out);
+    Ok(Exit::Ok)
+}
+
+/// Tells whether a payer has changed, and its balances now.
+pub fn show_change(reply: PayerReply, out: &Out) {
+    if out.is_json() {
+        return out.json(&reply);
+    }
+    let payer = reply.payer.unwrap_or_default();
+    out.line(&format!("{}: {}", payer.payer, reply.verdict));
+    balances(payer.balances, out);
+    payments(payer.payments.iter().filter(|own| !END_STATES.contains(&own.state.as_str())), out);
+}
+
+fn payments<'p>(all: impl Iterator<Item = &'p Payment>, out: &Out) {
+    let row = |own: &Payment| {
+        vec![own.id.clone(), own.day.clone(), signed_amount(own), full_state(own), own.covers.join(" ")]
+    };
+    section(&["payment", "day", "amount", "state", "for"], &[2], all.map(row), out);
+}
+
+/// A payment's amount with its currency; money that goes is below zero.
+pub fn signed_amount(payment: &Payment) -> String {
+    format!("{}{} {}", if payment.direction == "out" { "-" } else { "" }, payment.amount, payment.currency)
+}
+
+/// A payment's state with the code of a refusal and the state of a dispute.
+pub fn full_state(payment: &Payment) -> String {
+    let why = if payment.code.is_empty() { &payment.class } else { &payment.code };
+    let state = format!("{} {why}", payment.state).trim_end().to_owned();
+    if payment.dispute.is_empty() { state } else { format!("{state}, dispute {}", payment.dispute) }
+}
+
+fn show_books(payers: Vec<Payer>, all: bool, out: &Out) {
+    for (at, payer) in payers.into_iter().enumerate() {
+        if at > 0 {
+            out.line("");
+        }
+        out.line(&heading(&payer));
+        balances(payer.balances, out);
+
+        let items = payer.items.into_iter().filter(|item| all || !matches!(&*item.state, "settled" | "written_off"));
+        let row = |Item { name, kind, currency, amount, open, due, state, .. }| {
+            vec![name, kind, format!("{amount} {currency}"), open, due, state]
+        };
+        section(&["item", "kind", "amount", "open", "due", "state"], &[2, 3], items.map(row), out);
+
+        let recent = if all { 0 } else { payer.payments.len().saturating_sub(RECENT_PAYMENTS) };
+        let shown = payer.payments.iter().enumerate();
+        payments(
+            shown.filter(|(at, own)| *at >= recent || !END_STATES.contains(&own.state.as_str())).map(|own| own.1),
+            out,
+        );
+
+        let row = |Instrument { name, kind, state, iban, holder, mandate, .. }| {
+            vec![name, kind, state, iban, holder, mandate]
+        };
+        let instruments = payer.instruments.into_iter().map(row);
+        section(&["instrument", "kind", "state", "iban", "holder", "mandate"], &[], instruments, out);
+
+        let row = |Hold { name, by, reason, until }| vec![name, until, by, reason];
+        section(&["hold", "until", "by", "reason"], &[], payer.holds.into_iter().map(row), out);
+    }
+}
+
+fn heading(Payer { payer, terms, step, next_step, next_step_on, .. }: &Payer) -> String {
+    match (terms.is_empty(), next_step.is_empty()) {
+        (true, _) => format!("{payer}: it has no terms, so nothing is collected by itself"),
+        (false, true) => format!("{payer}: terms {terms}, step {step}"),
+        (false, false) => format!("{payer}: terms {terms}, step {step}, then {next_step} on {next_step_on}"),
+    }
+}
+
+fn balances(balances: Vec<Balance>, out: &Out) {
+    let row = |Balance { currency, balance, overdue, free, reserved, next_payment_on }| {
+        vec![currency, balance, overdue, free, reserved, next_payment_on]
+    };
+    section(
+        &["currency", "balance", "overdue", "free", "reserved", "next payment"],
+        &[1, 2, 3, 4],
+        balances.into_iter().map(row),
+        out,
+    );
+}
+
+/// A table after an empty line; nothing where it has no row.
+fn section(header: &[&str], right: &[usize], rows: impl Iterator<Item = Vec<String>>, out: &Out) {
+    let rows: Vec<Vec<String>> = rows.collect();
+    if !rows.is_empty() {
+        out.line("");
+        out.folded_table(header, right, rows);
+    }
+}

@@ -1,0 +1,136 @@
+//! `payers import`: open items, free money and instruments of another system, from a CSV file.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use futures::{StreamExt as _, TryStreamExt as _};
+use parking_lot::Mutex;
+use reckoner_shard::base::refusal::Reason;
+use serde::{Deserialize, Serialize};
+
+use crate::cli::Exit;
+use crate::cli::customers::accounts_import::{RefusedRow, csv_lines};
+use crate::cli::output::{Out, count};
+use crate::client::Client;
+use crate::error::Error;
+use crate::files::input::Input;
+use crate::proto::{PutInstrumentRequest, PutOpeningRequest};
+
+/// The columns that a file may have.
+const COLUMNS: [&str; 12] =
+    ["customer", "payer", "name", "amount", "currency", "due", "kind", "token", "iban", "holder", "mandate", "signed"];
+
+/// Customers whose rows are sent at once. Those of one go in the file's order, in which its instruments are tried.
+const CUSTOMERS_AT_ONCE: usize = 64;
+
+/// One row of the file: an opening, an instrument, or both.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Row {
+    customer: String,
+    payer: String,
+    name: String,
+    amount: String,
+    currency: String,
+    due: String,
+    kind: String,
+    token: String,
+    iban: String,
+    holder: String,
+    mandate: String,
+    signed: String,
+}
+
+/// What `payers import -o json` prints.
+#[derive(Default, Serialize)]
+struct ImportReport {
+    changed: usize,
+    same: usize,
+    refused: Vec<RefusedRow>,
+}
+
+/// Runs `payers import`.
+pub async fn run(file: &Path, client: &Client, out: &Out) -> Result<Exit, Error> {
+    let (input, mut report) = (Input::open(file)?, ImportReport::default());
+    let mut customers: BTreeMap<String, Vec<(u64, Row)>> = BTreeMap::new();
+    for (line, row) in csv_lines::<Row>(&input, &COLUMNS)? {
+        match row {
+            Ok(row) => customers.entry(row.customer.clone()).or_default().push((line, row)),
+            Err(why) => report.add(line, String::new(), Err(Error::invalid(why)))?,
+        }
+    }
+
+    let (bar, report) =
+        (out.progress(customers.values().map(Vec::len).sum::<usize>() as u64, "rows"), Mutex::new(report));
+    let sends = futures::stream::iter(customers).map(|(customer, rows)| {
+        let (bar, report) = (&bar, &report);
+        async move {
+            for (line, row) in rows {
+                let outcome = send(client, row).await;
+                report.lock().add(line, customer.clone(), outcome)?;
+                bar.inc(1);
+            }
+            Ok::<(), Error>(())
+        }
+    });
+    let sent = sends.buffer_unordered(CUSTOMERS_AT_ONCE).try_collect::<()>().await;
+    bar.finish_and_clear();
+
+    // What was done is told also where the import broke off.
+    let mut report = report.into_inner();
+    report.refused.sort_by_key(|row| row.line);
+    show(&report, &input.name, out);
+    if sent.is_err() || !report.refused.is_empty() {
+        out.next("mend what is named and give the same command again; it books nothing twice");
+    }
+    sent.map(|()| if report.refused.is_empty() { Exit::Ok } else { Exit::Failed })
+}
+
+impl ImportReport {
+    /// Counts a row. Only a cluster that does not answer ends the import.
+    fn add(&mut self, line: u64, customer: String, outcome: Result<bool, Error>) -> Result<(), Error> {
+        let mut refuse =
+            |reason, detail| self.refused.push(RefusedRow { line, customer: customer.clone(), reason, detail });
+        match outcome {
+            Ok(true) => self.changed += 1,
+            Ok(false) => self.same += 1,
+            Err(Error::Refused { code, detail }) => refuse(code, detail),
+            Err(Error::Invalid { message }) => refuse(Reason::InvalidValue.code(), message),
+            Err(error @ Error::Unavailable { .. }) => return Err(error),
+        }
+        Ok(())
+    }
+}
+
+/// Whether the row has changed anything.
+async fn send(client: &Client, row: Row) -> Result<bool, Error> {
+    let Row { customer, payer, name, amount, currency, due, kind, token, iban, holder, mandate, signed } = row;
+    let is_instrument = [&kind, &token, &iban, &mandate].iter().any(|cell| !cell.is_empty());
+    let is_opening = !amount.is_empty() || !due.is_empty();
+    if !is_instrument && !is_opening {
+        return Err(Error::invalid("the row has neither the amount of an item nor the kind of an instrument"));
+    }
+
+    let mut changed = false;
+    if is_instrument {
+        let (customer, payer, name) = (customer.clone(), payer.clone(), name.clone());
+        let request = PutInstrumentRequest { customer, payer, name, kind, token, iban, holder, mandate, signed };
+        changed |= client.put_instrument(request).await?.verdict != "same";
+    }
+    if is_opening {
+        let request = PutOpeningRequest { customer, payer, name, amount, currency, due };
+        changed |= client.put_opening(request).await?.verdict != "same";
+    }
+    Ok(changed)
+}
+
+fn show(report: &ImportReport, file: &str, out: &Out) {
+    if out.is_json() {
+        return out.json(report);
+    }
+    let ImportReport { changed, same, refused } = report;
+    for RefusedRow { line, reason, detail, .. } in refused {
+        out.warn(&format!("{file}:{line}: {reason}: {detail}"));
+    }
+    out.line(&format!("{} taken over, {same} the same, {} refused", count(*changed, "row"), refused.len()));
+}

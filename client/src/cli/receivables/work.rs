@@ -1,0 +1,31 @@
+//! `work`: everything about payments and events that only a person can do.
+
+use clap::Subcommand;
+use serde_json::json;
+
+use crate::cli::output::Out;
+use crate::cli::{Exit, Globals};
+use crate::error::Error;
+use crate::proto::Task;
+
+/// The verbs of `work`.
+#[derive(Subcommand, Clone, Debug)]
+pub enum WorkCommand {
+    /// List what needs a person, and what to do about it
+    List,
+}
+
+/// Runs a verb of `work`.
+pub async fn run(WorkCommand::List: WorkCommand, globals: &Globals, out: &Out) -> Result<Exit, Error> {
+    let tasks = globals.connect().await?.all_work().await?;
+    if out.is_json() {
+        out.json(&json!({ "tasks": tasks }));
+    }
+    if tasks.is_empty() {
+        out.line("nobody is needed");
+    }
+    for Task { kind, customer, payer, subject, detail } in &tasks {
+        out.paragraph(&[kind, customer, if payer == customer { "" } else { payer }, subject], detail);
+    }
+    Ok(Exit::Ok)
+}

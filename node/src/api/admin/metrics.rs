@@ -1,0 +1,253 @@
+//! The page of metrics in Prometheus' text form. Names are stable; no label comes from a customer. What the node knows
+//! anyway is read here, when the page is asked for; what it counts on the way is in `base::counts`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use prometheus::{CounterVec, GaugeVec, Opts, Registry, TextEncoder};
+use reckoner_raft::group::{Group, Role};
+use reckoner_raft::store::disk::Space;
+use reckoner_shard::base::time::DAY;
+use reckoner_shard::machine::limits::Limit;
+
+use super::health;
+use super::survey::{STATES, Survey, Surveys};
+use crate::base::counts::register;
+use crate::base::memory::Allocator;
+use crate::base::{memory, process};
+use crate::gate::caller;
+use crate::peers::clock_sync;
+use crate::replica::shard::Shard;
+use crate::routing::context::Context;
+use crate::tables::access::TOKENS_MAX;
+use crate::tables::commerce::{ENDPOINTS_MAX, FILES_MAX};
+use crate::tables::state::REPLICAS_MAX;
+
+/// The page.
+pub(in crate::api) fn page(context: &Arc<Context>, surveys: &Arc<Surveys>) -> String {
+    let mut page = Page::default();
+    node(&mut page, context);
+    cluster(&mut page, context);
+    reach(&mut page, context);
+    access(&mut page, context);
+    context.host.groups().iter().for_each(|found| group(&mut page, found));
+    context.shards.all().iter().for_each(|found| shard(&mut page, context, found));
+    for (id, found) in
+        surveys.read(context).iter().filter(|(id, _)| context.shards.get(**id).is_some_and(|own| own.leads()))
+    {
+        survey(&mut page, &id.to_string(), found);
+    }
+    for (name, help, value) in process::metrics().into_iter().flatten().chain(allocator().into_iter().flatten()) {
+        page.set(name, help, &[], value);
+    }
+    let families = [page.registry.gather(), context.counts.registry.gather()].concat();
+    TextEncoder::new().encode_to_string(&families).expect("gathered families have names and values")
+}
+
+/// Values that were read for one page.
+#[derive(Default)]
+struct Page {
+    registry: Registry,
+    gauges: BTreeMap<&'static str, GaugeVec>,
+    counters: BTreeMap<&'static str, CounterVec>,
+}
+
+impl Page {
+    /// A name that ends in `_total` is a counter, any other a gauge.
+    fn set(&mut self, name: &'static str, help: &str, labels: &[(&str, &str)], value: f64) {
+        let (names, values): (Vec<&str>, Vec<&str>) = labels.iter().copied().unzip();
+        let (registry, options) = (&self.registry, Opts::new(name, help));
+        if name.ends_with("_total") {
+            let counter =
+                self.counters.entry(name).or_insert_with(|| register(registry, CounterVec::new(options, &names)));
+            counter.with_label_values(&values).inc_by(value);
+        } else {
+            let gauge = self.gauges.entry(name).or_insert_with(|| register(registry, GaugeVec::new(options, &names)));
+            gauge.with_label_values(&values).set(value);
+        }
+    }
+}
+
+fn node(page: &mut Page, context: &Context) {
+    let version = [("version", env!("CARGO_PKG_VERSION"))];
+    page.set("reckoner_build_info", "1, with the version of the program", &version, 1.0);
+
+    let mut set = |name, help, value| page.set(name, help, &[], value);
+    let findings = context.findings();
+    set("reckoner_storage_format", "storage format that this node writes", context.host.formats().written().into());
+    set("reckoner_ready", "1 while the node serves all that it should", number(health::is_ready(&findings)));
+    set("reckoner_findings", "problems of this node and of the groups that it leads", findings.len() as f64);
+    set("reckoner_groups_open", "open replicas, with the meta group's", context.host.groups().len() as f64);
+    set("reckoner_replicas_rebuilding", "replicas being rebuilt", context.rebuild_queue.running().len() as f64);
+    set("reckoner_usage_records_in_flight", "records that wait for verdicts", context.admission.records().into());
+
+    let Space { free, total } = context.disks.space();
+    set("reckoner_memory_short", "1 while usage is refused for memory", number(context.admission.memory_is_short()));
+    let memory = memory::limit(context.config.memory_max_bytes).unwrap_or(0);
+    set("reckoner_memory_limit_bytes", "memory beyond which usage is refused", memory as f64);
+    set("reckoner_memory_log_cache_bytes", "memory that the newest entries take", context.host.cache_bytes() as f64);
+    set("reckoner_disk_short", "1 while usage and documents are refused for disk", number(context.disks.is_short()));
+    set("reckoner_disk_free_bytes", "free on the disk of the data directory", free as f64);
+    set("reckoner_disk_total_bytes", "size of that disk", total as f64);
+}
+
+fn cluster(page: &mut Page, context: &Context) {
+    let state = context.meta.state();
+    let moving = state.replicas().iter().filter(|row| !row.current.is_empty() && !row.is_stable());
+    let mut set = |name, help, value| page.set(name, help, &[], value);
+    set("reckoner_map_epoch", "epoch of the map of slots, replicas and nodes", state.epoch() as f64);
+    set("reckoner_nodes", "nodes of the cluster", state.nodes().count() as f64);
+    set("reckoner_shards_moving", "shards whose replicas are on their way", moving.count() as f64);
+    set("reckoner_slots_to_move", "slots that are not in the shard where they should be", state.slots_to_move().into());
+    set("reckoner_moves_halted", "1 while moves of slots wait for an operator", number(!state.halted().is_empty()));
+
+    let commerce = state.commerce();
+    set("reckoner_payments_held", "1 while no money leaves after a restore", number(commerce.is_held));
+    set(
+        "reckoner_provider_problems",
+        "entries of the provider's book that need a person",
+        commerce.book_problems.len() as f64,
+    );
+    set("reckoner_endpoints", "endpoints of webhooks", commerce.endpoints.len() as f64);
+    set("reckoner_endpoints_max", "how many may be", ENDPOINTS_MAX as f64);
+    set("reckoner_bank_files", "bank files whose names are kept", commerce.files.len() as f64);
+    set("reckoner_bank_files_max", "how many may be", FILES_MAX as f64);
+
+    let Some(reading) = clock_sync::read(context, &context.voters()) else { return };
+    set("reckoner_clocks_trusted", "1 while a majority of clocks agrees", number(reading.is_trusted));
+    for (node, ahead) in reading.off {
+        let help = "how far a node's clock is ahead of the median, where that is more than 5 s";
+        page.set("reckoner_clock_off_seconds", help, &[("node", &node.to_string())], ahead as f64 / 1e9);
+    }
+}
+
+/// The cluster as this node sees it: a node that is lost exports nothing, so the others must say it.
+fn reach(page: &mut Page, context: &Context) {
+    let state = context.meta.state();
+    let answers = |node: u64| node == context.node || context.cluster_time.has_heard(node);
+    let wanted = state.nodes().count().min(REPLICAS_MAX);
+    let groups = context.host.groups();
+    let statuses = || groups.iter().map(|group| (group, group.status())).filter(|(_, status)| status.group.0 != 0);
+    let short = statuses().filter(|(_, status)| status.voters.iter().filter(|node| answers(node.0)).count() < wanted);
+    let leaderless = statuses().filter(|(group, status)| !group.has_leader(status));
+
+    let mut set = |name, help, value: usize| page.set(name, help, &[], value as f64);
+    set(
+        "reckoner_nodes_unreachable",
+        "nodes that did not answer for 5 s",
+        state.nodes().filter(|node| !answers(node.id)).count(),
+    );
+    set("reckoner_shards_short_of_replicas", "shards here of which too few voters answer", short.count());
+    set("reckoner_shards_without_leader", "shards here that hear no leader", leaderless.count());
+}
+
+fn access(page: &mut Page, context: &Context) {
+    let (state, now) = (context.meta.state(), caller::now(context).0);
+    let (access, seconds) = (state.access(), |ns: i64| ns as f64 / 1e9);
+    let mut set = |name, help, value| page.set(name, help, &[], value);
+    set(
+        "reckoner_audit_entries_total",
+        "entries of the audit log since the cluster was founded",
+        access.entries() as f64,
+    );
+    set("reckoner_tokens", "tokens that are kept", access.tokens().count() as f64);
+    set("reckoner_tokens_max", "how many may be", TOKENS_MAX as f64);
+    if let Some(at) = access.backup_ns() {
+        set("reckoner_backup_age_seconds", "since the latest backup was completed", seconds(now - at));
+    }
+
+    // A token that has a successor, or that was made for two weeks or less, is meant to end.
+    let mut ends: BTreeMap<&str, i64> = BTreeMap::new();
+    for token in access.tokens().map(|row| &row.token) {
+        let end =
+            token.expires_at_ns.filter(|end| end - token.created_at_ns.unwrap_or(0) > 14 * DAY).unwrap_or(i64::MAX);
+        ends.entry(&token.name).and_modify(|latest| *latest = end.max(*latest)).or_insert(end);
+    }
+    if let Some(soonest) = ends.into_values().filter(|end| (now..i64::MAX).contains(end)).min() {
+        set(
+            "reckoner_token_expires_seconds",
+            "until the next token ends that has no successor",
+            seconds(soonest - now),
+        );
+    }
+}
+
+/// What the allocator says of the process' memory: name, help and value.
+fn allocator() -> Option<[(&'static str, &'static str, f64); 2]> {
+    let Allocator { allocated, committed } = Allocator::now()?;
+    Some([
+        ("reckoner_memory_allocated_bytes", "memory that the program has asked for", allocated as f64),
+        ("reckoner_memory_committed_bytes", "that, and what the allocator holds in reserve", committed as f64),
+    ])
+}
+
+fn survey(page: &mut Page, shard: &str, survey: &Survey) {
+    let mut set = |name, help, value: u64| page.set(name, help, &[("shard", shard)], value as f64);
+    set("reckoner_customers", "on the leader: customers", survey.totals.hierarchies);
+    set("reckoner_series", "on the leader: series", survey.totals.counters);
+    set(
+        "reckoner_customers_plain",
+        "on the leader: customers that are rows and are closed by slot",
+        survey.totals.plain,
+    );
+    set("reckoner_ids_bytes", "on the leader: memory that ids of records take", survey.totals.ids_bytes_used);
+    set("reckoner_unpriced_series", "on the leader: series that count and that no SKU prices", survey.unpriced);
+    for (state, customers) in STATES.into_iter().zip(survey.cycles) {
+        let help = "on the leader: customers by the state of their oldest cycle that is not issued";
+        page.set("reckoner_cycles", help, &[("shard", shard), ("state", state)], customers as f64);
+    }
+}
+
+fn group(page: &mut Page, group: &Group) {
+    let (status, id) = (group.status(), group.id().to_string());
+    let (last, applied) = (status.last_log.unwrap_or(0), status.applied.map_or(0, |position| position.index));
+    let entries = last.saturating_sub(status.purged.unwrap_or(0));
+    let mut set = |name, help, value| page.set(name, help, &[("shard", &id)], value);
+    set("reckoner_group_stopped", "1 where this replica stopped", number(status.role == Role::Stopped));
+    set("reckoner_group_leads", "1 where this node leads", number(status.role == Role::Leader));
+    set("reckoner_group_leaderless", "1 where this node knows no leader", number(status.leader.is_none()));
+    set("reckoner_group_term", "Raft term", status.term as f64);
+    set("reckoner_group_elections_total", "elections and leadership transfers", group.elections() as f64);
+    set("reckoner_group_committed_index", "highest index on a majority", status.committed.unwrap_or(0) as f64);
+    set("reckoner_group_applied_index", "highest index applied here", applied as f64);
+    set("reckoner_group_log_entries", "entries in the log here", entries as f64);
+    set("reckoner_group_voters", "members with a vote", status.voters.len() as f64);
+    set("reckoner_group_learners", "members without a vote", status.learners.len() as f64);
+    if let Some((age, bytes)) = group.snapshot_age().zip(group.snapshot_bytes()) {
+        set("reckoner_group_snapshot_age_seconds", "age of the newest good snapshot", age.as_secs_f64());
+        set("reckoner_group_snapshot_bytes", "size of the newest good snapshot", bytes as f64);
+    }
+
+    // Of a member that has not answered this leader yet nothing is known.
+    let known = status.matched.iter().filter_map(|(member, matched)| Some((member, (*matched)?)));
+    for (member, matched) in known.filter(|_| status.role == Role::Leader) {
+        let (labels, behind) = ([("shard", &*id), ("node", &member.to_string())], last.saturating_sub(matched));
+        page.set("reckoner_group_follower_entries_behind", "entries that a member lacks", &labels, behind as f64);
+    }
+}
+
+fn shard(page: &mut Page, context: &Context, shard: &Shard) {
+    let (id, waiting) = (shard.id().to_string(), shard.waiting_bills().load_full());
+    let waited = waiting.since.map_or(0.0, |since| since.elapsed().as_secs_f64());
+    let missing = shard.completeness().missing().unwrap_or(0);
+    let mut set = |name, help, value| page.set(name, help, &[("shard", &id)], value);
+    set("reckoner_bills_waiting", "on the leader: closes and billing runs without bills yet", waiting.tasks as f64);
+    set("reckoner_bills_waiting_seconds", "how long the oldest of them waits", waited);
+    set("reckoner_machine_version", "version of the billing rules in force", shard.machine_version().into());
+    set("reckoner_bills_missing", "bills and archives that this node's disk lacks", missing as f64);
+    set("reckoner_customers_halted", "customers that a defect of the program halted", shard.halted().len() as f64);
+    if let Some(check) = context.checks.last(shard.id()) {
+        set("reckoner_check_index", "the entry at which replicas were last compared", check.index as f64);
+        set("reckoner_check_unequal", "1 where that found replicas that differ", number(!check.differ.is_empty()));
+    }
+
+    for Limit { name, used, max } in shard.limits().iter() {
+        let labels = [("shard", &*id), ("limit", name)];
+        page.set("reckoner_limit_used", "use of a limit by the shard, or by its fullest slot", &labels, *used as f64);
+        page.set("reckoner_limit_max", "the limit itself; usage beyond it is refused", &labels, *max as f64);
+    }
+}
+
+fn number(is: bool) -> f64 {
+    if is { 1.0 } else { 0.0 }
+}

@@ -1,0 +1,11 @@
+//! Calls for operators and other nodes: access, backup, cluster membership, health and metrics.
+
+pub(super) mod access;
+pub mod backup;
+pub mod cluster;
+pub mod health;
+pub mod internal;
+pub mod metrics;
+pub mod nodes;
+mod shards;
+pub(super) mod survey;

@@ -1,0 +1,10 @@
+//! Calls for documents, accounts, sign-ups and subscriptions.
+
+pub mod accounts;
+pub mod catalogue;
+pub mod documents;
+mod import;
+mod jobs;
+mod sign_up;
+pub(super) mod subscriptions;
+pub(super) mod texts;

@@ -1,0 +1,10 @@
+//! Calls that close cycles, and read, explain and export bills.
+
+mod allowance;
+mod bill_run;
+pub mod bills;
+mod close;
+mod explain;
+pub mod issued;
+pub(super) mod overview;
+pub(super) mod papers;

@@ -1,0 +1,172 @@
+//! SEPA files. A file's name is recorded first, then its payments are marked with it, and only then is it written from
+//! them. So no payment is in two files, and whoever has lost the answer asks again and gets the same bytes.
+
+use std::sync::Arc;
+
+use reckoner_client::proto::{self, BankFile, ListPaymentsRequest, PutBankFileRequest};
+use reckoner_shard::base::id::{Currency, Slot};
+use reckoner_shard::base::money::Money;
+use reckoner_shard::base::refusal::{Reason, Refusal};
+use reckoner_shard::books::action::SlotAction;
+use reckoner_shard::books::day::Day;
+use reckoner_shard::books::instrument::check_iban;
+use reckoner_shard::books::ledger::{ItemKey, MEMORY_DAYS};
+use reckoner_shard::books::payment::Direction;
+use reckoner_shard::books::reference::Reference;
+use reckoner_shard::machine::command::Done;
+use reckoner_shard::placement::SLOTS;
+
+use crate::bank::pain::{self, BankOrder, Creditor, FileKind};
+use crate::base::error::ApiError;
+use crate::base::workers;
+use crate::drive::receivables::provider_book::change_tables;
+use crate::gate::caller;
+use crate::peers::calls;
+use crate::routing::books;
+use crate::routing::context::Context;
+use crate::tables::commerce::{BankFileRow, CommerceChange};
+
+/// Payments of one file, about: banks take no more, and it is some 40 MB.
+const PAYMENTS_MAX: u32 = 50_000;
+
+/// Slots that are asked at once.
+const ROUND_SLOTS: u32 = 64;
+
+pub async fn put(context: &Arc<Context>, request: PutBankFileRequest) -> Result<BankFile, ApiError> {
+    let (name, word) =
+        (request.name.clone(), if request.kind.is_empty() { "debits" } else { &request.kind }.to_owned());
+    let (kind, direction) = match word.as_str() {
+        "debits" => (FileKind::Debits, Direction::In),
+        "paybacks" => (FileKind::Paybacks, Direction::Out),
+        _ => return Err(ApiError::invalid("kind is debits or paybacks")),
+    };
+    if !(1..=20).contains(&name.len()) || !name.bytes().all(|own| own.is_ascii_alphanumeric() || own == b'-') {
+        return Err(ApiError::invalid("a file is named by 1 to 20 letters, digits and hyphens, such as its day"));
+    }
+
+    let row = register(context, &request, kind).await?;
+    let conflict = |why: &str| Err(Refusal::new(Reason::VersionConflict, format!("file {name} {why}")).into());
+    let Some([creditor, iban, bic, id]) = row.creditor.clone() else {
+        return conflict("was made before the cluster was restored; choose another name");
+    };
+    if row.is_paybacks != (direction == Direction::Out) {
+        return conflict(&format!("has no {word}; choose another name"));
+    }
+    if Day::of(row.made_at).plus(MEMORY_DAYS - 1) <= Day::of(caller::now(context)) {
+        return conflict("is so old that its payments may be forgotten; use your copy, or choose another name");
+    }
+    let (mut more, mut again) = (false, true);
+    if !row.is_complete {
+        let marked;
+        (marked, more) = fill(context, &name, &row, direction).await?;
+
+        // An earlier call that broke off may have marked some. Without any, the name is free for a later file.
+        if marked == 0 && payments_of(context, &name).await?.is_empty() {
+            change_tables(context, &CommerceChange::DropFile(name.clone())).await?;
+            return Ok(BankFile { name, kind: word, sum: "0.00".to_owned(), ..BankFile::default() });
+        }
+        let complete = BankFileRow { is_complete: true, ..row.clone() };
+        again = !change_tables(context, &CommerceChange::PutFile(name.clone(), complete)).await?;
+    }
+
+    let payments = payments_of(context, &name).await?;
+    let write = move || {
+        let orders: Vec<BankOrder> = payments.iter().map(order_of).collect::<Option<_>>()?;
+        let (creditor, made_at) = (Creditor { name: creditor, iban, bic, id }, i128::from(row.made_at.0));
+        let made_at = jiff::Timestamp::from_nanosecond(made_at).ok()?;
+        let xml = if orders.is_empty() { String::new() } else { pain::write(&name, kind, made_at, &creditor, &orders) };
+        let sum = Money(orders.iter().map(|own| own.amount).sum()).digits(Currency::new("EUR").ok()?);
+        Some(BankFile { name, kind: word, payments: orders.len() as u32, sum, xml, again, more })
+    };
+    let file = workers::run(context.workers.as_ref(), write).await.ok().flatten();
+    file.ok_or_else(|| ApiError::unavailable("the file could not be written; ask for the same name again"))
+}
+
+/// All payments of a file, with their accounts.
+pub async fn payments_of(context: &Context, file: &str) -> Result<Vec<proto::Payment>, ApiError> {
+    let request = ListPaymentsRequest { file: file.to_owned(), ..ListPaymentsRequest::default() };
+    context.client.all_payments(request).await.map_err(ApiError::of_client)
+}
+
+/// The row of a file, which is made where its name is new.
+async fn register(
+    context: &Arc<Context>,
+    request: &PutBankFileRequest,
+    kind: FileKind,
+) -> Result<BankFileRow, ApiError> {
+    calls::latest_map(context).await?;
+    let state = context.meta.state();
+    let (commerce, known) = (state.commerce(), state.commerce().files.get(&request.name));
+    if commerce.is_held {
+        let detail = "the cluster was restored and may not know what the bank has; use 'payments reconcile' first";
+        return Err(Refusal::new(Reason::InUse, detail).into());
+    }
+    let iban = request.iban.replace(' ', "").to_ascii_uppercase();
+    let stated = [request.creditor.clone(), iban, request.bic.clone(), request.creditor_id.clone()];
+    if let Some(known) = known {
+        let mut fields = known.creditor.iter().flatten().zip(&stated);
+        if let Some((own, _)) = fields.find(|(own, stated)| !stated.is_empty() && own != stated) {
+            let detail = format!("file {} was made with '{own}'; leave the creditor out to get it again", request.name);
+            return Err(Refusal::new(Reason::VersionConflict, detail).into());
+        }
+        return Ok(known.clone());
+    }
+
+    let fits =
+        |own: &&BankFileRow| own.creditor.as_ref().is_some_and(|own| kind == FileKind::Paybacks || !own[3].is_empty());
+    let before =
+        commerce.files.values().filter(fits).max_by_key(|own| own.made_at).and_then(|own| own.creditor.clone());
+    let creditor = if stated.iter().all(String::is_empty) { before } else { Some(stated) };
+    let missing = || ApiError::invalid("the first file needs our own creditor, iban and, for debits, creditor_id");
+    let [name, iban, bic, id] = creditor.filter(|own| own.iter().all(|text| text.len() <= 140)).ok_or_else(missing)?;
+    check_iban(&iban).map_err(ApiError::invalid)?;
+    let creditor = Creditor { name, iban, bic, id };
+    creditor.check(kind).map_err(ApiError::invalid)?;
+
+    let creditor = Some([creditor.name, creditor.iban, creditor.bic, creditor.id]);
+    let (is_paybacks, made_at) = (kind == FileKind::Paybacks, caller::now(context));
+    let row = BankFileRow { is_paybacks, made_at, creditor, is_complete: false };
+    change_tables(context, &CommerceChange::PutFile(request.name.clone(), row)).await?;
+    let row = context.meta.state().commerce().files.get(&request.name).cloned();
+    row.ok_or_else(|| ApiError::unavailable("this node does not know the file yet; try again"))
+}
+
+/// Marks what waits for a file; answers how many these are, and whether it became full.
+async fn fill(
+    context: &Arc<Context>,
+    name: &str,
+    row: &BankFileRow,
+    direction: Direction,
+) -> Result<(u32, bool), ApiError> {
+    let (mut room, mut slots) = (PAYMENTS_MAX, (0..SLOTS).map(Slot).collect::<Vec<Slot>>());
+    while !slots.is_empty() && room >= ROUND_SLOTS {
+        // A slot that has used its share may have more, and comes again.
+        let most = (room / ROUND_SLOTS).min(books::ENTRY_COMMANDS as u32);
+        let round = slots.split_off(slots.len().saturating_sub(ROUND_SLOTS as usize));
+        let file =
+            |slot: &Slot| (*slot, SlotAction::File { name: name.into(), direction, planned_before: row.made_at, most });
+        for (slot, done) in round.iter().zip(books::change_all(context, round.iter().map(file).collect()).await?) {
+            let count = if let Done::Count(count) = done? { count } else { 0 };
+            room -= count;
+            slots.extend((count == most).then_some(slot));
+        }
+    }
+    Ok((PAYMENTS_MAX - room, !slots.is_empty()))
+}
+
+fn order_of(payment: &proto::Payment) -> Option<BankOrder> {
+    let account = payment.account.as_ref()?;
+    let mandate = account.signed.parse().ok().map(|signed| (account.mandate.clone(), signed));
+    let payer = payment.payer.parse().ok()?;
+    let cited: Vec<String> = payment.covers.iter().map(|name| ItemKey::owed(name, &payer).citation(&payer)).collect();
+    Some(BankOrder {
+        request: (!payment.reference.is_empty()).then(|| Reference::from(payment.reference.as_str()).hash()),
+        id: payment.id.clone(),
+        amount: payment.amount.parse::<Money>().ok()?.0,
+        day: payment.day.parse().ok()?,
+        holder: account.holder.clone(),
+        iban: account.iban.clone(),
+        mandate: mandate.filter(|_| payment.direction == "in"),
+        text: if payment.of.is_empty() { cited.join(" ") } else { format!("refund of {}", payment.of) },
+    })
+}

@@ -1,0 +1,11 @@
+//! Calls for payments, bank files, events and the exception queue.
+
+mod bank_files;
+pub(super) mod books_wire;
+pub(super) mod events;
+mod intake;
+pub(super) mod payments;
+mod reconcile;
+mod remittance;
+mod statements;
+mod work;

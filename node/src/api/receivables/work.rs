@@ -1,0 +1,314 @@
+//! Lists over all customers: payments, bills that were taken over, and what needs a person. A page has slots of one
+//! shard.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use reckoner_client::proto::{
+    ListOpeningsReply, ListPaymentsReply, ListPaymentsRequest, ListWorkReply, Opening, Payment, Role, Task,
+};
+use reckoner_shard::base::id::{AccountId, Slot};
+use reckoner_shard::base::time::{HOUR, Timestamp};
+use reckoner_shard::books::bank_entry::EntryStage;
+use reckoner_shard::books::day::Day;
+use reckoner_shard::books::ledger::PaymentId;
+use reckoner_shard::books::page::{PageId, RECENT_DAYS};
+use reckoner_shard::books::payer::{PackedPayer, Payer, Queue};
+use reckoner_shard::books::payer_table::PayerKey;
+use reckoner_shard::books::payment::PaymentState;
+use reckoner_shard::machine::query::View;
+use reckoner_shard::machine::state::SlotData;
+
+use super::books_wire::{PAGE_ROWS, means_out, optional, payment_out, slots_from, token_after};
+use crate::api::wire;
+use crate::bank::span::{self, KnownSpan};
+use crate::base::error::ApiError;
+use crate::base::workers;
+use crate::gate::caller::{self, Caller};
+use crate::peers::{calls, payment_pages};
+use crate::routing::context::Context;
+use crate::tables::commerce::{CommerceState, EndpointStatus};
+
+/// An endpoint that has failed for so long is no longer being restarted or deployed.
+const LATE_AFTER: i64 = HOUR;
+
+/// A page ends with the slot that takes it past so many payers, so that a rare row does not make a call long.
+const PAGE_PAYERS: usize = 100_000;
+
+/// Everybody in a queue stands in it by then.
+const EVER: Timestamp = Timestamp(i64::MAX);
+
+/// Which payers a list is of, and how much of their past.
+#[derive(Clone, Copy, Default)]
+struct PayerScope {
+    /// Only those of the customer with this slot and number.
+    home: Option<(Slot, u32)>,
+    /// Only those that stand in this queue.
+    queue: Option<Queue>,
+    /// With the payments that have left memory since this day.
+    pages_from: Option<Day>,
+}
+
+pub async fn payments(
+    context: &Arc<Context>,
+    caller: &Caller,
+    request: ListPaymentsRequest,
+) -> Result<ListPaymentsReply, ApiError> {
+    let ListPaymentsRequest { state, file, page_token, id } = request;
+    let id: Option<PaymentId> = optional("id", &id)?;
+    if !state.is_empty() && !PaymentState::WORDS.contains(&state.as_str()) {
+        return Err(ApiError::invalid(format!("state is one of {}", PaymentState::WORDS.join(", "))));
+    }
+    let shows_accounts =
+        !file.is_empty() && caller.grant().roles.contains(&Role::Billing.into()) && caller.grant().documents.is_empty();
+
+    // Only payments that have ended leave memory, and those of a file no sooner than some weeks after it.
+    if !file.is_empty() {
+        calls::latest_map(context).await?;
+    }
+    let made_at = context.meta.state().commerce().files.get(&file).map(|row| row.made_at);
+    let pages_from = match () {
+        () if ["planned", "sending", "unknown", "unclear", "pending"].contains(&state.as_str()) => None,
+        () if file.is_empty() => Some(Day(0)),
+        () => made_at.map(|at| Day::of(at).plus(RECENT_DAYS - 2)),
+    };
+    let scope = PayerScope { home: id.map(PaymentId::home), queue: None, pages_from };
+
+    let rows_of = move |customer: &AccountId, name: &AccountId, payer: Payer| {
+        let payments =
+            payer.payments.iter().filter(|own| state.is_empty() || own.state.word_of(own.direction) == state);
+        let payments = payments.filter(|own| file.is_empty() || own.file.as_deref() == Some(&file));
+        let rows = payments.filter(|own| id.is_none_or(|id| own.id == id)).map(|own| {
+            let account = own.instrument.as_ref().filter(|_| shows_accounts).map(|own| means_out(&own.1));
+            Payment { account, ..payment_out(customer, name, own) }
+        });
+        rows.collect()
+    };
+    let (payments, next_page_token) = page_of_payers(context, &page_token, scope, rows_of).await?;
+    Ok(ListPaymentsReply { payments, next_page_token })
+}
+
+pub async fn openings(context: &Arc<Context>, token: &str) -> Result<ListOpeningsReply, ApiError> {
+    let rows_of = |customer: &AccountId, name: &AccountId, payer: Payer| {
+        let rows = payer.unpaid_openings().map(|item| Opening {
+            customer: customer.to_string(),
+            payer: name.to_string(),
+            name: item.key.name(name),
+            unpaid: item.unpaid().digits(item.currency),
+            currency: item.currency.to_string(),
+        });
+        rows.collect()
+    };
+    let scope = PayerScope { queue: Some(Queue::Opening), ..PayerScope::default() };
+    let (openings, next_page_token) = page_of_payers(context, token, scope, rows_of).await?;
+    Ok(ListOpeningsReply { openings, next_page_token })
+}
+
+/// The rows that the payers of some slots give, and the token of the next page.
+async fn page_of_payers<Row: Send + 'static>(
+    context: &Arc<Context>,
+    token: &str,
+    PayerScope { home, queue, pages_from }: PayerScope,
+    rows_of: impl Fn(&AccountId, &AccountId, Payer) -> Vec<Row> + Send + Sync + 'static,
+) -> Result<(Vec<Row>, String), ApiError> {
+    let (view, slots) = slots_from(context, home.map_or(first_slot(token), |(slot, _)| Ok(slot.0))?).await?;
+    let (mut rows, mut token, mut count, rows_of) = (Vec::new(), String::new(), 0, Arc::new(rows_of));
+    for slot in slots.into_iter().take(if home.is_some() { 1 } else { usize::MAX }) {
+        token = if home.is_some() { token } else { token_after(slot) };
+        let Some(data) = view.slot(slot).filter(|data| data.books.has_payers()) else { continue };
+        if queue.is_some_and(|queue| data.books.queued(queue, EVER).next().is_none()) {
+            continue;
+        }
+        let is_meant = move |key: &PayerKey| home.is_none_or(|(_, root)| key.0 == root);
+
+        // Most lists need no page.
+        let is_wanted = |page: &PageId| pages_from.is_some_and(|day| page.0 >= day);
+        let mut stored = BTreeMap::new();
+        if data.books.pages.iter().any(|(page, _)| is_wanted(page)) {
+            let payers = data.books.payers(None).filter(|(key, _)| is_meant(key));
+            let pages = payers.map(|(key, own)| (key.clone(), own.pages().into_iter().filter(is_wanted).collect()));
+            let pages: Vec<_> = pages.collect();
+            stored = payment_pages::read(context, data, &pages).await?;
+        }
+
+        let (view, rows_of) = (view.clone(), rows_of.clone());
+        let list = move || -> Vec<Vec<Row>> {
+            let Some(data) = view.slot(slot) else { return Vec::new() };
+            let of_payer = |(key, payer): (&PayerKey, PackedPayer<'_>)| {
+                let mut payer = payer.unpack();
+                payer.recall(stored.remove(key).unwrap_or_default());
+                rows_of(data.roots[key.0].name(), &key.1, payer)
+            };
+            let with_books = |key| Some((key, data.books.payer(key)?));
+            match (home, queue) {
+                (Some((_, root)), _) => data.books.payers_of(root).map(of_payer).collect(),
+                (None, Some(queue)) => data.books.queued(queue, EVER).filter_map(with_books).map(of_payer).collect(),
+                (None, None) => data.books.payers(None).map(of_payer).collect(),
+            }
+        };
+        let listed = workers::run(context.workers.as_ref(), list).await;
+        let listed = listed.map_err(|lost| ApiError::unavailable(lost.to_string()))?;
+        count += listed.len();
+        rows.extend(listed.into_iter().flatten());
+        if rows.len() >= PAGE_ROWS || count >= PAGE_PAYERS {
+            break;
+        }
+    }
+    Ok((rows, token))
+}
+
+/// A page of work. What concerns many slots alike is told once, so the token lists what has been.
+pub async fn tasks(context: &Arc<Context>, token: &str) -> Result<ListWorkReply, ApiError> {
+    let mut parts = token.split(',');
+    let (view, slots) = slots_from(context, first_slot(parts.next().unwrap_or_default())?).await?;
+    let mut told: Vec<String> = parts.take(256).map(str::to_owned).collect();
+    if token.is_empty() {
+        calls::latest_map(context).await?;
+    }
+    let (state, now, context, is_first) =
+        (context.meta.state(), caller::now(context), context.clone(), token.is_empty());
+
+    let workers = context.workers.clone();
+    let list = move || {
+        let mut reply = ListWorkReply::default();
+        reply.tasks.extend(is_first.then(|| of_cluster(state.commerce())).into_iter().flatten());
+        for slot in slots {
+            reply.next_page_token = token_after(slot);
+            let Some(data) = view.slot(slot) else { continue };
+            reply.tasks.extend(of_payers(&context, &view, data, now)?);
+            for (mark, task) in of_slot(state.commerce(), data, now) {
+                if mark.as_ref().is_none_or(|mark| !told.contains(mark)) {
+                    told.extend(mark);
+                    reply.tasks.push(task);
+                }
+            }
+            if reply.tasks.len() >= PAGE_ROWS {
+                break;
+            }
+        }
+        if !reply.next_page_token.is_empty() {
+            told.insert(0, reply.next_page_token);
+            reply.next_page_token = told.join(",");
+        }
+        Ok(reply)
+    };
+    workers::run(workers.as_ref(), list).await.map_err(|lost| ApiError::unavailable(lost.to_string()))?
+}
+
+fn first_slot(token: &str) -> Result<u16, ApiError> {
+    if token.is_empty() { Ok(0) } else { token.parse().map_err(|_| wire::no_token(&format!("{token:.40}"))) }
+}
+
+fn task(kind: &str, subject: impl Into<String>, detail: impl Into<String>) -> Task {
+    Task { kind: kind.to_owned(), subject: subject.into(), detail: detail.into(), ..Task::default() }
+}
+
+fn of_cluster(commerce: &CommerceState) -> Vec<Task> {
+    let held = "the cluster was restored, so no money leaves and no webhook is sent; use 'payments reconcile'";
+    let problems = commerce
+        .problems()
+        .map(|own| format!("{own}; mend that and use 'payments reconcile', or pass it over with --resume --despite"));
+    let gone = commerce.endpoints.iter().filter(|(_, own)| own.status == EndpointStatus::Gone);
+    (commerce.is_held.then(|| held.to_owned()).into_iter().chain(problems))
+        .map(|detail| task("reconcile", "", detail))
+        .chain(span::gaps(&commerce.statements).into_iter().map(|own| {
+            let detail = format!("none ends where {} begins; import the one before it", own.name());
+            task("statement", &own.account, detail)
+        }))
+        .chain(commerce.statements.iter().filter(|own| !own.is_recorded).take(1).map(|KnownSpan { span, .. }| {
+            let detail = format!("the import of {} has not ended; if it broke off, repeat it", span.name());
+            task("statement", &span.account, detail)
+        }))
+        .chain(commerce.files.iter().filter(|(_, own)| !own.is_complete && own.creditor.is_some()).map(
+            |(name, own)| {
+                let flag = if own.is_paybacks { " --paybacks" } else { "" };
+                task(
+                    "bank_file",
+                    name,
+                    format!("it is not finished; if that broke off, repeat 'bank file {name}{flag}'"),
+                )
+            },
+        ))
+        .chain(gone.map(|(name, _)| task("endpoint", name, "it has answered 410; put it again, or remove it")))
+        .collect()
+}
+
+fn of_payers(context: &Context, view: &View, data: &SlotData, now: Timestamp) -> Result<Vec<Task>, ApiError> {
+    let mut tasks = Vec::new();
+    for key in data.books.queued(Queue::Work, now) {
+        let books = view.payer_books(data, key, (context.catalogues.as_ref(), now))?;
+        let all = books.payer.tasks(books.payer.terms_of(&books.catalogue.terms), books.today);
+        for (kind, subject, detail) in all.iter().filter(|own| own.0 <= books.today).map(|own| own.1.words(&key.1)) {
+            tasks.push(Task {
+                customer: books.customer.to_string(),
+                payer: key.1.to_string(),
+                ..task(kind, subject, detail)
+            });
+        }
+    }
+    Ok(tasks)
+}
+
+/// The tasks of a slot that concern no payer, some with a mark under which they are told once.
+fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Option<String>, Task)> {
+    let mut tasks = Vec::new();
+    let waiting = data.books.queued(Queue::BankFile, now).filter_map(|key| data.books.payer(key));
+    let waiting = waiting.flat_map(|payer| payer.unpack().payments).filter(|own| own.waits_for_file());
+    let waiting: Vec<_> = waiting.map(|own| own.direction).collect();
+    for (direction, kind, flag) in [("in", "debits", ""), ("out", "paybacks", " --paybacks")] {
+        if waiting.iter().any(|own| own.word() == direction) {
+            let detail = format!("{kind} wait for a file; use 'bank file NAME{flag}' and give it to the bank");
+            tasks.push((Some(direction.to_owned()), task("bank_file", kind, detail)));
+        }
+    }
+
+    for entry in data.books.unplaced() {
+        let amount = entry.amount.in_currency(entry.currency);
+        let next = match (&entry.placement, entry.stage) {
+            (_, EntryStage::Importing) => {
+                let detail = format!("an import has not ended; if it broke off, repeat that of {}", entry.day);
+                tasks.push((Some("import".to_owned()), task("statement", &*entry.id, detail)));
+                continue;
+            }
+            (_, EntryStage::Undoing) => "its undoing broke off; use 'bank place --undo' again".to_owned(),
+            (Some(own), _) => format!("its booking broke off; import it again, or use 'bank place' to {own}"),
+            (None, _) => "use 'bank place'".to_owned(),
+        };
+        let detail = format!("{amount} of {} ({}); {next}", entry.day, entry.text);
+        tasks.push((None, task("unplaced", &*entry.id, detail)));
+    }
+
+    for (name, endpoint) in &commerce.endpoints {
+        let Some(lane) = data.books.feed.lanes.get(&endpoint.id) else { continue };
+        let failure = lane.failure.as_ref().filter(|own| now.0 - own.since.0 >= LATE_AFTER);
+        if let Some(failure) = failure.filter(|_| endpoint.status == EndpointStatus::On) {
+            let since = Timestamp(failure.since.0 - failure.since.0 % 1_000_000_000);
+            let detail = format!("it fails since {since}: {}; its events are kept and tried again", failure.why);
+            tasks.push((Some(endpoint.id.to_string()), task("endpoint", name, detail)));
+        }
+        for (number, at) in &lane.aside {
+            let id = format!("evt_{}_{}_{number}", data.slot, commerce.generation(*at));
+            let detail = format!("endpoint {name} keeps rejecting it; mend that and use 'endpoints replay'");
+            tasks.push((None, task("set_aside", id, detail)));
+        }
+    }
+    tasks
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tables::commerce::BankFileRow;
+
+    #[test]
+    fn a_file_that_broke_off_is_work_until_it_is_complete() {
+        let mut commerce = CommerceState::default();
+        for (name, is_complete) in [("monday", false), ("tuesday", true)] {
+            let creditor = Some(Default::default());
+            let row = BankFileRow { is_paybacks: true, made_at: Timestamp(0), creditor, is_complete };
+            commerce.files.insert(name.to_owned(), row);
+        }
+        let [task] = &of_cluster(&commerce)[..] else { panic!("one file is work") };
+        assert!(task.detail.ends_with("repeat 'bank file monday --paybacks'"), "{task:?}");
+    }
+}

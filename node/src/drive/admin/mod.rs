@@ -1,0 +1,10 @@
+//! Loops that maintain replicas, check clocks and disks, and upgrade shards.
+
+pub mod backfill;
+pub mod clock_watch;
+pub(crate) mod disk_watch;
+pub mod document_sweep;
+pub mod rebuild;
+pub mod replica_manager;
+pub(crate) mod upgrade;
+pub(crate) mod versions;

@@ -1,0 +1,5 @@
+//! Loops that close cycles and issue threshold bills.
+
+mod agreement;
+pub mod cycle_clock;
+pub(crate) mod thresholds;

@@ -1,0 +1,152 @@
+//! The one way in for what a provider has to tell later: returns, disputes, late answers, and payments that a restored
+//! cluster has never heard of. Its book is read in order, and the place in it is kept by the meta group.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use reckoner_shard::base::id::AccountId;
+use reckoner_shard::base::time::{DAY, SECOND, Timestamp};
+use reckoner_shard::books::action::PayerAction;
+use reckoner_shard::books::day::Day;
+use reckoner_shard::books::instrument::Means;
+use reckoner_shard::books::ledger::MEMORY_DAYS;
+use reckoner_shard::books::payment::{Direction, Notice, Payment, Route, check_fee};
+use reckoner_shard::machine::command::Done;
+
+use super::errands;
+use crate::base::error::ApiError;
+use crate::drive::moves::rebalancer;
+use crate::outside::provider::{self, BookEntry};
+use crate::routing::books::{self, BooksChange};
+use crate::routing::context::Context;
+use crate::tables::command::Command;
+use crate::tables::commerce::CommerceChange;
+
+/// What came of some entries of the book.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct BookProgress {
+    pub read: u64,
+    pub taken_in: u64,
+}
+
+/// Changes the cluster's tables of payments; answers whether they are different. This node has them so afterwards.
+pub async fn change_tables(context: &Arc<Context>, change: &CommerceChange) -> Result<bool, ApiError> {
+    let command = Command::Commerce(serde_json::to_vec(change).expect("its keys are text").into());
+    let outcome = rebalancer::propose(context, command).await?;
+    crate::peers::calls::latest_map(context).await?;
+    Ok(!outcome.unchanged)
+}
+
+/// Reads a page, and pauses where there is none.
+pub async fn follow(context: Arc<Context>, pause: Duration) -> Result<bool, String> {
+    let after = context.meta.state().commerce().book_read;
+    let progress = read_page(&context, after).await.map_err(|error| error.words().1)?;
+    if progress.read == 0 {
+        tokio::time::sleep(pause).await;
+    }
+    Ok(progress.read > 0)
+}
+
+/// Brings a page of the book to the payers, and then notes that it is read.
+pub async fn read_page(context: &Arc<Context>, after: u64) -> Result<BookProgress, ApiError> {
+    let Some(provider) = &context.provider else { return Ok(BookProgress::default()) };
+    let page = provider.book(after).await;
+    context.counts.provider_calls.with_label_values(&["book", if page.is_ok() { "taken" } else { "none" }]).inc();
+    let page = page.map_err(|why| ApiError::unavailable(format!("the provider's book cannot be read: {why}")))?;
+    let Some(until) = page.last else {
+        if context.meta.state().commerce().book_awaited.is_some_and(|least| least <= after) {
+            change_tables(context, &CommerceChange::BookEnded(after)).await?;
+        }
+        return Ok(BookProgress::default());
+    };
+
+    // A payer may have forgotten what is older, and would take it in a second time.
+    let oldest = (context.clock.now().0 - i64::from(MEMORY_DAYS - 5) * DAY) / SECOND;
+    let mut progress = BookProgress { read: (page.entries.len() + page.unreadable.len()) as u64, taken_in: 0 };
+    let (mut entries, mut problems) = (Vec::new(), page.unreadable);
+    let mut problem = |BookEntry { order, .. }: &BookEntry, why: &str| {
+        let (id, amount) = (&order.id, format!("{:.40} {:.3}", order.amount, order.currency));
+        problems.push(format!("payment {id:.40} of {amount} by '{:.128}': {why:.300}", order.payer));
+    };
+    let is_restored = !context.meta.state().commerce().restores.is_empty();
+    for entry in page.entries.iter().filter(|entry| is_younger(entry, oldest)) {
+        match changes_of(entry, is_restored) {
+            Ok(changes) => entries.push((entry, changes)),
+            Err(error) => problem(entry, &error.to_string()),
+        }
+    }
+
+    // A notice counts only where the order that it speaks of is ours, as we gave it.
+    let known = books::change_all(context, entries.iter().map(|(_, [take_in, _])| take_in.clone()).collect()).await?;
+    let mut reports = Vec::new();
+    for ((entry, [_, report]), known) in entries.into_iter().zip(known) {
+        progress.taken_in += u64::from(known == Ok(Done::Changed));
+        match known {
+            Ok(_) => {
+                check_fee_of(entry)
+                    .unwrap_or_else(|why| problem(entry, &format!("it is booked without its fee: {why}")));
+                reports.push((entry, report));
+            }
+            Err(refusal) => problem(entry, &refusal.detail),
+        }
+    }
+    let results = books::change_all(context, reports.iter().map(|(_, report)| report.clone()).collect()).await?;
+    for ((entry, _), result) in reports.into_iter().zip(results) {
+        result.err().into_iter().for_each(|refusal| problem(entry, &refusal.detail));
+    }
+    change_tables(context, &CommerceChange::BookRead { after, until, problems }).await?;
+    Ok(progress)
+}
+
+/// The books pass over a fee that cannot be one, and a person has to hear of that.
+fn check_fee_of(BookEntry { order, answer, .. }: &BookEntry) -> anyhow::Result<()> {
+    let Some(fee) = &answer.fee else { return Ok(()) };
+    check_fee(fee.parse()?, (order.amount.parse()?, order.currency.parse()?)).map_err(anyhow::Error::msg)
+}
+
+/// Whether the notice or its order is of a Unix second or later.
+fn is_younger(entry: &BookEntry, second: i64) -> bool {
+    entry.at.max(entry.order.deadline) >= second
+}
+
+/// The time of a notice and the day of its payment. An adapter may leave the time unset; the order then has the day.
+fn entry_times(BookEntry { at, order, .. }: &BookEntry) -> anyhow::Result<(Timestamp, Day)> {
+    let time = Timestamp(if *at > 0 { *at } else { order.deadline }.saturating_mul(SECOND)).check_range("time")?;
+    Ok((if *at > 0 { time } else { Timestamp(0) }, Day::of(time)))
+}
+
+/// The payment, for books that may not know it, and what became of it.
+fn changes_of(entry: &BookEntry, is_restored: bool) -> anyhow::Result<[BooksChange; 2]> {
+    let BookEntry { order, answer, .. } = entry;
+    let (root, payer) = (AccountId::new(&order.customer)?, AccountId::new(&order.payer)?);
+    let (id, amount) = (order.id.parse()?, (order.amount.parse()?, order.currency.parse()?));
+    let direction = if order.direction == provider::Direction::In { Direction::In } else { Direction::Out };
+    let (at, day) = entry_times(entry)?;
+    let payment = Payment {
+        route: Route::Provider,
+        is_taken_in: is_restored,
+        reference: order.reference.as_deref().map(Into::into),
+        instrument: Some((order.instrument.as_str().into(), Means::Card { token: order.token.as_str().into() })),
+        of: order.of.as_deref().map(str::parse).transpose()?,
+        ..Payment::new(id, direction, amount, day)
+    };
+    let take_in = PayerAction::TakeIn { payment: Box::new(payment), covers: order.covers.clone() };
+    let report = PayerAction::Report { id, notice: Notice { at, ..errands::notice_of(answer) }, by_hand: false };
+    Ok([take_in, report].map(|action| books::of_payer(&root, &payer, action)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_notice_without_a_time_has_the_day_of_its_order() {
+        let entry = r#"{"number": 7, "at": 0, "answer": {"outcome": "received"}, "order": {
+            "id": "p4e200001z48k10epweh7y7bsh4", "customer": "acme", "payer": "acme", "direction": "in", "amount": "1",
+            "currency": "EUR", "instrument": "visa", "token": "tok", "of": null, "deadline": 1798310404}}"#;
+        let entry: BookEntry = serde_json::from_str(entry).unwrap();
+        let (at, day) = entry_times(&entry).unwrap();
+        assert_eq!((at, day.to_string().as_str()), (Timestamp(0), "2026-12-26"));
+        assert!(is_younger(&entry, 1798310404) && !is_younger(&entry, 1798310405));
+    }
+}

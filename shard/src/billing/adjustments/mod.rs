@@ -1,0 +1,10 @@
+//! Credits for charges on earlier bills: proration credits, annual rebates and credit notes.
+
+pub mod paid_terms;
+pub(super) mod payments;
+pub mod refund;
+mod refunded_taxes;
+pub mod return_stage;
+pub mod returned;
+pub(super) mod tallies;
+pub(super) mod year_returns;

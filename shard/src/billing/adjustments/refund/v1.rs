@@ -1,0 +1,35 @@
+//! The refund limit of machine version 1. Do not change it: refunds issued under that version must still verify.
+//!
+//! It undervalues reversals in two cases, and so allows refunds above the amount paid. It subtracts a tax that is
+//! included in the price, and it gives a converted bill's reversals the average tax rate of the bill.
+
+use super::charges::Charge;
+use crate::base::money::{Money, checked_sum};
+use crate::base::wide::{Rounding, multiply_divide};
+use crate::billing::body::bill::BillBody;
+use crate::pricing::order::Stage;
+
+/// The value of the reversals in the bill's currency. `None` on overflow.
+pub(super) fn reversed_gross(billed: &BillBody, others: &[&BillBody], charges: &[Charge]) -> Option<Money> {
+    let (decimals, mut net, mut taxes) = (billed.currency.minor_unit() as i32, Money::ZERO, Money::ZERO);
+    for charge in charges {
+        net = net.checked_add(charge.reversed)?;
+        for tax in &charge.taxes {
+            taxes = taxes.checked_add(charge.reversed.share(tax.share)?.round(decimals, Rounding::HalfUp)?)?;
+        }
+    }
+
+    let bills = || std::iter::once(billed).chain(others.iter().copied()).filter(|own| own.refund.is_none());
+    let tax_lines = bills().flat_map(|bill| &bill.lines).filter(|line| line.stage == Stage::Tax);
+    let payable = checked_sum(bills().map(|bill| bill.payable))?;
+    let total = checked_sum(bills().map(|bill| bill.total))?;
+    let untaxed = total.checked_sub(checked_sum(tax_lines.map(|line| line.amount))?)?;
+    if net.is_zero() || untaxed <= Money::ZERO || payable <= Money::ZERO {
+        return Some(Money::ZERO);
+    }
+    let exact = match &billed.exchange {
+        None => net.checked_add(taxes)?,
+        Some(_) => Money(multiply_divide(net.0, payable.0, untaxed.0, Rounding::Down)?),
+    };
+    exact.round(decimals, Rounding::HalfUp)
+}

@@ -1,0 +1,238 @@
+//! Gives back what comes back of earlier charges: a fee that was paid in advance, or what a pool of a contract year
+//! costs less by now. It comes back as it was paid: to a credit or a prepayment what these had paid, the rest in money,
+//! without what refunds paid back before. What was paid is noted in `payments.rs`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::paid_terms::{AT_RATE_OF_THEN, exchange_difference, exchange_of, taxes_of};
+use super::refund::{ALREADY_REFUNDED, PostedBalances};
+use super::refunded_taxes::RefundedTaxes;
+use super::returned::{EarlierPayment, ReturnedCharge, ReturnedPart, Successor};
+use crate::base::id::{AccountId, ClauseId};
+use crate::base::money::{Money, checked_sum};
+use crate::billing::body::bill::{Line, Source};
+use crate::billing::input::FoldInput;
+use crate::billing::rating::usage_stage::{ChargePart, Draw, PricedSeries};
+use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::pricing::order::Stage;
+
+/// The text of a line by which what comes back goes to the credit or the prepayment that had paid it.
+pub const GOES_BACK: &str = "goes back to it";
+
+/// Amounts of lines by the series that stand for them and what made them.
+pub(super) type ReturnedLines = BTreeMap<(usize, Source), i128>;
+
+/// What a cycle gives back.
+#[derive(Default)]
+pub(in crate::billing) struct Returns<'a> {
+    /// Lines of what comes back.
+    pub charges: Vec<ChargePart>,
+    pub draws: Vec<Draw<'a>>,
+    /// What comes back in money.
+    pub in_money: Vec<ReturnedCharge<'a>>,
+    /// Lines that say to whom the rest goes, for the same series. No clause looks at them: whatever had paid a charge,
+    /// all that comes back was charged.
+    pub settled: Vec<(usize, Line)>,
+}
+
+/// Gives back parts of earlier payments; `charges`: lines that say of what, to which they are added. `None` on
+/// overflow.
+pub(in crate::billing) fn give_back<'a>(
+    input: &FoldInput<'a>,
+    used: &[PricedSeries<'_>],
+    parts: Vec<ReturnedPart<'a>>,
+    charges: ReturnedLines,
+) -> Option<Returns<'a>> {
+    let refunded = already_refunded(input, &parts)?;
+    let (settled, returns) = Default::default();
+    let mut stage = ReturnStage { input, used, refunded, charges, settled, returns };
+    for part in parts {
+        stage.add(part)?;
+    }
+    let ReturnStage { charges, settled, mut returns, .. } = stage;
+    let charge = |((item, source), amount): ((usize, Source), i128)| {
+        (amount != 0).then_some(ChargePart { item, source, quantity: None, rate: None, amount, pool: None })
+    };
+    returns.charges = charges.into_iter().filter_map(charge).collect();
+    returns.settled = settled.into_iter().map(|((item, end), amounts)| (item, end.line(amounts))).collect();
+    Some(returns)
+}
+
+/// Adds to the line of a series that says the same: what was paid in several ways comes back on one. `None` on
+/// overflow.
+pub(in crate::billing) fn add(charges: &mut ReturnedLines, item: usize, source: Source, amount: i128) -> Option<()> {
+    let sum = charges.entry((item, source)).or_default();
+    *sum = sum.checked_add(amount)?;
+    Some(())
+}
+
+/// What refunds had paid back of all that comes back in the cycle, by their balances. `None` on overflow.
+fn already_refunded(input: &FoldInput<'_>, parts: &[ReturnedPart<'_>]) -> Option<BTreeMap<BalanceKey, Money>> {
+    let posted = PostedBalances { before: &input.balances, later: &input.drawn_later, own: &input.drawn };
+    let mut returned: BTreeMap<BalanceKey, (Money, Money)> = BTreeMap::new();
+    let mut payments = BTreeSet::new();
+    for ReturnedPart { payment, amount, successor, .. } in parts.iter().filter(|part| part.payment.by.is_none()) {
+        // A fee for the same whole period has the same balance, which then does not show what earlier bills met.
+        let refunded = payment.balance.refunded();
+        let is_shown = successor.as_ref().is_none_or(|own| own.refunded != refunded);
+        let is_first = payments.insert(&payment.balance);
+        let (back, given) = returned.entry(refunded).or_default();
+        *back = back.checked_add(*amount)?;
+        if is_shown && is_first {
+            *given = given.checked_add(posted.given_back(&payment.balance))?;
+        }
+    }
+    let refunded = |(key, sums): (BalanceKey, (Money, Money))| {
+        let refunded = input.catalogue.rounding.of_line(posted.refunded_of(&key, sums)?)?;
+        Some((key, refunded))
+    };
+    returned.into_iter().map(refunded).collect()
+}
+
+/// Makes lines and postings of what comes back. Every step is `None` on overflow.
+struct ReturnStage<'s, 'a> {
+    input: &'s FoldInput<'a>,
+    used: &'s [PricedSeries<'s>],
+    /// What refunds had paid back of what comes back now, by their balances, as far as no line has it yet.
+    refunded: BTreeMap<BalanceKey, Money>,
+    charges: ReturnedLines,
+    /// Base and amount of lines that say where it goes.
+    settled: BTreeMap<(usize, ReturnsTo), (Money, Money)>,
+    returns: Returns<'a>,
+}
+
+/// Where a part of what comes back goes: to a clause's balance, to who refunded it, or to what the rate of then makes.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ReturnsTo {
+    stage: Stage,
+    clause: ClauseId,
+    text: &'static str,
+}
+
+impl ReturnsTo {
+    fn line(self, (base, amount): (Money, Money)) -> Line {
+        let ReturnsTo { stage, clause, text } = self;
+        let source = Source::Clause { clause, text: text.into(), base, tier: None, drawn: stage != Stage::Usage };
+        Line { id: 0, stage, item: None, source, quantity: None, rate: None, amount, pool: None, slice: None }
+    }
+}
+
+impl<'a> ReturnStage<'_, 'a> {
+    fn add(&mut self, part: ReturnedPart<'a>) -> Option<()> {
+        let ReturnedPart { item, source, of, payment, amount: back, successor } = part;
+        if let Some(item) = item {
+            add(&mut self.charges, item, source, -back.0)?;
+        }
+        match &payment.by {
+            Some(by) => self.put_back(item, &payment, by, back),
+            None => self.pay_back(item, &payment, of, (back, successor)),
+        }
+    }
+
+    /// What a credit or a prepayment paid can be used again.
+    fn put_back(
+        &mut self,
+        item: Option<usize>,
+        payment: &EarlierPayment<'a>,
+        by: &BalanceKey,
+        back: Money,
+    ) -> Option<()> {
+        let stage = if by.kind == BalanceKind::Credit { Stage::CreditsAfter } else { Stage::Prepayment };
+        if let Ok(clause) = ClauseId::new(&by.of) {
+            self.settle(item, ReturnsTo { stage, clause, text: GOES_BACK }, -back, back)?;
+        }
+        self.take_off(payment.payer, by.clone(), back);
+        self.take_off(payment.payer, payment.balance.clone(), back);
+        Some(())
+    }
+
+    /// What was paid in money comes back in money, without what refunds paid back before.
+    fn pay_back(
+        &mut self,
+        item: Option<usize>,
+        payment: &EarlierPayment<'a>,
+        of: ClauseId,
+        (back, successor): (Money, Option<Successor>),
+    ) -> Option<()> {
+        let EarlierPayment { payer, balance, .. } = payment;
+        let (input, used) = (self.input, self.used);
+        let left = self.refunded.entry(balance.refunded()).or_default();
+        let met = back.min(*left);
+        *left = left.checked_sub(met)?;
+        self.take_off(payer, balance.refunded(), met);
+        self.take_off(payer, balance.clone(), back);
+
+        let service = item.map_or("", |item| &used[item].series.dimensions.service);
+        let refunded = self.keep_refunded(payment, service, met, successor)?;
+        self.settle(item, ReturnsTo { stage: Stage::Usage, clause: of, text: ALREADY_REFUNDED }, -back, refunded)?;
+
+        // The rest is worth what was paid, and its taxes come with it.
+        let terms = &input.balances;
+        let mut rest = back.checked_sub(refunded)?;
+        if let Some(exchange) = exchange_of(input, payer) {
+            let more = exchange_difference(terms, balance, Some(&exchange), rest);
+            let more = -input.catalogue.rounding.of_line(-more)?;
+            let end = ReturnsTo { stage: Stage::Usage, clause: exchange.clause, text: AT_RATE_OF_THEN };
+            self.settle(item, end, -rest, -more)?;
+            rest = rest.checked_add(more)?;
+        }
+        let taxes = taxes_of(terms, balance);
+        self.returns.in_money.push(ReturnedCharge { payer, service: service.into(), amount: rest, taxes });
+        Some(())
+    }
+
+    /// Answers what is kept of the refunds that a payment has `met`; the rest passes to the fee that takes its place.
+    /// Both go with the taxes that the refunds had.
+    fn keep_refunded(
+        &mut self,
+        EarlierPayment { payer, balance, .. }: &EarlierPayment<'a>,
+        service: &str,
+        met: Money,
+        successor: Option<Successor>,
+    ) -> Option<Money> {
+        if met.is_zero() {
+            return Some(met);
+        }
+        let (key, posted) = (balance.refunded(), [&self.input.balances, &self.input.drawn_later]);
+        let whole = checked_sum(posted.iter().filter_map(|own| own.get(&key).copied()))?.max(met);
+        let (others, own) = (RefundedTaxes::read(posted, &key)?, taxes_of(posted[0], balance));
+        others.share(met, whole)?.balances(&key).for_each(|(key, amount)| self.take_off(payer, key, amount));
+
+        let passed = successor.as_ref().map_or(Money::ZERO, |own| met.min(own.amount));
+        if let Some(Successor { refunded, .. }) = successor {
+            let mut taxes = others.share(passed, whole)?;
+            taxes.add(passed.checked_sub(taxes.amount)?, &own)?;
+
+            // The new fee is paid at today's exchange rate, so that is the one at which the refund must keep its worth.
+            let exchange = exchange_of(self.input, payer);
+            let worth = passed.checked_add(exchange_difference(posted[0], balance, exchange.as_ref(), passed))?;
+            let taxes = taxes.share(worth, passed)?;
+            let all = taxes.balances(&refunded).chain([(refunded.clone(), worth)]);
+            all.for_each(|(key, amount)| self.take_off(payer, key, -amount));
+        }
+
+        let kept = met.checked_sub(passed)?;
+        let RefundedTaxes { amount, bases } = others.share(kept, whole)?;
+        for (amount, taxes) in bases.into_iter().map(|(tax, base)| (-base, vec![tax])).chain([(amount, own)]) {
+            let amount = self.input.catalogue.rounding.of_line(Money(amount.0.abs()))?.0 * amount.0.signum();
+            let charge = ReturnedCharge { payer, service: service.into(), amount: Money(amount), taxes };
+            self.returns.in_money.extend((amount != 0).then_some(charge));
+        }
+        Some(kept)
+    }
+
+    /// Adds to the line that says where a part of what comes back goes.
+    fn settle(&mut self, item: Option<usize>, end: ReturnsTo, base: Money, amount: Money) -> Option<()> {
+        if let Some(item) = item.filter(|_| !amount.is_zero()) {
+            let sum = self.settled.entry((item, end)).or_default();
+            *sum = (sum.0.checked_add(base)?, sum.1.checked_add(amount)?);
+        }
+        Some(())
+    }
+
+    fn take_off(&mut self, payer: &'a AccountId, balance: BalanceKey, amount: Money) {
+        let before = self.input.balances.get(&balance).copied().unwrap_or_default();
+        let draw = Draw { payer, balance, before, amount: -amount };
+        self.returns.draws.extend(Some(draw).filter(|_| !amount.is_zero()));
+    }
+}

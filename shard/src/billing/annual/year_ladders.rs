@@ -1,0 +1,85 @@
+//! How far the earlier months of a contract year have come on its ladders (BILLING.md decision 4). A fold never looks
+//! at later months: where it changes what they stand on, they are corrected after it (`Cycles::dependents`). What
+//! climbs the ladders is in `annual_tiers.rs`.
+
+use std::collections::BTreeMap;
+
+use super::year_terms::YearTerms;
+use crate::base::id::{AccountId, PriceId};
+use crate::base::money::{Money, checked_sum};
+use crate::base::time::CycleId;
+use crate::billing::input::FoldInput;
+use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::contract::year::{PoolYear, billed_balance, ends_year, year_of};
+use crate::pricing::catalogue::Price;
+
+/// The contract year of a fold: by the contract in force; without one years count from the hierarchy's first cycle.
+pub(in crate::billing) fn year_of_fold(input: &FoldInput<'_>) -> PoolYear {
+    let contract = input.contract.filter(|contract| contract.is_in_force(input.cycle));
+    let starts = contract.map_or(Some(input.hierarchy.first), |contract| contract.starts);
+    // A billing group's terms begin one with each cycle, and end none.
+    let Some(starts) = starts else { return PoolYear { begins: input.cycle, settles: false } };
+    let begins = year_of(starts, input.cycle).unwrap_or(input.cycle);
+    let is_last = contract.is_some_and(|contract| contract.until == Some(input.cycle.next()));
+    PoolYear { begins, settles: !input.interim && (is_last || ends_year(begins, input.cycle)) }
+}
+
+/// What the bills of earlier cycles brought to balances of a contract year.
+#[derive(Clone, Copy)]
+pub struct YearLadders<'a> {
+    balances: &'a BTreeMap<BalanceKey, Money>,
+    year_terms: &'a [YearTerms],
+    cycle: CycleId,
+}
+
+impl<'a> YearLadders<'a> {
+    pub fn new(input: &'a FoldInput<'_>) -> YearLadders<'a> {
+        YearLadders { balances: &input.balances, year_terms: input.year_terms, cycle: input.cycle }
+    }
+
+    /// One balance when the cycle began: an amount, or units in its decimals.
+    pub fn before(&self, balance: &BalanceKey) -> i128 {
+        self.balances.get(balance).map_or(0, |own| own.0)
+    }
+
+    /// What earlier cycles were charged for a price's pools of a year and did not have back, by cycle and then by who
+    /// paid. `payer`: of his pool alone.
+    pub fn billed_before(
+        &self,
+        price: &PriceId,
+        year: &PoolYear,
+        payer: Option<&AccountId>,
+    ) -> Vec<(BalanceKey, i128)> {
+        let keys: Vec<BalanceKey> = match payer {
+            // Thousands of payers may have a pool each.
+            Some(payer) => year.cycles().map(|cycle| billed_balance(price, cycle, year, payer)).collect(),
+            None => {
+                let first = BalanceKey::new(BalanceKind::PoolBilled, price.as_str());
+                let keys = self.balances.range(&first..).map(|(key, _)| key);
+                let of_price = keys.take_while(|key| (key.kind, &key.of) == (first.kind, &first.of));
+                of_price.filter(|key| key.period.is_some_and(|period| period.until == year.ends())).cloned().collect()
+            }
+        };
+        let charged = keys.into_iter().map(|key| (key.clone(), self.before(&key)));
+        charged.filter(|(_, charged)| *charged > 0).collect()
+    }
+
+    /// The prices of the year's months so far, oldest first, each with the units that it brought to the `counted`
+    /// balances. The cycle itself has `used` units at its `own` price. `None` on overflow.
+    pub fn months(&self, own: &'a Price, counted: &[BalanceKey], used: i128) -> Option<Vec<(&'a Price, i128)>> {
+        let mut months = Vec::new();
+        for terms in self.year_terms.iter().filter(|terms| terms.first < self.cycle) {
+            let brought = counted.iter().filter_map(|key| terms.brought.get(key).copied());
+            let brought = checked_sum(brought)?.0;
+            let price = terms.catalogue.prices().iter().find(|price| price.id == own.id);
+            months.extend(price.map(|price| (terms.first, price, brought)));
+        }
+
+        // A fold without history may only be told how far the year has come; that counts at its own price.
+        let whole = counted.iter().try_fold(used, |sum, key| sum.checked_add(self.before(key)))?;
+        let rest = months.iter().try_fold(whole, |rest, (.., brought)| rest.checked_sub(*brought))?;
+        months.push((self.cycle, own, rest));
+        months.sort_by_key(|(first, ..)| *first);
+        Some(months.into_iter().map(|(_, price, units)| (price, units)).collect())
+    }
+}

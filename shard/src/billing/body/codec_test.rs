@@ -1,0 +1,71 @@
+//! What the encoding of bills is made of.
+
+use super::*;
+use crate::base::money::Money;
+use crate::base::time::CycleId;
+use crate::billing::body::wire::{narrow, stage_of};
+
+#[test]
+fn integers_of_any_size_and_sign_come_back() {
+    for value in [0, 1, -1, 63, -64, i128::from(u64::MAX), -i128::from(u64::MAX) - 1, i128::MAX, i128::MIN] {
+        assert_eq!(narrow(&wide(value)), value);
+    }
+}
+
+#[test]
+fn stages_have_numbers_of_their_own() {
+    for stage in crate::pricing::order::DEFAULT_ORDER {
+        assert_eq!(stage_of(stage_number(stage)), Some(stage));
+    }
+    assert_eq!(stage_of(0), None);
+}
+
+/// A bill of `acme` with one item of 2.5 units in 3 records, and one line that has them for free.
+fn small_body() -> wire::Body {
+    let mut figures = Figures::default();
+    figures.item((2_500, 3), "2.5".parse().unwrap());
+    figures.line(None, Some("2.5".parse().unwrap()), Money::ZERO);
+    let cycle = "2024-09".parse::<CycleId>().unwrap().ordinal();
+    wire::Body {
+        format: BODY_FORMAT,
+        strings: ["USD", "prices", "s3", "storage", "", "gb"].map(str::to_owned).into(),
+        currency: 1,
+        cycle,
+        catalogue: wire::Version { name: 2, effective: cycle, hash: vec![7; 32] },
+        dimensions: vec![wire::Dimensions { service: 3, usage_type: 4, operation: 5, region: 5, attributes: vec![] }],
+        items: vec![wire::Item { account: 0, dimensions: 0, meter: Some(4), sku: 4, unit: 6, scale: 3 }],
+        sources: vec![wire::Source { kind: 1, id: 4, ..Default::default() }],
+        lines: vec![wire::Line { stage: 3, item: Some(0), has_quantity: true, ..Default::default() }],
+        root: "acme".to_owned(),
+        item_figures: figures.items,
+        line_figures: figures.lines,
+        ..Default::default()
+    }
+}
+
+#[test]
+fn figures_find_their_items_and_lines() {
+    let bytes = small_body().encode_to_vec();
+    let body = decode(&bytes).unwrap();
+    let (item, line) = (&body.items[0], &body.lines[0]);
+    assert_eq!([&body.root, &body.payer, &item.series.account].map(|own| own.as_str()), ["acme"; 3]);
+    assert_eq!(item.counted, CounterValue { value: 2_500, scale: 3, records: 3 });
+    assert_eq!((item.quantity.to_string(), line.quantity), ("2.5".to_owned(), Some(item.quantity)));
+    assert_eq!(encode(&body), bytes);
+}
+
+#[test]
+fn a_body_with_a_figure_too_few_or_too_many_is_malformed() {
+    let changes: [fn(&mut wire::Body); 5] = [
+        |body| body.item_figures.push(0),
+        |body| body.line_figures.push(0),
+        |body| _ = body.item_figures.pop(),
+        |body| _ = body.line_figures.pop(),
+        |body| body.lines[0].has_quantity = false,
+    ];
+    for (at, change) in changes.into_iter().enumerate() {
+        let mut body = small_body();
+        change(&mut body);
+        assert!(matches!(decode(&body.encode_to_vec()), Err(CodecError::Malformed(_))), "change {at}");
+    }
+}

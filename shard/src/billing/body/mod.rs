@@ -1,0 +1,10 @@
+//! The bill body: its lines, its stored bytes, and the views that read it.
+
+pub mod bill;
+pub mod blend;
+mod body_reader;
+pub mod codec;
+pub mod explain;
+pub mod overview;
+pub mod view;
+pub(super) mod wire;

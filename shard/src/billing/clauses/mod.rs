@@ -1,0 +1,14 @@
+//! Applies contract clauses in stages: rates, discounts, commitments, credits and tax.
+
+pub mod deficit;
+pub mod derived;
+pub mod stage;
+pub mod stage_amount;
+pub mod stage_charge;
+pub mod stage_commitment;
+pub mod stage_rate;
+pub(super) mod stage_tax;
+pub mod stage_waiver;
+
+#[cfg(test)]
+mod clause_test;

@@ -1,0 +1,252 @@
+//! The stages that a contract adds to: which clauses apply in which order, and what private rates and percentages make
+//! of lines. Other mechanisms live in the files beside this one; a clause's own arithmetic in `contract`; the first
+//! stage in `usage_stage.rs`, the last in `fold.rs`.
+
+use std::collections::BTreeMap;
+
+use super::derived::{DerivedLine, derived, overflow};
+use crate::base::id::PriceId;
+use crate::base::money::{Money, Quantity, Rate, checked_sum};
+use crate::base::wide::{Rounding, multiply_divide};
+use crate::billing::body::bill::{Line, Source};
+use crate::billing::draft::{Draft, Terms};
+use crate::billing::input::FoldError;
+use crate::contract::document_scope::{Per, PercentBase};
+use crate::contract::percent::{Percent, Trigger};
+use crate::contract::private_rate::PrivateRate;
+use crate::contract::terms::{Clause, Mechanism};
+use crate::pricing::order::Stage;
+
+/// A slice of a ladder that several accounts may share: price, tier, rate, and the pool or else the item that is alone.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct SliceKey(Option<PriceId>, u32, Option<Rate>, Result<u32, usize>);
+
+impl SliceKey {
+    /// Of a line that a price charged.
+    pub(in crate::billing) fn new(line: &Line, item: usize) -> SliceKey {
+        let (price, tier) = match &line.source {
+            Source::Price { price, tier, .. } => (Some(price.clone()), tier.index),
+            _ => (None, 0),
+        };
+        SliceKey(price, tier, line.rate, line.pool.ok_or(item))
+    }
+}
+
+/// What one item has of a slice.
+struct SlicePart {
+    item: usize,
+    line: u32,
+    quantity: Quantity,
+    /// What earlier clauses left of its amount.
+    current: Money,
+}
+
+/// What is left of an item's fees for the days of a plan's discount. `None` on overflow.
+fn covered(clause: &Clause, draft: &Draft<'_>, item: usize) -> Option<Money> {
+    let (mut whole, mut within) = (0_i128, 0_i128);
+    for line in draft.charged(item) {
+        let Source::Fee { subscription, part, .. } = &line.source else { continue };
+        let (days, length) = clause.covers(subscription, part);
+        whole = whole.checked_add(line.amount.0)?;
+        within = within.checked_add(multiply_divide(line.amount.0, days.into(), length.into(), Rounding::HalfUp)?)?;
+    }
+    if whole <= 0 {
+        return Some(Money::ZERO);
+    }
+    multiply_divide(draft.net[item].0, within.clamp(0, whole), whole, Rounding::HalfUp).map(Money)
+}
+
+impl<'a> Terms<'a> {
+    /// Applies one stage's clauses, in their order, to all bills of the hierarchy.
+    pub fn apply(&self, stage: Stage, drafts: &mut Vec<Draft<'a>>) -> Result<(), FoldError> {
+        for clause in self.contract.clauses_of(stage, self.cycle) {
+            match &clause.mechanism {
+                Mechanism::PrivateRate(rate) => {
+                    for draft in drafts.iter_mut() {
+                        self.private_rate(clause, rate, draft)?;
+                    }
+                }
+                Mechanism::TieredRate(rate) => self.tiered_rate(clause, rate, drafts)?,
+                Mechanism::UsageCommitment(own) => self.usage_commitment(clause, own, drafts)?,
+                Mechanism::Percent(percent) => self.percent(clause, percent, drafts)?,
+                Mechanism::Waiver(waiver) => self.waiver(clause, waiver, drafts)?,
+                Mechanism::Volume(volume) => self.volume(clause, volume, drafts)?,
+                Mechanism::FixedDiscount(fixed) => self.fixed_discount(clause, fixed, drafts)?,
+                Mechanism::Credit(credit) => self.credit(clause, credit, drafts)?,
+                Mechanism::Commitment(commitment) if stage == Stage::Shortfall => {
+                    self.shortfall(clause, commitment, drafts)?;
+                }
+                Mechanism::Commitment(commitment) => self.commitment(clause, commitment, drafts)?,
+                Mechanism::Prepayment(prepayment) if stage == Stage::Shortfall => {
+                    self.bought(clause, prepayment, drafts)?;
+                }
+                Mechanism::Prepayment(prepayment) => self.prepayment(clause, prepayment, drafts)?,
+                Mechanism::PercentFee(fee) => self.percent_fee(clause, fee, drafts)?,
+                Mechanism::Fee(fee) => self.fee(clause, fee, drafts)?,
+                Mechanism::CustomLine(line) => self.custom_line(clause, line, drafts)?,
+                Mechanism::Minimum(limit) => self.minimum(clause, limit, drafts)?,
+                Mechanism::Maximum(limit) => self.maximum(clause, limit, drafts)?,
+                Mechanism::Tax(tax) => self.tax(clause, tax, drafts)?,
+                // What a bill's total comes to elsewhere is up to the last stage.
+                Mechanism::Currency(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces the amounts of paid slices by the private rate's. What a payer's accounts have of one slice is compared
+    /// and rounded together, and then divided over them.
+    fn private_rate(&self, clause: &Clause, rate: &PrivateRate, draft: &mut Draft<'_>) -> Result<(), FoldError> {
+        let overflow = || overflow(clause);
+        let mut slices: BTreeMap<SliceKey, Vec<SlicePart>> = BTreeMap::new();
+        for item in self.usage_items(clause, draft) {
+            for (line, quantity) in draft.paid_slices(item) {
+                let current = draft.current(line).ok_or_else(overflow)?;
+                let part = SlicePart { item, line: line.id, quantity, current };
+                slices.entry(SliceKey::new(line, item)).or_default().push(part);
+            }
+        }
+
+        let mut changes: Vec<(SlicePart, Money)> = Vec::new();
+        for parts in slices.into_values() {
+            let quantity = parts.iter().try_fold(Quantity::ZERO, |sum, part| sum.checked_add(part.quantity));
+            let base = checked_sum(parts.iter().map(|part| part.current));
+            let change = quantity.zip(base).and_then(|(quantity, base)| rate.difference(quantity, base));
+            let change = change.and_then(|change| self.round(change)).ok_or_else(overflow)?;
+            let weight = |part: &SlicePart| if change < Money::ZERO { part.current.0 } else { part.quantity.0 };
+            let weights: Vec<i128> = parts.iter().map(weight).collect();
+            changes.extend(parts.into_iter().zip(self.divided(change, &weights).into_iter().map(Money)));
+        }
+        changes.sort_by_key(|(part, _)| (part.item, part.line));
+        for (SlicePart { item, line, quantity, current: base }, change) in changes {
+            // Where percentages came first, no more than what they left is taken off.
+            let amount = change.max(-draft.net[item].max(Money::ZERO));
+            if !amount.is_zero() {
+                let (quantity, rate, slice) = (Some(quantity), Some(rate.rate), Some(line));
+                draft.add(
+                    item,
+                    derived(clause, DerivedLine { base, quantity, rate, amount, slice, ..DerivedLine::default() }),
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    fn percent(&self, clause: &Clause, percent: &Percent, drafts: &mut [Draft<'_>]) -> Result<(), FoldError> {
+        let reached = self.triggered(percent.trigger.as_ref(), drafts)?;
+        for index in (0..drafts.len()).filter(|index| reached[*index]) {
+            let items = self.usage_items(clause, &drafts[index]);
+            let mut bases = self.bases(clause, percent.base, items, &drafts[index])?;
+            if clause.plan_fees.as_ref().is_some_and(|fees| !fees.is_empty()) {
+                let fees =
+                    (0..drafts[index].items.len()).map(|item| Some((item, covered(clause, &drafts[index], item)?)));
+                bases.extend(fees.collect::<Option<Vec<_>>>().ok_or_else(|| overflow(clause))?);
+                bases.sort_unstable();
+            }
+            self.take_share(clause, (percent.share, percent.base), bases, &mut drafts[index])?;
+        }
+        Ok(())
+    }
+
+    /// Takes a share off what earlier stages left of some items, or off what the stage began with: of all of them
+    /// together, so that it does not matter over how many accounts they are spread.
+    pub(super) fn share_off(
+        &self,
+        clause: &Clause,
+        (share, of): (Rate, PercentBase),
+        items: Vec<usize>,
+        index: usize,
+        drafts: &mut [Draft<'_>],
+    ) -> Result<(), FoldError> {
+        let bases = self.bases(clause, of, items, &drafts[index])?;
+        self.take_share(clause, (share, of), bases, &mut drafts[index])
+    }
+
+    fn bases(
+        &self,
+        clause: &Clause,
+        of: PercentBase,
+        items: Vec<usize>,
+        draft: &Draft<'_>,
+    ) -> Result<Vec<(usize, Money)>, FoldError> {
+        let base = |item: usize| match of {
+            PercentBase::Remaining => Some(draft.net[item]),
+            // Also of what those before took whole.
+            PercentBase::Stage => draft.net[item].checked_add(self.taken(clause, draft, item)),
+        };
+        items.into_iter().map(|item| Ok((item, base(item).ok_or_else(|| overflow(clause))?))).collect()
+    }
+
+    fn take_share(
+        &self,
+        clause: &Clause,
+        (share, of): (Rate, PercentBase),
+        mut bases: Vec<(usize, Money)>,
+        draft: &mut Draft<'_>,
+    ) -> Result<(), FoldError> {
+        let overflow = || overflow(clause);
+        bases.retain(|(_, base)| *base > Money::ZERO);
+
+        let whole = checked_sum(bases.iter().map(|(_, base)| *base)).ok_or_else(overflow)?;
+        let off = whole.share(share).and_then(|off| self.round_off(off)).ok_or_else(overflow)?;
+        // Rounding away from zero takes off no more than there is.
+        let off = off.min(self.round_down(whole));
+        let weights: Vec<i128> = bases.iter().map(|(_, base)| base.0).collect();
+        let mut parts = self.divided(off, &weights);
+        if of == PercentBase::Stage {
+            self.keep_to_what_is_left(draft, &bases, &mut parts);
+        }
+        for ((item, base), part) in bases.into_iter().zip(parts) {
+            let part = Money(part).min(draft.net[item].max(Money::ZERO));
+            if !part.is_zero() {
+                let (rate, amount) = (Some(share), -part);
+                draft.add(item, derived(clause, DerivedLine { base, rate, amount, ..DerivedLine::default() }))?;
+            }
+        }
+        self.share_of_year_to_date(clause, (Rate(-share.0), of), draft)
+    }
+
+    /// Percentages that add up take off no more than there is: what is too much for one series comes off the others of
+    /// its account and SKU.
+    fn keep_to_what_is_left(&self, draft: &Draft<'_>, bases: &[(usize, Money)], parts: &mut [i128]) {
+        let key = |(item, _): &(usize, Money)| (self.account(draft, *item), self.subject(draft, *item).sku);
+        let mut parts = parts;
+        for group in bases.chunk_by(|one, other| key(one) == key(other)) {
+            let (own, others) = parts.split_at_mut(group.len());
+            let left: Vec<i128> = group.iter().map(|(item, _)| draft.net[*item].0.max(0)).collect();
+            if own.iter().zip(&left).any(|(part, left)| part > left) {
+                let off = own.iter().sum::<i128>().min(left.iter().sum());
+                own.copy_from_slice(&self.divided(Money(off), &left));
+            }
+            parts = others;
+        }
+    }
+
+    /// Of each draft: whether the trigger, if there is one, is reached.
+    fn triggered(&self, trigger: Option<&Trigger>, drafts: &[Draft<'_>]) -> Result<Vec<bool>, FoldError> {
+        let Some(trigger) = trigger else { return Ok(vec![true; drafts.len()]) };
+        let sums: Option<Vec<(Money, Quantity)>> = drafts.iter().map(|draft| self.reach(trigger, draft)).collect();
+        let overflow = || FoldError::Overflow { what: "what a trigger counts".to_owned() };
+        let sums = sums.ok_or_else(overflow)?;
+        Ok(match trigger.per {
+            Per::Payer => sums.iter().map(|(spend, quantity)| trigger.is_reached(*spend, *quantity)).collect(),
+            Per::Customer => {
+                let spend = checked_sum(sums.iter().map(|sum| sum.0)).ok_or_else(overflow)?;
+                let quantity = sums.iter().try_fold(Quantity::ZERO, |sum, (_, own)| sum.checked_add(*own));
+                vec![trigger.is_reached(spend, quantity.ok_or_else(overflow)?); drafts.len()]
+            }
+        })
+    }
+
+    /// Net amount and quantity of a trigger's scope in one draft.
+    fn reach(&self, trigger: &Trigger, draft: &Draft<'_>) -> Option<(Money, Quantity)> {
+        let (mut spend, mut quantity) = (Money::ZERO, Quantity::ZERO);
+        for (item, index) in draft.items.iter().enumerate() {
+            if self.is_in(&trigger.scope, draft, item) {
+                spend = spend.checked_add(draft.net[item])?;
+                quantity = quantity.checked_add(Quantity(self.quantities[*index]))?;
+            }
+        }
+        Some((spend, quantity))
+    }
+}

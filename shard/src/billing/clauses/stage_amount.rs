@@ -1,0 +1,347 @@
+//! Amounts over many lines: volume discounts, fixed discounts, credits and prepayments, which lines they meet and the
+//! lines that come of them.
+
+use std::collections::BTreeMap;
+
+use super::derived::{DerivedLine, derived, overflow, tier_of};
+use crate::base::id::AccountId;
+use crate::base::ladder_span::LadderSpan;
+use crate::base::money::{Money, Quantity, checked_sum};
+use crate::billing::draft::{Draft, ItemIndex, Terms};
+use crate::billing::input::FoldError;
+use crate::billing::rating::attribute::prorata;
+use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::contract::commitment::Commitment;
+use crate::contract::credit::{Credit, Eligible, FixedDiscount};
+use crate::contract::document_clause::Measure;
+use crate::contract::document_scope::Per;
+use crate::contract::prepayment::Prepayment;
+use crate::contract::terms::Clause;
+use crate::contract::volume::{BandDiscount, Volume};
+
+/// The text of a line that charges what later bills drew of what had come back to a balance.
+pub const USED_SINCE: &str = "used since it came back";
+
+impl<'a> Terms<'a> {
+    pub(in crate::billing) fn volume(
+        &self,
+        clause: &Clause,
+        volume: &Volume,
+        drafts: &mut Vec<Draft<'a>>,
+    ) -> Result<(), FoldError> {
+        let overflow = || overflow(clause);
+        for group in self.together(volume.per, drafts) {
+            let quantities: Vec<(usize, i128)> = self.quantities(clause, &group, drafts).collect();
+            let quantity = quantities.iter().try_fold(Quantity::ZERO, |sum, (_, own)| sum.checked_add(Quantity(*own)));
+            let quantity = quantity.ok_or_else(overflow)?;
+            let indexes = self.owing(drafts, &group, |draft| self.usage_items(clause, draft));
+            let nets: Vec<i128> = indexes.iter().map(|(draft, item)| drafts[*draft].net[*item].0).collect();
+            let total = checked_sum(nets.iter().map(|net| Money(*net))).ok_or_else(overflow)?;
+            let progress = self.progress(clause, volume.yearly.as_ref(), volume.per, &group, drafts);
+            let whole = if volume.measure == Measure::Spend { total.0 } else { quantity.0 };
+            let span = progress.as_ref().map_or_else(|| LadderSpan::up_to(whole), |own| own.span(whole));
+            if let Some(progress) = &progress {
+                let brought: Vec<(usize, i128)> = match volume.measure {
+                    Measure::Spend => indexes.iter().zip(&nets).map(|((draft, _), net)| (*draft, *net)).collect(),
+                    Measure::Quantity => quantities,
+                };
+                progress.post(brought, drafts).ok_or_else(overflow)?;
+            }
+            let spend = indexes.iter().zip(&nets).map(|(index, net)| (*index, Money(*net)));
+            self.tally_ladder(clause, BalanceKind::Spend, spend, drafts)?;
+
+            // Each band takes its part of every item.
+            let mut left = nets;
+            // What of each is left to be paid: rounding in the bands before may have taken more than their bases.
+            let mut owed = left.clone();
+            let mut lines: Vec<(ItemIndex, DerivedLine)> = Vec::new();
+            for BandDiscount { band, share, base, off } in volume.off(&span, whole, total).ok_or_else(overflow)? {
+                let bases = prorata(base.0, &left);
+                let off = self.round_off(off).ok_or_else(overflow)?.min(self.round_down(base));
+                let parts = self.divided(off, &bases);
+                let rests = left.iter_mut().zip(&mut owed);
+                for (((index, base), part), (left, owed)) in indexes.iter().zip(bases).zip(parts).zip(rests) {
+                    *left -= base;
+                    let part = part.min(*owed);
+                    *owed -= part;
+                    if part != 0 {
+                        let line = DerivedLine {
+                            base: Money(base),
+                            rate: Some(share),
+                            tier: Some(tier_of(&volume.bands, band)),
+                            amount: Money(-part),
+                            ..DerivedLine::default()
+                        };
+                        lines.push((*index, line));
+                    }
+                }
+            }
+            let off = lines.iter().map(|(index, line)| (*index, -line.amount));
+            self.tally_ladder(clause, BalanceKind::YearToDate, off, drafts)?;
+            add_in_order(clause, lines, drafts)?;
+
+            let Some(progress) = progress else { continue };
+            let shown = volume.bands.cut_span(&span, whole);
+            let unseen = progress.unseen(&volume.bands, whole, &shown).ok_or_else(overflow)?;
+            self.year_to_date(clause, volume.per, &group, -unseen, drafts)?;
+        }
+        Ok(())
+    }
+
+    /// Quantities of a clause's scope in some drafts, by their places.
+    fn quantities(
+        &self,
+        clause: &Clause,
+        group: &[usize],
+        drafts: &[Draft<'_>],
+    ) -> impl Iterator<Item = (usize, i128)> {
+        group.iter().flat_map(move |index| {
+            let draft = &drafts[*index];
+            self.usage_items(clause, draft).into_iter().map(move |item| (*index, self.quantities[draft.items[item]]))
+        })
+    }
+
+    pub(super) fn fixed_discount(
+        &self,
+        clause: &Clause,
+        fixed: &FixedDiscount,
+        drafts: &mut [Draft<'_>],
+    ) -> Result<(), FoldError> {
+        let overflow = || overflow(clause);
+        for group in self.together(fixed.per, drafts) {
+            let payer = group.first().map(|index| drafts[*index].payer).filter(|_| fixed.per == Per::Payer);
+            let balance = BalanceKey::new(BalanceKind::Discount, clause.id.as_str()).of_payer(payer);
+            let before = if fixed.lasting { self.used_of(&balance) } else { Money::ZERO };
+            let indexes = self.owing(drafts, &group, |draft| self.usage_items(clause, draft));
+            let nets = indexes.iter().map(|(draft, item)| drafts[*draft].net[*item]);
+            let total = checked_sum(nets).ok_or_else(overflow)?;
+            let whole = self.topped_up(&balance, fixed.amount);
+            let left = if fixed.lasting { self.left_of(&balance, whole, drafts) } else { Some(fixed.amount) };
+            let left = left.ok_or_else(overflow)?;
+            let off = if fixed.lasting { self.round_down(left) } else { self.round_off(left).ok_or_else(overflow)? };
+            let off = off.min(total);
+            if off <= Money::ZERO {
+                continue;
+            }
+            let parts = self.take_off(clause, fixed.lasting, off, &indexes, drafts)?;
+            for ((draft, _), part) in indexes.iter().zip(parts).filter(|_| fixed.lasting) {
+                drafts[*draft].draw(&balance, before, part).ok_or_else(overflow)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A balance's amount, with what later cycles drew of a top-up: that takes nothing from what this cycle had left.
+    fn topped_up(&self, balance: &BalanceKey, amount: Money) -> Money {
+        let top_up = self.used_later(&balance.later_amount()).0.saturating_sub(amount.0);
+        Money(amount.0 + top_up.min(self.used_later(balance).0).max(0))
+    }
+
+    /// Uses a credit up charge by charge.
+    pub(in crate::billing) fn credit(
+        &self,
+        clause: &Clause,
+        credit: &Credit,
+        drafts: &mut Vec<Draft<'a>>,
+    ) -> Result<(), FoldError> {
+        let overflow = || overflow(clause);
+        let balance = BalanceKey::new(BalanceKind::Credit, clause.id.as_str());
+        let before = self.used_of(&balance);
+        let whole = self.topped_up(&balance, credit.amount);
+        let left = self.left_of(&balance, whole, drafts).ok_or_else(overflow)?;
+        let mut left = self.round_down(left);
+        if left <= Money::ZERO {
+            return self.charge_missing(clause, (&balance, whole), credit.owner.as_ref(), drafts);
+        }
+
+        // The credit pays only its owner's bill and, unless it is shared, only its owner's charges.
+        let payer = credit.owner.as_ref().map(|owner| self.payer_of(Some(owner)));
+        let may_use = |account: &AccountId| credit.sharing || credit.owner.as_ref() == Some(account);
+        let mut indexes: Vec<ItemIndex> = Vec::new();
+        for (position, draft) in
+            drafts.iter().enumerate().filter(|(_, draft)| payer.is_none_or(|own| own == draft.payer))
+        {
+            let items = self.all_items(clause, draft).into_iter();
+            let items = items.filter(|item| draft.net[*item] > Money::ZERO && may_use(self.account(draft, *item)));
+            indexes.extend(items.map(|item| (position, item)));
+        }
+        let eligible: Vec<Eligible<'_>> = indexes
+            .iter()
+            .map(|(position, item)| {
+                let draft = &drafts[*position];
+                let service = self.subject(draft, *item).dimensions.service.as_str();
+                Eligible { account: self.account(draft, *item), service, net: draft.net[*item] }
+            })
+            .collect();
+
+        // Pay the charges in the credit's order until it runs out.
+        let order = credit.order(&eligible).ok_or_else(overflow)?;
+        let mut lines: Vec<(ItemIndex, DerivedLine)> = Vec::new();
+        for index in order {
+            let (position, net) = (indexes[index], eligible[index].net);
+            let part = net.min(left);
+            if part.is_zero() {
+                break;
+            }
+            left = left.checked_sub(part).ok_or_else(overflow)?;
+            lines.push((position, DerivedLine { base: net, drawn: true, amount: -part, ..DerivedLine::default() }));
+        }
+
+        // Post the draws to the balance; the lines follow the order of the bill.
+        for ((draft, _), line) in &lines {
+            drafts[*draft].draw(&balance, before, -line.amount).ok_or_else(overflow)?;
+        }
+        lines.sort_by_key(|(position, _)| *position);
+        add_in_order(clause, lines, drafts)?;
+        self.charge_missing(clause, (&balance, whole), credit.owner.as_ref(), drafts)
+    }
+
+    /// Charges its owner what is missing in a balance of a whole amount: a fee that ended gave back to it what it had
+    /// paid, later bills drew that, and then it turned out to have paid less of the fee.
+    fn charge_missing(
+        &self,
+        clause: &Clause,
+        (balance, whole): (&BalanceKey, Money),
+        owner: Option<&AccountId>,
+        drafts: &mut Vec<Draft<'a>>,
+    ) -> Result<(), FoldError> {
+        let overflow = || overflow(clause);
+        let Some(earlier) = self.drawn.get(balance) else { return Ok(()) };
+        let own = drafts.iter().filter_map(|draft| Some(draft.balances.get(balance)?.change));
+        let own = checked_sum(own).ok_or_else(overflow)?;
+        let others = self.used_of(balance).checked_add(self.used_later(balance));
+        let used = others.and_then(|others| others.checked_add(own)).ok_or_else(overflow)?;
+        let missing = used.checked_sub(self.round_down(whole)).ok_or_else(overflow)?;
+
+        // No more than the cycle's earlier bills left in the balance beyond what this one does.
+        let less = own.checked_sub(*earlier).ok_or_else(overflow)?;
+        let amount = self.round(missing.min(less)).ok_or_else(overflow)?;
+        if amount <= Money::ZERO {
+            return Ok(());
+        }
+        let line = DerivedLine { base: missing, amount, text: Some(USED_SINCE.into()), ..DerivedLine::default() };
+        self.charge_one(clause, owner, clause.id.as_str(), derived(clause, line), drafts)?;
+        let index = Draft::index_of(self.payer_of(owner), drafts);
+        drafts[index].draw(balance, self.used_of(balance), -amount).ok_or_else(overflow)
+    }
+
+    /// Settles charges from what was paid in advance: a line of the discount and a line of what was drawn for each
+    /// item.
+    pub(in crate::billing) fn prepayment(
+        &self,
+        clause: &Clause,
+        prepayment: &Prepayment,
+        drafts: &mut Vec<Draft<'a>>,
+    ) -> Result<(), FoldError> {
+        let overflow = || overflow(clause);
+        let balance = BalanceKey::new(BalanceKind::Prepayment, clause.id.as_str());
+        let before = self.used_of(&balance);
+        let purchase = BalanceKey::new(BalanceKind::Purchase, clause.id.as_str());
+        let whole = self.topped_up(&balance, prepayment.amount);
+        let refunded = self.refunded_of_purchase(&purchase, &balance, whole);
+        let bought = refunded.and_then(|refunded| whole.checked_sub(refunded)).ok_or_else(overflow)?;
+        let buyer = prepayment.purchase.as_ref().and_then(|purchase| purchase.payer.as_ref());
+        let left = self.round_down(self.left_of(&balance, bought, drafts).ok_or_else(overflow)?);
+
+        // One settlement covers the open charges of all bills.
+        let group: Vec<usize> = (0..drafts.len()).collect();
+        let indexes = self.owing(drafts, &group, |draft| self.all_items(clause, draft));
+        let nets: Vec<i128> = indexes.iter().map(|(draft, item)| drafts[*draft].net[*item].0).collect();
+        let total = checked_sum(nets.iter().map(|net| Money(*net))).ok_or_else(overflow)?;
+        let (settled, drawn) =
+            prepayment.settle(total, left, self.step(), |drawn| self.round_off(drawn)).ok_or_else(overflow)?;
+        let drawn = drawn.min(settled);
+        let forfeited = self.forfeited(&purchase, &balance, drawn).ok_or_else(overflow)?;
+        if !forfeited.is_zero() {
+            let key = purchase.forfeited();
+            let index = indexes.first().map_or_else(|| Draft::any(self.payer_of(buyer), drafts), |index| index.0);
+            drafts[index].draw(&key, self.used_of(&key), forfeited).ok_or_else(overflow)?;
+        }
+        if settled.is_zero() {
+            return self.charge_missing(clause, (&balance, bought), buyer, drafts);
+        }
+
+        // The items share the settlement in proportion to their charges.
+        let charges = self.divided(settled, &nets);
+        let paid = self.divided(drawn, &charges);
+        for ((index, charge), paid) in indexes.iter().zip(charges).zip(paid) {
+            let draft = &mut drafts[index.0];
+            let base = Money(charge);
+            for (amount, rate, drawn) in [(charge - paid, Some(prepayment.share), false), (paid, None, true)] {
+                if amount != 0 {
+                    let amount = Money(-amount);
+                    let line = derived(clause, DerivedLine { base, rate, drawn, amount, ..DerivedLine::default() });
+                    draft.add(index.1, line)?;
+                }
+            }
+            draft.draw(&balance, before, Money(paid)).ok_or_else(overflow)?;
+        }
+        self.charge_missing(clause, (&balance, bought), buyer, drafts)
+    }
+
+    /// What of a purchase pays for nothing any more: what refunds paid back of it unused, and what they paid back of
+    /// usage that no other cycle has now. `whole` is what the cycle may draw of. `None` on overflow.
+    fn refunded_of_purchase(&self, purchase: &BalanceKey, balance: &BalanceKey, whole: Money) -> Option<Money> {
+        let used = self.used_of(balance).checked_add(self.used_later(balance))?.max(Money::ZERO);
+        let came_back = self.posted_to(&purchase.refunded_use())?.checked_sub(used)?;
+        let lost = came_back.max(self.posted_to(&purchase.forfeited())?);
+        let refunded = self.posted_to(&purchase.refunded())?.checked_add(lost)?;
+
+        // The refund of a later top-up comes off that top-up first, which this cycle could not draw of anyway.
+        let later = self.used_later(&purchase.refunded()).checked_add(self.used_later(&purchase.refunded_use()))?;
+        let beyond = self.posted_to(purchase)?.checked_sub(whole)?.max(Money::ZERO);
+        refunded.checked_sub(later.min(beyond).min(refunded))
+    }
+
+    /// What the cycle's bills forfeit of a purchase, where they have `drawn` of it. New draws would otherwise pass for
+    /// the refunded usage that was taken back. `None` on overflow.
+    fn forfeited(&self, purchase: &BalanceKey, balance: &BalanceKey, drawn: Money) -> Option<Money> {
+        let key = purchase.forfeited();
+        let came_back =
+            self.posted_to(&purchase.refunded_use())?.checked_sub(self.posted_to(balance)?.max(Money::ZERO))?;
+        let new = if drawn.is_zero() { Money::ZERO } else { came_back.checked_sub(self.posted_to(&key)?)? };
+        self.drawn.get(&key).copied().unwrap_or_default().checked_add(new.max(Money::ZERO))
+    }
+
+    /// The discount that comes with a commitment, as long as something is committed.
+    pub(in crate::billing) fn commitment(
+        &self,
+        clause: &Clause,
+        commitment: &Commitment,
+        drafts: &mut [Draft<'_>],
+    ) -> Result<(), FoldError> {
+        if commitment.year_of(self.cycle).is_none() {
+            return Ok(());
+        }
+        for index in 0..drafts.len() {
+            let draft = &drafts[index];
+            let is_market = |item: &usize| self.is_market(commitment, draft, *item);
+            let items = self.usage_items(clause, draft).into_iter().filter(|item| !is_market(item)).collect();
+            self.share_off(clause, (commitment.share, commitment.base), items, index, drafts)?;
+        }
+        Ok(())
+    }
+
+    /// Whether an item is of the marketplace of a commitment.
+    pub(in crate::billing) fn is_market(&self, commitment: &Commitment, draft: &Draft<'_>, item: usize) -> bool {
+        commitment.marketplace.as_ref().is_some_and(|scope| self.is_in(scope, draft, item))
+    }
+}
+
+/// Adds lines to their items: by draft and item, then in the order given.
+pub(super) fn add_in_order(
+    clause: &Clause,
+    lines: Vec<(ItemIndex, DerivedLine)>,
+    drafts: &mut [Draft<'_>],
+) -> Result<(), FoldError> {
+    let mut by_place: BTreeMap<ItemIndex, Vec<DerivedLine>> = BTreeMap::new();
+    for (index, line) in lines {
+        by_place.entry(index).or_default().push(line);
+    }
+    for ((draft, item), lines) in by_place {
+        for line in lines {
+            drafts[draft].add(item, derived(clause, line))?;
+        }
+    }
+    Ok(())
+}

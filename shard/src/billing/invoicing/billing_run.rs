@@ -1,0 +1,558 @@
+//! Bills of a cycle besides those of its close (BILLING.md decisions 11 and 16, sections 2.11 and 3): interim bills
+//! while the cycle counts, corrections of what came late once it is archived, purchases, shortfalls and refunds. A
+//! *billing run* fixes what is known at one entry; its bills are the difference to all earlier bills of the cycle, or a
+//! choice of it, and are numbered like any other. Refunds alone are no part of what a cycle's bills sum to.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::cycle::{
+    BillHash, BillingRun, CutCycle, Cycles, IssuedBill, Late, OffCycleBills, Phase, Posting, Step, check_bills, post,
+};
+use super::kind::{Cause, Kind, REFUND_TEXT_MAX, Refund};
+use crate::base::hash::Hash;
+use crate::base::id::Currency;
+use crate::base::money::{Money, SCALE};
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, DAY, Period, Timestamp};
+use crate::base::wide::power_of_ten;
+use crate::contract::balance::{BalanceKey, BalanceKind};
+
+/// Billing runs with bills of one hierarchy that are in memory: a hundred a day. They leave with their cycle.
+pub const OFF_CYCLE_MAX: usize = 10_000;
+
+/// What a billing run came to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BillingRunResult<'a> {
+    pub cycle: CycleId,
+    pub index: u64,
+    pub bills: &'a [BillHash],
+    pub postings: &'a [Posting],
+    /// A refund has none.
+    pub archive: Option<Hash>,
+}
+
+/// A hierarchy's days and amount for interim bills, and what its contract asks for: what may be due automatically.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Plan<'a> {
+    /// Days of the cycle, ascending.
+    pub days: &'a [u8],
+    /// Of a contract of the running cycle with purchases: its version.
+    pub purchases: Option<u32>,
+    /// A contract that governed the last cut cycle bills shortfalls by themselves.
+    pub shortfalls: bool,
+}
+
+impl Cycles {
+    /// Starts a billing run on what is known of a cycle now. The same again changes nothing.
+    pub fn start_run(&mut self, run: BillingRun) -> Result<Step<BillingRun>, Refusal> {
+        let refuse = |reason, detail: String| Err(Refusal::new(reason, detail));
+        let cycle = run.cycle;
+        self.check_in_memory(cycle)?;
+
+        // A repeated request gets its first answer; any other waits for the run in progress.
+        if let Some(running) = &self.run {
+            if running.cycle == cycle && running.cause == run.cause {
+                return Ok(Step { now: running.clone(), changed: false });
+            }
+            let detail = format!("bills of cycle {} are being made; try again after them", running.cycle);
+            return refuse(Reason::CloseOldestFirst, detail);
+        }
+        if let Cause::Refund(refund) = &run.cause
+            && let Some(known) = self.refunded(cycle, refund)?
+        {
+            return Ok(Step { now: known, changed: false });
+        }
+
+        // What was bought in the running cycle does not wait until the one before is closed.
+        let last = if run.cause == Cause::Purchases { self.open.next() } else { self.open };
+        if cycle < self.first || cycle > last {
+            let detail = match cycle < self.first {
+                true => format!("cycle {cycle} cannot be billed: the hierarchy begins with {}", self.first),
+                false => format!("cycle {cycle} cannot be billed before {} is closed; close that first", self.open),
+            };
+            return refuse(Reason::CycleNotOpen, detail);
+        }
+        if let Some(last) = self.closing() {
+            let detail = format!("cycle {last} is still being billed; try again after it");
+            return refuse(Reason::CloseOldestFirst, detail);
+        }
+        self.check_due(&run)?;
+        if !matches!(run.cause, Cause::Refund(_)) {
+            self.check_billable(cycle, run.at)?;
+        }
+        if self.off_cycle.len() >= OFF_CYCLE_MAX {
+            let detail = format!("recent months have {OFF_CYCLE_MAX} bills outside closes; later closes make room");
+            return refuse(Reason::LimitReached, detail);
+        }
+
+        // Record the progress, so that the same cause does not start a second run.
+        match run.cause {
+            // A cycle whose cut was taken back counts again, and what came late meanwhile is billed after its close.
+            Cause::Asked | Cause::Late if run.interim => {}
+            Cause::Asked | Cause::Late => drop(self.late.remove(&cycle)),
+            Cause::Day(day) => self.schedule.day = day,
+            Cause::Purchases => {
+                let contract = run.inputs.contract.as_ref().map_or(0, |(version, _)| *version);
+                self.schedule.purchases = Some((contract, self.day_of(run.at)));
+            }
+            Cause::Shortfall => self.schedule.shortfall = Some(cycle),
+            Cause::Spend(_) | Cause::Refund(_) => {}
+        }
+        self.run = Some(run.clone());
+        Ok(Step { now: run, changed: true })
+    }
+
+    /// The instant at which a day of a cycle begins.
+    fn begin_of(&self, cycle: CycleId, day: u8) -> Timestamp {
+        self.calendar.instant(Timestamp(self.calendar.start(cycle).0 + (i64::from(day) - 1) * DAY))
+    }
+
+    /// The customer's day of an instant, counted from 1970.
+    fn day_of(&self, at: Timestamp) -> i64 {
+        self.calendar.local(at).0.div_euclid(DAY)
+    }
+
+    /// Why there is nothing to bill.
+    fn check_due(&self, run: &BillingRun) -> Result<(), Refusal> {
+        let refuse = |reason, detail: String| Err(Refusal::new(reason, detail));
+        let cycle = run.cycle;
+        let counts = |what: &str| match run.interim {
+            true => Ok(()),
+            false => refuse(Reason::CycleClosed, format!("cycle {cycle} is closed, it has no {what} any more")),
+        };
+        match &run.cause {
+            Cause::Asked | Cause::Late if run.interim => Ok(()),
+            Cause::Asked | Cause::Late => {
+                let late = self.late.get(&cycle).copied().unwrap_or_default();
+                if late.records == 0 || !(run.cause == Cause::Asked || late.due) {
+                    let detail =
+                        format!("cycle {cycle} is closed and nothing came late since; there is nothing to bill");
+                    return refuse(Reason::CycleClosed, detail);
+                }
+                Ok(())
+            }
+            Cause::Day(day) => {
+                counts("interim bills")?;
+                if *day <= self.schedule.day || run.at < self.begin_of(cycle, *day) {
+                    let detail = format!("day {day} of {cycle} has its interim bill, or has not begun");
+                    return refuse(Reason::CycleRunning, detail);
+                }
+                Ok(())
+            }
+            Cause::Spend(_) => counts("interim bills"),
+            Cause::Purchases => counts("purchases"),
+            Cause::Shortfall => {
+                if run.interim || self.schedule.shortfall >= Some(cycle) {
+                    let detail = format!("cycle {cycle} was searched for shortfalls, or is not closed");
+                    return refuse(Reason::CycleClosed, detail);
+                }
+                Ok(())
+            }
+            Cause::Refund(refund) => self.check_refund(cycle, refund),
+        }
+    }
+
+    /// The refund of that reference, where it was made before.
+    fn refunded(&self, cycle: CycleId, refund: &Refund) -> Result<Option<BillingRun>, Refusal> {
+        let of_bill = |own: &Refund| (&own.payer, own.number) == (&refund.payer, refund.number);
+        for own_run in self.off_cycle.iter().filter(|own_run| own_run.run.cycle == cycle) {
+            match &own_run.run.cause {
+                Cause::Refund(own) if of_bill(own) && own.reference == refund.reference => {
+                    if own == refund {
+                        return Ok(Some(own_run.run.clone()));
+                    }
+                    let detail = format!(
+                        "refund '{}' of this bill was made of {} for '{}'; give another reference",
+                        own.reference, own.amount, own.reason
+                    );
+                    return Err(Refusal::new(Reason::VersionConflict, detail));
+                }
+                _ => {}
+            }
+        }
+        Ok(None)
+    }
+
+    fn check_refund(&self, cycle: CycleId, refund: &Refund) -> Result<(), Refusal> {
+        let refuse = |reason, detail: String| Err(Refusal::new(reason, detail));
+        let mut bills = self.bills_of(cycle).map(|(_, bill)| bill);
+        let Some(bill) = bills.find(|bill| (&bill.payer, bill.number) == (&refund.payer, refund.number)) else {
+            let detail = format!("payer '{}' has no bill {} of {cycle} to refund", refund.payer, refund.number);
+            return refuse(Reason::NotFound, detail);
+        };
+        check_amount(refund.amount, bill.currency)?;
+        for (what, text) in [("reason", &refund.reason), ("reference", &refund.reference)] {
+            if text.is_empty() || text.len() > REFUND_TEXT_MAX {
+                let detail = format!("a refund's {what} has {} bytes, 1 to {REFUND_TEXT_MAX} are kept", text.len());
+                return refuse(Reason::InvalidValue, detail);
+            }
+        }
+        Ok(())
+    }
+
+    /// Hashes of the bill that is refunded, and of all others that its payer has of its cycle, refunds too.
+    pub fn refund_of(&self, cycle: CycleId, refund: &Refund) -> Option<(Hash, Vec<Hash>)> {
+        let is_it = |bill: &&IssuedBill| (&bill.payer, bill.number) == (&refund.payer, refund.number);
+        let billed = self.bills_of(cycle).map(|(_, bill)| bill).find(is_it)?;
+        let all = self.bills_of(cycle).chain(self.refunds_of(cycle)).map(|(_, bill)| bill);
+        let others = all.filter(|bill| bill.payer == refund.payer && bill.number != refund.number);
+        Some((billed.body_hash, others.map(|bill| bill.body_hash).collect()))
+    }
+
+    /// What all bills and refunds so far have posted to the balances that any cycle in memory looks at.
+    pub fn posted(&self) -> BTreeMap<BalanceKey, Money> {
+        let mut posted = self.carried_balances();
+        self.postings_from(self.first).for_each(|own| post(&mut posted, &own.balance, own.amount));
+        posted
+    }
+
+    /// What is to be billed automatically at a stamp, the most urgent alone.
+    pub fn run_due(&self, plan: Plan<'_>, stamp: Timestamp) -> Option<(CycleId, Cause)> {
+        if self.off_cycle.len() >= OFF_CYCLE_MAX {
+            return None;
+        }
+        let can_be_billed = |cycle: &CycleId| !self.is_unbillable(*cycle, stamp);
+        let last = self.cut.last().map(|cut| cut.cycle).filter(can_be_billed);
+        if let Some(last) = last.filter(|last| plan.shortfalls && self.schedule.shortfall < Some(*last)) {
+            return Some((last, Cause::Shortfall));
+        }
+        let is_due = |(cycle, late): &(&CycleId, &Late)| late.due && **cycle < self.open && can_be_billed(cycle);
+        if let Some((cycle, _)) = self.late.iter().find(is_due) {
+            return Some((*cycle, Cause::Late));
+        }
+        if !can_be_billed(&self.open) {
+            return None;
+        }
+        let is_over = stamp >= self.end(self.open);
+        let begun = |day: &&u8| **day > self.schedule.day && self.begin_of(self.open, **day) <= stamp;
+        // Days that passed unseen are one bill, the last; once the cycle is over its close bills everything.
+        if let Some(day) = plan.days.iter().rev().find(begun).filter(|_| !is_over) {
+            return Some((self.open, Cause::Day(*day)));
+        }
+        let running = if is_over { self.open.next() } else { self.open };
+        let is_new = |version: &u32| self.schedule.purchases != Some((*version, self.day_of(stamp)));
+        if plan.purchases.as_ref().is_some_and(is_new) && self.calendar.instants(running).contains(stamp) {
+            return Some((running, Cause::Purchases));
+        }
+        None
+    }
+
+    /// Numbers the agreed bills of the billing run under way and posts balances; those of an earlier one change
+    /// nothing.
+    pub fn finish_run(&mut self, result: &BillingRunResult<'_>, stamp: Timestamp) -> Result<bool, Refusal> {
+        check_bills(result.cycle, result.bills)?;
+        let is_it = |run: &BillingRun| (run.cycle, run.index) == (result.cycle, result.index);
+        let Some(run) = self.run.clone().filter(is_it) else {
+            let known = self.off_cycle.iter().find(|own_run| is_it(&own_run.run));
+            let same = known.map_or(result.bills.is_empty(), |own_run| {
+                let bills = own_run.bills.iter().map(IssuedBill::content);
+                bills.eq(result.bills.iter().cloned()) && own_run.postings == result.postings
+            });
+            if same {
+                return Ok(false);
+            }
+            let detail = format!("cycle {} is not being billed as of entry {}", result.cycle, result.index);
+            return Err(Refusal::new(Reason::CycleClosed, detail));
+        };
+        let bills = self.numbered(result.cycle, result.bills, stamp);
+        self.post(result.postings);
+        for cycle in self.dependents(result.cycle, result.postings) {
+            self.note_late(cycle);
+            self.late.entry(cycle).or_default().due = true;
+        }
+        (self.run, _) = (None, self.unbillable.remove(&result.cycle));
+        // What posts without a bill is remembered too: other cycles look at it.
+        if !bills.is_empty() || !result.postings.is_empty() {
+            let (postings, archive) = (result.postings.to_vec(), result.archive);
+            self.off_cycle.push(OffCycleBills { run, bills, postings, archive });
+        }
+        Ok(true)
+    }
+
+    /// The closed cycles that built on what a correction of an earlier one changes, oldest first. Each has a correction
+    /// too: it gave back a part of a fee whose payment changes, it stands on a ladder of the same contract year, or it
+    /// used what was carried over.
+    pub fn dependents(&self, corrected: CycleId, postings: &[Posting]) -> Vec<CycleId> {
+        // All ways in which one fee was paid are one matter, and so is all that a price's year counts.
+        let matter = |key: &BalanceKey| match (key.ahead(), key.pool_year()) {
+            (Some((of, _)), _) => Some(BalanceKey { kind: BalanceKind::PaidAhead, of: of.into(), ..key.clone() }),
+            (_, Some((price, until))) => {
+                let period = Some(Period { from: until, until });
+                Some(BalanceKey { period, ..BalanceKey::new(BalanceKind::PoolUnits, &price) })
+            }
+            // Any allowance may have stepped in where another was used up.
+            _ if key.kind == BalanceKind::Allowance => Some(BalanceKey::new(key.kind, "")),
+            _ => matches!(key.kind, BalanceKind::Spend | BalanceKind::Units | BalanceKind::CarriedOver)
+                .then(|| key.clone()),
+        };
+        let changed: BTreeSet<BalanceKey> = postings.iter().filter_map(|own| matter(&own.balance)).collect();
+
+        let depends = |cut: &&CutCycle| {
+            let off_cycle = self.off_cycle_of(cut.cycle).flat_map(|own_run| &own_run.postings);
+            cut.postings
+                .iter()
+                .chain(off_cycle)
+                .filter_map(|own| matter(&own.balance))
+                .any(|key| changed.contains(&key))
+        };
+        let later = self.cut.iter().filter(|cut| cut.cycle > corrected && !changed.is_empty());
+        later.filter(depends).map(|cut| cut.cycle).collect()
+    }
+
+    /// Notes a record that came after its cycle's cut.
+    pub fn note_late(&mut self, cycle: CycleId) {
+        let late = self.late.entry(cycle).or_default();
+        late.records = late.records.saturating_add(1);
+    }
+
+    /// Notes a document that changed who was a member in closed cycles, from an instant on: each counts it as a late
+    /// record.
+    pub fn note_late_from(&mut self, at: Timestamp) {
+        let first = self.calendar.cycle_at(at).max(self.first);
+        let closed = std::iter::successors(Some(first), |cycle| Some(cycle.next()));
+        let open = self.open;
+        closed.take_while(|cycle| *cycle < open).for_each(|cycle| self.note_late(cycle));
+    }
+
+    /// The bills that a cycle has so far without its refunds, oldest first, with what made them: no billing run means
+    /// its close.
+    pub fn bills_of(&self, cycle: CycleId) -> impl Iterator<Item = (Option<&BillingRun>, &IssuedBill)> {
+        let off_cycle = move |interim: bool| {
+            let off_cycle = self.off_cycle_of(cycle).filter(move |own_run| own_run.run.interim == interim);
+            off_cycle.filter(|own_run| own_run.run.kind() != Kind::Refund).flat_map(with_run)
+        };
+        let closed = match self.find(cycle).map(|cut| &cut.phase) {
+            Some(Phase::Issued { bills, .. }) => bills.as_slice(),
+            Some(Phase::Closing) | None => &[],
+        };
+        off_cycle(true).chain(closed.iter().map(|bill| (None, bill))).chain(off_cycle(false))
+    }
+
+    /// The refunds of a cycle's bills, oldest first.
+    pub fn refunds_of(&self, cycle: CycleId) -> impl Iterator<Item = (Option<&BillingRun>, &IssuedBill)> {
+        self.off_cycle_of(cycle).filter(|own_run| own_run.run.kind() == Kind::Refund).flat_map(with_run)
+    }
+
+    pub fn off_cycle_of(&self, cycle: CycleId) -> impl Iterator<Item = &OffCycleBills> {
+        self.off_cycle.iter().filter(move |own_run| own_run.run.cycle == cycle)
+    }
+
+    /// The archive with the latest counters that bills of a cycle were made of.
+    pub fn archive_of(&self, cycle: CycleId) -> Option<Hash> {
+        let own_run = |interim| {
+            let off_cycle = self.off_cycle_of(cycle).filter(|own_run| own_run.run.interim == interim);
+            off_cycle.filter_map(|own_run| own_run.archive).last()
+        };
+        let closed = match self.find(cycle).map(|cut| &cut.phase) {
+            Some(Phase::Issued { archive, .. }) => Some(*archive),
+            Some(Phase::Closing) | None => None,
+        };
+        own_run(false).or(closed).or_else(|| own_run(true))
+    }
+
+    /// The cycles as they were when the latest bills of one were made: what follows from balances is computed again
+    /// with those of then, whatever was corrected since.
+    pub fn as_billed(&self, cycle: CycleId) -> Cycles {
+        let off_cycle = self.off_cycle_of(cycle).filter(|own_run| own_run.run.kind() != Kind::Refund);
+        let result = off_cycle.map(|own_run| (own_run.run.at, own_run.run.index));
+        let closed = self.find(cycle).map(|cut| (cut.at, cut.index));
+        // A close may have had nothing to add.
+        let has_bills =
+            self.find(cycle).is_some_and(|cut| matches!(&cut.phase, Phase::Issued { bills, .. } if !bills.is_empty()));
+        match result.chain(closed.filter(|_| has_bills)).max().or(closed) {
+            Some(latest) => self.as_of(latest),
+            None => self.clone(),
+        }
+    }
+
+    /// What all bills and refunds had posted when a refund was made.
+    pub fn posted_before(&self, refund: &BillingRun) -> BTreeMap<BalanceKey, Money> {
+        self.as_of((refund.at, refund.index.saturating_sub(1))).posted()
+    }
+
+    /// The cycles as the bills of one entry left them, and all before it.
+    fn as_of(&self, latest: (Timestamp, u64)) -> Cycles {
+        let mut then = self.clone();
+        let (kept, later): (Vec<_>, Vec<_>) =
+            then.off_cycle.into_iter().partition(|own_run| (own_run.run.at, own_run.run.index) <= latest);
+        then.off_cycle = kept;
+        let mut gone: Vec<Posting> = later.into_iter().flat_map(|own_run| own_run.postings).collect();
+        for cut in then.cut.iter_mut().filter(|cut| (cut.at, cut.index) > latest) {
+            gone.append(&mut cut.postings);
+        }
+        // Balances of years that are over are only in the postings.
+        for own in gone.iter().filter(|own| !own.balance.is_over(self.open)) {
+            post(&mut then.balances, &own.balance, -own.amount);
+        }
+        then.balances.retain(|_, amount| !amount.is_zero());
+        then
+    }
+
+    /// What bills of later cycles drew of each balance.
+    pub fn drawn_later(&self, cycle: CycleId) -> BTreeMap<BalanceKey, Money> {
+        let mut drawn = BTreeMap::new();
+        self.postings_from(cycle.next()).for_each(|own| post(&mut drawn, &own.balance, own.amount));
+
+        // A part of a commitment's year is settled by what was retired until its end. What a later contract version
+        // retires in the same year is no matter to it.
+        let year_of = |key: &BalanceKey| (key.of.clone(), key.period.map(|period| period.from));
+        let keys = self.postings_from(cycle).map(|own| &own.balance);
+        let mut settled: Vec<&BalanceKey> = keys.filter(|key| key.kind == BalanceKind::Committed).collect();
+        settled.sort();
+        settled.dedup_by_key(|key| year_of(key));
+        for part in settled {
+            let Some(end) = part.period.map(|period| period.until.cycle()) else { continue };
+            let is_retired = |key: &BalanceKey| matches!(key.kind, BalanceKind::Retired | BalanceKind::Marketplace);
+            let after = self.postings_from(end).filter(|own| is_retired(&own.balance));
+            let of_year = after.filter(|own| year_of(&own.balance) == year_of(part));
+            of_year.for_each(|own| post(&mut drawn, &own.balance, -own.amount));
+        }
+        drawn
+    }
+}
+
+fn with_run(own_run: &OffCycleBills) -> impl Iterator<Item = (Option<&BillingRun>, &IssuedBill)> {
+    own_run.bills.iter().map(|bill| (Some(&own_run.run), bill))
+}
+
+/// A refund is above zero and whole in the minor unit.
+fn check_amount(amount: Money, currency: Currency) -> Result<(), Refusal> {
+    let decimals = currency.minor_unit();
+    if amount <= Money::ZERO || amount.0 % power_of_ten(SCALE - decimals) != 0 {
+        let detail = format!("a refund of {amount} {currency} is not above zero with at most {decimals} decimals");
+        return Err(Refusal::new(Reason::InvalidValue, detail));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::account::document::{Close, Grace};
+    use crate::base::id::{AccountId, Currency};
+    use crate::billing::invoicing::cycle::{Chain, CutRequest, CycleBills, Inputs};
+
+    fn cycle(name: &str) -> CycleId {
+        name.parse().unwrap()
+    }
+
+    fn start_run(of: &str, index: u64, interim: bool) -> BillingRun {
+        of_cause(of, index, interim, Cause::Asked)
+    }
+
+    fn of_cause(of: &str, index: u64, interim: bool, cause: Cause) -> BillingRun {
+        let inputs = Inputs { catalogue_version: 1, catalogue_hash: [1; 32], contract: None, machine: 1 };
+        BillingRun { cycle: cycle(of), index, at: Timestamp(index as i64), interim, cause, inputs }
+    }
+
+    fn changed(result: Result<Step<BillingRun>, Refusal>) -> Result<bool, Reason> {
+        result.map(|step| step.changed).map_err(|refusal| refusal.reason)
+    }
+
+    /// The correction that is due.
+    fn due(cycles: &Cycles) -> Option<CycleId> {
+        cycles.run_due(Plan::default(), cycles.open.start()).map(|(cycle, cause)| {
+            assert_eq!(cause, Cause::Late);
+            cycle
+        })
+    }
+
+    fn bill(payer: &str, body: u8) -> BillHash {
+        let (payer, currency) = (AccountId::new(payer).unwrap(), Currency::new("USD").unwrap());
+        BillHash { payer, currency, body_hash: [body; 32] }
+    }
+
+    fn posting(amount: &str) -> Vec<Posting> {
+        vec![Posting { balance: "credit/promo".parse().unwrap(), amount: amount.parse().unwrap() }]
+    }
+
+    fn billed(cycles: &mut Cycles, of: &str, index: u64, body: u8, postings: &[Posting]) -> Result<bool, Reason> {
+        let bills = [bill("a", body)];
+        let result = BillingRunResult { cycle: cycle(of), index, bills: &bills, postings, archive: Some([body; 32]) };
+        cycles.finish_run(&result, Timestamp(1_000)).map_err(|refusal| refusal.reason)
+    }
+
+    fn close(cycles: &mut Cycles, of: &str, body: u8, postings: &[Posting]) {
+        let (of, stamp) = (cycle(of), cycle(of).end());
+        let asked = CutRequest { index: 9, stamp, manual: true, close: Close::Manual, grace: Grace { hours: 1 } };
+        cycles.cut(of, &asked, start_run("2024-09", 0, false).inputs).unwrap();
+        let bills = [bill("a", body)];
+        cycles.billed(&CycleBills { cycle: of, bills: &bills, postings, archive: [body; 32] }, stamp).unwrap();
+    }
+
+    #[test]
+    fn bills_before_and_after_the_close_are_numbered_with_it() {
+        let mut cycles = Cycles::new(cycle("2024-09"));
+        assert_eq!(changed(cycles.start_run(start_run("2024-09", 5, true))), Ok(true));
+        assert_eq!(changed(cycles.start_run(start_run("2024-09", 6, true))), Ok(false));
+        assert_eq!(cycles.run.as_ref().unwrap().index, 5);
+        assert_eq!(billed(&mut cycles, "2024-09", 4, 1, &[]), Err(Reason::CycleClosed));
+        assert_eq!(billed(&mut cycles, "2024-09", 5, 1, &posting("5")), Ok(true));
+        assert_eq!(billed(&mut cycles, "2024-09", 5, 1, &posting("5")), Ok(false));
+        assert_eq!(billed(&mut cycles, "2024-09", 5, 2, &posting("5")), Err(Reason::CycleClosed));
+        assert_eq!(cycles.archive_of(cycle("2024-09")), Some([1; 32]));
+        close(&mut cycles, "2024-09", 2, &posting("7"));
+        assert_eq!(changed(cycles.start_run(start_run("2024-09", 11, false))), Err(Reason::CycleClosed));
+        cycles.note_late(cycle("2024-09"));
+        // Not due before a later cycle is closed, unless it is asked for.
+        assert_eq!(due(&cycles), None);
+        assert_eq!(changed(cycles.start_run(of_cause("2024-09", 12, false, Cause::Late))), Err(Reason::CycleClosed));
+        close(&mut cycles, "2024-10", 3, &posting("11"));
+        assert_eq!(due(&cycles), Some(cycle("2024-09")));
+        assert_eq!(changed(cycles.start_run(of_cause("2024-09", 13, false, Cause::Late))), Ok(true));
+        assert_eq!(due(&cycles), None);
+        assert_eq!(changed(cycles.start_run(start_run("2024-10", 14, false))), Err(Reason::CloseOldestFirst));
+        assert_eq!(billed(&mut cycles, "2024-09", 13, 4, &posting("1")), Ok(true));
+        let of = |name: &str| -> Vec<_> {
+            let bills = cycles.bills_of(cycle(name));
+            bills.map(|(run, bill)| (run.map(|run| run.interim), bill.number, bill.body_hash[0])).collect()
+        };
+        assert_eq!(of("2024-09"), [(Some(true), 1, 1), (None, 2, 2), (Some(false), 4, 4)]);
+        assert_eq!(of("2024-10"), [(None, 3, 3)]);
+        assert_eq!(cycles.archive_of(cycle("2024-09")), Some([4; 32]));
+        let last: Vec<&Chain> = cycles.chains.values().collect();
+        assert_eq!((last.len(), last[0].count, last[0].last), (1, 4, cycles.off_cycle[1].bills[0].hash));
+        // September's own bills drew 5 + 7 + 1 of 24.
+        let promo = "credit/promo".parse().unwrap();
+        assert_eq!(cycles.balances[&promo].to_string(), "24");
+        assert_eq!(cycles.balances_before(cycle("2024-09")).len(), 0);
+        assert_eq!(cycles.balances_before(cycle("2024-10"))[&promo].to_string(), "13");
+        assert_eq!(cycles.drawn_later(cycle("2024-09"))[&promo].to_string(), "11");
+    }
+
+    #[test]
+    fn bills_of_a_cycle_are_issued_one_after_the_other_while_the_clock_stands() {
+        let mut cycles = Cycles::new(cycle("2024-09"));
+        for index in 1..=3 {
+            cycles.start_run(start_run("2024-09", index, true)).unwrap();
+            billed(&mut cycles, "2024-09", index, index as u8, &[]).unwrap();
+        }
+        let times: Vec<i64> = cycles.bills_of(cycle("2024-09")).map(|(_, bill)| bill.issued_at.0).collect();
+        assert_eq!(times, [1_000, 1_001, 1_002]);
+    }
+
+    #[test]
+    fn a_claim_waits_for_others_and_others_for_it() {
+        let mut cycles = Cycles::new(cycle("2024-09"));
+        assert_eq!(changed(cycles.start_run(start_run("2024-08", 1, false))), Err(Reason::CycleNotOpen));
+        assert_eq!(changed(cycles.start_run(start_run("2024-10", 1, true))), Err(Reason::CycleNotOpen));
+        cycles.start_run(start_run("2024-09", 2, true)).unwrap();
+        let asked = CutRequest {
+            index: 9,
+            stamp: cycle("2024-09").end(),
+            manual: true,
+            close: Close::Manual,
+            grace: Grace { hours: 1 },
+        };
+        let inputs = || start_run("2024-09", 0, false).inputs;
+        let cut = cycles.cut(cycle("2024-09"), &asked, inputs());
+        assert_eq!(cut.unwrap_err().reason, Reason::CloseOldestFirst);
+        // A billing run without anything new leaves no trace.
+        let nothing = BillingRunResult { cycle: cycle("2024-09"), index: 2, bills: &[], postings: &[], archive: None };
+        assert_eq!(cycles.finish_run(&nothing, Timestamp(1)), Ok(true));
+        assert_eq!(cycles.finish_run(&nothing, Timestamp(1)), Ok(false));
+        assert_eq!((cycles.off_cycle.len(), cycles.run.is_none()), (0, true));
+        cycles.cut(cycle("2024-09"), &asked, inputs()).unwrap();
+        assert_eq!(changed(cycles.start_run(start_run("2024-10", 3, true))), Err(Reason::CloseOldestFirst));
+    }
+}

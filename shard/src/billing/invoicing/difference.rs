@@ -1,0 +1,314 @@
+//! A further bill of a cycle that has bills already: the fold over all usage known now, less what the earlier bills
+//! booked, line by line (BILLING.md decision 16). The rounding line is taken the same way, so that a cycle's bills sum
+//! to the one bill that would have been made at once. What refunds have paid back already is not paid back again.
+
+use std::collections::BTreeMap;
+
+use crate::base::id::{AccountId, MeterId, SkuId};
+use crate::base::money::{Money, Quantity, Rate, checked_sum};
+use crate::base::time::CycleId;
+use crate::billing::body::bill::{
+    BalanceChange, BillBody, CatalogueVersion, ContractVersion, CounterValue, Difference, Item, Line, Source, Tier,
+    UnpricedReason, UnpricedUsage, drawn,
+};
+use crate::billing::body::codec::{body_hash, encode};
+use crate::billing::input::{FoldError, FoldInput};
+use crate::contract::currency::Exchange;
+use crate::pricing::order::Stage;
+use crate::usage::series::SeriesKey;
+
+/// What makes lines of several bills the same charge.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Charge {
+    stage: Stage,
+    item: Option<(SeriesKey, SkuId)>,
+    /// With a base of zero: that is one of the things that differ.
+    source: Source,
+    rate: Option<Rate>,
+    /// Of a private rate or a waiver: the slice that it changes.
+    slice: Option<Tier>,
+}
+
+/// A charge's numbers, those of earlier bills taken off.
+#[derive(Clone, Copy, Default)]
+struct Numbers {
+    base: Money,
+    quantity: Option<Quantity>,
+    amount: Money,
+}
+
+type BillsByPayer<'a> = BTreeMap<&'a AccountId, Vec<&'a BillBody>>;
+
+/// The bills of a cycle that has bills already, by payer: what the fold over everything known adds to them. A payer
+/// whose bills do not change has one without lines. `earlier`: the cycle's bills so far, its refunds too.
+pub fn further(input: &FoldInput<'_>, bodies: Vec<BillBody>, earlier: &[BillBody]) -> Result<Vec<BillBody>, FoldError> {
+    let (mut bills, mut refunds) = (BillsByPayer::new(), BillsByPayer::new());
+    for own in earlier {
+        let of_payer = if own.refund.is_some() { &mut refunds } else { &mut bills };
+        of_payer.entry(&own.payer).or_default().push(own);
+    }
+
+    // Usage that was billed and then taken back altogether leaves no bill, but what was booked has to be taken back.
+    let mut now: BTreeMap<AccountId, BillBody> = bodies.into_iter().map(|body| (body.payer.clone(), body)).collect();
+    for (payer, billed) in &bills {
+        now.entry((*payer).clone()).or_insert_with(|| nothing_left(billed[0], input));
+    }
+
+    let add = |body: BillBody| {
+        let Some(billed) = bills.get(&body.payer) else { return Ok(body) };
+        let mut further = difference(&body, billed, input.interim)?;
+        // Of a balance that only earlier bills name, they may say what it was before a correction of an older cycle.
+        for own in &mut further.balances {
+            own.before = input.balances.get(&own.key).copied().unwrap_or_default();
+        }
+        if let Some(refunds) = refunds.get(&body.payer) {
+            let overflow = || FoldError::Overflow { what: format!("what payer {} has to pay", body.payer) };
+            let payable = beside_refunds(&further, billed, refunds).ok_or_else(overflow)?;
+            further.already_refunded = payable.checked_sub(further.payable).ok_or_else(overflow)?;
+            further.payable = payable;
+        }
+        Ok(further)
+    };
+    now.into_values().map(add).collect()
+}
+
+/// What a payer has to pay so that all bills and refunds of the cycle come to what it costs without what was refunded,
+/// and to no less than nothing, or than what it costs where that is below zero. `None` on overflow.
+fn beside_refunds(body: &BillBody, billed: &[&BillBody], refunds: &[&BillBody]) -> Option<Money> {
+    let refunded = checked_sum(refunds.iter().map(|refund| refund.payable))?;
+    let cost = checked_sum(billed.iter().map(|bill| bill.charged()))?.checked_add(body.payable)?;
+    let paid = checked_sum(billed.iter().map(|bill| bill.payable))?.checked_add(refunded)?;
+    after_refunds(cost, refunded)?.checked_sub(paid)
+}
+
+/// What a payer pays in all for a cycle that costs so much, where its refunds come to `refunded`, zero or less.
+/// `None` on overflow.
+pub fn after_refunds(cost: Money, refunded: Money) -> Option<Money> {
+    Some(cost.checked_add(refunded)?.max(cost.min(Money::ZERO)))
+}
+
+/// The same input, with what earlier bills of its cycle settled and drew; `billed` may have those of other cycles too.
+pub fn after<'a>(input: FoldInput<'a>, billed: &[BillBody]) -> FoldInput<'a> {
+    let cycle = input.cycle;
+    let (settled, drawn) = (settled(billed, cycle), drawn(billed, |own| own == cycle));
+    FoldInput { settled, drawn, ..input }
+}
+
+/// How the first bills of a cycle were converted, by payer: later ones are converted alike.
+fn settled(billed: &[BillBody], cycle: CycleId) -> BTreeMap<AccountId, Option<Exchange>> {
+    let of_cycle = billed.iter().rev().filter(|billed| billed.cycle == cycle && billed.refund.is_none());
+    of_cycle.map(|billed| (billed.payer.clone(), billed.exchange.clone())).collect()
+}
+
+/// The bill of a payer that nothing is left to be billed to.
+fn nothing_left(billed: &BillBody, input: &FoldInput<'_>) -> BillBody {
+    let catalogue = input.catalogue;
+    let contract = input.contract.filter(|contract| contract.is_in_force(billed.cycle));
+    BillBody {
+        root: billed.root.clone(),
+        payer: billed.payer.clone(),
+        pro_forma: None,
+        currency: billed.currency,
+        exchange: billed.exchange.clone(),
+        cycle: billed.cycle,
+        until: input.interim.then_some(input.until),
+        catalogue: CatalogueVersion {
+            name: catalogue.name.clone(),
+            effective: catalogue.effective,
+            hash: catalogue.hash,
+        },
+        contract: contract.map(|contract| ContractVersion { effective: contract.effective, hash: contract.hash }),
+        machine: input.machine,
+        stages: contract.and_then(|contract| contract.stages.as_ref()).unwrap_or(&catalogue.stages).clone(),
+        difference: None,
+        refund: None,
+        balances: Vec::new(),
+        items: Vec::new(),
+        pools: Vec::new(),
+        lines: Vec::new(),
+        unpriced: Vec::new(),
+        total: Money::ZERO,
+        already_refunded: Money::ZERO,
+        payable: Money::ZERO,
+    }
+}
+
+/// What `now`, the fold over everything known, adds to the earlier bills of the same payer and cycle, oldest first.
+/// Charges that did not change have no line. Shared pools are those of the whole cycle and are left out.
+pub fn difference(now: &BillBody, earlier: &[&BillBody], interim: bool) -> Result<BillBody, FoldError> {
+    let overflow = || FoldError::Overflow { what: format!("the difference for payer {}", now.payer) };
+
+    // Subtract the earlier bills from the new one, charge by charge and item by item.
+    let mut order: Vec<Charge> = Vec::new();
+    let mut numbers: BTreeMap<Charge, Numbers> = BTreeMap::new();
+    let mut slices: BTreeMap<Charge, Charge> = BTreeMap::new();
+    let mut items: BTreeMap<(SeriesKey, SkuId), Item> = BTreeMap::new();
+    let (mut total, mut payable) = (now.total, now.payable);
+    for (index, body) in std::iter::once(now).chain(earlier.iter().copied()).enumerate() {
+        let add = index == 0;
+        let charges: Vec<Charge> = body.lines.iter().map(|line| charge(body, line)).collect();
+        for (line, charge) in body.lines.iter().zip(&charges) {
+            let sum = numbers.entry(charge.clone()).or_insert_with(|| {
+                order.push(charge.clone());
+                Numbers::default()
+            });
+            apply(sum, line, add).ok_or_else(overflow)?;
+            if let Some(slice) = line.slice {
+                slices.entry(charge.clone()).or_insert_with(|| charges[slice as usize - 1].clone());
+            }
+        }
+        for item in &body.items {
+            let key = (item.series.clone(), item.sku.clone());
+            let zero = Item {
+                counted: CounterValue { value: 0, records: 0, ..item.counted },
+                quantity: Quantity::ZERO,
+                ..item.clone()
+            };
+            let sum = items.entry(key).or_insert(zero);
+            apply_item(sum, item, add).ok_or_else(overflow)?;
+        }
+        if !add {
+            total = total.checked_sub(body.total).ok_or_else(overflow)?;
+            payable = payable.checked_sub(body.charged()).ok_or_else(overflow)?;
+            if body.exchange != now.exchange || body.currency != now.currency {
+                return Err(FoldError::OtherCurrency { payer: now.payer.clone() });
+            }
+        }
+    }
+
+    // Stable: within a stage the new bill's order, then what only earlier bills had.
+    order.sort_by_key(|charge| now.stages.iter().position(|stage| *stage == charge.stage).unwrap_or(usize::MAX));
+    order.retain(|charge| {
+        let sum = &numbers[charge];
+        !sum.amount.is_zero() || sum.quantity.is_some_and(|quantity| !quantity.is_zero())
+    });
+
+    // The remaining charges become lines, with new numbers for lines, items and slices.
+    let used: Vec<&(SeriesKey, SkuId)> = {
+        let mut used: Vec<_> = order.iter().filter_map(|charge| charge.item.as_ref()).collect();
+        used.sort_by(|a, b| (&a.0.account, &a.1, &a.0.dimensions).cmp(&(&b.0.account, &b.1, &b.0.dimensions)));
+        used.dedup();
+        used
+    };
+    let indexes: BTreeMap<&(SeriesKey, SkuId), u32> =
+        used.iter().enumerate().map(|(at, key)| (*key, at as u32)).collect();
+    let ids: BTreeMap<&Charge, u32> = order.iter().enumerate().map(|(at, charge)| (charge, at as u32 + 1)).collect();
+    let lines = order.iter().enumerate().map(|(at, charge)| {
+        let (id, sum) = (at as u32 + 1, &numbers[charge]);
+        let slice = slices.get(charge).and_then(|slice| ids.get(slice).copied());
+        Line {
+            id,
+            stage: charge.stage,
+            item: charge.item.as_ref().map(|item| indexes[item]),
+            source: match &charge.source {
+                Source::Clause { clause, text, tier, drawn, .. } => Source::Clause {
+                    clause: clause.clone(),
+                    text: text.clone(),
+                    base: sum.base,
+                    tier: *tier,
+                    drawn: *drawn,
+                },
+                other => other.clone(),
+            },
+            quantity: sum.quantity,
+            rate: charge.rate,
+            amount: sum.amount,
+            pool: None,
+            slice: slice.filter(|slice| *slice < id),
+        }
+    });
+
+    // A balance moves only by what the earlier bills have not posted.
+    let mut balances: BTreeMap<_, _> = now.balances.iter().map(|own| (&own.key, own.clone())).collect();
+    for own in earlier.iter().flat_map(|body| &body.balances) {
+        let balance = balances.entry(&own.key).or_insert_with(|| BalanceChange { change: Money::ZERO, ..own.clone() });
+        balance.change = balance.change.checked_sub(own.change).ok_or_else(overflow)?;
+    }
+    let balances = balances.into_values().filter(|balance| !balance.change.is_zero()).collect();
+
+    let unpriced = unpriced(now, earlier).ok_or_else(overflow)?;
+    let body = BillBody {
+        difference: Some(Difference {
+            interim,
+            earlier: earlier.iter().map(|body| body_hash(&encode(body))).collect(),
+        }),
+        items: used.iter().map(|key| items[*key].clone()).collect(),
+        pools: Vec::new(),
+        lines: lines.collect(),
+        unpriced,
+        balances,
+        total,
+        payable,
+        ..now.clone()
+    };
+
+    let whole = checked_sum(body.lines.iter().map(|line| line.amount)).ok_or_else(overflow)?;
+    let due = if body.exchange.is_some() { total } else { payable };
+    assert!(whole == due, "all lines of a difference sum to its payable, or to what is converted");
+    Ok(body)
+}
+
+/// What was counted without a charge since earlier bills told of it. `None` on overflow.
+fn unpriced(now: &BillBody, earlier: &[&BillBody]) -> Option<Vec<UnpricedUsage>> {
+    let mut sums: BTreeMap<(SeriesKey, MeterId, UnpricedReason), UnpricedUsage> = BTreeMap::new();
+    for (index, own) in std::iter::once(now)
+        .chain(earlier.iter().copied())
+        .enumerate()
+        .flat_map(|(at, body)| body.unpriced.iter().map(move |own| (at, own)))
+    {
+        let key = (own.series.clone(), own.meter.clone(), own.reason);
+        let zero = UnpricedUsage { counted: CounterValue { value: 0, records: 0, ..own.counted }, ..own.clone() };
+        let counted = &mut sums.entry(key).or_insert(zero).counted;
+        if index == 0 {
+            counted.value = counted.value.checked_add(own.counted.value)?;
+            counted.records = counted.records.checked_add(own.counted.records)?;
+        } else {
+            counted.value = counted.value.checked_sub(own.counted.value)?;
+            counted.records = counted.records.saturating_sub(own.counted.records);
+        }
+    }
+    Some(sums.into_values().filter(|own| own.counted.value != 0 || own.counted.records != 0).collect())
+}
+
+fn charge(body: &BillBody, line: &Line) -> Charge {
+    let source = match &line.source {
+        Source::Clause { clause, text, tier, drawn, .. } => {
+            Source::Clause { clause: clause.clone(), text: text.clone(), base: Money::ZERO, tier: *tier, drawn: *drawn }
+        }
+        other => other.clone(),
+    };
+    let slice = match line.slice.and_then(|slice| body.line(slice)).map(|line| &line.source) {
+        Some(Source::Price { tier, .. }) => Some(*tier),
+        _ => None,
+    };
+    let item = body.item(line).map(|item| (item.series.clone(), item.sku.clone()));
+    Charge { stage: line.stage, item, source, rate: line.rate, slice }
+}
+
+fn apply(sum: &mut Numbers, line: &Line, add: bool) -> Option<()> {
+    let money = |sum: Money, own: Money| if add { sum.checked_add(own) } else { sum.checked_sub(own) };
+    sum.amount = money(sum.amount, line.amount)?;
+    if let Source::Clause { base, .. } = line.source {
+        sum.base = money(sum.base, base)?;
+    }
+    if let Some(own) = line.quantity {
+        let before = sum.quantity.unwrap_or_default();
+        sum.quantity = Some(if add { before.checked_add(own)? } else { before.checked_sub(own)? });
+    }
+    Some(())
+}
+
+fn apply_item(sum: &mut Item, item: &Item, add: bool) -> Option<()> {
+    let (counted, own) = (&mut sum.counted, &item.counted);
+    if add {
+        counted.value = counted.value.checked_add(own.value)?;
+        counted.records = counted.records.checked_add(own.records)?;
+        sum.quantity = sum.quantity.checked_add(item.quantity)?;
+    } else {
+        counted.value = counted.value.checked_sub(own.value)?;
+        // Records are never taken back; a series that another SKU prices now brings none.
+        counted.records = counted.records.saturating_sub(own.records);
+        sum.quantity = sum.quantity.checked_sub(item.quantity)?;
+    }
+    Some(())
+}

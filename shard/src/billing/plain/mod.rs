@@ -1,0 +1,7 @@
+//! The fast bill writer for plain customers.
+
+mod memo;
+pub mod plain_bill;
+mod plain_codec;
+mod plain_items;
+mod plain_terms;

@@ -1,0 +1,154 @@
+//! What the allowances of a subscription grant (BILLING.md decision 23). A *grant* is the units of one allowance of one
+//! plan for one period. Its size follows from the timeline, so balances only count what was used of it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ethnum::I256;
+
+use crate::base::id::{ClauseId, PriceId};
+use crate::base::money::{Money, Quantity};
+use crate::base::time::{Period, Timestamp};
+use crate::base::wide::{Rounding, divide};
+use crate::contract::balance::{BalanceKey, BalanceKind};
+use crate::contract::document::Settle;
+use crate::contract::timeline::Phase;
+use crate::pricing::active::Span;
+use crate::pricing::catalogue::{Allowance, SkuIndex};
+use crate::pricing::document_fee::FeePeriod;
+
+/// Units that can be used in a cycle.
+#[derive(Clone, Debug)]
+pub struct Grant {
+    /// Of its allowance, on bills.
+    pub name: PriceId,
+    pub subscription: ClauseId,
+    pub units: Quantity,
+    /// From the beginning of its period until it lapses.
+    pub life: Period,
+    /// What was used of it, where it outlives a cycle.
+    pub balance: Option<BalanceKey>,
+    /// When in the cycle it can be used, and for which SKUs.
+    pub usable: Vec<(Period, BTreeSet<SkuIndex>)>,
+    pub is_shared: bool,
+}
+
+impl Grant {
+    /// When in the cycle it can be used for a SKU.
+    pub fn times_of(&self, sku: SkuIndex) -> impl Iterator<Item = Period> {
+        self.usable.iter().filter(move |(_, skus)| skus.contains(&sku)).map(|(time, _)| *time)
+    }
+
+    /// What earlier cycles have left of it. A later version of its plan may have let it last longer since.
+    pub fn left(&self, balances: &BTreeMap<BalanceKey, Money>) -> Quantity {
+        let Some(own) = &self.balance else { return self.units };
+        let first = BalanceKey { period: Some(Period { until: self.life.from, ..self.life }), ..own.clone() };
+        let last = BalanceKey { period: Some(Period { until: Timestamp::END, ..self.life }), ..own.clone() };
+        let used = balances.range(first..=last).fold(0, |sum: i128, (_, used)| sum.saturating_add(used.0));
+        Quantity(self.units.0.saturating_sub(used).max(0))
+    }
+}
+
+/// A grant while the phases of its period are added up.
+struct Share<'c> {
+    /// As the latest of those phases has it.
+    allowance: &'c Allowance,
+    /// As late as any of them lets it.
+    lapses: Timestamp,
+    /// It cannot be used before.
+    first_day: Timestamp,
+    /// Units times seats times nanoseconds.
+    sum: I256,
+    /// The length of its period.
+    length: i64,
+}
+
+/// The grants of a subscription that can be used in a cycle.
+pub(in crate::billing) fn grants(subscription: &ClauseId, phases: &[Phase<'_>], cycle: &Period) -> Vec<Grant> {
+    let mut shares: BTreeMap<(&PriceId, Timestamp), Share<'_>> = BTreeMap::new();
+    let mut first_days: BTreeMap<&PriceId, Timestamp> = BTreeMap::new();
+    let reach = phases.iter().flat_map(|phase| &phase.plan.allowances).map(|own| own.carry_over).max().unwrap_or(0);
+    for (phase, allowance) in phases.iter().flat_map(|phase| phase.plan.allowances.iter().map(move |own| (phase, own)))
+    {
+        let first_day = *first_days.entry(&allowance.name).or_insert(phase.span.from);
+        let seats = if allowance.per_seat { phase.seats } else { Quantity::ONE };
+        let whole = I256::from(allowance.units.0) * I256::from(seats.0);
+
+        // Under `full` nothing of the period comes back, so all its units stay.
+        let next = phases.get(phases.partition_point(|own| own.span.from <= phase.span.from));
+        let is_paid_up = next.is_some_and(|own| own.settle == Settle::Full && Some(own.span.from) == phase.span.to);
+        let span = if is_paid_up { Span { to: None, ..phase.span } } else { phase.span };
+        for of in periods(phase, allowance.period, reach, first_day, cycle) {
+            let Some(time) = span.part_of(&of) else { continue };
+            let (length, lapses) = (
+                of.until.0 - of.from.0,
+                phase.anchor.boundary(allowance.period, of.until, allowance.carry_over as i32),
+            );
+            let new = Share { allowance, lapses, first_day: time.from, sum: I256::ZERO, length };
+            let share = shares.entry((&allowance.name, of.from)).or_insert(new);
+            (share.allowance, share.lapses) = (allowance, share.lapses.max(lapses).min(Timestamp::END));
+            share.sum = match allowance.is_prorated {
+                true => {
+                    share.sum
+                        + whole * I256::from(share.length) * I256::from(time.until.0 - time.from.0) / I256::from(length)
+                }
+                false => share.sum.max(whole * I256::from(share.length)),
+            };
+        }
+    }
+    let all = shares.into_iter().map(|((_, from), share)| grant(subscription, from, &share, phases, cycle));
+    all.filter(|grant| !grant.usable.is_empty() && !grant.units.is_zero()).collect()
+}
+
+/// The periods of an allowance that a phase may touch, and whose units may get to a cycle within `reach` more.
+fn periods<'p>(
+    phase: &'p Phase<'_>,
+    kind: FeePeriod,
+    reach: u32,
+    first_day: Timestamp,
+    cycle: &'p Period,
+) -> impl Iterator<Item = Period> {
+    let anchor = &phase.anchor;
+    let first = match kind {
+        FeePeriod::Once => Period { from: first_day, until: Timestamp::END },
+        _ => anchor.period(kind, anchor.boundary(kind, cycle.from, -(reach as i32)).max(phase.span.from)),
+    };
+    let all =
+        std::iter::successors(Some(first), move |of| (kind != FeePeriod::Once).then(|| anchor.period(kind, of.until)));
+    all.take_while(|of| of.from < cycle.until.min(phase.span.end()))
+}
+
+fn grant(subscription: &ClauseId, from: Timestamp, share: &Share<'_>, phases: &[Phase<'_>], cycle: &Period) -> Grant {
+    let (allowance, life) = (share.allowance, Period { from: from.max(Timestamp::FIRST), until: share.lapses });
+    let units = divide(share.sum, I256::from(Quantity::ONE.0) * I256::from(share.length), Rounding::HalfUp);
+
+    // Any plan with an allowance of the same id goes on with the units.
+    let reach = Period { from: share.first_day.max(cycle.from), until: life.until.min(cycle.until) };
+    let mut usable: Vec<(Period, BTreeSet<SkuIndex>)> = Vec::new();
+    for phase in phases {
+        let same = phase.plan.allowances.iter().find(|own| own.id == allowance.id);
+        let Some((time, same)) = phase.span.part_of(&reach).zip(same) else { continue };
+        match usable.last_mut().filter(|(last, skus)| last.until == time.from && *skus == same.skus) {
+            Some((last, _)) => last.until = time.until,
+            None => usable.push((time, same.skus.clone())),
+        }
+    }
+
+    let outlives = life.from < cycle.from || cycle.until < life.until;
+    let balance = outlives.then(|| BalanceKey {
+        period: Some(life),
+        ..BalanceKey::new(
+            BalanceKind::Allowance,
+            &format!("{subscription}:{}", allowance.name.as_str().replacen('/', ":", 1)),
+        )
+    });
+    let units = Quantity(i128::try_from(units).unwrap_or(i128::MAX));
+    Grant {
+        name: allowance.name.clone(),
+        subscription: subscription.clone(),
+        units,
+        life,
+        balance,
+        usable,
+        is_shared: allowance.shared,
+    }
+}

@@ -1,0 +1,8 @@
+//! Recurring fees, plan discounts, purchases and credit grants.
+
+pub(super) mod fees;
+pub mod grants;
+mod plan_discounts;
+mod plan_fees;
+pub mod plan_purchases;
+pub mod plan_terms;

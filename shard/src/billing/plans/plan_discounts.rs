@@ -1,0 +1,173 @@
+//! The discounts of a subscription to a plan as clauses of one cycle (BILLING.md decision 23).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::account::tree::Hierarchy;
+use crate::base::calendar::Calendar;
+use crate::base::id::{ClauseId, PriceId};
+use crate::base::problem::{DocumentPath, Problems};
+use crate::base::time::{CycleId, Timestamp};
+use crate::contract::credit::FixedDiscount;
+use crate::contract::document_scope::{Per, PercentBase, ScopeDocument};
+use crate::contract::percent::Percent;
+use crate::contract::scope::Scope;
+use crate::contract::subscription::{SubscribedItem, Subscriber, Subscription};
+use crate::contract::terms::{Clause, Mechanism};
+use crate::contract::timeline::Phase;
+use crate::pricing::active::Span;
+use crate::pricing::anchor::months_after;
+use crate::pricing::catalogue::{Discount, DiscountSize, Plan};
+use crate::pricing::document_plan::DiscountBase;
+use crate::pricing::order::Stage;
+use crate::pricing::selector::PatternTexts;
+
+/// A plan's discounts stand in the first of these that a bill has.
+const STAGES: [Stage; 3] = [Stage::AttributePercent, Stage::ServicePercent, Stage::CrossServicePercent];
+
+/// Those that can matter in a cycle.
+pub(in crate::billing) struct Discounts<'c> {
+    calendar: &'c Calendar,
+    cycle: CycleId,
+    /// The first paid day on each plan. Who leaves it and comes back has its months only once.
+    joined: BTreeMap<&'c PriceId, Timestamp>,
+    /// By the place in the plan and the id. Each version has its percentage, but an amount is granted once a cycle.
+    all: BTreeMap<(usize, &'c ClauseId, Option<Timestamp>), Reach<'c>>,
+}
+
+/// A discount as its latest version has it, and what it is taken off.
+struct Reach<'c> {
+    discount: &'c Discount,
+    plan: &'c Plan,
+    days: Vec<Span>,
+    /// Of a percentage, by subscription.
+    fees: BTreeMap<ClauseId, Vec<Span>>,
+}
+
+impl<'c> Discounts<'c> {
+    pub fn new(phases: &[Phase<'c>], calendar: &'c Calendar, cycle: CycleId) -> Discounts<'c> {
+        let joined = phases.iter().rev().map(|phase| (&phase.plan.name, phase.joined)).collect();
+        Discounts { calendar, cycle, joined, all: BTreeMap::new() }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    /// A percentage comes off a fee for the days that both have, in whichever cycle the fee is charged.
+    pub fn add_fees(&mut self, phases: &[Phase<'c>], fees: &mut [Subscription]) {
+        let cycle = self.calendar.period(self.cycle);
+        for own in fees.iter_mut().filter(|own| own.span.from < cycle.until && cycle.from <= own.span.end()) {
+            let SubscribedItem::PlanFee(fee) = &mut own.what else { continue };
+            for phase in phases.iter().filter(|phase| phase.span.and(&own.span).is_some()) {
+                // A fee may be charged for days before its first phase and after its last.
+                let from = if phase.span.from <= own.span.from { Span::ALWAYS.from } else { phase.span.from };
+                let time = Span { from, to: phase.span.to.filter(|to| *to < own.span.end()) };
+                for (place, discount) in phase.plan.discounts.iter().enumerate() {
+                    let DiscountSize::Share(share) = discount.size else { continue };
+                    let is_of_fees = discount.of != DiscountBase::Usage;
+
+                    if let Some(span) = time.and(&self.lasts(discount, phase)).filter(|_| is_of_fees) {
+                        self.reach(place, phase).fees.entry(own.id.clone()).or_default().push(span);
+                        fee.schedule.discounts.push((span, share));
+                    }
+                }
+            }
+        }
+    }
+
+    /// The days of the cycle on which usage, and for an amount fees too, are discounted.
+    pub fn add_days(&mut self, phases: &[Phase<'c>]) {
+        let cycle = self.calendar.period(self.cycle);
+        for phase in phases {
+            for (place, discount) in phase.plan.discounts.iter().enumerate() {
+                let span = phase.span.and(&self.lasts(discount, phase)).filter(|span| span.is_active(&cycle));
+                let Some(span) = span.filter(|_| discount.of != DiscountBase::Fees || !is_share(discount)) else {
+                    continue;
+                };
+                let days = &mut self.reach(place, phase).days;
+                match days.last_mut().filter(|last| last.to == Some(span.from)) {
+                    Some(last) => last.to = span.to,
+                    None => days.push(span),
+                }
+            }
+        }
+    }
+
+    /// A percentage lasts its months to the day, and an amount for so many cycles.
+    fn lasts(&self, discount: &Discount, phase: &Phase<'_>) -> Span {
+        let Some(months) = discount.months else { return Span::ALWAYS };
+        let joined = self.joined[&phase.plan.name];
+        let cycles = || (0..months).fold(self.calendar.cycle_of(joined), |cycle, _| cycle.next());
+        let end = if is_share(discount) { months_after(joined, months) } else { self.calendar.start(cycles()) };
+        Span { from: joined, to: Some(end) }
+    }
+
+    fn reach(&mut self, place: usize, phase: &Phase<'c>) -> &mut Reach<'c> {
+        let (plan, discount) = (phase.plan, &phase.plan.discounts[place]);
+        let new = Reach { discount, plan, days: Vec::new(), fees: BTreeMap::new() };
+        let known = self.all.entry((place, &discount.id, is_share(discount).then_some(plan.effective))).or_insert(new);
+        known.discount = discount;
+        known
+    }
+
+    /// Clauses over the subscriber's lines. `fees` are all that the contract has.
+    pub fn clauses(
+        self,
+        who: &Subscriber,
+        fees: &BTreeSet<String>,
+        hierarchy: &Hierarchy,
+        stages: &[Stage],
+    ) -> Vec<Clause> {
+        let (account, mut held) = (who.account(), ScopeDocument::default());
+        let named = PatternTexts(vec![account.to_string()]);
+        match who.group() {
+            Some(group) => (held.payer, held.group) = (named, PatternTexts(vec![group.to_string()])),
+            None if *account == hierarchy.root => (),
+            None if hierarchy.payer_of(account, self.cycle) == Some(account) => held.payer = named,
+            None => held.account = named,
+        }
+        let stage = stages.iter().copied().find(|own| STAGES.contains(own)).unwrap_or(STAGES[0]);
+        self.all.into_values().map(|own| own.clause(held.clone(), fees, stage, self.cycle)).collect()
+    }
+}
+
+impl Reach<'_> {
+    fn clause(self, mut held: ScopeDocument, fees: &BTreeSet<String>, stage: Stage, cycle: CycleId) -> Clause {
+        let Reach { discount, plan, days, fees: plan_fees } = self;
+        let scope = |document: ScopeDocument| Scope::compile(&document, &DocumentPath::top(), &mut Problems::default());
+
+        // Fees that come from elsewhere are never discounted, and a percentage reaches its own by their days.
+        let takes_fees = discount.of != DiscountBase::Usage && !is_share(discount);
+        let is_own = |fee: &String| takes_fees && plan.fees.iter().any(|own| own.sku.as_str() == *fee);
+        let (own, others): (Vec<String>, Vec<String>) = fees.iter().cloned().partition(is_own);
+        let exclude = (!others.is_empty()).then(|| ScopeDocument { sku: PatternTexts(others), ..Default::default() });
+        if discount.of == DiscountBase::Fees || days.is_empty() {
+            held.sku = PatternTexts(if own.is_empty() { vec![discount.id.to_string()] } else { own });
+        }
+
+        let mechanism = match discount.size {
+            DiscountSize::Share(share) => {
+                Mechanism::Percent(Box::new(Percent { stage, share, base: PercentBase::Remaining, trigger: None }))
+            }
+            DiscountSize::Amount(amount) => {
+                Mechanism::FixedDiscount(FixedDiscount { stage, amount, lasting: false, per: Per::Customer })
+            }
+        };
+        Clause {
+            id: discount.id.clone(),
+            text: discount.id.as_str().into(),
+            effective: cycle,
+            until: None,
+            days,
+            scope: scope(held),
+            exclude: exclude.into_iter().map(scope).collect(),
+            exclusive_group: None,
+            plan_fees: Some(plan_fees),
+            mechanism,
+        }
+    }
+}
+
+fn is_share(discount: &Discount) -> bool {
+    matches!(discount.size, DiscountSize::Share(_))
+}

@@ -1,0 +1,53 @@
+//! Series use the grants of allowances, behind the catalogue's free pools and before their ladders (BILLING.md
+//! decision 23). What is granted is up to `grants.rs`.
+
+use super::usage_stage::{Draw, Members, UsageStage};
+use crate::base::money::{Money, Quantity};
+use crate::billing::body::bill::Source;
+use crate::billing::input::FoldError;
+use crate::pricing::document_pool::Attribution;
+
+impl UsageStage<'_> {
+    /// Subscribers use their grants first, then others what is shared; those that lapse first go first.
+    pub(in crate::billing) fn allowances(&mut self) -> Result<(), FoldError> {
+        let (plans, root) = (self.context.plans, self.context.root);
+        if plans.grants.is_empty() {
+            return Ok(());
+        }
+        let mut users: [Vec<Members>; 2] = [(); 2].map(|()| vec![Members::new(); plans.grants.len()]);
+        let counted = self.used.iter().enumerate().filter(|(index, _)| self.left[*index] > 0);
+        for (index, used) in counted {
+            let sku = self.catalogue.listed(used.sku);
+            let can_use = |at: &usize| plans.grants[*at].times_of(sku).any(|time| time.overlaps(&used.time));
+            plans.grants_of(used.user(root)).filter(can_use).for_each(|at| users[0][at].push(index));
+            plans.shared.iter().copied().filter(can_use).for_each(|at| users[1][at].push(index));
+        }
+
+        let mut order = Vec::from_iter(0..plans.grants.len());
+        order.sort_by_key(|at| (plans.grants[*at].life.until, plans.grants[*at].usable[0].0.from));
+        let first = self.charges.len();
+        for users in &mut users {
+            order.iter().try_for_each(|at| self.use_grant(*at, std::mem::take(&mut users[*at])))?;
+        }
+        self.merge(first, None, &plans.grants[0].name)
+    }
+
+    /// Earlier days come first, and series of the same days share what is left by their quantities.
+    fn use_grant(&mut self, at: usize, mut members: Members) -> Result<(), FoldError> {
+        let (grant, used) = (&self.context.plans.grants[at], self.used);
+        members.sort_by_key(|index| used[*index].time.from);
+        for some in members.chunk_by(|one, other| used[*one].time.from == used[*other].time.from) {
+            let (first, source) = (self.charges.len(), Source::FreePool { pool: grant.name.clone() });
+            self.give_free(self.grants_left[at], Attribution::Prorata, source, None, &some.to_vec(), None)?;
+            for charge in &self.charges[first..] {
+                let taken = charge.quantity.unwrap_or_default();
+                self.grants_left[at] = Quantity(self.grants_left[at].0 - taken);
+                if let Some(balance) = grant.balance.clone() {
+                    let before = self.context.balances.get(&balance).copied().unwrap_or_default();
+                    self.draws.push(Draw { payer: used[charge.item].payer, balance, before, amount: Money(taken) });
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,12 @@
+//! Rates usage: quantities, free allowances, tiers and unit conversion.
+
+mod allowances;
+mod apply_tiers;
+pub mod attribute;
+mod convert;
+pub mod measure;
+mod part;
+pub(super) mod rating_input;
+mod records;
+mod time_weighted_tiers;
+pub mod usage_stage;

@@ -1,0 +1,504 @@
+//! The first stage: counters become quantities, quantities climb the ladders of their pools behind free units, and
+//! every slice is divided over the series that used it. This file says who shares what and gives away free units;
+//! `measure.rs` and `convert.rs` make quantities of counters, `apply_tiers.rs` amounts of quantities. Contract clauses
+//! come after, in `stage.rs`.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, Hash};
+
+use foldhash::fast::FixedState;
+use hashbrown::HashTable;
+
+use super::attribute::{prorata, take_in_sequence};
+use super::measure::{Measure, MeasuredSeries, Window, within};
+use crate::base::calendar::Calendar;
+use crate::base::id::{AccountId, GroupName, PriceId};
+use crate::base::money::{Money, Quantity, Rate};
+use crate::base::time::{CycleId, HOUR, Period, Timestamp};
+use crate::billing::adjustments::returned::{ReturnedCharge, TakenBack};
+use crate::billing::annual::year_ladders::YearLadders;
+use crate::billing::body::bill::{SharedPool, Source, UnpricedReason};
+use crate::billing::input::{Counter, FoldError};
+use crate::billing::plans::plan_terms::{PlanTerms, User};
+use crate::contract::balance::BalanceKey;
+use crate::contract::year::PoolYear;
+use crate::pricing::active::{Span, prorated};
+use crate::pricing::catalogue::{Catalogue, Price, PriceIndex, SkuIndex};
+use crate::pricing::document_pool::{Attribution, PoolPeriod};
+use crate::pricing::pool::{SplitBy, SplitKey};
+use crate::usage::series::SeriesKey;
+
+/// One priced series of the cycle.
+#[derive(Clone, Debug)]
+pub struct PricedSeries<'a> {
+    pub series: &'a SeriesKey,
+    pub sku: SkuIndex,
+    pub payer: &'a AccountId,
+    pub group: Option<&'a GroupName>,
+    pub measured: MeasuredSeries,
+    pub records: u64,
+    pub reason: ChargeReason,
+    /// Index of the series that has what is due for its pool without usage: the payer's own.
+    pub home: usize,
+    /// The part of the cycle in which it was used, in local time.
+    pub time: Period,
+    /// The time at which it meets plans, and clauses that go by days.
+    pub at: Timestamp,
+    /// Its meter is signed and it sums to less than zero. It is measured by its size.
+    pub is_negative: bool,
+}
+
+/// Why a series is on a bill.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ChargeReason {
+    /// It was counted.
+    Counted,
+    /// A contract subscribes to it; it used nothing.
+    Subscribed,
+    /// It only takes what is due for another series' pool; it is in none.
+    Home,
+    /// It stands for a fee, and is in no pool.
+    Fee,
+    /// It stands for what comes back of an earlier charge, and is in no pool.
+    Returned,
+}
+
+impl ChargeReason {
+    fn is_in_pools(self) -> bool {
+        matches!(self, ChargeReason::Counted | ChargeReason::Subscribed)
+    }
+}
+
+impl<'a> PricedSeries<'a> {
+    pub(in crate::billing) fn user(&self, root: &'a AccountId) -> User<'a> {
+        User { account: &self.series.account, group: self.group, payer: self.payer, root }
+    }
+
+    /// Its price, where the pools of that last a contract year.
+    pub fn yearly_price<'c>(&self, catalogue: &'c Catalogue) -> Option<&'c PriceId> {
+        let price = catalogue.price(catalogue.sku(self.sku).price);
+        (price.period == PoolPeriod::ContractYear).then_some(&price.id)
+    }
+
+    /// Whether its pool can come to zero and cost something: nothing was used in all or in one of the pool's hours or
+    /// days, or what was used is rounded to nothing.
+    pub fn can_be_zero(&self, catalogue: &Catalogue) -> bool {
+        !self.measured.is_used() || catalogue.price(catalogue.sku(self.sku).price).flat_when_zero
+    }
+}
+
+/// A series of a meter that chooses tiers.
+#[derive(Clone, Debug)]
+pub struct TierSelector<'a> {
+    pub account: &'a str,
+    pub payer: &'a AccountId,
+    pub group: Option<&'a GroupName>,
+    pub measured: MeasuredSeries,
+}
+
+/// A part of a series' charge: what becomes a usage line.
+#[derive(Clone, Debug)]
+pub struct ChargePart {
+    /// Index of the series.
+    pub item: usize,
+    pub source: Source,
+    /// `None` where it is an amount and nothing else.
+    pub quantity: Option<i128>,
+    pub rate: Option<Rate>,
+    pub amount: i128,
+    /// Index of the shared pool.
+    pub pool: Option<u32>,
+}
+
+/// What the first stage makes.
+pub struct UsageCharges<'a> {
+    /// Sorted by series; within one free units first, then tiers.
+    pub charges: Vec<ChargePart>,
+    pub pools: Vec<SharedPool>,
+    /// Priced quantity of each series.
+    pub quantities: Vec<i128>,
+    /// Series that have no charge after all, and why.
+    pub dropped: BTreeMap<usize, UnpricedReason>,
+    /// What outlives the cycle.
+    pub draws: Vec<Draw<'a>>,
+    /// What pools of the contract year give back of what other cycles were charged.
+    pub taken_back: Vec<TakenBack<'a>>,
+    /// What comes back in money.
+    pub returned: Vec<ReturnedCharge<'a>>,
+    /// What is left of each grant of an allowance.
+    pub grants_left: Vec<Quantity>,
+}
+
+impl UsageCharges<'_> {
+    /// Adds what is due beside usage.
+    pub fn add(&mut self, charges: Vec<ChargePart>) {
+        self.charges.extend(charges);
+        // Stable: within a series charges stay in the order in which they were made.
+        self.charges.sort_by_key(|charge| charge.item);
+    }
+}
+
+/// Whose cycle is charged, and what its contract has to say about it.
+#[derive(Clone, Copy)]
+pub struct ChargeContext<'a> {
+    pub root: &'a AccountId,
+    pub cycle: CycleId,
+    pub calendar: &'a Calendar,
+    pub plans: &'a PlanTerms,
+    /// As they were before the cycle.
+    pub balances: &'a BTreeMap<BalanceKey, Money>,
+    /// Of a cycle that goes on: then no minimum is due yet (decision 16).
+    pub interim: bool,
+    /// When series of prices whose limits are prorated are subscribed to, by their places.
+    pub spans: &'a BTreeMap<usize, Vec<Span>>,
+    /// For prices whose pools last one.
+    pub year: PoolYear,
+    pub ladders: YearLadders<'a>,
+}
+
+/// What a payer's bill adds to the balance of a pool that outlives the cycle.
+#[derive(Clone, Debug)]
+pub struct Draw<'a> {
+    pub payer: &'a AccountId,
+    pub balance: BalanceKey,
+    pub before: Money,
+    pub amount: Money,
+}
+
+/// Charges all series of a hierarchy's cycle. They are sorted by account, SKU id, then dimensions.
+pub fn charge<'a>(
+    catalogue: &'a Catalogue,
+    context: &ChargeContext<'a>,
+    used: &'a [PricedSeries<'a>],
+    selectors: &'a [TierSelector<'a>],
+    counters: &'a [Counter<'a>],
+) -> Result<UsageCharges<'a>, FoldError> {
+    let (cycle, instants) = (context.calendar.period(context.cycle), context.calendar.instants(context.cycle));
+    let mut stage = UsageStage {
+        catalogue,
+        context: *context,
+        hours: i128::from((instants.until.0 - instants.from.0 + HOUR / 2) / HOUR),
+        used,
+        selectors,
+        measure: Measure { catalogue, cycle, counters },
+        home: 0,
+        reaching: None,
+        left: vec![0; used.len()],
+        lots: BTreeMap::new(),
+        quantities: Vec::new(),
+        bought: BTreeMap::new(),
+        dropped: BTreeMap::new(),
+        charges: Vec::with_capacity(used.len()),
+        pools: Vec::new(),
+        draws: Vec::new(),
+        taken_back: Vec::new(),
+        grants_left: context.plans.grants.iter().map(|grant| grant.left(context.balances)).collect(),
+    };
+    stage.run()?;
+    let UsageStage { mut charges, pools, quantities, dropped, draws, taken_back, grants_left, .. } = stage;
+    // Stable: within a series charges stay in the order in which they were made. By their keys, for they are large.
+    charges.sort_by_cached_key(|charge| charge.item);
+    Ok(UsageCharges { charges, pools, quantities, dropped, draws, taken_back, returned: Vec::new(), grants_left })
+}
+
+/// What chooses the tiers of one price: by the owner's keys, the tier that each owner reaches.
+pub(super) type ReachedTiers<'a> = BTreeMap<Vec<&'a str>, usize>;
+
+/// Series that share a ladder or a free pool, by their index, ascending.
+pub(in crate::billing) type Members = Vec<usize>;
+
+pub(in crate::billing) struct UsageStage<'a> {
+    pub(in crate::billing) catalogue: &'a Catalogue,
+    pub(in crate::billing) context: ChargeContext<'a>,
+    /// Of the cycle, as they really pass.
+    pub(in crate::billing) hours: i128,
+    pub(in crate::billing) used: &'a [PricedSeries<'a>],
+    pub(in crate::billing) selectors: &'a [TierSelector<'a>],
+    pub(in crate::billing) measure: Measure<'a>,
+    /// Of the pool that climbs: whom a charge without usage belongs to.
+    pub(in crate::billing) home: usize,
+    /// The tiers that the owners of the latest price that asked reach.
+    pub(super) reaching: Option<(PriceIndex, ReachedTiers<'a>)>,
+    /// What of each series no free units have taken.
+    pub(in crate::billing) left: Vec<i128>,
+    /// The same as (hour of the cycle, quantity), in order of time, of series that are attributed by sequence or whose
+    /// price changes or begins anew within the cycle.
+    pub(in crate::billing) lots: BTreeMap<usize, Vec<(u32, i128)>>,
+    quantities: Vec<i128>,
+    /// The lots before free pools took from them, of series whose price begins anew within the cycle.
+    bought: BTreeMap<usize, Vec<(u32, i128)>>,
+    pub(in crate::billing) dropped: BTreeMap<usize, UnpricedReason>,
+    pub(in crate::billing) charges: Vec<ChargePart>,
+    pub(in crate::billing) pools: Vec<SharedPool>,
+    pub(in crate::billing) draws: Vec<Draw<'a>>,
+    pub(in crate::billing) taken_back: Vec<TakenBack<'a>>,
+    pub(in crate::billing) grants_left: Vec<Quantity>,
+}
+
+impl<'a> UsageStage<'a> {
+    fn run(&mut self) -> Result<(), FoldError> {
+        let catalogue = self.catalogue;
+        let price_of = |used: &PricedSeries<'a>| [(catalogue.sku(used.sku).price, used.is_negative)];
+        let mut ladders = self.group(price_of, |(price, _)| &catalogue.price(price).split_by);
+        for ((price, _), _, members) in &mut ladders {
+            self.drop_too_many(catalogue.price(*price), members);
+            self.convert(catalogue.price(*price), members)?;
+        }
+        ladders.retain(|(_, _, members)| !members.is_empty());
+        self.quantities = self.left.clone();
+        self.bought = self.lots.clone();
+        self.cut_lots();
+        self.free_pools()?;
+        self.allowances()?;
+        for ((price, _), keys, members) in ladders {
+            self.apply_tiers(price, keys, &members)?;
+        }
+        Ok(())
+    }
+
+    /// The series that `of` puts under one id, split into pools. Sorted by id, then by the keys' values.
+    fn group<I: Ord + Copy + Hash, Ids: IntoIterator<Item = I>>(
+        &self,
+        of: impl Fn(&PricedSeries<'a>) -> Ids,
+        split_by: impl Fn(I) -> &'a SplitBy,
+    ) -> Vec<(I, Vec<&'a str>, Members)> {
+        let mut groups: Vec<(I, Vec<&'a str>, Members)> = Vec::new();
+        // Looked up, never iterated: the groups are sorted at the end.
+        let (mut positions, hasher) = (HashTable::<usize>::new(), FixedState::default());
+        let mut keys = Vec::new();
+        for (index, used) in self.used.iter().enumerate().filter(|(_, used)| used.reason.is_in_pools()) {
+            for id in of(used) {
+                keys.clear();
+                self.keys(used, split_by(id), &mut keys);
+                let key_of = |position: &usize| (groups[*position].0, &groups[*position].1);
+                let (is_it, hash_of) =
+                    (|own: &usize| key_of(own) == (id, &keys), |own: &usize| hasher.hash_one(key_of(own)));
+                let position =
+                    *positions.entry(hasher.hash_one((id, &keys)), is_it, hash_of).or_insert(groups.len()).get();
+                match groups.get_mut(position) {
+                    Some((_, _, members)) => members.push(index),
+                    None => groups.push((id, keys.clone(), vec![index])),
+                }
+            }
+        }
+        groups.sort();
+        groups
+    }
+
+    /// The values of a pool's keys for one series. A group lies within a payer, so its payer comes along.
+    fn keys(&self, used: &PricedSeries<'a>, split_by: &SplitBy, keys: &mut Vec<&'a str>) {
+        for key in &split_by.0 {
+            match key {
+                SplitKey::Customer | SplitKey::Payer | SplitKey::Group | SplitKey::Account => {
+                    self.owner_key(used.series.account.as_str(), used.payer, used.group, key, keys);
+                }
+                SplitKey::Region => keys.push(&used.series.region),
+                SplitKey::Service => keys.push(&used.series.service),
+                SplitKey::Sku => keys.push(self.catalogue.sku(used.sku).id.as_str()),
+                SplitKey::Attribute(name) => {
+                    let own = used.series.attributes.iter().find(|(own, _)| **own == **name);
+                    keys.push(own.map_or("", |(_, value)| value));
+                }
+            }
+        }
+    }
+
+    /// The values of those keys that say whose usage it is; the others are passed over.
+    pub(super) fn owner_keys(
+        &self,
+        account: &'a str,
+        payer: &'a AccountId,
+        group: Option<&'a GroupName>,
+        split_by: &SplitBy,
+        keys: &mut Vec<&'a str>,
+    ) {
+        for key in &split_by.0 {
+            self.owner_key(account, payer, group, key, keys);
+        }
+    }
+
+    fn owner_key(
+        &self,
+        account: &'a str,
+        payer: &'a AccountId,
+        group: Option<&'a GroupName>,
+        key: &SplitKey,
+        keys: &mut Vec<&'a str>,
+    ) {
+        match key {
+            SplitKey::Customer => keys.push(self.context.root.as_str()),
+            SplitKey::Payer => keys.push(payer.as_str()),
+            SplitKey::Group => {
+                keys.push(payer.as_str());
+                keys.push(group.map_or("", GroupName::as_str));
+            }
+            SplitKey::Account => keys.push(account),
+            SplitKey::Region | SplitKey::Service | SplitKey::Sku | SplitKey::Attribute(_) => (),
+        }
+    }
+
+    fn free_pools(&mut self) -> Result<(), FoldError> {
+        let catalogue = self.catalogue;
+        // In the order of the catalogue's pools; a series may draw from several, one after the other.
+        let draws = |used: &PricedSeries<'a>| catalogue.sku(used.sku).pools.iter().copied();
+        for (id, keys, mut members) in self.group(draws, |id| &catalogue.pool(id).split_by) {
+            let free = catalogue.pool(id);
+            members.retain(|index| !self.dropped.contains_key(index));
+            let source = Source::FreePool { pool: free.id.clone() };
+            let pool = self.shared(&free.id, &free.split_by, keys, &members)?;
+            self.give_free(free.units, free.share, source, pool, &members, None)?;
+        }
+        Ok(())
+    }
+
+    /// What is left of the members, in the cycle or within some hours.
+    pub(in crate::billing) fn amounts(&self, members: &Members, window: Option<&Window>) -> Vec<i128> {
+        let amount = |index: &usize| match window {
+            None => self.left[*index],
+            Some(_) => sum_within(self.lots.get(index), window),
+        };
+        members.iter().map(amount).collect()
+    }
+
+    /// What the members used, whatever made it free, in the cycle or within some hours.
+    pub(in crate::billing) fn brought(&self, members: &Members, window: Option<&Window>) -> Vec<i128> {
+        let amount = |index: &usize| match window {
+            None => self.quantities[*index],
+            Some(_) => sum_within(self.bought.get(index), window),
+        };
+        members.iter().map(amount).collect()
+    }
+
+    /// The least and the most that a pool of these members is charged.
+    pub(in crate::billing) fn limits(&self, price: &Price, members: &Members) -> (Money, Option<Money>) {
+        let spans: Vec<Span> =
+            members.iter().filter_map(|index| self.context.spans.get(index)).flatten().copied().collect();
+        let period = self.measure.cycle;
+        let of = |amount: Money| match spans.is_empty() {
+            true => Some(amount),
+            false => prorated(amount, price.prorate_limits, &spans, &period),
+        };
+        let least = if self.context.interim { None } else { of(price.minimum) };
+        (least.unwrap_or_default(), price.maximum.and_then(of))
+    }
+
+    /// Makes up to `units` of the members' quantities free.
+    pub(in crate::billing) fn give_free(
+        &mut self,
+        units: Quantity,
+        share: Attribution,
+        source: Source,
+        pool: Option<u32>,
+        members: &Members,
+        window: Option<&Window>,
+    ) -> Result<(), FoldError> {
+        let weights = self.amounts(members, window);
+        let total = sum(&weights);
+        let total = total.ok_or_else(|| FoldError::Overflow { what: "the quantity of a pool".to_owned() })?;
+        let free = units.0.min(total);
+        if free <= 0 {
+            return Ok(());
+        }
+        let parts = match share {
+            Attribution::Prorata => {
+                let parts = prorata(free, &weights);
+                self.shrink_lots(members, &parts, window);
+                parts
+            }
+            Attribution::Sequence => self.take(free, members, window),
+        };
+        assert!(parts.iter().sum::<i128>() == free, "free parts sum to the free units");
+        for (index, part) in members.iter().zip(parts) {
+            self.left[*index] -= part;
+            if part != 0 {
+                let (source, quantity, rate) = (source.clone(), Some(part), Some(Rate::ZERO));
+                self.charges.push(ChargePart { item: *index, source, quantity, rate, amount: 0, pool });
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes each member's part off its lots, in proportion.
+    fn shrink_lots(&mut self, members: &Members, parts: &[i128], window: Option<&Window>) {
+        for (index, part) in members.iter().zip(parts) {
+            let Some(lots) = self.lots.get_mut(index).filter(|_| *part != 0) else { continue };
+            let inside = within(lots, |lot| lot.0, window);
+            let lots = &mut lots[inside];
+            let sizes: Vec<i128> = lots.iter().map(|(_, size)| *size).collect();
+            for (lot, off) in lots.iter_mut().zip(prorata(*part, &sizes)) {
+                lot.1 -= off;
+            }
+        }
+    }
+
+    /// Takes `amount` of the members' lots, in the cycle or within some hours, by time, then account, usage type,
+    /// operation and region. Parts are by member.
+    pub(in crate::billing) fn take(&mut self, amount: i128, members: &Members, window: Option<&Window>) -> Vec<i128> {
+        let mut order = Vec::new();
+        for (position, index) in members.iter().enumerate() {
+            let series = self.used[*index].series;
+            let who = (&series.account, &series.usage_type, &series.operation, &series.region);
+            let Some(lots) = self.lots.get(index) else { continue };
+            let inside = within(lots, |lot| lot.0, window);
+            order.extend(inside.map(|lot| (lots[lot].0, who, position, lot, lots[lot].1)));
+        }
+        order.sort();
+        let mut sizes: Vec<i128> = order.iter().map(|(.., size)| *size).collect();
+        let taken = take_in_sequence(&mut sizes, amount);
+        let mut parts = vec![0; members.len()];
+        for ((_, _, position, lot, _), part) in order.into_iter().zip(taken) {
+            parts[position] += part;
+            let lots = self.lots.get_mut(&members[position]).expect("a member by sequence has lots");
+            lots[lot].1 -= part;
+        }
+        parts
+    }
+
+    /// Writes down a pool of more than one series.
+    pub(in crate::billing) fn shared(
+        &mut self,
+        id: &PriceId,
+        split_by: &SplitBy,
+        keys: Vec<&str>,
+        members: &Members,
+    ) -> Result<Option<u32>, FoldError> {
+        if members.len() < 2 {
+            return Ok(None);
+        }
+        self.note_pool(id, split_by, keys, members).map(Some)
+    }
+
+    /// Writes down a pool; answers its place.
+    pub(in crate::billing) fn note_pool(
+        &mut self,
+        id: &PriceId,
+        split_by: &SplitBy,
+        keys: Vec<&str>,
+        members: &Members,
+    ) -> Result<u32, FoldError> {
+        let quantity = Quantity(self.sum_left(members)?);
+        let mut named = Vec::with_capacity(keys.len());
+        let mut values = keys.into_iter();
+        for key in &split_by.0 {
+            if *key == SplitKey::Group {
+                named.push((SplitKey::Payer, values.next().unwrap_or_default().to_owned()));
+            }
+            named.push((key.clone(), values.next().unwrap_or_default().to_owned()));
+        }
+        self.pools.push(SharedPool { id: id.clone(), keys: named, quantity, slices: Vec::new() });
+        Ok(self.pools.len() as u32 - 1)
+    }
+
+    fn sum_left(&self, members: &Members) -> Result<i128, FoldError> {
+        let total = members.iter().try_fold(0i128, |sum, index| sum.checked_add(self.left[*index]));
+        total.ok_or_else(|| FoldError::Overflow { what: "the quantity of a pool".to_owned() })
+    }
+}
+
+fn sum_within(lots: Option<&Vec<(u32, i128)>>, window: Option<&Window>) -> i128 {
+    lots.map_or(0, |lots| lots[within(lots, |lot| lot.0, window)].iter().map(|(_, size)| *size).sum())
+}
+
+pub(in crate::billing) fn sum(values: &[i128]) -> Option<i128> {
+    values.iter().try_fold(0i128, |sum, value| sum.checked_add(*value))
+}

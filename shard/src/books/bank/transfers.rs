@@ -1,0 +1,204 @@
+//! What the entries of statements do to a payer's payments, and how each of these effects is undone.
+
+use crate::base::id::Currency;
+use crate::base::money::Money;
+use crate::base::refusal::{Reason, Refusal};
+use crate::books::cash::payment::{
+    Direction, EntryLink, Notice, NoticeKind, PaymentState, RefusalClass, Route, check_fee,
+};
+use crate::books::cash::reference::Reference;
+use crate::books::day::Day;
+use crate::books::ledger::{ITEMS_MAX, ItemKey, PaymentId, PriorState};
+use crate::books::notify::event::EventKind;
+use crate::books::session::{Session, invalid};
+use crate::books::storage::page::RECENT_DAYS;
+
+/// No bank charges more for a return, in euros.
+const RETURN_FEE_MAX: Money = Money(100 * Money::ONE.0);
+
+/// Anybody can send cents that name a payer's bill. These stop here, and leave people room to book its real money.
+const TRANSFERS_MAX: usize = ITEMS_MAX / 2;
+
+impl Session<'_> {
+    /// Books an entry as the payer's money, once.
+    pub(in crate::books) fn transfer(
+        &mut self,
+        entry: &str,
+        (amount, currency): (Money, Currency),
+        names: &[String],
+    ) -> Result<(), Refusal> {
+        if self.payer.payments.iter().flat_map(|own| &own.entries).any(|own| *own.id == *entry) {
+            return Ok(());
+        }
+        if self.payer.payments.len() >= TRANSFERS_MAX {
+            let next = "book it with 'payments receive --bank', and place the entry with --payment";
+            let detail = format!("'{}' has {TRANSFERS_MAX} payments in its books; {next}", self.around.name);
+            return Err(Refusal::new(Reason::LimitReached, detail));
+        }
+
+        // Payers cite the credit documents that they have taken off. These are set off already.
+        let is_credit = |name: &String| match ItemKey::owed(name, self.around.name) {
+            ItemKey::Bill(number) => self.payer.ledger.get(&ItemKey::Credit(number)).is_some(),
+            _ => false,
+        };
+        let bills: Vec<String> = names.iter().filter(|name| !is_credit(name)).cloned().collect();
+        let at = self.book_receipt(&Reference::Entry(entry.into()), Route::Bank, (amount, Some(currency)), &bills)?;
+        let link = EntryLink { id: entry.into(), is_return: false, before: PaymentState::Returned, fee: Money::ZERO };
+        self.payer.payments[at].entries.push(link);
+        Ok(())
+    }
+
+    /// Reads an entry of a statement as a notice: money that moves the payment's way is the payment, else its return.
+    pub(in crate::books) fn bank_notice(
+        &mut self,
+        (id, entry): (PaymentId, &str),
+        (amount, currency): (Money, Currency),
+        return_code: Option<&str>,
+        fee: Money,
+    ) -> Result<(), Refusal> {
+        let at = self.position(id)?;
+        let payment = &self.payer.payments[at];
+        if payment.is_undone() {
+            let detail = format!("payment {id} was undone with its entry; name the payer with --customer");
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
+        if payment.route != Route::Bank {
+            let next = "place a provider's payout with --provider, and cash that you paid in with --other";
+            return Err(invalid(format!("payment {id} has not gone through the bank; {next}")));
+        }
+        let own = if payment.direction == Direction::In { payment.amount.0 } else { -payment.amount.0 };
+        let is_return = (amount.0.saturating_add(fee.0) > 0) != (own > 0);
+
+        // Banks take their charge for a return within its amount, and not all say so. A cent that only cites a payback
+        // must not pass for its return less a charge.
+        let kept = Money((if is_return { -own } else { own }).saturating_sub(amount.0));
+        let most = if return_code.is_some() { RETURN_FEE_MAX } else { Money::ZERO };
+        let is_fee = kept == fee || (is_return && (Money::ZERO..=most).contains(&kept));
+        if !is_fee || currency != payment.currency {
+            let own = payment.amount.in_currency(payment.currency);
+            return Err(invalid(format!("payment {id} is of {own}, the entry of {}", amount.in_currency(currency))));
+        }
+
+        // A payment moves once each way. More money under its id is something else, which a person has to place.
+        if let Some(EntryLink { id: known, .. }) = payment.entry(is_return) {
+            let detail = format!("payment {id} is entry {known} already; this is other money");
+            return if **known == *entry { Ok(()) } else { Err(Refusal::new(Reason::InUse, detail)) };
+        }
+        let code = return_code.unwrap_or_default();
+        let outcome =
+            if is_return { NoticeKind::Returned(RefusalClass::of_bank_code(code)) } else { NoticeKind::Received };
+        check_fee(kept, (payment.amount, currency)).map_err(invalid)?;
+        let before = payment.state;
+        if is_return || before != PaymentState::Returned {
+            self.report_by_bank(at, &Notice { code: code.into(), ..Notice::of(outcome) })?;
+        }
+        self.tell_fee(at, kept);
+        self.payer.payments[at].entries.push(EntryLink { id: entry.into(), is_return, before, fee: kept });
+        Ok(())
+    }
+
+    /// Takes each payment that an entry shows back to where it would stand without that entry.
+    pub(in crate::books) fn undo_entry(&mut self, entry: &str) -> Result<(), Refusal> {
+        for at in 0..self.payer.payments.len() {
+            let payment = &mut self.payer.payments[at];
+            let Some(link) = payment.entries.extract_if(.., |own| *own.id == *entry).next() else { continue };
+            let id = payment.id;
+            if let Some(EntryLink { id: other, .. }) = payment.entry(true) {
+                let detail = format!("entry {other} is the return of payment {id}; undo that entry first");
+                return Err(Refusal::new(Reason::InUse, detail));
+            }
+            self.tell_fee(at, -link.fee);
+
+            // A return may have come before the entry of the payment, which then stands for its arrival.
+            let (payment, mut goal) = (&mut self.payer.payments[at], link.before);
+            if let Some(arrival) = payment.entries.first_mut().filter(|_| goal != PaymentState::Returned) {
+                arrival.before = if goal == PaymentState::Received { arrival.before } else { goal };
+                goal = PaymentState::Received;
+            }
+            if link.is_return && payment.state == PaymentState::Returned && goal != PaymentState::Returned {
+                self.arrive(at);
+                self.take_shortfall(at);
+            }
+            if self.payer.payments[at].state == PaymentState::Received && goal != PaymentState::Received {
+                self.undo_arrival(at, goal)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the money of a payment out of the books. No instrument is to blame for that.
+    fn undo_arrival(&mut self, at: usize, goal: PaymentState) -> Result<(), Refusal> {
+        let notice = Notice { code: "undone".into(), ..Notice::of(NoticeKind::Returned(RefusalClass::Lost)) };
+        self.fail(at, PaymentState::Returned, RefusalClass::Lost, &notice);
+
+        if goal.has_left() {
+            let has_left = self.payer.covered_by(PaymentState::has_left);
+            if let Some(key) = self.payer.payments[at].covers.iter().find(|key| has_left.binary_search(key).is_ok()) {
+                let detail =
+                    format!("another payment of {} is under way; wait for its end", key.name(self.around.name));
+                return Err(Refusal::new(Reason::InUse, detail));
+            }
+            self.payer.payments[at].failure = None;
+        }
+        if goal != PaymentState::Returned {
+            self.set_state(at, goal);
+        }
+        Ok(())
+    }
+
+    /// Banks on the way keep a little of a transfer. Of money that pays most of a bill, that is not asked for again.
+    pub(in crate::books) fn take_shortfall(&mut self, at: usize) {
+        let payment = &self.payer.payments[at];
+        let (id, currency) = (payment.id, payment.currency);
+        if (payment.direction, payment.route) != (Direction::In, Route::Bank) || payment.instrument.is_some() {
+            return;
+        }
+
+        self.settle(currency);
+        let last = self.payer.ledger.get(&ItemKey::Payment(id)).and_then(|own| own.matches.last().cloned());
+        let short_by = self.terms().short_by;
+        if let Some((key, part, _)) = last
+            && let Some(item) = self.payer.ledger.get_mut(&key)
+            && item.is_open()
+            && item.rest <= short_by.min(part)
+        {
+            let amount = std::mem::take(&mut item.rest);
+            if std::mem::take(&mut item.is_contested) {
+                let own = self.payer.ledger.get_mut(&ItemKey::Payment(id)).and_then(|own| own.matches.last_mut());
+                own.into_iter().for_each(|last| last.2 = PriorState::Contested);
+            }
+            self.payer.payments[at].shortfall = Some((key.clone(), amount));
+            self.events.push(EventKind::WriteOff { item: key, amount, currency, is_charge: true });
+        }
+    }
+
+    /// What a recent transfer has lacked is taken from spare money first. Older ones may not be in memory.
+    pub(in crate::books) fn make_up_shortfalls(
+        &mut self,
+        sources: &[ItemKey],
+        (mut spare, currency): (Money, Currency),
+    ) {
+        for at in 0..self.payer.payments.len() {
+            let payment = &self.payer.payments[at];
+            let is_meant = payment.currency == currency && Day::of(payment.changed_at).plus(RECENT_DAYS) > self.today;
+            let Some(key) = is_meant.then(|| self.restore_shortfall(at, spare)).flatten() else { continue };
+            for source in sources {
+                spare.0 -= self.payer.ledger.apply(source, std::slice::from_ref(&key), spare, false).0;
+            }
+        }
+    }
+
+    /// Takes back so much of the charge of a short transfer at most, and answers the item that is open for that.
+    pub(in crate::books) fn restore_shortfall(&mut self, at: usize, most: Money) -> Option<ItemKey> {
+        let shortfall = &mut self.payer.payments[at].shortfall;
+        let (key, lacks) = shortfall.take_if(|_| !most.is_zero())?;
+        let amount = lacks.min(most);
+        *shortfall = (amount < lacks).then(|| (key.clone(), Money(lacks.0 - amount.0)));
+
+        let item = self.payer.ledger.get_mut(&key).expect("an item stays while a payment names it");
+        item.rest.0 += amount.0;
+        let currency = item.currency;
+        self.events.push(EventKind::WriteOff { item: key.clone(), amount: -amount, currency, is_charge: true });
+        Some(key)
+    }
+}

@@ -1,0 +1,169 @@
+//! How a payer pays: a provider's token for a card, or a bank account. No card's number is ever taken.
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::id::{Currency, check_name};
+use crate::books::bank::sepa::has_letters;
+use crate::books::day::Day;
+
+/// Instruments of one payer.
+pub const INSTRUMENTS_MAX: usize = 20;
+
+/// A SEPA mandate lapses after 36 months without a debit.
+const MANDATE_DAYS: i32 = 1_096;
+
+/// The first letters of IBANs in the European Economic Area.
+const EEA: &str = "AT BE BG CY CZ DE DK EE ES FI FR GR HR HU IE IS IT LI LT LU LV MT NL NO PL PT RO SE SI SK";
+
+/// Those of the rest of SEPA, by the EPC's list of scheme countries of 2025. A debit there needs the holder's address.
+const SEPA_BEYOND_EEA: &str = "AD AL CH GB GI MC MD ME MK RS SM VA";
+
+/// One way to pay.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Instrument {
+    pub name: Box<str>,
+    pub means: Means,
+    pub state: InstrumentState,
+    /// When it was added, or last brought money.
+    pub used: Day,
+    /// The provider takes no further try before this day.
+    pub not_before: Day,
+}
+
+/// What an instrument is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Means {
+    Card {
+        token: Box<str>,
+    },
+    /// With a mandate it is debited; without one the payer sends money by itself.
+    Account(Box<BankAccount>),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BankAccount {
+    /// Upper case, without spaces.
+    pub iban: Box<str>,
+    pub holder: Box<str>,
+    /// Its id, and the day on which it was signed.
+    pub mandate: Option<(Box<str>, Day)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum InstrumentState {
+    New,
+    Good,
+    /// Its last payment was refused for a reason that may heal.
+    Weak,
+    Dead,
+}
+
+impl InstrumentState {
+    pub fn word(self) -> &'static str {
+        ["new", "good", "weak", "dead"][self as usize]
+    }
+}
+
+impl Instrument {
+    /// Its state, also where its mandate has lapsed since anything last happened.
+    pub fn state_on(&self, today: Day) -> InstrumentState {
+        let has_lapsed = self.means.kind() == "debit" && self.used.plus(MANDATE_DAYS) < today;
+        if has_lapsed { InstrumentState::Dead } else { self.state }
+    }
+
+    pub fn can_collect(&self, currency: Currency, today: Day) -> bool {
+        let fits = match &self.means {
+            Means::Card { .. } => true,
+            Means::Account(account) => account.mandate.is_some() && currency.as_str() == "EUR",
+        };
+        fits && self.state_on(today) != InstrumentState::Dead
+    }
+}
+
+impl Means {
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Means::Card { .. } => "card",
+            Means::Account(account) if account.mandate.is_some() => "debit",
+            Means::Account(_) => "transfer",
+        }
+    }
+
+    /// Says what is wrong with it. No sentence repeats a token, which may be a card's number.
+    pub fn check(&self, today: Day) -> Result<(), String> {
+        match self {
+            Means::Card { token } if is_card_number(token) => {
+                Err("that looks like the number of a card, which must never come here; send the provider's token"
+                    .into())
+            }
+            Means::Card { token }
+                if !(1..=255).contains(&token.len()) || !token.bytes().all(|own| own.is_ascii_graphic()) =>
+            {
+                Err("a card needs the provider's token: 1 to 255 characters without spaces".into())
+            }
+            Means::Card { .. } => Ok(()),
+            Means::Account(account) => account.check(today),
+        }
+    }
+}
+
+impl BankAccount {
+    fn check(&self, today: Day) -> Result<(), String> {
+        check_iban(&self.iban)?;
+        check_name("holder", &self.holder).map_err(|error| error.to_string())?;
+        if !has_letters(&self.holder) {
+            return Err(format!("the holder '{}' has no Latin letter; give the name that the bank knows", self.holder));
+        }
+        let country = &self.iban[..2];
+        if !EEA.contains(country) && !SEPA_BEYOND_EEA.contains(country) {
+            return Err(format!(
+                "SEPA reaches no account in {country}; its transfers are booked without an instrument"
+            ));
+        }
+
+        let Some((id, signed)) = &self.mandate else { return Ok(()) };
+        if !EEA.contains(country) {
+            let next = "add a card, or the account for transfers alone";
+            return Err(format!("a debit in {country} needs the holder's address, which is not kept here; {next}"));
+        }
+        let is_sepa = |own: u8| own.is_ascii_alphanumeric() || b"/-?:().,'+".contains(&own);
+        if !(1..=35).contains(&id.len()) || !id.bytes().all(is_sepa) {
+            return Err(format!("'{id:.40}' is no id of a mandate; use 1 to 35 letters, digits and /-?:().,'+"));
+        }
+        if id.split('/').any(str::is_empty) {
+            return Err(format!("'{id}' is no id of a mandate; banks take a slash only between two other characters"));
+        }
+        if *signed > today.plus(1) {
+            return Err(format!("the mandate is signed on {signed}, which has not come yet; check the day"));
+        }
+        Ok(())
+    }
+
+    /// Enough of the IBAN for its owner to know it.
+    pub fn masked_iban(&self) -> String {
+        let end = self.iban.get(self.iban.len().saturating_sub(4)..).unwrap_or_default();
+        format!("{:.2}...{end}", self.iban)
+    }
+}
+
+/// Checks the form and the check digits of ISO 13616.
+pub fn check_iban(iban: &str) -> Result<(), String> {
+    let bytes = iban.as_bytes();
+    let has_form = (15..=34).contains(&bytes.len())
+        && bytes[..2].iter().all(u8::is_ascii_uppercase)
+        && bytes[2..4].iter().all(u8::is_ascii_digit)
+        && bytes.iter().all(|own| own.is_ascii_uppercase() || own.is_ascii_digit());
+    if !has_form {
+        return Err("that is no IBAN; write it like DE89 3704 0044 0532 0130 00".into());
+    }
+    let digits = iban[4..].chars().chain(iban[..4].chars()).filter_map(|own| own.to_digit(36));
+    match digits.fold(0, |rest, digit| (rest * if digit < 10 { 10 } else { 100 } + digit) % 97) {
+        1 => Ok(()),
+        _ => Err("the check digits of the IBAN do not fit its number; look for a typing error".into()),
+    }
+}
+
+fn is_card_number(token: &str) -> bool {
+    let is_part = |own: u8| !own.is_ascii_alphabetic();
+    token.bytes().all(is_part) && (12..=19).contains(&token.bytes().filter(u8::is_ascii_digit).count())
+}

@@ -1,0 +1,22 @@
+//! Payments, payment methods, collection, dunning and cash refunds.
+
+pub(super) mod collection;
+pub mod instrument;
+mod notices;
+mod payback;
+pub mod payment;
+mod purchase;
+pub mod reference;
+mod reports;
+mod taken_in;
+
+#[cfg(test)]
+mod collection_test;
+#[cfg(test)]
+mod payback_test;
+#[cfg(test)]
+mod purchase_test;
+#[cfg(test)]
+mod reports_test;
+#[cfg(test)]
+mod taken_in_test;

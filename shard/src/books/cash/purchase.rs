@@ -1,0 +1,160 @@
+//! A change of a subscription that waits for its money. Unless spare money pays it, the card is charged first, and the
+//! entry that reports the payment also makes the change. So no bill has to be credited where the card is refused.
+
+use super::payment::{Direction, Payment, PaymentState, Route};
+use super::reference::Reference;
+use crate::base::calendar::Calendar;
+use crate::base::id::Currency;
+use crate::base::money::Money;
+use crate::base::refusal::{Reason, Refusal};
+use crate::books::ledger::{ItemKey, PaymentId};
+use crate::books::notify::event::EventKind;
+use crate::books::payer::{Advance, AdvancePurpose, Payer, Purchase, WaitingPurchase};
+use crate::books::session::{BookedBill, Session, invalid};
+
+/// A purchase's bill comes at once, or else with the close of its cycle, for which this leaves a month.
+const ADVANCE_DAYS: i32 = 62;
+
+impl Purchase {
+    /// The event that tells that it has come to nothing.
+    pub fn dropped(&self) -> EventKind {
+        let Purchase { id, from, due, currency, .. } = self.clone();
+        EventKind::Subscription { id, action: "dropped".into(), from, due, currency }
+    }
+
+    pub fn event(&self) -> EventKind {
+        let Purchase { id, action, from, due, currency, .. } = self.clone();
+        EventKind::Subscription { id, action, from, due, currency }
+    }
+}
+
+impl Session<'_> {
+    pub(in crate::books) fn buy(&mut self, purchase: &Purchase) -> Result<(), Refusal> {
+        match &self.payer.purchase {
+            Some(known) if known.purchase.contract == purchase.contract => return Ok(()),
+            Some(known) => {
+                let detail =
+                    format!("a change of subscription {} waits for its payment; wait for that", known.purchase.id);
+                return Err(Refusal::new(Reason::InUse, detail));
+            }
+            None => (),
+        }
+        let amount = self.amount_in((purchase.due, Some(purchase.currency)))?;
+        let reference = Reference::Subscription(purchase.id.clone());
+        let payment = match self.take_lost_payment(&reference, amount) {
+            None if self.payer.spare(amount.1) < amount.0 => Some(self.charge_card(reference, amount)?),
+            lost => lost,
+        };
+        let until = self.around.clock.in_a_day();
+        self.payer.purchase = Some(Box::new(WaitingPurchase { purchase: purchase.clone(), payment, until }));
+        Ok(())
+    }
+
+    fn charge_card(&mut self, reference: Reference, amount: (Money, Currency)) -> Result<PaymentId, Refusal> {
+        let (name, today) = (self.around.name, self.today);
+        let card = self.payer.collector(amount.1, today).filter(|own| Route::of(&own.means) == Route::Provider);
+        let card = card.ok_or_else(|| invalid(format!("the first instrument of '{name}' is no card; add one")))?;
+        let instrument = (card.name.clone(), card.means.clone());
+        self.check_may_try(card)?;
+
+        let at = self.add_payment(Direction::In, amount, today);
+        let payment = &mut self.payer.payments[at];
+        (payment.route, payment.instrument, payment.reference) = (Route::Provider, Some(instrument), Some(reference));
+        self.set_state(at, PaymentState::Planned);
+        Ok(self.payer.payments[at].id)
+    }
+
+    /// Drops a purchase whose payment has failed or is late. Money that comes for it after all is the payer's.
+    pub(in crate::books) fn drop_purchase(&mut self) {
+        let Some(waiting) = &self.payer.purchase else { return };
+        let may_come = self.payer.payment_of(waiting).is_some_and(|own| own.state.is_under_way());
+        if !(may_come || self.payer.has_paid(waiting)) || waiting.until <= self.around.clock.now {
+            self.events.extend(self.payer.purchase.take().map(|own| own.purchase.dropped()));
+        }
+    }
+
+    /// Takes a purchase out that has been paid, so that the machine makes its change. Its money waits for its bill.
+    pub fn take_paid_purchase(&mut self, calendar: &Calendar) -> Option<WaitingPurchase> {
+        self.replace_planned_payment();
+        self.drop_purchase();
+        let is_paid = self.payer.has_paid(self.payer.purchase.as_ref()?);
+        let paid = *self.payer.purchase.take_if(|_| is_paid)?;
+
+        let Purchase { from, due: amount, currency, .. } = paid.purchase;
+        let (purpose, until) =
+            (AdvancePurpose::Purchase(calendar.cycle_of(from.start())), self.today.plus(ADVANCE_DAYS));
+        self.payer.advances.push(Advance { payment: paid.payment, amount, currency, purpose, until });
+        Some(paid)
+    }
+
+    /// A purchase that was made again before its old payment was taken in takes that, and the new one is dropped.
+    fn replace_planned_payment(&mut self) {
+        let new = self.payer.purchase.as_ref().and_then(|own| self.payer.payment_of(own));
+        let Some(new) = new.filter(|own| own.state == PaymentState::Planned).cloned() else { return };
+        if let Some(old) = new.reference.and_then(|own| self.take_lost_payment(&own, (new.amount, new.currency))) {
+            self.payer.purchase.iter_mut().for_each(|own| own.payment = Some(old));
+        }
+    }
+
+    /// The change of the purchase that was just paid could not be made, so its money is free.
+    pub fn release_advance(&mut self, paid: &WaitingPurchase) {
+        self.payer.advances.pop_if(|own| own.payment == paid.payment);
+    }
+
+    /// Lets the advances settle a bill that has their purchases. What it does not need of them is free.
+    pub(in crate::books) fn use_advances(&mut self, bill: &BookedBill) {
+        let is_billed = |own: &mut Advance| match own.purpose {
+            _ if own.currency != bill.currency => false,
+            AdvancePurpose::Purchase(cycle) => cycle == bill.cycle,
+            AdvancePurpose::LostPurchase => own.amount == bill.payable,
+            AdvancePurpose::LostItems => false,
+        };
+        let key = ItemKey::Bill(bill.number);
+        for advance in self.payer.advances.extract_if(.., is_billed).collect::<Vec<Advance>>() {
+            match advance.payment.and_then(|id| self.position(id).ok()) {
+                Some(at) => self.give_bill(at, &key),
+                None => self.pay_from_spare(&key, (advance.amount, advance.currency)),
+            }
+        }
+    }
+
+    /// Makes a bill the one that a payment is for, whatever has become of that meanwhile.
+    fn give_bill(&mut self, at: usize, key: &ItemKey) {
+        let Payer { payments, ledger, .. } = &mut self.payer;
+        let payment = &mut payments[at];
+        if payment.state == PaymentState::Received {
+            ledger.apply(&ItemKey::Payment(payment.id), std::slice::from_ref(key), payment.amount, false);
+        } else if let Some(item) = ledger.get_mut(key).filter(|item| item.is_open()) {
+            item.is_contested |= payment.is_objected();
+            payment.covers = vec![key.clone()];
+        }
+    }
+
+    fn pay_from_spare(&mut self, key: &ItemKey, (amount, currency): (Money, Currency)) {
+        let mut left = amount.min(self.payer.spare(currency));
+        for source in self.payer.sources(currency).map(|item| item.key.clone()).collect::<Vec<ItemKey>>() {
+            left.0 -= self.payer.ledger.apply(&source, std::slice::from_ref(key), left, false).0;
+        }
+    }
+
+    /// Ends the advances whose bill has not come, or whose money has gone. An objection waits for the bill too.
+    pub(in crate::books) fn end_advances(&mut self) {
+        let mut advances = std::mem::take(&mut self.payer.advances);
+        let is_open = |own: &Payment| own.state.has_left() || own.is_objected();
+        let stands = |id| !self.payer.ledger.free_of(id).is_zero() || self.payer.payment(id).is_some_and(is_open);
+        advances.retain(|own| own.until > self.today && own.payment.is_none_or(stands));
+        self.payer.advances = advances;
+    }
+}
+
+impl Payer {
+    fn payment_of(&self, waiting: &WaitingPurchase) -> Option<&Payment> {
+        self.payment(waiting.payment?)
+    }
+
+    /// What the payer has objected to before a restore had paid the purchase then, and its bill will be contested.
+    fn has_paid(&self, waiting: &WaitingPurchase) -> bool {
+        let has_come = |own: &Payment| own.state == PaymentState::Received || (own.is_taken_in && own.is_objected());
+        waiting.payment.is_none() || self.payment_of(waiting).is_some_and(has_come)
+    }
+}

@@ -1,0 +1,158 @@
+//! What happened, as the feed keeps it. Variants and fields are only ever appended, for events are kept as long as
+//! bills. Their words are in `event_text.rs`, their postings in `journal.rs`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::id::{AccountId, Currency};
+use crate::base::money::Money;
+use crate::base::time::{CycleId, Timestamp};
+use crate::books::cash::instrument::InstrumentState;
+use crate::books::cash::payment::{Direction, Dispute, Payment, PaymentState, RefusalClass, Route};
+use crate::books::day::Day;
+use crate::books::ledger::{ItemKey, PaymentId};
+
+/// One event.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Event {
+    pub at: Timestamp,
+    pub customer: Option<AccountId>,
+    pub payer: Option<AccountId>,
+    pub kind: EventKind,
+}
+
+/// What happened.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EventKind {
+    /// `due` is `None` where the bill is not booked.
+    BillIssued {
+        number: u64,
+        cycle: CycleId,
+        kind: Box<str>,
+        payable: Money,
+        currency: Currency,
+        due: Option<Day>,
+    },
+    /// Nothing of an item is open any more.
+    BillSettled {
+        item: ItemKey,
+        is_written_off: bool,
+    },
+    /// An item that was settled is open again.
+    BillOpened {
+        item: ItemKey,
+        open: Money,
+        currency: Currency,
+    },
+    /// Below zero a write-off is undone. `is_charge`: a transfer was short by what a bank kept.
+    WriteOff {
+        item: ItemKey,
+        amount: Money,
+        currency: Currency,
+        is_charge: bool,
+    },
+    /// Below zero it is free money.
+    Opening {
+        name: Box<str>,
+        amount: Money,
+        currency: Currency,
+    },
+    /// A payment has come to its state.
+    Payment(PaymentSummary),
+    /// A payment's dispute has come to its state.
+    Dispute(PaymentSummary, Dispute),
+    /// What a provider or a bank charged us for a payment.
+    Fee {
+        payment: PaymentId,
+        route: Route,
+        amount: Money,
+        currency: Currency,
+    },
+    /// Without a state it was removed.
+    Instrument {
+        name: Box<str>,
+        state: Option<InstrumentState>,
+    },
+    Step {
+        step: Box<str>,
+        before: Box<str>,
+        overdue: Vec<(Money, Currency)>,
+        next: Option<(Box<str>, Day)>,
+    },
+    /// Without a day it was released.
+    Hold {
+        name: Box<str>,
+        until: Option<Day>,
+    },
+    Subscription {
+        id: Box<str>,
+        action: Box<str>,
+        from: Day,
+        due: Money,
+        currency: Currency,
+    },
+    Signal(Signal),
+    /// Money came to our bank account, or below zero left it.
+    BankEntry {
+        id: Box<str>,
+        day: Day,
+        amount: Money,
+        currency: Currency,
+        text: Box<str>,
+    },
+    /// An entry of the bank is no payer's.
+    BankEntryPlaced {
+        id: Box<str>,
+        amount: Money,
+        currency: Currency,
+        is_providers: bool,
+        /// A person has taken that back.
+        is_undone: bool,
+    },
+    /// The cluster was restored or recovered: numbers from this one on may have meant other events before.
+    FeedRestored {
+        from: u64,
+    },
+}
+
+/// What events say of a payment: nothing of its card or its account.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PaymentSummary {
+    pub id: PaymentId,
+    pub direction: Direction,
+    pub route: Route,
+    pub amount: Money,
+    pub currency: Currency,
+    pub state: PaymentState,
+    pub day: Day,
+    pub instrument: Option<Box<str>>,
+    pub covers: Vec<ItemKey>,
+    pub of: Option<PaymentId>,
+    pub failure: Option<(RefusalClass, Box<str>)>,
+}
+
+/// Something in live usage that a person may want to know.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Signal {
+    /// first_use, limit, budget, newcomer, burst or card_testing.
+    pub detector: Box<str>,
+    /// One sentence that explains it.
+    pub text: Box<str>,
+    /// Its values by name.
+    pub facts: Vec<(Box<str>, Box<str>)>,
+}
+
+impl Signal {
+    pub fn new(detector: &str, text: String, facts: &[(&str, &dyn std::fmt::Display)]) -> Signal {
+        let facts = facts.iter().map(|(name, value)| ((*name).into(), value.to_string().into())).collect();
+        Signal { detector: detector.into(), text: text.into(), facts }
+    }
+}
+
+impl PaymentSummary {
+    pub fn of(payment: &Payment) -> PaymentSummary {
+        let Payment { id, direction, route, amount, currency, state, day, of, .. } = *payment;
+        let instrument = payment.instrument.as_ref().map(|(name, _)| name.clone());
+        let (covers, failure) = (payment.covers.clone(), payment.failure.clone());
+        PaymentSummary { id, direction, route, amount, currency, state, day, instrument, covers, of, failure }
+    }
+}

@@ -1,0 +1,221 @@
+//! An event as others read it: its type, its data and one sentence. The same event always gives the same bytes.
+
+use serde_json::{Value, json};
+
+use super::event::{Event, EventKind, PaymentSummary};
+use crate::base::id::AccountId;
+use crate::books::cash::payment::{Direction, PaymentState};
+use crate::books::ledger::ItemKey;
+
+/// Every type that an event can have.
+pub const EVENT_TYPES: [&str; 25] = [
+    "bill.issued",
+    "bill.settled",
+    "bill.opened",
+    "bill.written_off",
+    "payer.opening",
+    "payer.step",
+    "payer.hold",
+    "payment.planned",
+    "payment.dropped",
+    "payment.pending",
+    "payment.received",
+    "payment.refused",
+    "payment.unclear",
+    "payment.returned",
+    "payment.fee",
+    "payback.paid",
+    "payback.changed",
+    "dispute.changed",
+    "instrument.changed",
+    "subscription.changed",
+    "signal.raised",
+    "bank.entry",
+    "bank.placed",
+    "feed.restored",
+    "ping",
+];
+
+impl Event {
+    /// One of [`EVENT_TYPES`].
+    pub fn type_name(&self) -> &'static str {
+        match &self.kind {
+            EventKind::BillIssued { .. } => "bill.issued",
+            EventKind::BillSettled { .. } => "bill.settled",
+            EventKind::BillOpened { .. } => "bill.opened",
+            EventKind::WriteOff { .. } => "bill.written_off",
+            EventKind::Opening { .. } => "payer.opening",
+            EventKind::Step { .. } => "payer.step",
+            EventKind::Hold { .. } => "payer.hold",
+            EventKind::Payment(payment) => match (payment.direction, payment.state) {
+                (Direction::Out, PaymentState::Received) => "payback.paid",
+                (Direction::Out, _) => "payback.changed",
+                (_, PaymentState::Planned) => "payment.planned",
+                (_, PaymentState::Dropped) => "payment.dropped",
+                (_, PaymentState::Sending | PaymentState::Pending) => "payment.pending",
+                (_, PaymentState::Received) => "payment.received",
+                (_, PaymentState::Refused) => "payment.refused",
+                (_, PaymentState::Unknown(_) | PaymentState::Unclear) => "payment.unclear",
+                (_, PaymentState::Returned) => "payment.returned",
+            },
+            EventKind::Fee { .. } => "payment.fee",
+            EventKind::Dispute(..) => "dispute.changed",
+            EventKind::Instrument { .. } => "instrument.changed",
+            EventKind::Subscription { .. } => "subscription.changed",
+            EventKind::Signal(_) => "signal.raised",
+            EventKind::BankEntry { .. } => "bank.entry",
+            EventKind::BankEntryPlaced { .. } => "bank.placed",
+            EventKind::FeedRestored { .. } => "feed.restored",
+        }
+    }
+
+    /// What a webhook has under `data`. Amounts are strings, and what an event does not have is left out.
+    pub fn data(&self) -> Value {
+        let Value::Object(own) = self.own_data() else { unreachable!("the data of an event is an object") };
+        let whose = [("customer".to_owned(), json!(self.customer)), ("payer".to_owned(), json!(self.payer))];
+        Value::Object(whose.into_iter().chain(own).filter(|(_, value)| !value.is_null()).collect())
+    }
+
+    /// The body of its webhook.
+    pub fn body(&self) -> String {
+        json!({ "type": self.type_name(), "timestamp": self.at, "data": self.data() }).to_string()
+    }
+
+    /// One sentence for people.
+    pub fn text(&self) -> String {
+        match &self.kind {
+            EventKind::BillIssued { number, payable, currency, due, .. } => {
+                let due = due.filter(|_| payable.0 > 0).map(|day| format!(", due {day}")).unwrap_or_default();
+                format!("{} is issued: {}{due}", self.name(&ItemKey::Bill(*number)), payable.in_currency(*currency))
+            }
+            EventKind::BillSettled { item, .. } => format!("nothing of {} is open any more", self.name(item)),
+            EventKind::BillOpened { item, open, currency } => {
+                format!("{} of {} are open again", open.in_currency(*currency), self.name(item))
+            }
+            EventKind::WriteOff { item, amount, currency, is_charge } => {
+                let (sum, what) = match (amount.0 < 0, is_charge) {
+                    (true, true) => (-*amount, "no longer taken as a bank charge"),
+                    (true, _) => (-*amount, "no longer written off"),
+                    (_, true) => (*amount, "taken as a bank charge"),
+                    _ => (*amount, "written off"),
+                };
+                format!("{} of {} are {what}", sum.in_currency(*currency), self.name(item))
+            }
+            EventKind::Opening { name, amount, currency } => {
+                format!("{name} is taken over: {}", amount.in_currency(*currency))
+            }
+
+            // Payments say who has them and why they failed.
+            EventKind::Payment(own) => {
+                let is_out = own.direction == Direction::Out;
+                let state = own.state.word_of(own.direction);
+                let why =
+                    own.failure.as_ref().map(|(class, code)| format!(" ({})", [class.word(), code].join(" ").trim()));
+                let (what, amount) = (if is_out { "payback" } else { "payment" }, own.amount.in_currency(own.currency));
+                format!("{what} {} of {amount} is {state}{}", own.id, why.unwrap_or_default())
+            }
+            EventKind::Dispute(own, dispute) => format!("the dispute of payment {} is {}", own.id, dispute.word()),
+            EventKind::Fee { payment, amount, currency, .. } if amount.0 < 0 => {
+                format!("payment {payment} costs {} less", (-*amount).in_currency(*currency))
+            }
+            EventKind::Fee { payment, amount, currency, .. } => {
+                format!("payment {payment} costs {}", amount.in_currency(*currency))
+            }
+            EventKind::Instrument { name, state } => {
+                format!("instrument {name} is {}", state.map_or("removed", |state| state.word()))
+            }
+
+            EventKind::Step { step, before, .. } => format!("the payer goes from {before} to {step}"),
+            EventKind::Hold { name, until: Some(until) } => format!("hold {name} stops collection until {until}"),
+            EventKind::Hold { name, until: None } => format!("hold {name} has ended"),
+            EventKind::Subscription { id, action, from, .. } => format!("subscription {id}: {action} from {from}"),
+            EventKind::Signal(signal) => signal.text.to_string(),
+            EventKind::BankEntry { id, day, amount, currency, text } => {
+                format!("bank entry {id} of {day}: {} {text}", amount.in_currency(*currency))
+            }
+            EventKind::BankEntryPlaced { id, is_undone: true, .. } => format!("bank entry {id} is unplaced again"),
+            EventKind::BankEntryPlaced { id, is_providers, .. } => {
+                format!("bank entry {id} is {}", if *is_providers { "the provider's" } else { "no payer's" })
+            }
+            EventKind::FeedRestored { from } => {
+                format!("the cluster was restored; numbers from {from} on may have meant other events")
+            }
+        }
+    }
+
+    fn own_data(&self) -> Value {
+        match &self.kind {
+            EventKind::BillIssued { number, cycle, kind, payable, currency, due } => json!({
+                "number": self.name(&ItemKey::Bill(*number)), "cycle": cycle, "kind": kind,
+                "payable": payable.digits(*currency), "currency": currency,
+                "due": due.filter(|_| payable.0 > 0).map(|day| day.to_string()),
+            }),
+            EventKind::BillSettled { item, is_written_off } => {
+                json!({ "number": self.name(item), "written_off": is_written_off })
+            }
+            EventKind::BillOpened { item, open, currency } => {
+                json!({ "number": self.name(item), "open": open.digits(*currency), "currency": currency })
+            }
+            EventKind::WriteOff { item, amount, currency, is_charge } => json!({
+                "number": self.name(item), "amount": amount.digits(*currency), "currency": currency,
+                "bank_charge": is_charge,
+            }),
+            EventKind::Opening { name, amount, currency } => {
+                json!({ "number": name, "amount": amount.digits(*currency), "currency": currency })
+            }
+
+            // These tell of payments.
+            EventKind::Payment(payment) => self.payment_data(payment, payment.state.word_of(payment.direction)),
+            EventKind::Dispute(payment, dispute) => self.payment_data(payment, dispute.word()),
+            EventKind::Fee { payment, amount, currency, .. } => {
+                json!({ "payment": payment.to_string(), "amount": amount.digits(*currency), "currency": currency })
+            }
+            EventKind::Instrument { name, state } => {
+                json!({ "instrument": name, "state": state.map_or("removed", |state| state.word()) })
+            }
+
+            // These tell of collection and usage.
+            EventKind::Step { step, before, overdue, next } => {
+                let overdue = overdue.iter().map(|(sum, own)| json!({ "amount": sum.digits(*own), "currency": own }));
+                let (next, on) = next.as_ref().map(|(step, day)| (step, day.to_string())).unzip();
+                let overdue: Vec<Value> = overdue.collect();
+                json!({ "step": step, "before": before, "overdue": overdue, "next_step": next, "next_step_on": on })
+            }
+            EventKind::Hold { name, until } => json!({ "hold": name, "until": until.map(|day| day.to_string()) }),
+            EventKind::Subscription { id, action, from, due, currency } => json!({
+                "subscription": id, "action": action, "from": from.to_string(), "due": due.digits(*currency),
+                "currency": currency,
+            }),
+            EventKind::Signal(signal) => {
+                let facts = signal.facts.iter().map(|(name, value)| (&**name, value));
+                let all = [("detector", &signal.detector)].into_iter().chain(facts).chain([("text", &signal.text)]);
+                Value::Object(all.map(|(name, value)| (name.to_owned(), json!(value))).collect())
+            }
+
+            // These concern no customer.
+            EventKind::BankEntry { id, day, amount, currency, text } => json!({
+                "entry": id, "day": day.to_string(), "amount": amount.digits(*currency), "currency": currency,
+                "text": text,
+            }),
+            EventKind::BankEntryPlaced { id, is_undone: true, .. } => json!({ "entry": id, "placed": "undone" }),
+            EventKind::BankEntryPlaced { id, is_providers, .. } => {
+                json!({ "entry": id, "placed": if *is_providers { "provider" } else { "other" } })
+            }
+            EventKind::FeedRestored { from } => json!({ "from": from }),
+        }
+    }
+
+    fn payment_data(&self, payment: &PaymentSummary, state: &str) -> Value {
+        let (class, code) = payment.failure.as_ref().map(|(class, code)| (class.word(), code)).unzip();
+        json!({
+            "payment": payment.id.to_string(), "state": state, "amount": payment.amount.digits(payment.currency),
+            "currency": payment.currency, "day": payment.day.to_string(), "route": payment.route.word(),
+            "instrument": payment.instrument, "of": payment.of.map(|id| id.to_string()), "class": class, "code": code,
+            "covers": payment.covers.iter().map(|item| self.name(item)).collect::<Vec<_>>(),
+        })
+    }
+
+    fn name(&self, item: &ItemKey) -> String {
+        self.payer.as_ref().map(|payer: &AccountId| item.name(payer)).unwrap_or_default()
+    }
+}

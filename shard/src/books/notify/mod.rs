@@ -1,0 +1,7 @@
+//! The event feed, and the alert rules that write to it.
+
+pub mod burst;
+pub mod event;
+pub mod event_text;
+pub mod feed;
+pub mod watch;

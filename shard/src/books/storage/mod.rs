@@ -1,0 +1,6 @@
+//! How the receivables ledger is stored by slot, and archived.
+
+pub mod page;
+pub mod payer_table;
+pub mod slot_books;
+mod stored_payments;

@@ -1,0 +1,326 @@
+//! Catalogue versions coming into use.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::roots::Root;
+use crate::base::hash::Hash;
+use crate::base::id::CatalogueName;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, DAY, Timestamp};
+use crate::machine::command::{Command, Done, Effect};
+use crate::machine::state::{
+    CATALOGUE_VERSIONS_MAX, CATALOGUES_MAX, CatalogueVersion, PendingCatalogue, RootRow, SlotData, State,
+};
+use crate::pricing::catalogue::{Catalogue, Meter};
+use crate::pricing::order::{DEFAULT_ORDER, bits_of};
+
+/// How long a version is held at most, in nanoseconds: whoever asked may be gone for good.
+const PENDING_MAX: i64 = DAY;
+
+impl State {
+    /// A version governs cycles from `effective` on, none of which is cut for any hierarchy that uses the catalogue.
+    pub(in crate::machine) fn activate_catalogue(
+        &mut self,
+        name: &CatalogueName,
+        version: CatalogueVersion,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Done, Refusal> {
+        if self.catalogues.get(name).is_some_and(|known| known.contains(&version)) {
+            return Ok(Done::Unchanged);
+        }
+        let catalogue = self.check_successor(name, &version)?;
+        self.lower_ceilings(name, &catalogue);
+        self.retry_unbillable(|row| row.hierarchy.catalogue == *name);
+        effects.push(Effect::CatalogueActivated { name: name.clone(), version: version.version, hash: version.hash });
+        Arc::make_mut(&mut self.pending).remove(&version.hash);
+        Arc::make_mut(&mut self.catalogues).entry(name.clone()).or_default().push(version);
+        Ok(Done::Changed)
+    }
+
+    /// Keeps a version possible that other shards are asked about too: it comes into force in all of them or in none.
+    /// What depends on the document alone was checked before.
+    pub(in crate::machine) fn hold_catalogue(
+        &mut self,
+        name: &CatalogueName,
+        version: CatalogueVersion,
+        stages: u32,
+    ) -> Result<Done, Refusal> {
+        let newest = self.catalogues.get(name).and_then(|known| known.last());
+        let (stamp, hash, effective) = (self.stamp, version.hash, version.effective);
+        if newest.is_some_and(|newest| newest.hash == hash)
+            || self.pending.get(&hash).is_some_and(|pending| stamp < pending.until)
+        {
+            return Ok(Done::Unchanged);
+        }
+        self.check_possible(name, &version, stages)?;
+        let pending = Arc::make_mut(&mut self.pending);
+        pending.retain(|_, pending| stamp < pending.until);
+        pending.insert(
+            hash,
+            PendingCatalogue { name: name.clone(), effective, until: Timestamp(stamp.0.saturating_add(PENDING_MAX)) },
+        );
+        Ok(Done::Changed)
+    }
+
+    pub(in crate::machine) fn release_catalogue(&mut self, hash: &Hash) -> Done {
+        let was_pending = Arc::make_mut(&mut self.pending).remove(hash).is_some();
+        if was_pending { Done::Changed } else { Done::Unchanged }
+    }
+
+    /// Whether a version can follow those in use.
+    fn check_successor(&self, name: &CatalogueName, version: &CatalogueVersion) -> Result<Arc<Catalogue>, Refusal> {
+        let catalogue = self.compiled.get(&version.hash).expect("an entry's blobs are handed in beside it").clone();
+        self.check_possible(name, version, bits_of(&catalogue.stages))?;
+        check_blob(name, version, &catalogue)?;
+        if let Some(last) = self.catalogues.get(name).and_then(|known| known.last()) {
+            let before = self.compiled.get(&last.hash).expect("every version in use was loaded");
+            check_meters(before, &catalogue)?;
+        }
+        Ok(catalogue)
+    }
+
+    /// What of that depends on this shard alone.
+    fn check_possible(&self, name: &CatalogueName, version: &CatalogueVersion, stages: u32) -> Result<(), Refusal> {
+        if self.identity.is_none() {
+            let detail = format!("shard {} has not been told its slots yet; try again", self.shard);
+            return Err(Refusal::new(Reason::WrongShard, detail));
+        }
+        if self.migrations.is_under_way() {
+            let detail = format!("slots are on their way from or to shard {}; try again in a moment", self.shard);
+            return Err(Refusal::new(Reason::SlotMoving, detail));
+        }
+        let known = self.catalogues.get(name).map_or(&[][..], Vec::as_slice);
+        self.check_version(name, known, version)?;
+        self.check_contracts(name, version, stages)
+    }
+
+    fn check_version(
+        &self,
+        name: &CatalogueName,
+        known: &[CatalogueVersion],
+        version: &CatalogueVersion,
+    ) -> Result<(), Refusal> {
+        if known.is_empty() && self.catalogues.len() >= CATALOGUES_MAX || known.len() >= CATALOGUE_VERSIONS_MAX {
+            let detail = format!(
+                "{} catalogues and {} versions of '{name}' are in use; at most {CATALOGUES_MAX} and \
+                 {CATALOGUE_VERSIONS_MAX} fit",
+                self.catalogues.len(),
+                known.len()
+            );
+            return Err(Refusal::new(Reason::LimitReached, detail));
+        }
+
+        // Version numbers must rise, and effective cycles must not go back.
+        if let Some(last) = known.last().filter(|last| version.version <= last.version) {
+            let detail = format!("version {} of catalogue '{name}' is in use; the next is above it", last.version);
+            return Err(Refusal::new(Reason::VersionConflict, detail));
+        }
+        if let Some(latest) = known.last().map(|last| last.effective).filter(|latest| version.effective < *latest) {
+            let detail = format!(
+                "catalogue '{name}' has a version from {latest} on, so that none can come into force from {} on; the \
+                 earliest possible cycle is {latest}",
+                version.effective
+            );
+            return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
+        }
+
+        if known.is_empty() && !version.not_for.is_empty() {
+            let detail =
+                format!("catalogue '{name}' has no version yet that customers in not_for could stay on; leave it out");
+            return Err(Refusal::new(Reason::InvalidDocument, detail));
+        }
+
+        // The version must not change the prices of a closed cycle.
+        let closed = self.customers(name, version).filter(|row| version.effective < row.open());
+        let closed: Vec<(CycleId, &str)> = closed.map(|row| (row.open(), row.name().as_str())).collect();
+        if let Some((earliest, _)) = closed.iter().max() {
+            let roots: Vec<&str> = closed.iter().map(|(_, root)| *root).collect();
+            let detail = format!(
+                "catalogue '{name}' cannot change from {} on, for cycles before {earliest} are closed for {} customers: {}; \
+                 the earliest possible cycle is {earliest}, or leave them on the version before with not_for",
+                version.effective,
+                roots.len(),
+                listed(&roots)
+            );
+            return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
+        }
+        Ok(())
+    }
+
+    /// The hierarchies that a version would be for.
+    fn customers<'s>(
+        &'s self,
+        name: &'s CatalogueName,
+        version: &'s CatalogueVersion,
+    ) -> impl Iterator<Item = &'s Root> {
+        let of_slot = move |data: &'s SlotData| {
+            let number = data.catalogues.iter().position(|known| known == name);
+            data.roots.iter().filter(move |root| number == Some(root.catalogue().into()) && version.is_for(root.name()))
+        };
+        self.slots.iter().flatten().flat_map(move |live| of_slot(&live.data))
+    }
+
+    /// No contract that governs what the version prices loses a stage that its clauses need: taxes would just end.
+    fn check_contracts(&self, name: &CatalogueName, version: &CatalogueVersion, offered: u32) -> Result<(), Refusal> {
+        let mut lost = 0;
+        let mut roots: Vec<&str> = Vec::new();
+        for root in self.customers(name, version) {
+            let needed = match root {
+                Root::Plain(plain) => plain.profile.stages,
+                Root::Exception(row) => {
+                    let contracts = &row.contracts;
+                    let governs = contracts.iter().rposition(|own| own.effective <= version.effective);
+                    contracts.iter().skip(governs.unwrap_or_default()).fold(0, |bits, own| bits | own.stages)
+                }
+            };
+            if needed & !offered != 0 {
+                lost |= needed & !offered;
+                roots.push(root.name().as_str());
+            }
+        }
+        if roots.is_empty() {
+            return Ok(());
+        }
+        let lost = DEFAULT_ORDER.iter().filter(|stage| bits_of([*stage]) & lost != 0).map(|stage| stage.name());
+        let detail = format!(
+            "this version of catalogue '{name}' leaves out the stages [{}], which clauses of {} customers need: {}; add them to \
+             its stages, put them into these contracts, or leave them on the version before with not_for",
+            lost.collect::<Vec<_>>().join(", "),
+            roots.len(),
+            listed(&roots)
+        );
+        Err(Refusal::new(Reason::InvalidDocument, detail))
+    }
+
+    /// Lets the bills of some hierarchies that could not be made be tried again: what they are made of changed.
+    pub(in crate::machine) fn retry_unbillable(&mut self, is_wanted: impl Fn(&RootRow) -> bool) {
+        for live in self.slots.iter_mut().flatten() {
+            let rows = live.data.roots.exceptions();
+            let failed = rows.filter(|(_, row)| !row.cycles.unbillable.is_empty() && is_wanted(row));
+            let failed: Vec<u32> = failed.map(|(number, _)| number).collect();
+            if !failed.is_empty() {
+                live.thaw();
+            }
+            for number in failed {
+                Arc::make_mut(&mut live.row_mut(number).cycles).retry_unbillable();
+                live.due.changed(number);
+            }
+        }
+    }
+
+    /// Counters stay below what every version in use can charge exactly.
+    fn lower_ceilings(&mut self, name: &CatalogueName, catalogue: &Catalogue) {
+        for live in self.slots.iter_mut().flatten() {
+            let Some(number) = live.data.catalogues.iter().position(|known| known == name) else {
+                continue;
+            };
+            live.thaw();
+            let rows = Arc::make_mut(&mut live.data.meters).iter_mut();
+            for row in rows.filter(|row| usize::from(row.catalogue) == number) {
+                let index = catalogue.meter_by_id(row.id.as_str());
+                row.ceiling = index.map_or(row.ceiling, |index| row.ceiling.min(catalogue.meter(index).ceiling));
+            }
+        }
+    }
+}
+
+/// Names that are told at once.
+const LISTED_MAX: usize = 100;
+
+/// The first of some names.
+fn listed(names: &[&str]) -> String {
+    let more = names.len().saturating_sub(LISTED_MAX);
+    let shown = names[..names.len().min(LISTED_MAX)].join(", ");
+    if more == 0 { shown } else { format!("{shown} and {more} more") }
+}
+
+fn check_blob(name: &CatalogueName, version: &CatalogueVersion, catalogue: &Catalogue) -> Result<(), Refusal> {
+    if catalogue.name != *name || catalogue.effective != version.effective || catalogue.hash != version.hash {
+        let detail = format!(
+            "the blob is catalogue '{}' effective {}, the command says '{name}' effective {}; stage the right file",
+            catalogue.name, catalogue.effective, version.effective
+        );
+        return Err(Refusal::new(Reason::InvalidDocument, detail));
+    }
+    Ok(())
+}
+
+/// A declared meter stays, as it is: counters outlive versions.
+fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
+    let conflict = |detail: String| Err(Refusal::new(Reason::VersionConflict, detail));
+
+    // Contracts depend on the currency and the fees.
+    if before.currency != next.currency {
+        return conflict(format!(
+            "catalogue '{}' is in {}, this version in {}",
+            next.name, before.currency, next.currency
+        ));
+    }
+    if let Some(fee) = before.fee_ids().find(|fee| !before.is_same_fee(next, fee)) {
+        return conflict(format!(
+            "fee {fee} is missing from this version or has another period; keep it as it was, with an amount of 0 if it \
+             is to end, for contracts may subscribe to it"
+        ));
+    }
+
+    if let Some(why) = before.plans_conflict(&next.plan_versions(), next.effective) {
+        return conflict(why);
+    }
+
+    // All customers must have the same meters, whichever version prices them.
+    let is_new = |meter: &&Meter| before.meter_by_id(meter.id.as_str()).is_none();
+    if let Some(meter) = next.meters().iter().find(is_new).filter(|_| !next.not_for.is_empty()) {
+        return conflict(format!(
+            "meter {} is new, and customers that stay on the version before would not have it; declare it first, in a \
+             version for all",
+            meter.id
+        ));
+    }
+
+    // Existing counters must keep their meaning.
+    let after: BTreeMap<&str, _> = next.meters().iter().map(|meter| (meter.id.as_str(), meter)).collect();
+    for meter in before.meters() {
+        let Some(same) = after.get(meter.id.as_str()) else {
+            return conflict(format!("meter {} is missing from this version; keep it, without a price", meter.id));
+        };
+        let is_same = meter.service == same.service
+            && meter.usage_type == same.usage_type
+            && meter.operation.as_str() == same.operation.as_str()
+            && meter.region.as_str() == same.region.as_str()
+            && meter.attributes == same.attributes
+            && (meter.aggregation, meter.scale, meter.bucket) == (same.aggregation, same.scale, same.bucket)
+            && (meter.level, meter.of_amount, meter.keeps_records) == (same.level, same.of_amount, same.keeps_records)
+            && (meter.spreads, meter.is_signed, &meter.each_record)
+                == (same.spreads, same.is_signed, &same.each_record);
+        if !is_same {
+            return conflict(format!(
+                "meter {} is not what it was; a meter never changes, declare a new one",
+                meter.id
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// What would make a version impossible waits while it is about to come into force.
+pub(in crate::machine) fn check_not_pending(
+    pending: &BTreeMap<Hash, PendingCatalogue>,
+    name: &CatalogueName,
+    cycle: CycleId,
+    stamp: Timestamp,
+) -> Result<(), Refusal> {
+    let mut all = pending.values();
+    let pending = all.find(|pending| pending.name == *name && pending.effective <= cycle && stamp < pending.until);
+    let Some(PendingCatalogue { effective, .. }) = pending else { return Ok(()) };
+    let detail = format!("a new version of catalogue '{name}' from {effective} on is coming into force; try again");
+    Err(Refusal::new(Reason::CatalogueChanging, detail))
+}
+
+/// The hash that a command needs beside it.
+pub(in crate::machine) fn needed_blob(command: &Command) -> Option<Hash> {
+    match command {
+        Command::ActivateCatalogue { hash, .. } => Some(*hash),
+        _ => None,
+    }
+}

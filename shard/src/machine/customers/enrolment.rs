@@ -1,0 +1,151 @@
+//! Customers that come as rows: each becomes a plain customer, and has a verdict of its own.
+
+use std::sync::Arc;
+
+use super::amendment::check_offered;
+use super::hierarchies::{add_member, catalogue_number, check_member_room, check_root_room};
+use super::root_row::AutomaticBills;
+use super::roots::Root;
+use super::versions::check_balances;
+use crate::account::directory::belongs_to;
+use crate::account::tree::Hierarchy;
+use crate::base::id::AccountId;
+use crate::base::refusal::{Reason, Refusal, refusal_of};
+use crate::base::time::DAY;
+use crate::base::work::Work;
+use crate::contract::document::{ANY_CUSTOMER, ContractDocument};
+use crate::contract::standard::StandardContract;
+use crate::contract::terms::Contract;
+use crate::machine::command::{Done, Enrolment};
+use crate::machine::plain::plain_root::{PlainRoot, Profile};
+use crate::machine::state::{State, newest};
+use crate::placement::slot_of;
+use crate::usage::series::NONE;
+
+/// Customers of one entry: some 30 milliseconds, behind which usage waits.
+pub const ENROLLED_MAX: usize = 10_000;
+
+/// Enrolments of one entry: each checks its contract.
+pub const ENROLMENTS_MAX: usize = 32;
+
+/// Steps of that check, some 5 milliseconds. Whoever proposes it has checked all of it.
+const CHECK_STEPS_MAX: u64 = 500_000;
+
+impl State {
+    /// Refused as a whole where the terms are wrong; else each customer is created, is there already, or is refused.
+    pub(in crate::machine) fn enrol(&mut self, enrolment: &Enrolment, generation: u32) -> Result<Done, Refusal> {
+        let (profile, automatic) = self.profile_of(enrolment)?;
+        let (first, mut same, mut refused) = (enrolment.first, Vec::new(), Vec::new());
+        let days = (first.end().0 - first.start().0) / DAY;
+        for (at, (name, day)) in (0..).zip(&enrolment.customers) {
+            let is_new = match (1..=days).contains(&i64::from(*day)) {
+                true => self.enrol_one(new_customer(name, &profile, enrolment, *day), automatic, generation),
+                false => Err(Refusal::new(Reason::InvalidValue, format!("{first} has no day {day}; check the date"))),
+            };
+            match is_new {
+                Ok(true) => (),
+                Ok(false) => same.push(at),
+                Err(refusal) => refused.push((at, refusal)),
+            }
+        }
+        Ok(Done::Enrolled { same, refused })
+    }
+
+    /// Checks the terms as it would check the documents of one customer, and answers which bills they make unasked.
+    fn profile_of(&mut self, enrolment: &Enrolment) -> Result<(Arc<Profile>, AutomaticBills), Refusal> {
+        let Enrolment { catalogue, first, close, grace, .. } = enrolment;
+        let anybody = AccountId::new(ANY_CUSTOMER).expect("it is a name");
+        let hierarchy = Hierarchy::single(&anybody, catalogue, *first, *close, *grace);
+        self.check_catalogue(&hierarchy.document(None))?;
+        let Some(text) = &enrolment.contract else {
+            return Ok((self.profiles.share(catalogue.clone(), (*close, *grace), None, 0), AutomaticBills::default()));
+        };
+
+        let standard = StandardContract::read(text)?;
+        let filled = standard.filled(&anybody, first.start());
+        let document = ContractDocument::from_json(&filled).map_err(|error| {
+            Refusal::new(Reason::InvalidDocument, format!("the standard contract cannot be filled in: {error}"))
+        })?;
+        let version = self.catalogues.get(catalogue).and_then(|versions| newest(versions, &anybody));
+        let compiled = version.and_then(|version| self.compiled.get(&version.hash)).map(Arc::as_ref);
+        let contract =
+            Contract::compile_within(&document, compiled, Some(&hierarchy), &Work::trusting(CHECK_STEPS_MAX));
+        let contract = contract.map_err(|problems| refusal_of(&problems))?;
+        let catalogue_of = |cycle| self.catalogue_of(catalogue, &anybody, cycle);
+        contract.plans().try_for_each(|(_, own)| check_offered(&own.plan, *first, &catalogue_of))?;
+
+        let without = self.profiles.share(catalogue.clone(), (*close, *grace), None, 0);
+        check_balances(&new_customer(&anybody, &without, enrolment, 1).row(), hierarchy.payers(), Some(&contract))?;
+        let profile =
+            self.profiles.share(catalogue.clone(), (*close, *grace), Some(standard), contract.needed_stages());
+        Ok((profile, AutomaticBills::of(&contract)))
+    }
+
+    /// Whether the customer is new.
+    fn enrol_one(&mut self, mut new: PlainRoot, automatic: AutomaticBills, generation: u32) -> Result<bool, Refusal> {
+        let (name, slot) = (new.name.clone(), slot_of(new.name.as_str()));
+        self.check_owned(slot)?;
+        if let Some(live) = &self.slots[usize::from(slot.0)] {
+            // Every root is a member, and those are found by hash: far fewer names are read than in a sorted map.
+            let is_member = live.data.series.member_of(&live.series_index, name.as_str()).is_some();
+            if let Some(number) = is_member.then(|| live.data.roots.number_of(&name)).flatten() {
+                return check_same(&live.data.roots[number], &new).map(|()| false);
+            }
+            if let Some(other) = live.data.directory.memberships(&name).first() {
+                let detail = format!("account '{name}' {}; give the customer another name", belongs_to(&other.root));
+                return Err(Refusal::new(Reason::VersionConflict, detail));
+            }
+            check_root_room(live)?;
+            check_member_room(live, live.data.roots.len() as u32, &new.hierarchy())?;
+        }
+
+        // Nothing is refused from here on.
+        let live = self.slot_mut(slot, generation)?;
+        new.catalogue = catalogue_number(live, &new.profile.catalogue);
+        live.opens.push(new.first.ordinal());
+        let number = live.data.roots.push(Root::Plain(new));
+        add_member(live, number, &name, false);
+
+        // Bills outside a close are nothing that plain customers have.
+        if automatic != AutomaticBills::default() {
+            Arc::make_mut(&mut live.row_mut(number).contracts)[0].automatic = automatic;
+        }
+        Ok(true)
+    }
+}
+
+fn new_customer(name: &AccountId, profile: &Arc<Profile>, enrolment: &Enrolment, day: u8) -> PlainRoot {
+    PlainRoot {
+        name: name.clone(),
+        profile: profile.clone(),
+        catalogue: 0,
+        first: enrolment.first,
+        day,
+        until: enrolment.first,
+        cut: None,
+        bills: 0,
+        last_bill: [0; 32],
+        series: 0,
+        newest: NONE,
+    }
+}
+
+/// A customer that is there is the same one where all that the row says is so, with its first contract.
+fn check_same(known: &Root, new: &PlainRoot) -> Result<(), Refusal> {
+    let (row, contract) = (known.row(), new.contract());
+    let (hierarchy, profile) = (&row.hierarchy, &new.profile);
+    let difference = if hierarchy.catalogue != profile.catalogue {
+        format!("catalogue '{}'", hierarchy.catalogue)
+    } else if hierarchy.first != new.first {
+        format!("the first cycle {}", hierarchy.first)
+    } else if row.contracts.first().map(|own| own.hash) != contract.map(|own| own.hash) {
+        "another contract or another first day".to_owned()
+    } else if (hierarchy.close, hierarchy.grace) != (profile.close, profile.grace) {
+        "another close or grace".to_owned()
+    } else {
+        return Ok(());
+    };
+    let detail =
+        format!("customer '{}' exists with {difference}; an import changes nobody, apply a document", new.name);
+    Err(Refusal::new(Reason::VersionConflict, detail))
+}

@@ -1,0 +1,14 @@
+//! Stores customers: hierarchies, enrolment, contracts and catalogue versions.
+
+pub mod amendment;
+pub mod catalogues;
+pub mod enrolment;
+pub mod hierarchies;
+pub(super) mod root_row;
+pub mod roots;
+mod versions;
+
+#[cfg(test)]
+mod documents_test;
+#[cfg(test)]
+mod work_measure_test;

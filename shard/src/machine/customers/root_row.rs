@@ -1,0 +1,170 @@
+//! A hierarchy in full, with its contracts and cycles, and the versions that govern a cycle of it. Where it lies, and
+//! the short form of plain customers, is in [`super::roots`].
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use crate::account::tree::Hierarchy;
+use crate::base::hash::Hash;
+use crate::base::id::{AccountId, CatalogueName};
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, Timestamp};
+use crate::billing::invoicing::billing_run::Plan;
+use crate::billing::invoicing::cycle::{Cycles, Inputs};
+use crate::contract::terms::Contract;
+use crate::machine::command::CatalogueVersion;
+
+/// In place of the hash of a hierarchy's document, where no document says what it is now.
+pub(in crate::machine) const NO_DOCUMENT: Hash = [0; 32];
+
+/// In place of the ordinal of the open cycle of a hierarchy that is halted or has a calendar of its own: no record of
+/// it is counted without all checks.
+const NO_CYCLE: u32 = u32::MAX / 4;
+
+/// One version of a hierarchy's contract.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ContractVersion {
+    /// Counts from 1.
+    pub version: u32,
+    pub hash: Hash,
+    pub effective: CycleId,
+    pub until: Option<CycleId>,
+    /// Canonical JSON.
+    pub document: Arc<[u8]>,
+    /// Stages that its clauses need of a catalogue, as [`crate::pricing::order::bits_of`] has them.
+    pub stages: u32,
+    pub automatic: AutomaticBills,
+}
+
+impl ContractVersion {
+    /// A stored contract was checked against its catalogue when it came in, so it is only read here. A later catalogue
+    /// version may have dropped what a clause names, and then the clause simply finds nothing.
+    pub fn compile(&self) -> Result<Contract, Refusal> {
+        let unreadable = |why: String| {
+            Refusal::new(Reason::InvalidDocument, format!("contract version {} cannot be read: {why}", self.version))
+        };
+        let document = serde_json::from_slice(&self.document).map_err(|error| unreadable(error.to_string()))?;
+        Contract::read(&document).map_err(|problems| {
+            unreadable(problems.first().map_or_else(|| "no problem is told".to_owned(), ToString::to_string))
+        })
+    }
+}
+
+/// What of a contract is billed outside closes, so that it need not be read to know.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AutomaticBills {
+    /// It has subscriptions that are billed at once, or prepayments that are bought.
+    pub purchases: bool,
+    /// It bills shortfalls by themselves.
+    pub shortfalls: bool,
+}
+
+impl AutomaticBills {
+    pub(in crate::machine) fn of(contract: &Contract) -> AutomaticBills {
+        AutomaticBills { purchases: contract.has_purchases(), shortfalls: contract.bills_shortfalls() }
+    }
+}
+
+/// One hierarchy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RootRow {
+    pub hierarchy: Arc<Hierarchy>,
+    /// Hash of the latest document.
+    pub document: Hash,
+    /// Number of its catalogue in the slot.
+    pub catalogue: u16,
+    pub contracts: Arc<Vec<ContractVersion>>,
+    pub cycles: Arc<Cycles>,
+    /// Jobs done, oldest first, by the first half of their hash.
+    pub jobs: Arc<VecDeque<[u8; 16]>>,
+    /// Series of all its accounts. Counted from the table, not stored.
+    pub series: u32,
+    /// The newest of its members in the table, the start of a chain. Found from the table, not stored.
+    pub newest: u32,
+    /// The entry at which an error of the program halted it ([`crate::machine::halted`]).
+    pub halted: Option<u64>,
+    /// Cycles before this one were closed while it was a plain customer: its slot has counted their bills.
+    pub plain_until: CycleId,
+}
+
+impl RootRow {
+    /// The versions that govern a cycle now. Of one before the catalogue's first version the first stands in: such a
+    /// cycle is before the hierarchy's first too.
+    pub(in crate::machine) fn inputs_at(
+        &self,
+        cycle: CycleId,
+        catalogues: &BTreeMap<CatalogueName, Vec<CatalogueVersion>>,
+        machine: u32,
+    ) -> Inputs {
+        let versions = catalogues.get(&self.hierarchy.catalogue).expect("a hierarchy's catalogue is in use");
+        let version = governing(versions, &self.hierarchy.root, cycle)
+            .or(versions.first())
+            .expect("a catalogue in use has a version");
+        Inputs {
+            catalogue_version: version.version,
+            catalogue_hash: version.hash,
+            contract: self.contract_at(cycle).map(|contract| (contract.version, contract.hash)),
+            machine,
+        }
+    }
+
+    /// What may be due outside closes at a stamp.
+    pub(in crate::machine) fn plan(&self, stamp: Timestamp) -> Plan<'_> {
+        let cycles = &self.cycles;
+        let running = if stamp < cycles.end(cycles.open) { cycles.open } else { cycles.open.next() };
+        let bought = self.contract_at(running).filter(|contract| contract.automatic.purchases);
+        let settles =
+            |version: u32| self.contracts.iter().any(|own| own.version == version && own.automatic.shortfalls);
+        let last = cycles.cut.last().and_then(|cut| cut.inputs.contract.as_ref());
+        Plan {
+            days: &self.hierarchy.interim.days,
+            purchases: bought.map(|contract| contract.version),
+            shortfalls: last.is_some_and(|(version, _)| settles(*version)),
+        }
+    }
+
+    /// The contract version that governs a cycle.
+    pub fn contract_at(&self, cycle: CycleId) -> Option<&ContractVersion> {
+        let latest = self.contracts.iter().rev().find(|version| version.effective <= cycle)?;
+        latest.until.is_none_or(|until| cycle < until).then_some(latest)
+    }
+}
+
+/// The version that governs a customer's cycle: the latest activated one that is theirs and effective by then.
+pub fn governing<'v>(
+    versions: &'v [CatalogueVersion],
+    root: &AccountId,
+    cycle: CycleId,
+) -> Option<&'v CatalogueVersion> {
+    versions.iter().rev().find(|version| version.effective <= cycle && version.is_for(root))
+}
+
+/// The newest version that is a customer's.
+pub fn newest<'v>(versions: &'v [CatalogueVersion], root: &AccountId) -> Option<&'v CatalogueVersion> {
+    versions.iter().rfind(|version| version.is_for(root))
+}
+
+impl RootRow {
+    /// Refuses whatever would change a halted hierarchy.
+    pub(in crate::machine) fn check_not_halted(&self) -> Result<(), Refusal> {
+        let Some(index) = self.halted else { return Ok(()) };
+        Err(Refusal::new(Reason::HierarchyHalted, halted_since(&self.hierarchy.root, index)))
+    }
+
+    /// Of the oldest cycle that is not cut: what every record is compared with.
+    pub(in crate::machine) fn open_ordinal(&self) -> u32 {
+        if self.halted.is_some() || !self.hierarchy.calendar.is_default() {
+            NO_CYCLE
+        } else {
+            self.cycles.open.ordinal()
+        }
+    }
+}
+
+/// What is said of a halted hierarchy.
+pub(in crate::machine) fn halted_since(root: &AccountId, index: u64) -> String {
+    format!(
+        "an error of the program halted hierarchy '{root}' at entry {index}; what was counted before stays, and nothing more is \
+         taken until a newer program runs on all nodes"
+    )
+}

@@ -1,0 +1,291 @@
+//! What a new version of a contract may not do to what runs: lose what is owed, change what was billed, or bring more
+//! than is kept. Every refusal says how it would go.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::calendar::Calendar;
+use crate::base::id::{AccountId, ClauseId, SkuId};
+use crate::base::money::{Money, checked_sum};
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, Timestamp};
+use crate::billing::invoicing::cycle::BALANCES_MAX;
+use crate::contract::balance::BalanceKey;
+use crate::contract::document::ContractDocument;
+use crate::contract::subscription::{SubscribedItem, Subscription};
+use crate::contract::terms::{Clause, Contract, Mechanism};
+use crate::contract::year::{ends_year, year_of};
+use crate::machine::state::RootRow;
+use crate::pricing::active::Span;
+use crate::pricing::catalogue::{Catalogue, Price};
+use crate::pricing::document_fee::FeePeriod;
+use crate::pricing::document_pool::PoolPeriod;
+use crate::pricing::fee::Schedule;
+
+/// Bytes of the contract versions of one hierarchy that are read when another comes in: some 50 milliseconds.
+const GOVERNING_BYTES_MAX: usize = 4 << 20;
+
+/// Months of subscriptions that are compared with what was billed when a version comes in: a tenth of a second.
+const COMPARED_MONTHS_MAX: usize = 100_000;
+
+fn refuse(detail: String) -> Result<(), Refusal> {
+    Err(Refusal::new(Reason::InvalidDocument, detail))
+}
+
+/// Whether a version may follow the one that governs the cycle before it.
+pub(super) fn check_successor(
+    row: &RootRow,
+    contract: &Contract,
+    catalogue: Option<&Catalogue>,
+) -> Result<(), Refusal> {
+    let before = governing_before(row, contract.effective);
+    check_running_years(before.as_ref(), contract)?;
+    match catalogue.filter(|_| contract.effective > row.cycles.first) {
+        None => Ok(()),
+        Some(catalogue) => {
+            check_price_years(row.cycles.first, before.as_ref(), contract, catalogue)?;
+            check_subscriptions(row, before.as_ref(), contract, catalogue)
+        }
+    }
+}
+
+/// What counts by contract years goes on from version to version: a commitment that runs must, or end with a version
+/// that says when, and a clause that is there again goes on with its year.
+fn check_running_years(before: Option<&Contract>, contract: &Contract) -> Result<(), Refusal> {
+    let (last, next) = (contract.effective.previous(), contract.effective);
+    let Some(before) = before.filter(|before| before.is_in_force(next)) else { return Ok(()) };
+    let in_force = contract.clauses.iter().filter(|own| own.is_in_force(next));
+    let in_force: BTreeMap<&ClauseId, &Clause> = in_force.map(|own| (&own.id, own)).collect();
+    for clause in before.clauses.iter().filter(|clause| clause.is_in_force(last) && clause.is_in_force(next)) {
+        let Some(begins) = running_year(clause, last).filter(|begins| !ends_year(*begins, last)) else { continue };
+        let goes_on = in_force.get(&clause.id).and_then(|same| running_year(same, next));
+        if let Some(other) = goes_on.filter(|other| *other != begins) {
+            return refuse(format!(
+                "clause {} counts in a year that began with {begins}, and would begin another with {other}; state starts: \
+                 {begins} in the clause to go on with it, or give it another id to begin anew",
+                clause.id
+            ));
+        }
+        if goes_on.is_none() && matches!(clause.mechanism, Mechanism::Commitment(_)) {
+            return refuse(format!(
+                "commitment {} runs in a year that does not end before {next}; keep it in the new version, with until: {} \
+                 if it is to end with that bill, which then has what is missing, or with an amount of 0 for the year",
+                clause.id,
+                next.next()
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// The contract year that a clause counts in, where it counts by such.
+fn running_year(clause: &Clause, cycle: CycleId) -> Option<CycleId> {
+    match &clause.mechanism {
+        Mechanism::Commitment(own) => own.year_of(cycle).map(|year| year.begins),
+        mechanism => mechanism.yearly()?.begins(cycle),
+    }
+}
+
+/// A contract year of a price that just broke off would leave its minimum unbilled: one that runs when a version comes
+/// in must go on in it, or end with the version before.
+fn check_price_years(
+    first: CycleId,
+    before: Option<&Contract>,
+    contract: &Contract,
+    catalogue: &Catalogue,
+) -> Result<(), Refusal> {
+    let yearly = |price: &&Price| price.period == PoolPeriod::ContractYear && !price.minimum.is_zero();
+    let mut prices = catalogue.skus().iter().map(|sku| catalogue.price(sku.price));
+    let Some(price) = prices.find(yearly) else { return Ok(()) };
+    let (effective, last) = (contract.effective, contract.effective.previous());
+    let starts = before.and_then(|before| before.starts).unwrap_or(first);
+    let Some(begins) = year_of(starts, last) else { return Ok(()) };
+    let ends = ends_year(begins, last) || before.is_some_and(|before| before.until == Some(effective));
+    let goes_on = contract.starts.and_then(|starts| year_of(starts, effective)) == Some(begins);
+    if ends || goes_on {
+        return Ok(());
+    }
+    refuse(format!(
+        "price {} has a minimum of the contract year that began with {begins} and does not end before {effective}; state \
+         starts: {begins} to go on with it, or let the version before end with until: {effective}",
+        price.id
+    ))
+}
+
+/// The contract version that governs the cycle before another one, ready for use.
+fn governing_before(row: &RootRow, effective: CycleId) -> Option<Contract> {
+    let last = effective.previous();
+    let document = serde_json::from_slice::<ContractDocument>(&row.contract_at(last)?.document).ok()?;
+    Contract::read(&document).ok().filter(|before| before.is_in_force(last))
+}
+
+/// What was billed, or is governed by an earlier version, stays: a version that says of a subscription what would have
+/// changed it is refused with the amount, and so is one that leaves out what has to be settled.
+fn check_subscriptions(
+    row: &RootRow,
+    before: Option<&Contract>,
+    contract: &Contract,
+    catalogue: &Catalogue,
+) -> Result<(), Refusal> {
+    let (first, effective, start) =
+        (row.cycles.first, contract.effective, row.hierarchy.calendar.start(contract.effective));
+    let calendar = &row.hierarchy.calendar;
+    let earlier = before.map_or(&[][..], |before| &before.subscriptions);
+    let known: BTreeMap<&ClauseId, &Subscription> = earlier.iter().map(|own| (&own.id, own)).collect();
+    let next: BTreeSet<&ClauseId> = contract.subscriptions.iter().map(|own| &own.id).collect();
+
+    // In the middle of a period nothing changes, and nobody leaves. A version that ended has settled its periods.
+    let has_ended = before.is_some_and(|before| before.until == Some(effective));
+    for own in contract.subscriptions.iter().filter(|_| !has_ended) {
+        let known = known.get(&own.id);
+        if let Some(fee) = known.and_then(|known| changes_within_period(known, own, catalogue, (start, calendar))) {
+            return refuse(format!(
+                "subscription {} is in the middle of a period of fee {fee}, and this version changes its from, fee or \
+                 quantity; end it with to: {}, and begin another then under an id of its own",
+                own.id,
+                start.date()
+            ));
+        }
+    }
+    for lost in
+        earlier.iter().filter(|own| !has_ended && own.span.to.is_none_or(|to| to > start) && !next.contains(&own.id))
+    {
+        let SubscribedItem::Fee(fee, _) = &lost.what else { continue };
+        if catalogue.fee_by_id(fee.as_str()).is_some_and(|fee| fee.goes_on_at(start, calendar)) {
+            return refuse(format!(
+                "subscription {} is in the middle of a period of fee {fee}; keep it in the new version, with to: {} if it \
+                 is to end then",
+                lost.id,
+                start.date()
+            ));
+        }
+    }
+
+    // What begins or ends before this version, and is not told as it was, would change what was billed.
+    let end = |own: &Subscription| own.span.to.filter(|to| *to < start);
+    let is_kept = |own: &Subscription| {
+        let is_same = |known: &&Subscription| {
+            let is_once = matches!(&own.what, SubscribedItem::Fee(fee, _) if is_once(catalogue, fee));
+            (known.span.from, end(known)) == (own.span.from, end(own)) && (known.what == own.what || !is_once)
+        };
+        let is_running =
+            |fee: &SkuId| catalogue.fee_by_id(fee.as_str()).is_some_and(|fee| fee.goes_on_at(start, calendar));
+        let is_settled =
+            has_ended && end(own).is_none() && matches!(&own.what, SubscribedItem::Fee(fee, _) if is_running(fee));
+        !is_settled && known.get(&own.id).is_some_and(is_same)
+    };
+    let is_fee = |own: &&Subscription| matches!(own.what, SubscribedItem::Fee(..));
+    let begun = contract.subscriptions.iter().filter(is_fee).filter(|own| own.span.from < start && !is_kept(own));
+    let months = (effective.ordinal() - first.ordinal()) as usize;
+    for (index, own) in begun.enumerate() {
+        // The first that changes anything ends it, so that only those that change nothing are many.
+        if index * months > COMPARED_MONTHS_MAX {
+            return refuse(format!(
+                "more than {index} subscriptions begin or end otherwise than {months} months of bills knew them, and at \
+                 most {COMPARED_MONTHS_MAX} months are compared; let them begin on {}",
+                start.date()
+            ));
+        }
+        // An account costs nothing before it comes.
+        let cost = |contract: &Contract, own: &Subscription| {
+            let entry = row.hierarchy.account(own.who.account());
+            let mut spans = entry.map_or_else(|| vec![own.span], |entry| contract.spans_of(own, entry, calendar));
+            if matches!(&own.what, SubscribedItem::Fee(fee, _) if is_once(catalogue, fee)) {
+                spans.truncate(1);
+            }
+            checked_sum(
+                spans.iter().map(|span| cost_between(contract, own, span, (catalogue, calendar), (first, effective))),
+            )
+            .unwrap_or_default()
+        };
+        let known = known.get(&own.id).zip(before);
+        let change = cost(contract, own).checked_sub(known.map_or(Money::ZERO, |(known, before)| cost(before, known)));
+        let change = change.unwrap_or_default();
+        if !change.is_zero() {
+            return refuse(format!(
+                "subscription {} would change what cycles before {effective} are billed by {change} at the prices of now, \
+                 and they are governed by another version or closed; let it begin or end on {} at the earliest, and put \
+                 what is due at the prices of then in a clause custom_line",
+                own.id,
+                start.date()
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn is_once(catalogue: &Catalogue, fee: &SkuId) -> bool {
+    catalogue.fee_by_id(fee.as_str()).is_some_and(|fee| fee.period == FeePeriod::Once)
+}
+
+/// What a subscription's fee comes to in a part of its time, from one cycle to before another.
+fn cost_between(
+    contract: &Contract,
+    own: &Subscription,
+    span: &Span,
+    (catalogue, calendar): (&Catalogue, &Calendar),
+    (first, until): (CycleId, CycleId),
+) -> Money {
+    let SubscribedItem::Fee(fee, quantity) = &own.what else { return Money::ZERO };
+    let Some(fee) = catalogue.fee_by_id(fee.as_str()) else { return Money::ZERO };
+    let begin = calendar.cycle_of(span.from).max(first);
+    let cycles = std::iter::successors(Some(begin), |cycle| Some(cycle.next())).take_while(|cycle| *cycle < until);
+    let due = cycles.filter_map(|cycle| {
+        let (period, is_last) = (calendar.period(cycle), contract.until == Some(cycle.next()));
+        fee.due_in(&period, *quantity, &Schedule::of(*span, calendar), period.until, is_last)
+    });
+    checked_sum(due.flatten().map(|part| part.amount)).unwrap_or_default()
+}
+
+/// The fee whose period a subscription would leave for another fee, quantity or beginning.
+fn changes_within_period<'a>(
+    known: &'a Subscription,
+    own: &'a Subscription,
+    catalogue: &Catalogue,
+    (at, calendar): (Timestamp, &Calendar),
+) -> Option<&'a SkuId> {
+    let is_on = |own: &Subscription| own.span.to.is_none_or(|to| to > at);
+    let changes = known.what != own.what || known.span.from != own.span.from;
+    let fee = |own: &'a Subscription| match &own.what {
+        SubscribedItem::Fee(fee, _) if is_on(own) => Some(fee),
+        _ => None,
+    };
+    let goes_on = |fee: &&SkuId| catalogue.fee_by_id(fee.as_str()).is_some_and(|fee| fee.goes_on_at(at, calendar));
+    [fee(known), fee(own)].into_iter().flatten().find(goes_on).filter(|_| is_on(known) && changes)
+}
+
+/// A close must never find more balances than are kept, so they are counted when a contract comes in, and when payers
+/// do: those that there are, and those that the versions which still govern may use.
+pub(super) fn check_balances(row: &RootRow, payers: &[AccountId], contract: Option<&Contract>) -> Result<(), Refusal> {
+    let kept = row.cycles.balances.keys().filter(|key| !key.is_of_catalogue());
+    let mut names: BTreeSet<BalanceKey> = kept.cloned().collect();
+    names.extend(contract.into_iter().flat_map(|contract| contract.balances(payers, BALANCES_MAX)));
+    let governs = row.contracts.iter().rposition(|version| version.effective <= row.cycles.open).unwrap_or_default();
+    let governing = &row.contracts[governs.min(row.contracts.len())..];
+    let bytes: usize = governing.iter().map(|version| version.document.len()).sum();
+    if bytes > GOVERNING_BYTES_MAX {
+        let detail = format!(
+            "{} versions of the contract of '{}' govern cycles that are not closed, {bytes} bytes together, at most \
+             {GOVERNING_BYTES_MAX} are taken; close some cycles first",
+            governing.len(),
+            row.hierarchy.root
+        );
+        return Err(Refusal::new(Reason::LimitReached, detail));
+    }
+    for version in governing {
+        // What was checked when it came in can be read; if it could not, no bill would come of it.
+        let document = serde_json::from_slice::<ContractDocument>(&version.document).ok();
+        if let Some(Ok(earlier)) = document.map(|document| Contract::read(&document)) {
+            names.extend(earlier.balances(payers, BALANCES_MAX));
+        }
+    }
+    if names.len() > BALANCES_MAX {
+        let detail = format!(
+            "the contract of '{}' would have more than {BALANCES_MAX} lasting balances with {} payers, which is all that are kept; \
+             merge some clauses, or let them count all payers together",
+            row.hierarchy.root,
+            payers.len()
+        );
+        return Err(Refusal::new(Reason::LimitReached, detail));
+    }
+    Ok(())
+}

@@ -1,0 +1,573 @@
+//! Entries and outcomes to bytes and back. An entry has a small fixed header; behind it lie a batch's bytes as they
+//! came from the client, or commands as a protobuf message. Bytes that this code did not write are refused, never
+//! guessed at.
+//!
+//! ```text
+//! entry   = 1 (u8, format), kind (u8: 1 usage, 2 commands), stamp (i64), generation (u32), body; little endian
+//! outcome = 1 (u8, format), Outcome (protobuf)
+//! ```
+
+use std::sync::Arc;
+
+use prost::Message;
+
+use super::wire::{self, command::Kind, command_outcome::Kind as OutcomeKind};
+use super::wire_moves;
+use super::wire_plain;
+use super::wire_values::{
+    account, billed_from_wire, billed_to_wire, cause_from_wire, cause_to_wire, cycle, file_from_wire, file_to_wire,
+    hash, period_from_wire, period_to_wire, refusal_from_wire, refusal_to_wire, slot, text,
+};
+use crate::base::formats;
+use crate::base::id::{CatalogueName, GroupName, ProducerId, ShardId};
+use crate::base::refusal::Refusal;
+use crate::base::time::Timestamp;
+use crate::billing::invoicing::kind::Cause;
+use crate::books::action::BooksCommand;
+use crate::machine::command::{
+    AccountTransfer, BatchVerdict, CatalogueVersion, Command, CommandOutcome, Done, MigrationManifest, Outcome,
+    SegmentVerdict, StoredCycle, TransferStep, Verdict, VerdictRange,
+};
+use crate::placement::SlotRange;
+
+/// First byte of an entry and of an outcome.
+pub const FORMAT: u8 = formats::ENTRY.newest as u8;
+const USAGE: u8 = 1;
+const COMMANDS: u8 = 2;
+const HEADER_BYTES: usize = 14;
+
+/// An entry, read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Entry<'a> {
+    /// `batch` is read when it is applied.
+    Usage {
+        stamp: Timestamp,
+        generation: u32,
+        batch: &'a [u8],
+    },
+    Commands {
+        stamp: Timestamp,
+        generation: u32,
+        commands: Vec<Command>,
+    },
+}
+
+impl Entry<'_> {
+    /// The leader's time.
+    pub fn stamp(&self) -> Timestamp {
+        match self {
+            Entry::Usage { stamp, .. } | Entry::Commands { stamp, .. } => *stamp,
+        }
+    }
+}
+
+/// An entry of usage. `generation` is drawn by the leader, not 0, and used where the entry makes a slot's table.
+pub fn encode_usage_entry(stamp: Timestamp, generation: u32, batch: &[u8]) -> Vec<u8> {
+    let mut bytes = header(USAGE, stamp, generation, batch.len());
+    bytes.extend_from_slice(batch);
+    bytes
+}
+
+/// An entry of commands. `generation` as for usage.
+pub fn encode_commands(stamp: Timestamp, generation: u32, commands: &[Command]) -> Vec<u8> {
+    let message = wire::Commands { commands: commands.iter().map(to_wire).collect() };
+    let mut bytes = header(COMMANDS, stamp, generation, message.encoded_len());
+    message.encode(&mut bytes).expect("a vector takes any number of bytes");
+    bytes
+}
+
+fn header(kind: u8, stamp: Timestamp, generation: u32, body: usize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(HEADER_BYTES + body);
+    bytes.extend_from_slice(&[FORMAT, kind]);
+    bytes.extend_from_slice(&stamp.0.to_le_bytes());
+    bytes.extend_from_slice(&generation.to_le_bytes());
+    bytes
+}
+
+/// Reads an entry; the error says what is wrong with its bytes.
+pub fn decode_entry(bytes: &[u8]) -> Result<Entry<'_>, String> {
+    let Some((head, body)) = bytes.split_at_checked(HEADER_BYTES) else {
+        return Err(format!("it has {} bytes, fewer than its header", bytes.len()));
+    };
+    if !formats::ENTRY.reads(head[0]) {
+        return Err(format!("its format is {}, this code reads {}", head[0], formats::ENTRY));
+    }
+    let stamp = Timestamp(i64::from_le_bytes(head[2..10].try_into().map_err(|_| "its stamp is cut")?));
+    let generation = u32::from_le_bytes(head[10..14].try_into().map_err(|_| "its generation is cut")?);
+    match head[1] {
+        USAGE => Ok(Entry::Usage { stamp, generation, batch: body }),
+        COMMANDS => {
+            let message = wire::Commands::decode(body).map_err(|error| error.to_string())?;
+            let commands = message.commands.into_iter().map(from_wire).collect::<Result<_, _>>()?;
+            Ok(Entry::Commands { stamp, generation, commands })
+        }
+        kind => Err(format!("its kind is {kind}, which this code does not know")),
+    }
+}
+
+/// The steps of an account's way by their number on the wire.
+const STEPS: [TransferStep; 5] =
+    [TransferStep::End, TransferStep::Begin, TransferStep::Learn, TransferStep::Settle, TransferStep::Cancel];
+
+/// One command as bytes, for calls between nodes.
+pub fn encode_command(command: &Command) -> Vec<u8> {
+    to_wire(command).encode_to_vec()
+}
+
+/// The inverse of [`encode_command`]; the error says what is wrong with the bytes.
+pub fn decode_command(bytes: &[u8]) -> Result<Command, String> {
+    from_wire(wire::Command::decode(bytes).map_err(|error| error.to_string())?)
+}
+
+fn to_wire(command: &Command) -> wire::Command {
+    let document =
+        |document: &Vec<u8>, job: &String| wire::PutDocument { document: document.clone(), job: job.clone() };
+    let kind = match command {
+        Command::Genesis { shard, slots, epoch, ids_bytes_max } => Kind::Genesis(wire::Genesis {
+            shard: shard.0,
+            slots: slots.iter().map(range_to_wire).collect(),
+            epoch: *epoch,
+            ids_bytes_max: *ids_bytes_max,
+        }),
+
+        // These commands register producers and documents.
+        Command::OpenProducer { slot, producer, epoch, file } => Kind::OpenProducer(wire::OpenProducer {
+            slot: slot.0.into(),
+            producer: producer.to_string(),
+            epoch: *epoch,
+            file: file.as_ref().map(file_to_wire),
+        }),
+        Command::FenceProducer { producer, epoch } => {
+            Kind::FenceProducer(wire::FenceProducer { producer: producer.to_string(), epoch: *epoch })
+        }
+        Command::PutHierarchy { document: bytes, job } => Kind::PutHierarchy(document(bytes, job)),
+        Command::PutDirectory { account, root, periods } => Kind::PutDirectory(wire::PutDirectory {
+            account: account.to_string(),
+            root: root.to_string(),
+            periods: periods.iter().map(period_to_wire).collect(),
+        }),
+        Command::PutContract { document: bytes, job } => Kind::PutContract(document(bytes, job)),
+        Command::AmendContract { document, replaces, event } => {
+            let event = event.as_ref().and_then(|own| postcard::to_allocvec(own).ok()).unwrap_or_default();
+            Kind::AmendContract(wire::AmendContract { document: document.clone(), replaces: replaces.to_vec(), event })
+        }
+        Command::ActivateCatalogue { name, version, hash, effective } => {
+            let (version, not_for) = (*version, Arc::default());
+            let version = CatalogueVersion { version, hash: *hash, effective: *effective, not_for };
+            Kind::ActivateCatalogue(version_to_wire(name, &version))
+        }
+        Command::HoldCatalogue { name, hash, effective, stages, not_for, holds } => {
+            Kind::HoldCatalogue(wire::HoldCatalogue {
+                not_for: not_for.iter().map(ToString::to_string).collect(),
+                name: name.to_string(),
+                hash: hash.to_vec(),
+                effective: effective.ordinal(),
+                stages: *stages,
+                holds: *holds,
+            })
+        }
+
+        // Plain customers come and are billed many at a time.
+        Command::Enrol(enrolment) => Kind::Enrol(wire_plain::Enrol::of(enrolment)),
+        Command::CutPlain { slot, cycle, manual } => {
+            Kind::CutPlain(wire_plain::CutPlain { slot: slot.0.into(), cycle: cycle.ordinal(), manual: *manual })
+        }
+        Command::BilledPlain { slot, cycle, cut, bills } => {
+            Kind::BilledPlain(wire_plain::BilledPlain::of(slot.0, cycle.ordinal(), *cut, bills))
+        }
+
+        // These commands close and bill cycles.
+        Command::Cut { root, cycle, manual } => {
+            Kind::Cut(wire::Cut { root: root.to_string(), cycle: cycle.ordinal(), manual: *manual })
+        }
+        Command::StartBillingRun { root, cycle, cause } => Kind::StartBillingRun(wire::StartBillingRun {
+            root: root.to_string(),
+            cycle: cycle.ordinal(),
+            manual: false,
+            cause: Some(cause_to_wire(cause)),
+        }),
+        Command::Billed { slot, roots } => {
+            Kind::Billed(wire::BilledRoots { slot: slot.0.into(), roots: roots.iter().map(billed_to_wire).collect() })
+        }
+
+        // These commands migrate slots and transfer accounts.
+        Command::FreezeSlots { id, slots } => {
+            Kind::FreezeSlots(wire_moves::Freeze { id: *id, slots: Some(range_to_wire(slots)) })
+        }
+        Command::ImportSlots { id, slots, at, chunk } => Kind::ImportSlots(wire_moves::Import {
+            id: *id,
+            slots: Some(range_to_wire(slots)),
+            at: *at,
+            chunk: chunk.clone(),
+        }),
+        Command::VerifySlots { id, slots, manifest } => Kind::VerifySlots(wire_moves::VerifySlots {
+            id: *id,
+            slots: Some(range_to_wire(slots)),
+            manifest: Some(manifest_to_wire(manifest)),
+        }),
+        Command::FinishMigration { id, slots, epoch } => Kind::FinishMigration(wire_moves::FinishMigration {
+            id: *id,
+            slots: Some(range_to_wire(slots)),
+            epoch: epoch.unwrap_or(0),
+        }),
+        Command::TransferAccount { step, transfer } => Kind::TransferAccount(transfer_to_wire(*step, transfer)),
+        Command::HandOverLevels { account, root, at } => Kind::HandOverLevels(wire_moves::HandOverLevels {
+            account: account.to_string(),
+            root: root.to_string(),
+            at: at.0,
+        }),
+
+        // The rest manage stored data and the state machine itself.
+        Command::StoreCycle { slot, cycle } => {
+            Kind::StoreCycle(wire::StoreCycle { slot: slot.0.into(), cycle: cycle.ordinal() })
+        }
+        Command::RecallCycle { root, cycle, stored } => Kind::RecallCycle(wire::RecallCycle {
+            root: root.to_string(),
+            cycle: cycle.ordinal(),
+            record: stored.record.clone(),
+            contents: stored.contents.clone(),
+        }),
+        Command::ForgetLevelRecords { slot, numbers } => {
+            Kind::ForgetLevelRecords(wire_moves::ForgetLevelRecords { slot: slot.0.into(), numbers: numbers.clone() })
+        }
+        Command::Books(own) => Kind::Books(own.encode()),
+        Command::Tick => Kind::Tick(wire::Empty {}),
+        Command::Digest => Kind::Digest(wire::Empty {}),
+        Command::UpgradeStateMachine { version } => Kind::UpgradeStateMachine(*version),
+    };
+    wire::Command { kind: Some(kind) }
+}
+
+fn from_wire(command: wire::Command) -> Result<Command, String> {
+    Ok(match command.kind.ok_or("a command has no kind that this code knows")? {
+        Kind::Genesis(genesis) => Command::Genesis {
+            shard: ShardId(genesis.shard),
+            slots: genesis.slots.iter().map(|range| range_from_wire(Some(range))).collect::<Result<_, _>>()?,
+            epoch: genesis.epoch,
+            ids_bytes_max: genesis.ids_bytes_max,
+        },
+
+        // These commands register producers and documents.
+        Kind::FenceProducer(fence) => {
+            Command::FenceProducer { producer: ProducerId::new(&fence.producer).map_err(text)?, epoch: fence.epoch }
+        }
+        Kind::OpenProducer(open) => Command::OpenProducer {
+            slot: slot(open.slot)?,
+            producer: ProducerId::new(&open.producer).map_err(text)?,
+            epoch: open.epoch,
+            file: open.file.as_ref().map(file_from_wire).transpose()?,
+        },
+        Kind::PutHierarchy(put) => Command::PutHierarchy { document: put.document, job: put.job },
+        Kind::PutDirectory(put) => Command::PutDirectory {
+            account: account(&put.account)?,
+            root: account(&put.root)?,
+            periods: put.periods.iter().map(period_from_wire).collect(),
+        },
+        Kind::PutContract(put) => Command::PutContract { document: put.document, job: put.job },
+        Kind::AmendContract(own) => {
+            let event = (!own.event.is_empty()).then(|| postcard::from_bytes(&own.event)).transpose().map_err(text)?;
+            Command::AmendContract { replaces: hash(&own.replaces)?, document: own.document, event }
+        }
+        Kind::ActivateCatalogue(activate) => {
+            let (name, CatalogueVersion { version, hash, effective, .. }) = version_from_wire(&activate)?;
+            Command::ActivateCatalogue { name, version, hash, effective }
+        }
+        Kind::HoldCatalogue(hold) => Command::HoldCatalogue {
+            name: CatalogueName::new(&hold.name).map_err(text)?,
+            hash: hash(&hold.hash)?,
+            effective: cycle(hold.effective)?,
+            stages: hold.stages,
+            not_for: hold.not_for.iter().map(|name| account(name)).collect::<Result<_, _>>()?,
+            holds: hold.holds,
+        },
+
+        // Plain customers come and are billed many at a time.
+        Kind::Enrol(enrol) => enrol.command()?,
+        Kind::CutPlain(cut) => {
+            Command::CutPlain { slot: slot(cut.slot)?, cycle: cycle(cut.cycle)?, manual: cut.manual }
+        }
+        Kind::BilledPlain(billed) => billed.command()?,
+
+        // These commands close and bill cycles.
+        Kind::Cut(cut) => Command::Cut { root: account(&cut.root)?, cycle: cycle(cut.cycle)?, manual: cut.manual },
+        Kind::StartBillingRun(run) => {
+            let before = if run.manual { Cause::Asked } else { Cause::Late };
+            let cause = run.cause.as_ref().map_or(Ok(before), cause_from_wire)?;
+            Command::StartBillingRun { root: account(&run.root)?, cycle: cycle(run.cycle)?, cause }
+        }
+        Kind::Billed(billed) => Command::Billed {
+            slot: slot(billed.slot)?,
+            roots: billed.roots.iter().map(billed_from_wire).collect::<Result<_, _>>()?,
+        },
+
+        // These commands migrate slots and transfer accounts.
+        Kind::FreezeSlots(freeze) => {
+            Command::FreezeSlots { id: freeze.id, slots: range_from_wire(freeze.slots.as_ref())? }
+        }
+        Kind::ImportSlots(stage) => Command::ImportSlots {
+            id: stage.id,
+            slots: range_from_wire(stage.slots.as_ref())?,
+            at: stage.at,
+            chunk: stage.chunk,
+        },
+        Kind::VerifySlots(manifest) => Command::VerifySlots {
+            id: manifest.id,
+            slots: range_from_wire(manifest.slots.as_ref())?,
+            manifest: manifest_from_wire(manifest.manifest.as_ref().ok_or("a manifest is empty")?)?,
+        },
+        Kind::FinishMigration(finish) => Command::FinishMigration {
+            id: finish.id,
+            slots: range_from_wire(finish.slots.as_ref())?,
+            epoch: Some(finish.epoch).filter(|epoch| *epoch > 0),
+        },
+        Kind::TransferAccount(own) => {
+            let (step, transfer) = transfer_from_wire(own)?;
+            Command::TransferAccount { step, transfer }
+        }
+        Kind::HandOverLevels(own) => Command::HandOverLevels {
+            account: account(&own.account)?,
+            root: account(&own.root)?,
+            at: Timestamp(own.at),
+        },
+
+        // The rest manage stored data and the state machine itself.
+        Kind::StoreCycle(own) => Command::StoreCycle { slot: slot(own.slot)?, cycle: cycle(own.cycle)? },
+        Kind::RecallCycle(own) => {
+            let stored = StoredCycle { record: own.record, contents: own.contents };
+            Command::RecallCycle { root: account(&own.root)?, cycle: cycle(own.cycle)?, stored }
+        }
+        Kind::ForgetLevelRecords(own) => Command::ForgetLevelRecords { slot: slot(own.slot)?, numbers: own.numbers },
+        Kind::Books(own) => Command::Books(Box::new(BooksCommand::decode(&own)?)),
+        Kind::Tick(_) => Command::Tick,
+        Kind::Digest(_) => Command::Digest,
+        Kind::UpgradeStateMachine(version) => Command::UpgradeStateMachine { version },
+    })
+}
+
+fn transfer_to_wire(step: TransferStep, transfer: &AccountTransfer) -> wire_moves::TransferAccount {
+    wire_moves::TransferAccount {
+        step: STEPS.iter().position(|known| *known == step).unwrap_or_default() as u32,
+        account: transfer.account.to_string(),
+        from: transfer.from.to_string(),
+        to: transfer.to.to_string(),
+        at: transfer.at.0,
+        payer: transfer.payer.as_ref().map(ToString::to_string),
+        group: transfer.group.as_ref().map(ToString::to_string),
+        job: transfer.job.clone(),
+    }
+}
+
+fn transfer_from_wire(own: wire_moves::TransferAccount) -> Result<(TransferStep, AccountTransfer), String> {
+    let step = STEPS.get(own.step as usize).ok_or_else(|| format!("step {} of a way is unknown", own.step))?;
+    let transfer = AccountTransfer {
+        account: account(&own.account)?,
+        from: account(&own.from)?,
+        to: account(&own.to)?,
+        at: Timestamp(own.at),
+        payer: own.payer.as_deref().map(account).transpose()?,
+        group: own.group.as_deref().map(GroupName::new).transpose().map_err(text)?,
+        job: own.job,
+    };
+    Ok((*step, transfer))
+}
+
+pub(super) fn range_to_wire(range: &SlotRange) -> wire::SlotRange {
+    wire::SlotRange { first: range.first.into(), last: range.last.into() }
+}
+
+pub(super) fn range_from_wire(range: Option<&wire::SlotRange>) -> Result<SlotRange, String> {
+    let range = range.ok_or("a range of slots is missing")?;
+    Ok(SlotRange { first: slot(range.first)?.0, last: slot(range.last)?.0 })
+}
+
+pub(super) fn version_to_wire(name: &CatalogueName, version: &CatalogueVersion) -> wire::ActivateCatalogue {
+    wire::ActivateCatalogue {
+        name: name.to_string(),
+        version: version.version,
+        hash: version.hash.to_vec(),
+        effective: version.effective.ordinal(),
+        not_for: version.not_for.iter().map(ToString::to_string).collect(),
+    }
+}
+
+pub(super) fn version_from_wire(
+    version: &wire::ActivateCatalogue,
+) -> Result<(CatalogueName, CatalogueVersion), String> {
+    let (number, hash, effective) = (version.version, hash(&version.hash)?, cycle(version.effective)?);
+    let name = CatalogueName::new(&version.name).map_err(text)?;
+    let not_for = version.not_for.iter().map(|name| account(name)).collect::<Result<_, _>>()?;
+    Ok((name, CatalogueVersion { version: number, hash, effective, not_for }))
+}
+
+pub(super) fn manifest_to_wire(manifest: &MigrationManifest) -> wire_moves::MigrationManifest {
+    let versions = manifest
+        .catalogues
+        .iter()
+        .flat_map(|(name, versions)| versions.iter().map(move |version| version_to_wire(name, version)));
+    wire_moves::MigrationManifest {
+        hash: manifest.hash.to_vec(),
+        stamp: manifest.stamp.0,
+        catalogues: versions.collect(),
+    }
+}
+
+pub(super) fn manifest_from_wire(manifest: &wire_moves::MigrationManifest) -> Result<MigrationManifest, String> {
+    let mut catalogues: Vec<(CatalogueName, Vec<CatalogueVersion>)> = Vec::new();
+    for version in &manifest.catalogues {
+        let (name, version) = version_from_wire(version)?;
+        match catalogues.last_mut() {
+            Some((last, versions)) if *last == name => versions.push(version),
+            _ => catalogues.push((name, vec![version])),
+        }
+    }
+    Ok(MigrationManifest { hash: hash(&manifest.hash)?, stamp: Timestamp(manifest.stamp), catalogues })
+}
+
+/// The outcome of an entry as bytes: a batch that was accepted wholly takes a few.
+pub fn encode_outcome(outcome: &Outcome) -> Vec<u8> {
+    let kind = match outcome {
+        Outcome::Usage(verdict) => wire::outcome::Kind::Usage(wire::BatchVerdict {
+            refused: verdict.refused.as_ref().map(refusal_to_wire),
+            slot_epoch: verdict.slot_epoch,
+            segments: verdict.segments.iter().map(segment_to_wire).collect(),
+        }),
+        Outcome::Commands(outcomes) => wire::outcome::Kind::Commands(wire::CommandOutcomes {
+            outcomes: outcomes.iter().map(outcome_to_wire).collect(),
+        }),
+    };
+    let message = wire::Outcome { kind: Some(kind) };
+    let mut bytes = Vec::with_capacity(1 + message.encoded_len());
+    bytes.push(FORMAT);
+    message.encode(&mut bytes).expect("a vector takes any number of bytes");
+    bytes
+}
+
+/// The inverse of [`encode_outcome`]; the error says what is wrong with the bytes.
+pub fn decode_outcome(bytes: &[u8]) -> Result<Outcome, String> {
+    let Some((_, body)) = bytes.split_first().filter(|(format, _)| formats::ENTRY.reads(**format)) else {
+        return Err(format!("an outcome of {} bytes does not begin with format {}", bytes.len(), formats::ENTRY));
+    };
+    let message = wire::Outcome::decode(body).map_err(|error| error.to_string())?;
+    Ok(match message.kind.ok_or("an outcome has no kind that this code knows")? {
+        wire::outcome::Kind::Usage(verdict) => Outcome::Usage(BatchVerdict {
+            refused: verdict.refused.map(refusal_from_wire).transpose()?,
+            slot_epoch: verdict.slot_epoch,
+            segments: verdict.segments.into_iter().map(segment_from_wire).collect::<Result<_, _>>()?,
+        }),
+        wire::outcome::Kind::Commands(outcomes) => {
+            Outcome::Commands(outcomes.outcomes.into_iter().map(outcome_from_wire).collect::<Result<_, _>>()?)
+        }
+    })
+}
+
+fn outcome_to_wire(outcome: &CommandOutcome) -> wire::CommandOutcome {
+    let kind = match outcome {
+        CommandOutcome::Refused(refusal) => OutcomeKind::Refused(refusal_to_wire(refusal)),
+        CommandOutcome::Done(Done::Unchanged) => OutcomeKind::Unchanged(wire::Empty {}),
+        CommandOutcome::Done(Done::Count(count)) => OutcomeKind::Count(*count),
+        CommandOutcome::Done(Done::Bought) => OutcomeKind::Bought(wire::Empty {}),
+        CommandOutcome::Done(Done::Changed) => OutcomeKind::Changed(wire::Empty {}),
+        CommandOutcome::Done(Done::Producer { epoch, file }) => {
+            OutcomeKind::Producer(wire::ProducerOpened { epoch: *epoch, file: file.as_ref().map(file_to_wire) })
+        }
+        CommandOutcome::Done(Done::Cut { index, at, ended_grace }) => {
+            OutcomeKind::Cut(wire::CutDone { index: *index, at: at.0, ended_grace: *ended_grace })
+        }
+        CommandOutcome::Done(Done::Enrolled { same, refused }) => {
+            let (refused, refusals) = refused.iter().map(|(at, refusal)| (*at, refusal_to_wire(refusal))).unzip();
+            OutcomeKind::Enrolled(wire::EnrolmentVerdicts { same: same.clone(), refused, refusals })
+        }
+    };
+    wire::CommandOutcome { kind: Some(kind) }
+}
+
+fn outcome_from_wire(outcome: wire::CommandOutcome) -> Result<CommandOutcome, String> {
+    Ok(CommandOutcome::Done(match outcome.kind.ok_or("a command's outcome has no kind that this code knows")? {
+        OutcomeKind::Refused(refusal) => return Ok(CommandOutcome::Refused(refusal_from_wire(refusal)?)),
+        OutcomeKind::Unchanged(_) => Done::Unchanged,
+        OutcomeKind::Count(count) => Done::Count(count),
+        OutcomeKind::Bought(_) => Done::Bought,
+        OutcomeKind::Changed(_) => Done::Changed,
+        OutcomeKind::Producer(opened) => {
+            Done::Producer { epoch: opened.epoch, file: opened.file.as_ref().map(file_from_wire).transpose()? }
+        }
+        OutcomeKind::Cut(cut) => Done::Cut { index: cut.index, at: Timestamp(cut.at), ended_grace: cut.ended_grace },
+        OutcomeKind::Enrolled(wire::EnrolmentVerdicts { same, refused, refusals }) => {
+            let refused = refused.into_iter().zip(refusals).map(|(at, own)| Ok((at, refusal_from_wire(own)?)));
+            Done::Enrolled { same, refused: refused.collect::<Result<_, String>>()? }
+        }
+    }))
+}
+
+fn segment_to_wire(verdict: &SegmentVerdict) -> wire::SegmentVerdict {
+    let mut refusals: Vec<&Refusal> = Vec::new();
+    let ranges = verdict
+        .ranges
+        .iter()
+        .map(|range| wire::VerdictRange {
+            count: range.count,
+            verdict: match &range.verdict {
+                Verdict::Accepted { late } => u32::from(*late),
+                Verdict::Duplicate => 2,
+                Verdict::Refused(refusal) => {
+                    // Refusals differ rarely within a segment, and the latest is the likeliest to come again.
+                    let known = refusals.iter().rev().take(16).position(|known| *known == refusal);
+                    let index = known.map(|back| refusals.len() - 1 - back).unwrap_or_else(|| {
+                        refusals.push(refusal);
+                        refusals.len() - 1
+                    });
+                    index as u32 + 3
+                }
+            },
+        })
+        .collect();
+    let mut next = 0;
+    let series = verdict.series.iter().map(|number| {
+        let step = i64::from(*number) - next;
+        next = i64::from(*number) + 1;
+        step
+    });
+    wire::SegmentVerdict {
+        at: verdict.at,
+        slot: verdict.slot.0.into(),
+        slot_epoch: verdict.slot_epoch,
+        generation: verdict.generation,
+        series: series.collect(),
+        whole: verdict.whole.as_ref().map(refusal_to_wire),
+        ranges,
+        refusals: refusals.into_iter().map(refusal_to_wire).collect(),
+    }
+}
+
+fn segment_from_wire(verdict: wire::SegmentVerdict) -> Result<SegmentVerdict, String> {
+    let refusals: Vec<Refusal> = verdict.refusals.into_iter().map(refusal_from_wire).collect::<Result<_, _>>()?;
+    let mut first = 0u32;
+    let mut ranges = Vec::with_capacity(verdict.ranges.len());
+    for range in &verdict.ranges {
+        let verdict = match range.verdict {
+            0 => Verdict::Accepted { late: false },
+            1 => Verdict::Accepted { late: true },
+            2 => Verdict::Duplicate,
+            index => Verdict::Refused(refusals.get(index as usize - 3).ok_or("a verdict names no refusal")?.clone()),
+        };
+        ranges.push(VerdictRange { first, count: range.count, verdict });
+        first = first.checked_add(range.count).ok_or("a verdict is of too many records")?;
+    }
+    let mut next = 0i64;
+    let mut series = Vec::with_capacity(verdict.series.len());
+    for step in &verdict.series {
+        let number = next.checked_add(*step).and_then(|number| u32::try_from(number).ok());
+        let number = number.ok_or("a series number is out of range")?;
+        series.push(number);
+        next = i64::from(number) + 1;
+    }
+    Ok(SegmentVerdict {
+        at: verdict.at,
+        slot: slot(verdict.slot)?,
+        slot_epoch: verdict.slot_epoch,
+        generation: verdict.generation,
+        series,
+        whole: verdict.whole.map(refusal_from_wire).transpose()?,
+        ranges,
+    })
+}

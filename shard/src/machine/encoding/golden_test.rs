@@ -1,0 +1,409 @@
+//! Golden logs: entries as a version of the machine wrote them, with the bills that they were billed with and the state
+//! that they gave. Replayed they must give the same bytes for good, whatever the code has become; what is to be
+//! otherwise is a new version of the machine (`MACHINE_VERSION`), and the old logs stay.
+//!
+//! A new one is written by `RECKONER_GOLDEN=write cargo test -p reckoner-shard --lib golden`, only where there is none
+//! of the version.
+//!
+//! ```text
+//! machine 1               the version
+//! catalogue {...}         a document that entries name
+//! shard 1                 a log begins
+//! entry <hex>             the next of it
+//! bill <hash>             a body that the entry before it had billed here
+//! state <hash>            after the last entry
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::codec::{Entry, decode_entry};
+use crate::base::hash::{Hash, hex};
+use crate::base::id::ShardId;
+use crate::billing::adjustments::refund::refund_under;
+use crate::billing::body::bill::BillBody;
+use crate::billing::body::codec::{body_hash, decode, encode};
+use crate::billing::invoicing::cycle::Status;
+use crate::billing::invoicing::kind::{Cause, Refund};
+use crate::books::action::{BooksCommand, SlotAction};
+use crate::books::notify::watch::WatchRule;
+use crate::contract::document::ContractDocument;
+use crate::machine::command::*;
+use crate::machine::customers::amendment::NO_CONTRACT;
+use crate::machine::invoicing::billing_runs::UsageSelection;
+use crate::machine::moves::slot_migration_test::empty;
+use crate::machine::plain::plain_fold::DoubleFold;
+use crate::machine::state::{MACHINE_VERSION, State};
+use crate::machine::tests::test_bill_store::TestBillStore;
+use crate::machine::tests::test_shard::*;
+use crate::placement::{SlotRange, slot_of};
+use crate::pricing::catalogue::Catalogue;
+use crate::usage::segment_writer::HeadMode;
+
+/// Where the log of a version is.
+fn path(version: u32) -> String {
+    format!("{}/golden/v{version}.log", env!("CARGO_MANIFEST_DIR"))
+}
+
+const CLAUSES: &str = r#"{"id":"d","mechanism":"percent","kind":"cross_service","percent":"10"}"#;
+
+/// The catalogue of [`TestShard::new`].
+fn priced() -> serde_json::Value {
+    document("2024-01", "0.01", &[])
+}
+
+/// A history of two shards in which every command is done: hierarchies and a contract, usage of all kinds, a billing
+/// run, closes, late usage, an account that moves, slots that move.
+fn history() -> Vec<TestShard> {
+    let mut store = TestBillStore::new(Some(CLAUSES));
+    store.shard.put("globex", r#","accounts":[{"id":"g"}]"#).unwrap();
+    store.shard.ok(Command::UpgradeStateMachine { version: MACHINE_VERSION });
+    let file = Some(FileProgress { lines: 10, digest: [7; 32] });
+    let open = |epoch, file| Command::OpenProducer { slot: home("p"), producer: producer("p"), epoch, file };
+    store.shard.ok(open(None, None));
+    store.shard.ok(open(Some(1), file));
+    let periods = vec![crate::base::time::Period { from: time("2024-09-01"), until: time("2025-01-01") }];
+    store.shard.ok(Command::PutDirectory { account: account("b"), root: account("acme"), periods });
+
+    // Usage arrives numbered, by id and rerouted.
+    store.push("2024-09", 150);
+    store.push_of("b", "2024-09", 30);
+    let mut fine = rows("a", 1, &[25, 26]);
+    for row in &mut fine {
+        (row.key, row.scale) = (key("a", "days"), 2);
+    }
+    assert_eq!(store.shard.send("acme", "ids", HeadMode::ById, &fine), "2 accepted");
+    assert_eq!(store.shard.send("acme", "ids", HeadMode::ById, &fine), "2 duplicate");
+    let rerouted = HeadMode::Rerouted { epoch: 1 };
+    assert_eq!(store.shard.send("globex", "p", rerouted, &rows("g", 900, &[4])), "1 accepted");
+
+    // September gets an interim bill, its close and late usage.
+    store.start_run("2024-09");
+    store.push("2024-09", 50);
+    store.shard.ok(Command::Tick);
+    store.close("2024-09");
+    store.push("2024-09", 5);
+    store.push("2024-10", 70);
+    store.shard.ok(Command::Digest);
+
+    let priced = Catalogue::compile(&serde_json::from_value(priced()).unwrap()).unwrap();
+    let (name, hash, effective) = (priced.name, priced.hash, priced.effective);
+    store.shard.ok(Command::HoldCatalogue {
+        name,
+        hash,
+        effective,
+        stages: u32::MAX,
+        not_for: Arc::default(),
+        holds: true,
+    });
+
+    // Account b transfers to globex before October closes.
+    let transfer = AccountTransfer {
+        account: account("b"),
+        from: account("acme"),
+        to: account("globex"),
+        at: time("2024-11-01"),
+        payer: None,
+        group: None,
+        job: "move".to_owned(),
+    };
+    for step in [TransferStep::End, TransferStep::Begin, TransferStep::Learn, TransferStep::Settle] {
+        store.shard.ok(Command::TransferAccount { step, transfer: transfer.clone() });
+    }
+    let AccountTransfer { account: moved, from, at, .. } = transfer;
+    store.shard.ok(Command::HandOverLevels { account: moved, root: from, at });
+    store.shard.ok(Command::ForgetLevelRecords { slot: slot_of("acme"), numbers: vec![1] });
+    store.close("2024-10");
+    store.run_for("2024-09", Cause::Late);
+    let (amount, reason) = ("0.5".parse().unwrap(), "outage".to_owned());
+    let refund = Refund { payer: account("acme"), number: 1, amount, reference: reason.clone(), reason };
+    assert_eq!(store.run_for("2024-09", Cause::Refund(refund)), [-amount]);
+
+    let document = ContractDocument::empty(&account("globex"), cycle("2024-11"), cycle("2024-11")).canonical();
+    store.shard.ok(Command::AmendContract { document, replaces: NO_CONTRACT, event: None });
+
+    // A plain customer comes as a row, and its September is closed with its slot.
+    store.shard.ok(Command::Enrol(enrolment(&[("initech", 18)], Some(&standard(CLAUSES, "")))));
+    assert_eq!(store.shard.send("initech", "ids", HeadMode::ById, &rows("initech", 1, &[70])), "1 accepted");
+    let (slot, september) = (slot_of("initech"), cycle("2024-09"));
+    store.shard.ok(Command::CutPlain { slot, cycle: september, manual: true });
+    let bills = store
+        .shard
+        .state
+        .view()
+        .fold_plain(slot, &store.shard.blobs, DoubleFold::All, &mut Default::default())
+        .unwrap()
+        .bills;
+    store.shard.ok(Command::BilledPlain { slot, cycle: september, cut: store.shard.index, bills });
+
+    let (name, rule) = ("month".into(), Some(WatchRule::Budget { amount: "50".parse().unwrap() }));
+    let action = SlotAction::Watch { root: account("acme"), name, rule };
+    store.shard.ok(Command::Books(Box::new(BooksCommand { slot: slot_of("acme"), cluster: 1, action })));
+
+    // The slot of acme migrates to a second shard.
+    let mut other = empty(1 << 20);
+    let (id, slot) = (1, slot_of("acme").0);
+    let slots = SlotRange { first: slot, last: slot };
+    store.shard.ok(Command::FreezeSlots { id, slots });
+    let (chunks, manifest) = store.shard.state.view().pack_slots(slots).unwrap();
+    for (at, chunk) in chunks.into_iter().enumerate() {
+        other.ok(Command::ImportSlots { id, slots, at: at as u32, chunk });
+    }
+    other.ok(Command::VerifySlots { id, slots, manifest });
+    other.ok(Command::FinishMigration { id, slots, epoch: Some(2) });
+    store.shard.ok(Command::FinishMigration { id, slots, epoch: None });
+
+    // The second shard takes over the billing.
+    other.stamp = store.shard.stamp;
+    std::mem::swap(&mut store.shard, &mut other);
+    store.push("2024-11", 9);
+    store.close("2024-11");
+    store.store_old_cycles();
+    store.recall("2024-09");
+    vec![other, store.shard]
+}
+
+/// What is replayed and what comes of it.
+struct Replay {
+    state: State,
+    index: u64,
+    blobs: Shelf,
+    bodies: BTreeMap<Hash, BillBody>,
+    archives: BTreeMap<Hash, Vec<u8>>,
+    /// Bodies that the last entry billed.
+    billed: Vec<Hash>,
+}
+
+impl Replay {
+    fn new(shard: u32, blobs: &Shelf) -> Replay {
+        let (bodies, archives) = (BTreeMap::new(), BTreeMap::new());
+        Replay {
+            state: State::new(ShardId(shard)),
+            index: 0,
+            blobs: blobs.clone(),
+            bodies,
+            archives,
+            billed: Vec::new(),
+        }
+    }
+
+    /// Applies an entry; what it says of bills and archives is computed here too.
+    fn entry(&mut self, bytes: &[u8]) {
+        self.billed.clear();
+        if let Entry::Commands { commands, .. } = decode_entry(bytes).expect("an entry is read for good") {
+            for command in &commands {
+                if let Command::Billed { roots, .. } = command {
+                    roots.iter().for_each(|agreed| self.bill(agreed));
+                }
+                if let Command::BilledPlain { slot, bills, .. } = command {
+                    let folded = self
+                        .state
+                        .view()
+                        .fold_plain(*slot, &self.blobs, DoubleFold::Drawn, &mut Default::default())
+                        .map(|own| own.bills);
+                    assert_eq!(folded.as_ref(), Ok(bills), "plain bills are other bytes than they were");
+                    self.billed.extend(bills.iter().filter_map(|bill| bill.body));
+                }
+            }
+        }
+        self.index += 1;
+        self.state.apply(self.index, bytes, &self.blobs).expect("an entry applies for good");
+    }
+
+    fn bill(&mut self, agreed: &BilledRoot) {
+        let view = self.state.view();
+        let (root, cycle) = (&agreed.root, agreed.cycle);
+        let run = view.run_of(root, cycle);
+        let is_it = run.as_ref().map(|run| run.index) == agreed.run;
+        if !is_it || run.is_none() && view.cycle_status(root, cycle) != Ok(Status::Closing) {
+            // Told once more.
+            return;
+        }
+        if let Some((Cause::Refund(asked), machine)) = run.as_ref().map(|run| (&run.cause, run.inputs.machine)) {
+            let cycles = view.cycles(root).unwrap();
+            let (billed, others) = cycles.refund_of(cycle, asked).unwrap();
+            let others: Vec<BillBody> = others.iter().map(|hash| self.bodies[hash].clone()).collect();
+            let body = refund_under(machine, &self.bodies[&billed], &others, &cycles.posted(), asked);
+            return self.compare(agreed, body.into_iter().collect());
+        }
+        let archive = view.archives_of(root, cycle).map(|hashes| self.archives[&hashes[0]].as_slice());
+        let what = if run.is_some() { UsageSelection::AtRun(archive) } else { UsageSelection::OnTime };
+        let source = view.fold_source_for(root, cycle, &self.blobs, what).unwrap();
+        let earlier: Vec<BillBody> = source.earlier.iter().map(|bill| self.bodies[&bill.body_hash].clone()).collect();
+        let bodies = source.bills(&earlier).unwrap();
+        let archive = match source.run {
+            Some((_, archive)) => archive,
+            None => view.archive(root, cycle).unwrap(),
+        };
+        let hash = *blake3::hash(&archive).as_bytes();
+        assert_eq!(Some(hash), agreed.archive, "the counters of {root} for {cycle} are other bytes than they were");
+        self.archives.insert(hash, archive);
+        self.compare(agreed, bodies);
+    }
+
+    /// Checks that the bodies are those that the log agreed on.
+    fn compare(&mut self, agreed: &BilledRoot, bodies: Vec<BillBody>) {
+        let (root, cycle) = (&agreed.root, agreed.cycle);
+        let hashes: Vec<Hash> = bodies.iter().map(|body| body_hash(&encode(body))).collect();
+        let told: Vec<Hash> = agreed.bills.iter().map(|bill| bill.body_hash).collect();
+        assert_eq!(hashes, told, "the bills of {root} for {cycle} are other bytes than they were");
+        self.billed.extend(&hashes);
+        self.bodies.extend(hashes.into_iter().zip(bodies));
+    }
+}
+
+/// The log of a history as text.
+fn written() -> String {
+    let mut text = format!("machine {MACHINE_VERSION}\ncatalogue {}\n", priced());
+    let blobs = shelf(&[priced()]);
+    for shard in history() {
+        let id = shard.state.shard();
+        let mut replay = Replay::new(id.0, &blobs);
+        text.push_str(&format!("shard {id}\n"));
+        for entry in &shard.log {
+            replay.entry(entry);
+            let bytes: String = entry.iter().map(|byte| format!("{byte:02x}")).collect();
+            text.push_str(&format!("entry {bytes}\n"));
+            replay.billed.iter().for_each(|hash| text.push_str(&format!("bill {}\n", hex(hash))));
+        }
+        text.push_str(&format!("state {}\n", hex(&replay.state.hash())));
+    }
+    text
+}
+
+fn shelf(documents: &[serde_json::Value]) -> Shelf {
+    let compiled = documents.iter().map(|document| {
+        let catalogue = Catalogue::compile(&serde_json::from_value(document.clone()).unwrap()).unwrap();
+        (catalogue.hash, Arc::new(catalogue))
+    });
+    Shelf(compiled.collect())
+}
+
+fn unhex(text: &str) -> Vec<u8> {
+    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
+}
+
+/// The word for each command; a new one has to be in the newest log.
+fn kind(command: &Command) -> &'static str {
+    match command {
+        Command::Genesis { .. } => "genesis",
+        Command::OpenProducer { .. } => "open-producer",
+        Command::FenceProducer { .. } => "fence-producer",
+        Command::PutHierarchy { .. } => "put-hierarchy",
+        Command::PutDirectory { .. } => "put-directory",
+        Command::PutContract { .. } => "put-contract",
+        Command::AmendContract { .. } => "amend-contract",
+        Command::Books(_) => "books",
+        Command::ActivateCatalogue { .. } => "activate-catalogue",
+        Command::HoldCatalogue { .. } => "hold-catalogue",
+        Command::Cut { .. } => "cut",
+        Command::StartBillingRun { .. } => "claim",
+        Command::Billed { .. } => "billed",
+        Command::FreezeSlots { .. } => "freeze-slots",
+        Command::ImportSlots { .. } => "stage-slots",
+        Command::VerifySlots { .. } => "manifest-slots",
+        Command::FinishMigration { .. } => "settle-slots",
+        Command::TransferAccount { .. } => "move-account",
+        Command::HandOverLevels { .. } => "hand-over-levels",
+        Command::ForgetLevelRecords { .. } => "forget-level-records",
+        Command::StoreCycle { .. } => "store-cycle",
+        Command::RecallCycle { .. } => "recall-cycle",
+        Command::Enrol(_) => "enrol",
+        Command::CutPlain { .. } => "cut-plain",
+        Command::BilledPlain { .. } => "billed-plain",
+        Command::Tick => "tick",
+        Command::Digest => "digest",
+        Command::UpgradeStateMachine { .. } => "raise",
+    }
+}
+
+/// All of them.
+const KINDS: usize = 28;
+
+#[test]
+fn golden_logs_give_the_same_bytes() {
+    if std::env::var("RECKONER_GOLDEN").as_deref() == Ok("write") {
+        let path = path(MACHINE_VERSION);
+        let known = std::fs::read_to_string(&path).unwrap_or_default();
+        assert!(known.is_empty(), "{path} is there: what a version did is not rewritten, raise MACHINE_VERSION");
+        std::fs::write(&path, written()).unwrap();
+        return;
+    }
+
+    // The log of every version must replay to its recorded bills and states.
+    for version in 1..=MACHINE_VERSION {
+        let text = std::fs::read_to_string(path(version)).expect("every version has its log");
+        let mut kinds = BTreeSet::new();
+        let mut documents = Vec::new();
+        let mut replay: Option<Replay> = None;
+        let (mut states, mut bills) = (0, 0);
+        for (at, line) in text.lines().enumerate() {
+            let (word, rest) = line.split_once(' ').unwrap();
+            match word {
+                "machine" => assert_eq!(rest, version.to_string()),
+                "catalogue" => documents.push(serde_json::from_str(rest).unwrap()),
+                "shard" => replay = Some(Replay::new(rest.parse().unwrap(), &shelf(&documents))),
+                "entry" => {
+                    let bytes = unhex(rest);
+                    if let Entry::Commands { commands, .. } = decode_entry(&bytes).unwrap() {
+                        kinds.extend(commands.iter().map(kind));
+                    }
+                    replay.as_mut().unwrap().entry(&bytes);
+                }
+                "bill" => {
+                    let billed = &mut replay.as_mut().unwrap().billed;
+                    assert_eq!(hex(&billed.remove(0)), rest, "version {version}, line {}", at + 1);
+                    bills += 1;
+                }
+                "state" => {
+                    let hash = hex(&replay.as_mut().unwrap().state.hash());
+                    assert_eq!(hash, rest, "version {version}, line {}: the same log gives another state", at + 1);
+                    states += 1;
+                }
+                other => panic!("line {} begins with {other}", at + 1),
+            }
+        }
+
+        // The log must not be trivial, and the newest must hold every kind of command.
+        assert!(states == 2 && bills >= 4, "{states} states, {bills} bills");
+        if version == MACHINE_VERSION {
+            assert_eq!(kinds.len(), KINDS, "the log of version {version} has only {kinds:?}");
+        }
+    }
+}
+
+#[test]
+fn versions_rise_by_an_entry_and_are_not_guessed_at() {
+    let mut shard = TestShard::acme();
+    let raise =
+        |version| super::codec::encode_commands(time("2024-09-10"), 1, &[Command::UpgradeStateMachine { version }]);
+    let before = shard.state.hash();
+    let index = shard.index + 1;
+    let halt = shard.state.apply(index, &raise(MACHINE_VERSION + 1), &shard.blobs).unwrap_err();
+    let known = MACHINE_VERSION;
+    assert_eq!(halt, Halt::NewerMachine { index, version: known + 1, known });
+    assert_eq!(shard.state.hash(), before, "nothing was done");
+    // As a newer program would.
+    let mut newer = State::new(ShardId(1)).supporting(MACHINE_VERSION + 1);
+    shard.log.iter().zip(1..).for_each(|(entry, index)| drop(newer.apply(index, entry, &shard.blobs).unwrap()));
+    assert_eq!((newer.hash(), newer.machine()), (before, MACHINE_VERSION));
+    newer.apply(index, &raise(MACHINE_VERSION + 1), &shard.blobs).unwrap();
+    assert_eq!(newer.machine(), MACHINE_VERSION + 1);
+    newer.apply(index + 1, &raise(MACHINE_VERSION), &shard.blobs).unwrap();
+    assert_eq!(newer.machine(), MACHINE_VERSION + 1, "versions only rise");
+    let mut parts = Vec::new();
+    newer.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
+    let refused = State::restore(parts.clone()).unwrap_err().to_string();
+    let expected = format!("follows version {} of the machine, this program knows up to {known}", known + 1);
+    assert!(refused.contains(&expected), "{refused}");
+    let mut again = State::restore_supporting(MACHINE_VERSION + 1, parts).unwrap();
+    assert_eq!(again.hash(), newer.hash());
+    // What is cut now is billed by the version of now, and says so.
+    let root = account("acme");
+    let source = again.view().fold_source(&root, cycle("2024-09"), &shard.blobs).unwrap();
+    assert_eq!(source.machine, MACHINE_VERSION + 1);
+    let bodies = source.bills(&[]).unwrap();
+    assert!(bodies.iter().all(|body| body.machine == MACHINE_VERSION + 1));
+    let decoded = bodies.iter().map(|body| decode(&encode(body)).unwrap());
+    assert_eq!(decoded.collect::<Vec<_>>(), bodies);
+}

@@ -1,0 +1,16 @@
+//! The stored bytes of log entries, outcomes and snapshots.
+
+pub mod codec;
+pub mod snapshot;
+pub(super) mod snapshot_cycles;
+pub(super) mod snapshot_rows;
+pub(super) mod snapshot_slot;
+pub mod wire;
+pub(super) mod wire_moves;
+pub mod wire_pages;
+pub mod wire_plain;
+pub mod wire_state;
+pub(super) mod wire_values;
+
+#[cfg(test)]
+mod golden_test;

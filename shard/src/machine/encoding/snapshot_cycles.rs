@@ -1,0 +1,252 @@
+//! A hierarchy's cycles <-> snapshot, and what their billing runs froze.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::wire;
+use super::wire_state;
+use super::wire_values::{
+    account, cause_from_wire, cause_to_wire, cycle, hash, issued_from_wire, issued_to_wire, money_to_wire,
+    posting_from_wire, posting_to_wire, some_hash, text,
+};
+use crate::base::id::AccountId;
+use crate::base::money::Money;
+use crate::base::time::Timestamp;
+use crate::billing::body::bill::FIRST_MACHINE;
+use crate::billing::invoicing::cycle::{
+    BillingRun, CarryForward, Chain, CutCycle, Cycles, Inputs, IssuedBill, LadderPostings, Late, OffCycleBills, Phase,
+    ScheduleProgress, Unbillable,
+};
+use crate::contract::balance::BalanceKey;
+use crate::machine::state::{FrozenCounters, SlotData};
+
+pub(in crate::machine) fn cycles_to_wire(cycles: &Cycles) -> wire_state::Cycles {
+    let cut = |cut: &CutCycle| {
+        let (bills, archive) = match &cut.phase {
+            Phase::Closing => (Vec::new(), Vec::new()),
+            Phase::Issued { bills, archive } => (bills.iter().map(issued_to_wire).collect(), archive.to_vec()),
+        };
+        wire_state::CutCycle {
+            cycle: cut.cycle.ordinal(),
+            index: cut.index,
+            at: cut.at.0,
+            ended_grace: cut.ended_grace,
+            inputs: Some(inputs_to_wire(&cut.inputs)),
+            postings: cut.postings.iter().map(posting_to_wire).collect(),
+            bills,
+            archive,
+            late_archives: cut.late_archives.iter().map(|hash| hash.to_vec()).collect(),
+        }
+    };
+    let chain = |(payer, chain): (&AccountId, &Chain)| wire::Bill {
+        payer: payer.to_string(),
+        number: chain.count,
+        hash: chain.last.to_vec(),
+        ..wire::Bill::default()
+    };
+
+    wire_state::Cycles {
+        first: cycles.first.ordinal(),
+        open: cycles.open.ordinal(),
+        carried: cycles.carried.as_deref().map(carried_to_wire),
+        is_recalled: cycles.is_recalled,
+        cut: cycles.cut.iter().map(cut).collect(),
+        chains: cycles.chains.iter().map(chain).collect(),
+        balances: cycles.balances.iter().map(balance_to_wire).collect(),
+        run: cycles.run.as_ref().map(run_to_wire),
+        off_cycle: cycles.off_cycle.iter().map(off_cycle_to_wire).collect(),
+        late: cycles
+            .late
+            .iter()
+            .map(|(cycle, late)| wire_state::LateUsage { cycle: cycle.ordinal(), records: late.records, due: late.due })
+            .collect(),
+        schedule: Some(wire_state::ScheduleProgress {
+            day: cycles.schedule.day.into(),
+            purchases_version: cycles.schedule.purchases.map(|(version, _)| version),
+            purchases_day: cycles.schedule.purchases.map_or(0, |(_, day)| day),
+            shortfall: cycles.schedule.shortfall.map(|cycle| cycle.ordinal()),
+        }),
+        unbillable: cycles
+            .unbillable
+            .iter()
+            .map(|(cycle, own)| wire_state::Unbillable {
+                cycle: cycle.ordinal(),
+                reason: own.reason.clone(),
+                retry_at: own.retry_at.0,
+            })
+            .collect(),
+    }
+}
+
+fn balance_to_wire((key, amount): (&BalanceKey, &Money)) -> wire::Posting {
+    wire::Posting { balance: key.to_string(), amount: money_to_wire(*amount) }
+}
+
+fn balances_from_wire(balances: &[wire::Posting]) -> Result<BTreeMap<BalanceKey, Money>, String> {
+    balances.iter().map(|own| posting_from_wire(own).map(|own| (own.balance, own.amount))).collect()
+}
+
+fn carried_to_wire(carried: &CarryForward) -> wire_state::CarryForward {
+    let of_cycle = |own: &LadderPostings| wire_state::LadderPostings {
+        cycle: own.cycle.ordinal(),
+        inputs: Some(inputs_to_wire(&own.inputs)),
+        postings: own.postings.iter().map(posting_to_wire).collect(),
+    };
+    wire_state::CarryForward {
+        until: carried.until.ordinal(),
+        latest: carried.latest.to_vec(),
+        balances: carried.balances.iter().map(balance_to_wire).collect(),
+        ladder_postings: carried.ladder_postings.iter().map(of_cycle).collect(),
+        posted_at: carried.posted_at.map(|at| at.0),
+    }
+}
+
+fn carried_from_wire(carried: &wire_state::CarryForward) -> Result<Arc<CarryForward>, String> {
+    let of_cycle = |own: &wire_state::LadderPostings| {
+        Ok(LadderPostings {
+            cycle: cycle(own.cycle)?,
+            inputs: Arc::new(inputs_from_wire(own.inputs.as_ref())?),
+            postings: own.postings.iter().map(posting_from_wire).collect::<Result<_, _>>()?,
+        })
+    };
+    Ok(Arc::new(CarryForward {
+        until: cycle(carried.until)?,
+        latest: hash(&carried.latest)?,
+        balances: balances_from_wire(&carried.balances)?,
+        ladder_postings: carried.ladder_postings.iter().map(of_cycle).collect::<Result<_, String>>()?,
+        posted_at: carried.posted_at.map(Timestamp),
+    }))
+}
+
+fn inputs_to_wire(inputs: &Inputs) -> wire::Inputs {
+    let contract = inputs.contract.as_ref();
+    wire::Inputs {
+        catalogue_version: inputs.catalogue_version,
+        catalogue_hash: inputs.catalogue_hash.to_vec(),
+        contract_version: contract.map_or(0, |(version, _)| *version),
+        contract_hash: contract.map_or(Vec::new(), |(_, hash)| hash.to_vec()),
+        // None was written before there was a second.
+        machine: if inputs.machine == FIRST_MACHINE { 0 } else { inputs.machine },
+    }
+}
+
+fn inputs_from_wire(inputs: Option<&wire::Inputs>) -> Result<Inputs, String> {
+    let inputs = inputs.ok_or("a cycle has no versions that it is billed with")?;
+    let contract = match inputs.contract_version {
+        0 => None,
+        version => Some((version, hash(&inputs.contract_hash)?)),
+    };
+    let (catalogue_version, catalogue_hash) = (inputs.catalogue_version, hash(&inputs.catalogue_hash)?);
+    let machine = inputs.machine.max(FIRST_MACHINE);
+    Ok(Inputs { catalogue_version, catalogue_hash, contract, machine })
+}
+
+fn run_to_wire(run: &BillingRun) -> wire_state::BillingRun {
+    wire_state::BillingRun {
+        cycle: run.cycle.ordinal(),
+        index: run.index,
+        at: run.at.0,
+        interim: run.interim,
+        inputs: Some(inputs_to_wire(&run.inputs)),
+        cause: Some(cause_to_wire(&run.cause)),
+        ..wire_state::BillingRun::default()
+    }
+}
+
+fn off_cycle_to_wire(own_run: &OffCycleBills) -> wire_state::BillingRun {
+    wire_state::BillingRun {
+        bills: own_run.bills.iter().map(issued_to_wire).collect(),
+        postings: own_run.postings.iter().map(posting_to_wire).collect(),
+        archive: own_run.archive.map_or(Vec::new(), |hash| hash.to_vec()),
+        ..run_to_wire(&own_run.run)
+    }
+}
+
+fn run_from_wire(run: &wire_state::BillingRun) -> Result<BillingRun, String> {
+    Ok(BillingRun {
+        cycle: cycle(run.cycle)?,
+        index: run.index,
+        at: Timestamp(run.at),
+        interim: run.interim,
+        cause: cause_from_wire(run.cause.as_ref().ok_or("a billing run has no cause")?)?,
+        inputs: inputs_from_wire(run.inputs.as_ref())?,
+    })
+}
+
+fn off_cycle_from_wire(own_run: &wire_state::BillingRun) -> Result<OffCycleBills, String> {
+    Ok(OffCycleBills {
+        run: run_from_wire(own_run)?,
+        bills: own_run.bills.iter().map(issued_from_wire).collect::<Result<_, _>>()?,
+        postings: own_run.postings.iter().map(posting_from_wire).collect::<Result<_, _>>()?,
+        archive: some_hash(&own_run.archive)?,
+    })
+}
+
+pub(in crate::machine) fn cycles_from_wire(cycles: &wire_state::Cycles) -> Result<Cycles, String> {
+    let mut restored = Cycles::new(cycle(cycles.first)?);
+    restored.open = cycle(cycles.open)?;
+    restored.carried = cycles.carried.as_ref().map(carried_from_wire).transpose()?;
+    restored.is_recalled = cycles.is_recalled;
+
+    // Chains come first, so that bills can share their payers' names.
+    for chain in &cycles.chains {
+        restored.chains.insert(account(&chain.payer)?, Chain { count: chain.number, last: hash(&chain.hash)? });
+    }
+    for cut in &cycles.cut {
+        let phase = match some_hash(&cut.archive)? {
+            None => Phase::Closing,
+            Some(archive) => {
+                let issued = |bill| {
+                    let bill = issued_from_wire(bill)?;
+                    Ok::<_, String>(IssuedBill { payer: restored.shared_name(&bill.payer), ..bill })
+                };
+                let mut bills: Vec<_> = cut.bills.iter().map(issued).collect::<Result<_, _>>()?;
+                bills.shrink_to_fit();
+                Phase::Issued { bills, archive }
+            }
+        };
+        restored.append(CutCycle {
+            cycle: cycle(cut.cycle)?,
+            index: cut.index,
+            at: Timestamp(cut.at),
+            ended_grace: cut.ended_grace,
+            inputs: Arc::new(inputs_from_wire(cut.inputs.as_ref())?),
+            postings: cut.postings.iter().map(posting_from_wire).collect::<Result<_, _>>()?,
+            phase,
+            late_archives: cut.late_archives.iter().map(|own| hash(own)).collect::<Result<_, _>>()?,
+        });
+    }
+
+    restored.balances = balances_from_wire(&cycles.balances)?;
+    restored.run = cycles.run.as_ref().map(run_from_wire).transpose()?;
+    restored.off_cycle = cycles.off_cycle.iter().map(off_cycle_from_wire).collect::<Result<_, _>>()?;
+    for late in &cycles.late {
+        restored.late.insert(cycle(late.cycle)?, Late { records: late.records, due: late.due });
+    }
+    for own in &cycles.unbillable {
+        let (reason, retry_at) = (own.reason.clone(), Timestamp(own.retry_at));
+        restored.unbillable.insert(cycle(own.cycle)?, Unbillable { reason, retry_at });
+    }
+    if let Some(schedule) = &cycles.schedule {
+        restored.schedule = ScheduleProgress {
+            day: u8::try_from(schedule.day).map_err(text)?,
+            purchases: schedule.purchases_version.map(|version| (version, schedule.purchases_day)),
+            shortfall: schedule.shortfall.map(cycle).transpose()?,
+        };
+    }
+    Ok(restored)
+}
+
+/// Every root with a billing run has its series here, if there are any.
+pub(super) fn restore_frozen(
+    data: &SlotData,
+    series: Vec<wire_state::FrozenSeries>,
+) -> Result<BTreeMap<u32, FrozenCounters>, String> {
+    let with_run = data.roots.exceptions().filter(|(_, row)| row.cycles.run.is_some());
+    let mut frozen: BTreeMap<u32, Vec<_>> = with_run.map(|(number, _)| (number, Vec::new())).collect();
+    for own in series {
+        let of_root = frozen.get_mut(&own.root).ok_or("counters are frozen without a billing run")?;
+        of_root.push(own.series.ok_or("a frozen series is empty")?);
+    }
+    Ok(frozen.into_iter().map(|(number, series)| (number, FrozenCounters::Packed(Arc::new(series)))).collect())
+}

@@ -1,0 +1,384 @@
+//! The rows of a snapshot: series, cells, kept entries, meters, producers and hierarchies <-> their messages.
+
+use std::sync::Arc;
+
+use prost::Message;
+
+use super::snapshot_cycles::{cycles_from_wire, cycles_to_wire};
+use super::wire_state;
+use super::wire_values::{
+    account, cycle, hash, money_from_wire, money_to_wire, period_from_wire, period_to_wire, text,
+};
+use crate::account::document::{Close, Grace, Interim};
+use crate::account::parts::{AccountParts, Parts, TermParts};
+use crate::account::tree::Hierarchy;
+use crate::base::calendar::{Calendar, ZoneOffsetDocument};
+use crate::base::formats;
+use crate::base::id::{CatalogueName, Currency, GroupName, MeterId};
+use crate::billing::invoicing::cycle::Cycles;
+use crate::machine::state::{AutomaticBills, ContractVersion, MeterRow, RootRow};
+use crate::pricing::aggregation::AGGREGATIONS;
+use crate::pricing::document::{Bucket, LevelDocument, LevelRecords, LevelWeigh};
+use crate::pricing::document_record::EachRecord;
+use crate::usage::counter::SideCell;
+use crate::usage::deduplication::Producer;
+use crate::usage::numbers::{NumberRange, Numbers};
+use crate::usage::observation::{Observation, ObservationKey};
+use crate::usage::series::{Dimensions, NONE};
+
+/// First byte of a part.
+pub const FORMAT: u8 = formats::SNAPSHOT_PART.newest as u8;
+
+pub(in crate::machine) fn dimensions_to_wire(dimensions: &Dimensions) -> wire_state::Dimensions {
+    wire_state::Dimensions {
+        service: dimensions.service.clone(),
+        usage_type: dimensions.usage_type.clone(),
+        operation: dimensions.operation.clone(),
+        region: dimensions.region.clone(),
+        attributes: dimensions.attributes.iter().flat_map(|(key, value)| [key.clone(), value.clone()]).collect(),
+    }
+}
+
+pub(in crate::machine) fn dimensions_from_wire(dimensions: &wire_state::Dimensions) -> Dimensions {
+    Dimensions {
+        service: dimensions.service.clone(),
+        usage_type: dimensions.usage_type.clone(),
+        operation: dimensions.operation.clone(),
+        region: dimensions.region.clone(),
+        attributes: dimensions.attributes.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect(),
+    }
+}
+
+pub(in crate::machine) fn cell_to_wire(bucket: Option<u16>, cell: &SideCell) -> wire_state::CounterCell {
+    let value = ((cell.value << 1) ^ (cell.value >> 127)) as u128;
+    wire_state::CounterCell {
+        bucket: bucket.map_or(0, |bucket| u32::from(bucket) + 1),
+        low: value as u64,
+        high: (value >> 64) as u64,
+        records: cell.records,
+        number: 0,
+        cycle: 0,
+    }
+}
+
+pub(in crate::machine) fn cell_from_wire(cell: &wire_state::CounterCell) -> Result<(Option<u16>, SideCell), String> {
+    let bucket = match cell.bucket {
+        0 => None,
+        bucket => Some(u16::try_from(bucket - 1).map_err(|_| "a bucket is out of range")?),
+    };
+    let value = crate::usage::segment::signed(u128::from(cell.low) | u128::from(cell.high) << 64);
+    Ok((bucket, SideCell { value, records: cell.records }))
+}
+
+pub(in crate::machine) fn observation_to_wire(
+    key: &ObservationKey,
+    observation: &Observation,
+) -> wire_state::Observation {
+    let wide = |value: i128| ((value << 1) ^ (value >> 127)) as u128;
+    let (at, value) = (wide(key.at), wide(observation.value));
+    wire_state::Observation {
+        number: key.number,
+        cycle: key.cycle,
+        at_low: at as u64,
+        at_high: (at >> 64) as u64,
+        value_low: value as u64,
+        value_high: (value >> 64) as u64,
+        end: observation.end,
+        id: observation.id.to_vec(),
+        more: observation
+            .more
+            .iter()
+            .map(|(id, value)| {
+                let value = wide(*value);
+                let (value_low, value_high) = (value as u64, (value >> 64) as u64);
+                wire_state::Observation { value_low, value_high, id: id.to_vec(), ..wire_state::Observation::default() }
+            })
+            .collect(),
+    }
+}
+
+pub(in crate::machine) fn observation_from_wire(
+    observation: &wire_state::Observation,
+) -> (ObservationKey, Observation) {
+    let wide = |low: u64, high: u64| crate::usage::segment::signed(u128::from(low) | u128::from(high) << 64);
+    let key = ObservationKey {
+        number: observation.number,
+        cycle: observation.cycle,
+        at: wide(observation.at_low, observation.at_high),
+    };
+    let value = wide(observation.value_low, observation.value_high);
+    let more = observation.more.iter().map(|more| (more.id.as_slice().into(), wide(more.value_low, more.value_high)));
+    (key, Observation { value, end: observation.end, id: observation.id.as_slice().into(), more: more.collect() })
+}
+
+pub(super) fn meter_to_wire(meter: &MeterRow) -> wire_state::Meter {
+    let rules = meter.each_record.iter();
+    let numbers = rules.flat_map(|own| [own.minimum, own.step].into_iter().chain(own.sizes.iter().map(|size| size.1)));
+    wire_state::Meter {
+        catalogue: meter.catalogue.into(),
+        id: meter.id.to_string(),
+        scale: meter.scale,
+        bucket: match meter.bucket {
+            Bucket::Month => 0,
+            Bucket::Day => 1,
+            Bucket::Hour => 2,
+            Bucket::FiveMinutes => 3,
+        },
+        aggregation: meter.aggregation as u32,
+        since: meter.since,
+        ceiling: meter.ceiling.to_le_bytes().to_vec(),
+        level: u32::from(meter.level.records == LevelRecords::Change)
+            | u32::from(meter.level.weigh == LevelWeigh::Day) << 1
+            | u32::from(meter.level.carry) << 2
+            | u32::from(meter.level.takes_shares()) << 3,
+        records: u32::from(meter.of_amount)
+            | u32::from(meter.keeps_records) << 1
+            | u32::from(meter.spreads) << 2
+            | u32::from(meter.is_signed) << 3,
+        each_record: numbers.map(|number| number.to_le_bytes().to_vec()).collect(),
+        sizes: meter.each_record.iter().flat_map(|own| &own.sizes).map(|(name, _)| name.to_string()).collect(),
+    }
+}
+
+pub(super) fn meter_from_wire(meter: &wire_state::Meter) -> Result<MeterRow, String> {
+    let ceiling = meter.ceiling.as_slice().try_into().map_err(|_| "a ceiling has not 16 bytes")?;
+    Ok(MeterRow {
+        catalogue: meter.catalogue as u16,
+        id: MeterId::new(&meter.id).map_err(text)?,
+        scale: Some(meter.scale).filter(|scale| *scale <= crate::base::money::SCALE).ok_or("a scale is above 12")?,
+        bucket: match meter.bucket {
+            0 => Bucket::Month,
+            1 => Bucket::Day,
+            2 => Bucket::Hour,
+            3 => Bucket::FiveMinutes,
+            bucket => return Err(format!("bucket {bucket} is unknown")),
+        },
+        aggregation: match AGGREGATIONS.get(meter.aggregation as usize) {
+            Some(rules) => rules.aggregation,
+            None => return Err(format!("aggregation {} is unknown", meter.aggregation)),
+        },
+        level: LevelDocument {
+            records: match meter.level {
+                level if level & 8 != 0 => LevelRecords::Share,
+                level if level & 1 != 0 => LevelRecords::Change,
+                _ => LevelRecords::Level,
+            },
+            weigh: if meter.level & 2 != 0 { LevelWeigh::Day } else { LevelWeigh::Time },
+            carry: meter.level & 4 != 0,
+        },
+        of_amount: meter.records & 1 != 0,
+        keeps_records: meter.records & 2 != 0,
+        spreads: meter.records & 4 != 0,
+        each_record: each_record_from_wire(meter)?.map(Arc::new),
+        is_signed: meter.records & 8 != 0,
+        since: meter.since,
+        ceiling: i128::from_le_bytes(ceiling),
+    })
+}
+
+fn each_record_from_wire(meter: &wire_state::Meter) -> Result<Option<EachRecord>, String> {
+    let numbers = meter.each_record.iter().map(|bytes| bytes.as_slice().try_into().map(i128::from_le_bytes));
+    let numbers: Vec<i128> = numbers.collect::<Result<_, _>>().map_err(text)?;
+    let [minimum, step, ref bounds @ ..] = numbers[..] else { return Ok(None) };
+    let sizes = meter.sizes.iter().map(|name| name.as_str().into()).zip(bounds.iter().copied()).collect();
+    Ok(Some(EachRecord { minimum, step, sizes }))
+}
+
+fn calendar_to_wire(calendar: &Calendar) -> Vec<u8> {
+    let json = || serde_json::to_vec(&(calendar.day(), calendar.zone(), calendar.listed())).expect("these serialize");
+    if calendar.is_default() { Vec::new() } else { json() }
+}
+
+fn calendar_from_wire(json: &[u8]) -> Result<Calendar, String> {
+    if json.is_empty() {
+        return Ok(Calendar::default());
+    }
+    let (day, zone, listed): (u8, Option<String>, Vec<ZoneOffsetDocument>) =
+        serde_json::from_slice(json).map_err(text)?;
+    Calendar::new(Some(day), zone.as_deref(), &listed)
+}
+
+pub(super) fn producer_to_wire(producer: &Producer) -> wire_state::Producer {
+    let mut before = 0;
+    let mut less = |number: u64| number.wrapping_sub(std::mem::replace(&mut before, number));
+    let contents = producer.contents.iter().flat_map(|contents| contents.iter());
+    wire_state::Producer {
+        name: producer.name.to_string(),
+        numbers: producer.numbers.iter().flat_map(|range| [less(range.first), less(range.last)]).collect(),
+        members: producer.numbers.iter().flat_map(|range| [range.fewest, range.most]).collect(),
+        cycle: producer.cycle,
+        contents: contents.flat_map(|(number, hash)| [*number, u64::from(*hash)]).collect(),
+    }
+}
+
+pub(super) fn producer_from_wire(producer: &wire_state::Producer) -> Producer {
+    let mut before = 0_u64;
+    let mut plus = |distance: u64| {
+        before = before.wrapping_add(distance);
+        before
+    };
+    let ranges = producer.numbers.chunks_exact(2).zip(producer.members.chunks_exact(2));
+    let ranges = ranges.map(|(numbers, members)| NumberRange {
+        first: plus(numbers[0]),
+        last: plus(numbers[1]),
+        fewest: members[0],
+        most: members[1],
+    });
+    let mut numbers = Numbers::default();
+    numbers.restore(ranges.collect());
+    let contents: Vec<(u64, u32)> = producer.contents.chunks_exact(2).map(|pair| (pair[0], pair[1] as u32)).collect();
+    let contents = Some(contents).filter(|contents| !contents.is_empty()).map(Arc::new);
+    Producer { name: producer.name.as_str().into(), numbers, cycle: producer.cycle, contents }
+}
+
+pub(super) fn root_to_wire(row: &RootRow) -> wire_state::Root {
+    wire_state::Root {
+        hierarchy: Some(hierarchy_to_wire(row.hierarchy.parts())),
+        document: row.document.to_vec(),
+        catalogue: row.catalogue.into(),
+        contracts: row
+            .contracts
+            .iter()
+            .map(|contract| wire_state::Contract {
+                version: contract.version,
+                hash: contract.hash.to_vec(),
+                effective: contract.effective.ordinal(),
+                until: contract.until.map(|until| until.ordinal()),
+                document: contract.document.to_vec(),
+                stages: contract.stages,
+                automatic: u32::from(contract.automatic.purchases) | u32::from(contract.automatic.shortfalls) << 1,
+            })
+            .collect(),
+        cycles: Some(cycles_to_wire(&row.cycles)),
+        jobs: row.jobs.iter().map(|job| job.to_vec()).collect(),
+        halted: row.halted,
+        plain_cycles: row.plain_until.ordinal() - row.hierarchy.first.ordinal(),
+    }
+}
+
+pub(super) fn root_from_wire(root: &wire_state::Root) -> Result<RootRow, String> {
+    let hierarchy = hierarchy_from_wire(root.hierarchy.as_ref().ok_or("a root has no hierarchy")?)?;
+    let contract = |contract: &wire_state::Contract| {
+        Ok::<_, String>(ContractVersion {
+            version: contract.version,
+            hash: hash(&contract.hash)?,
+            effective: cycle(contract.effective)?,
+            until: contract.until.map(cycle).transpose()?,
+            document: contract.document.as_slice().into(),
+            stages: contract.stages,
+            automatic: AutomaticBills {
+                purchases: contract.automatic & 1 != 0,
+                shortfalls: contract.automatic & 2 != 0,
+            },
+        })
+    };
+    let jobs = root.jobs.iter().map(|job| job.as_slice().try_into().map_err(|_| "a job has not 16 bytes"));
+    let cycles = cycles_from_wire(root.cycles.as_ref().ok_or("a root has no cycles")?)?;
+    let cycles = Arc::new(Cycles { calendar: hierarchy.calendar.clone(), ..cycles });
+    Ok(RootRow {
+        plain_until: cycle(hierarchy.first.ordinal().saturating_add(root.plain_cycles))?,
+        hierarchy: Arc::new(hierarchy),
+        document: hash(&root.document)?,
+        catalogue: root.catalogue as u16,
+        contracts: Arc::new(root.contracts.iter().map(contract).collect::<Result<_, _>>()?),
+        cycles,
+        jobs: Arc::new(jobs.collect::<Result<_, _>>()?),
+        series: 0,
+        newest: NONE,
+        halted: root.halted,
+    })
+}
+
+pub(super) fn hierarchy_to_wire(parts: Parts) -> wire_state::Hierarchy {
+    let terms = |terms: &[TermParts]| {
+        let term = |term: &TermParts| {
+            [term.since.ordinal(), term.payer.into(), term.group.map_or(0, |group| u32::from(group) + 1)]
+        };
+        terms.iter().flat_map(term).collect()
+    };
+    wire_state::Hierarchy {
+        root: parts.root.to_string(),
+        catalogue: parts.catalogue.to_string(),
+        currency: parts.currency.map_or(String::new(), |currency| currency.to_string()),
+        first: parts.first.ordinal(),
+        manual: parts.close == Close::Manual,
+        grace_hours: parts.grace.hours,
+        calendar: calendar_to_wire(&parts.calendar),
+        payers: parts.payers.iter().map(ToString::to_string).collect(),
+        groups: parts.groups.iter().map(ToString::to_string).collect(),
+        interim_days: parts.interim.days.iter().map(|day| u32::from(*day)).collect(),
+        interim_spend: parts.interim.spend.map_or(Vec::new(), money_to_wire),
+        accounts: parts
+            .accounts
+            .iter()
+            .map(|account| wire_state::Account {
+                id: account.id.to_string(),
+                bounded: account.periods.is_some(),
+                periods: account.periods.iter().flatten().map(period_to_wire).collect(),
+                terms: terms(&account.terms),
+            })
+            .collect(),
+    }
+}
+
+pub(super) fn hierarchy_from_wire(hierarchy: &wire_state::Hierarchy) -> Result<Hierarchy, String> {
+    let term = |term: &[u32]| {
+        let group = term[2].checked_sub(1).map(u16::try_from).transpose().map_err(text)?;
+        Ok::<_, String>(TermParts { since: cycle(term[0])?, payer: u16::try_from(term[1]).map_err(text)?, group })
+    };
+    let member = |member: &wire_state::Account| {
+        Ok::<_, String>(AccountParts {
+            id: account(&member.id)?,
+            periods: member.bounded.then(|| member.periods.iter().map(period_from_wire).collect()),
+            terms: member.terms.chunks_exact(3).map(term).collect::<Result<_, _>>()?,
+        })
+    };
+    let currency = Some(hierarchy.currency.as_str()).filter(|code| !code.is_empty());
+    let groups = hierarchy.groups.iter().map(|group| GroupName::new(group).map_err(text));
+    let parts = Parts {
+        root: account(&hierarchy.root)?,
+        catalogue: CatalogueName::new(&hierarchy.catalogue).map_err(text)?,
+        currency: currency.map(Currency::new).transpose().map_err(text)?,
+        first: cycle(hierarchy.first)?,
+        close: if hierarchy.manual { Close::Manual } else { Close::Automatic },
+        grace: Grace { hours: hierarchy.grace_hours },
+        calendar: calendar_from_wire(&hierarchy.calendar)?,
+        interim: Interim {
+            days: hierarchy
+                .interim_days
+                .iter()
+                .map(|day| u8::try_from(*day).map_err(text))
+                .collect::<Result<_, _>>()?,
+            spend: Some(&hierarchy.interim_spend)
+                .filter(|bytes| !bytes.is_empty())
+                .map(|bytes| money_from_wire(bytes))
+                .transpose()?,
+        },
+        payers: hierarchy.payers.iter().map(|payer| account(payer)).collect::<Result<_, _>>()?,
+        groups: groups.collect::<Result<_, _>>()?,
+        accounts: hierarchy.accounts.iter().map(member).collect::<Result<_, _>>()?,
+    };
+    Hierarchy::from_parts(parts).ok_or_else(|| "a hierarchy's accounts do not fit its payers and groups".to_owned())
+}
+
+/// The bytes of a part: its format and its checksum come first.
+pub(in crate::machine) fn with_checksum(message: &impl Message) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(5 + message.encoded_len());
+    bytes.extend([FORMAT, 0, 0, 0, 0]);
+    message.encode(&mut bytes).expect("a vector takes any number of bytes");
+    let sum = crc32c::crc32c(&bytes[5..]);
+    bytes[1..5].copy_from_slice(&sum.to_le_bytes());
+    bytes
+}
+
+/// A part's message, once its checksum fits.
+pub(in crate::machine) fn verified(bytes: &[u8]) -> Result<&[u8], String> {
+    let part = bytes.split_first_chunk::<5>().filter(|(head, _)| formats::SNAPSHOT_PART.reads(head[0]));
+    let Some(([_, sum @ ..], body)) = part else {
+        return Err(format!("a part of {} bytes does not begin with format {}", bytes.len(), formats::SNAPSHOT_PART));
+    };
+    if crc32c::crc32c(body).to_le_bytes() != *sum {
+        return Err("a part's checksum does not match".to_owned());
+    }
+    Ok(body)
+}

@@ -1,0 +1,295 @@
+//! Plain customers as protobuf messages, in the log, in snapshots and in pages of history, and the way between both
+//! forms. What they mean is said at the domain types.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+use prost::Message;
+
+use super::wire_values::{account, cycle, hash, slot, text};
+use crate::account::document::{Close, GRACE_HOURS_MAX, Grace};
+use crate::base::hash::Hash;
+use crate::base::id::CatalogueName;
+use crate::base::money::Money;
+use crate::base::packed::{Pack, Unpacker, hash_bytes};
+use crate::base::time::{DAY, Timestamp};
+use crate::contract::standard::StandardContract;
+use crate::machine::command::{self, Command};
+use crate::machine::plain::plain_root::{self, PlainRoot, Profiles, profile_hash};
+use crate::usage::series::NONE;
+
+#[derive(Clone, PartialEq, Message)]
+pub struct Profile {
+    #[prost(string, tag = "1")]
+    pub catalogue: String,
+    #[prost(bool, tag = "2")]
+    pub manual: bool,
+    #[prost(uint32, tag = "3")]
+    pub grace_hours: u32,
+    #[prost(bytes = "vec", optional, tag = "4")]
+    pub contract: Option<Vec<u8>>,
+    /// Not in the log.
+    #[prost(uint32, tag = "5")]
+    pub stages: u32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct Enrol {
+    #[prost(message, required, tag = "1")]
+    pub profile: Profile,
+    #[prost(uint32, tag = "2")]
+    pub first: u32,
+    #[prost(string, repeated, tag = "3")]
+    pub names: Vec<String>,
+    /// One for each name.
+    #[prost(bytes = "vec", tag = "4")]
+    pub days: Vec<u8>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct CutPlain {
+    #[prost(uint32, tag = "1")]
+    pub slot: u32,
+    #[prost(uint32, tag = "2")]
+    pub cycle: u32,
+    #[prost(bool, tag = "3")]
+    pub manual: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct BilledPlain {
+    #[prost(uint32, tag = "1")]
+    pub slot: u32,
+    #[prost(uint32, tag = "2")]
+    pub cycle: u32,
+    #[prost(uint64, tag = "3")]
+    pub cut: u64,
+    /// Packed, of each: the customer's number, the hash of the body, the payable, the hash of the archive.
+    #[prost(bytes = "vec", tag = "4")]
+    pub bills: Vec<u8>,
+}
+
+/// What packed customers name by number, in the order in which they first do.
+#[derive(Clone, PartialEq, Message)]
+pub struct SharedTerms {
+    #[prost(message, repeated, tag = "1")]
+    pub profiles: Vec<Profile>,
+    #[prost(message, repeated, tag = "2")]
+    pub cuts: Vec<PlainCut>,
+}
+
+/// What a snapshot holds of the plain customers of a slot, or a part of that.
+#[derive(Clone, PartialEq, Message)]
+pub struct PlainRoots {
+    #[prost(message, required, tag = "1")]
+    pub terms: SharedTerms,
+    /// Packed, of each: its number, then a [`PackedRoot`].
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub roots: Vec<Vec<u8>>,
+    /// Cycle and number of its bills in turn.
+    #[prost(uint64, repeated, tag = "4")]
+    pub bills: Vec<u64>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct PlainCut {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    #[prost(int64, tag = "2")]
+    pub at: i64,
+    #[prost(uint32, tag = "3")]
+    pub machine: u32,
+    #[prost(uint64, tag = "4")]
+    pub catalogue_version: u64,
+    #[prost(bytes = "vec", tag = "5")]
+    pub catalogue_hash: Vec<u8>,
+}
+
+impl Profile {
+    fn terms(&self) -> Result<(CatalogueName, Close, Grace), String> {
+        let hours = Some(self.grace_hours).filter(|hours| *hours <= GRACE_HOURS_MAX).ok_or("a grace is too long")?;
+        let close = if self.manual { Close::Manual } else { Close::Automatic };
+        Ok((CatalogueName::new(&self.catalogue).map_err(text)?, close, Grace { hours }))
+    }
+}
+
+impl Enrol {
+    pub(in crate::machine) fn of(enrolment: &command::Enrolment) -> Enrol {
+        let command::Enrolment { catalogue, close, grace, contract, first, customers } = enrolment;
+        let (catalogue, manual, contract) = (catalogue.to_string(), *close == Close::Manual, contract.clone());
+        let profile = Profile { catalogue, manual, grace_hours: grace.hours, contract, stages: 0 };
+        let (names, days) = customers.iter().map(|(name, day)| (name.to_string(), *day)).unzip();
+        Enrol { profile, first: first.ordinal(), names, days }
+    }
+
+    pub(in crate::machine) fn command(self) -> Result<Command, String> {
+        if self.names.len() != self.days.len() {
+            return Err("an enrolment has not as many days as names".to_owned());
+        }
+        let ((catalogue, close, grace), first) = (self.profile.terms()?, cycle(self.first)?);
+        let customers = self.names.iter().zip(self.days).map(|(name, day)| Ok((account(name)?, day)));
+        let (customers, contract) = (customers.collect::<Result<_, String>>()?, self.profile.contract);
+        Ok(Command::Enrol(command::Enrolment { catalogue, close, grace, contract, first, customers }))
+    }
+}
+
+impl BilledPlain {
+    pub(in crate::machine) fn of(slot: u16, cycle: u32, cut: u64, bills: &[command::PlainBill]) -> BilledPlain {
+        let mut packed = Vec::with_capacity(48 * bills.len());
+        for bill in bills {
+            packed.number(bill.number);
+            packed.bytes(hash_bytes(&bill.body));
+            packed.signed(bill.payable.0);
+            packed.bytes(hash_bytes(&bill.archive));
+        }
+        BilledPlain { slot: slot.into(), cycle, cut, bills: packed }
+    }
+
+    pub(in crate::machine) fn command(self) -> Result<Command, String> {
+        let (mut packed, mut bills) = (Unpacker(&self.bills), Vec::with_capacity(self.bills.len() / 36));
+        while !packed.is_empty() {
+            let (number, body, payable) = (packed.number()?, packed.hash()?, Money(packed.signed()?));
+            bills.push(command::PlainBill { number, body, payable, archive: packed.hash()? });
+        }
+        Ok(Command::BilledPlain { slot: slot(self.slot)?, cycle: cycle(self.cycle)?, cut: self.cut, bills })
+    }
+}
+
+/// Packs plain customers. A profile or a cut goes into the terms beside the first customer that names it.
+#[derive(Default)]
+pub(in crate::machine) struct RootPacker {
+    /// Looked up, never iterated.
+    profiles: HashMap<Hash, u32, FixedState>,
+    cuts: BTreeMap<Arc<plain_root::PlainCut>, u32>,
+    /// Of all profiles so far.
+    pub contract_bytes: usize,
+}
+
+impl RootPacker {
+    pub fn pack(&mut self, terms: &mut SharedTerms, plain: &PlainRoot, out: &mut Vec<u8>) {
+        let (own, next) = (&plain.profile, self.profiles.len() as u32);
+        let profile = *self.profiles.entry(own.hash).or_insert_with(|| {
+            let contract: Option<Vec<u8>> = own.contract.as_ref().map(|contract| contract.text().into());
+            self.contract_bytes += contract.as_ref().map_or(0, Vec::len);
+            let (catalogue, manual, stages) = (own.catalogue.to_string(), own.close == Close::Manual, own.stages);
+            terms.profiles.push(Profile { catalogue, manual, grace_hours: own.grace.hours, contract, stages });
+            next
+        });
+
+        let cut = plain.cut.as_ref().map_or(0, |own| {
+            self.cuts.get(own).copied().unwrap_or_else(|| {
+                let plain_root::PlainCut { index, at, machine, catalogue_version, catalogue_hash } = **own;
+                let catalogue_hash = catalogue_hash.to_vec();
+                terms.cuts.push(PlainCut { index, at: at.0, machine, catalogue_version, catalogue_hash });
+                self.cuts.insert(own.clone(), self.cuts.len() as u32 + 1);
+                self.cuts.len() as u32
+            })
+        });
+
+        out.bytes(plain.name.as_str().as_bytes());
+        let closed = plain.until.ordinal() - plain.first.ordinal();
+        for number in [profile, cut, plain.first.ordinal(), plain.day.into(), closed, plain.bills] {
+            out.number(number);
+        }
+        out.bytes(if plain.bills > 0 { &plain.last_bill } else { &[] });
+    }
+}
+
+/// A packed customer, read.
+pub struct PackedRoot<'a> {
+    pub name: &'a str,
+    /// Positions in the terms.
+    pub profile: usize,
+    pub cut: Option<usize>,
+    first: u32,
+    day: u8,
+    /// Cycles that are issued.
+    closed: u32,
+    pub bills: u32,
+    last_bill: Option<Hash>,
+}
+
+impl<'a> PackedRoot<'a> {
+    pub(in crate::machine) fn read(packed: &mut Unpacker<'a>) -> Result<PackedRoot<'a>, &'static str> {
+        Ok(PackedRoot {
+            name: packed.text()?,
+            profile: packed.number()?,
+            cut: packed.number::<usize>()?.checked_sub(1),
+            first: packed.number()?,
+            day: packed.number()?,
+            closed: packed.number()?,
+            bills: packed.number()?,
+            last_bill: packed.hash()?,
+        })
+    }
+
+    /// The customer without what its slot knows of it: its series, and the number of its catalogue.
+    pub(in crate::machine) fn unpack(
+        &self,
+        profile: Arc<plain_root::Profile>,
+        cut: Option<Arc<plain_root::PlainCut>>,
+    ) -> Result<PlainRoot, String> {
+        let (first, until) = (cycle(self.first)?, cycle(self.first.saturating_add(self.closed))?);
+        // Every month has 28 days, and the calendar costs more than all else here.
+        if self.day == 0 || self.day > 28 && i64::from(self.day) > (first.end().0 - first.start().0) / DAY {
+            return Err("a plain customer's dates do not fit".to_owned());
+        }
+        let (name, last_bill) = (account(self.name)?, self.last_bill.unwrap_or_default());
+        let (day, bills) = (self.day, self.bills);
+        Ok(PlainRoot { name, profile, catalogue: 0, first, day, until, cut, bills, last_bill, series: 0, newest: NONE })
+    }
+}
+
+impl SharedTerms {
+    pub(in crate::machine) fn profile(
+        &self,
+        at: usize,
+        shared: &mut Profiles,
+    ) -> Result<Arc<plain_root::Profile>, String> {
+        let own = self.profiles.get(at).ok_or("a profile is missing")?;
+        let (catalogue, close, grace) = own.terms()?;
+        let hash = profile_hash(&catalogue, (close, grace), own.contract.as_deref().unwrap_or_default(), own.stages);
+        if let Some(known) = shared.get(&hash) {
+            return Ok(known);
+        }
+        let contract = own.contract.as_deref().map(StandardContract::read).transpose().map_err(text)?;
+        Ok(shared.share(catalogue, (close, grace), contract, own.stages))
+    }
+
+    pub(in crate::machine) fn cut(&self, at: usize) -> Result<Arc<plain_root::PlainCut>, String> {
+        let own = self.cuts.get(at).ok_or("a cut is missing")?;
+        let PlainCut { index, machine, catalogue_version, .. } = *own;
+        let (at, catalogue_hash) = (Timestamp(own.at), hash(&own.catalogue_hash)?);
+        Ok(Arc::new(plain_root::PlainCut { index, at, machine, catalogue_version, catalogue_hash }))
+    }
+}
+
+impl PlainRoots {
+    /// The customers with their numbers, in order. `catalogues` are those of their slot.
+    pub(in crate::machine) fn read(
+        &self,
+        catalogues: &[CatalogueName],
+        shared: &mut Profiles,
+    ) -> Result<Vec<(u32, PlainRoot)>, String> {
+        let mut profiles = Vec::new();
+        for at in 0..self.terms.profiles.len() {
+            let profile = self.terms.profile(at, shared)?;
+            let number = catalogues.iter().position(|own| *own == profile.catalogue).ok_or("a catalogue is missing")?;
+            profiles.push((number as u16, profile));
+        }
+        let cuts = (0..self.terms.cuts.len()).map(|at| self.terms.cut(at)).collect::<Result<Vec<_>, _>>()?;
+
+        let mut roots = Vec::new();
+        for mut packed in self.roots.iter().map(|bytes| Unpacker(bytes)) {
+            while !packed.is_empty() {
+                let (number, own) = (packed.number()?, PackedRoot::read(&mut packed)?);
+                let (catalogue, profile) = profiles.get(own.profile).ok_or("a profile is missing")?.clone();
+                let cut = own.cut.map(|cut| cuts.get(cut).cloned().ok_or("a cut is missing")).transpose()?;
+                roots.push((number, PlainRoot { catalogue, ..own.unpack(profile, cut)? }));
+            }
+        }
+        Ok(roots)
+    }
+}

@@ -1,0 +1,182 @@
+//! Values that commands, outcomes and snapshots share, as they stand in messages and back.
+
+use super::wire;
+use crate::base::hash::Hash;
+use crate::base::id::{AccountId, Currency, Slot};
+use crate::base::money::Money;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, Period, Timestamp};
+use crate::billing::invoicing::cycle::{BillHash, IssuedBill, Posting};
+use crate::billing::invoicing::kind::{Cause, Refund};
+use crate::machine::command::{BilledRoot, FileProgress};
+
+pub(super) fn refusal_to_wire(refusal: &Refusal) -> wire::Refusal {
+    wire::Refusal { reason: refusal.reason.number().into(), detail: refusal.detail.clone() }
+}
+
+pub(super) fn refusal_from_wire(refusal: wire::Refusal) -> Result<Refusal, String> {
+    let reason = u8::try_from(refusal.reason).ok().and_then(Reason::from_number);
+    Ok(Refusal { reason: reason.ok_or("a refusal has no reason that this code knows")?, detail: refusal.detail })
+}
+
+pub(super) fn file_to_wire(file: &FileProgress) -> wire::FileProgress {
+    wire::FileProgress { lines: file.lines, digest: file.digest.to_vec() }
+}
+
+pub(super) fn file_from_wire(file: &wire::FileProgress) -> Result<FileProgress, String> {
+    Ok(FileProgress { lines: file.lines, digest: hash(&file.digest)? })
+}
+
+pub(super) fn period_to_wire(period: &Period) -> wire::Period {
+    wire::Period { from: period.from.0, until: period.until.0 }
+}
+
+pub(super) fn period_from_wire(period: &wire::Period) -> Period {
+    Period { from: Timestamp(period.from), until: Timestamp(period.until) }
+}
+
+pub(super) fn posting_to_wire(posting: &Posting) -> wire::Posting {
+    wire::Posting { balance: posting.balance.to_string(), amount: money_to_wire(posting.amount) }
+}
+
+pub(super) fn posting_from_wire(posting: &wire::Posting) -> Result<Posting, String> {
+    Ok(Posting { balance: posting.balance.parse().map_err(text)?, amount: money_from_wire(&posting.amount)? })
+}
+
+pub(super) fn bill_to_wire(bill: &BillHash) -> wire::Bill {
+    wire::Bill {
+        payer: bill.payer.to_string(),
+        currency: bill.currency.to_string(),
+        body_hash: bill.body_hash.to_vec(),
+        ..wire::Bill::default()
+    }
+}
+
+pub(super) fn bill_from_wire(bill: &wire::Bill) -> Result<BillHash, String> {
+    let currency = Currency::new(&bill.currency).map_err(text)?;
+    Ok(BillHash { payer: account(&bill.payer)?, currency, body_hash: hash(&bill.body_hash)? })
+}
+
+pub(super) fn issued_to_wire(bill: &IssuedBill) -> wire::Bill {
+    wire::Bill {
+        payer: bill.payer.to_string(),
+        currency: bill.currency.to_string(),
+        body_hash: bill.body_hash.to_vec(),
+        number: bill.number,
+        issued_at: bill.issued_at.0,
+        previous: bill.previous.to_vec(),
+        hash: bill.hash.to_vec(),
+    }
+}
+
+pub(super) fn issued_from_wire(bill: &wire::Bill) -> Result<IssuedBill, String> {
+    let BillHash { payer, currency, body_hash } = bill_from_wire(bill)?;
+    Ok(IssuedBill {
+        payer,
+        currency,
+        body_hash,
+        number: bill.number,
+        issued_at: Timestamp(bill.issued_at),
+        previous: hash(&bill.previous)?,
+        hash: hash(&bill.hash)?,
+    })
+}
+
+pub(super) fn billed_to_wire(billed: &BilledRoot) -> wire::BilledRoot {
+    wire::BilledRoot {
+        root: billed.root.to_string(),
+        cycle: billed.cycle.ordinal(),
+        bills: billed.bills.iter().map(bill_to_wire).collect(),
+        postings: billed.postings.iter().map(posting_to_wire).collect(),
+        run: billed.run.unwrap_or(0),
+        archive: billed.archive.map_or(Vec::new(), |hash| hash.to_vec()),
+        failure: billed.failure.clone(),
+        payables: billed.payables.iter().copied().map(money_to_wire).collect(),
+    }
+}
+
+pub(super) fn billed_from_wire(billed: &wire::BilledRoot) -> Result<BilledRoot, String> {
+    Ok(BilledRoot {
+        root: account(&billed.root)?,
+        cycle: cycle(billed.cycle)?,
+        bills: billed.bills.iter().map(bill_from_wire).collect::<Result<_, _>>()?,
+        postings: billed.postings.iter().map(posting_from_wire).collect::<Result<_, _>>()?,
+        run: Some(billed.run).filter(|index| *index > 0),
+        archive: some_hash(&billed.archive)?,
+        failure: billed.failure.clone(),
+        payables: billed.payables.iter().map(|own| money_from_wire(own)).collect::<Result<_, _>>()?,
+    })
+}
+
+pub(super) fn cause_to_wire(cause: &Cause) -> wire::Cause {
+    let kind = |kind| wire::Cause { kind, ..wire::Cause::default() };
+    match cause {
+        Cause::Asked => kind(1),
+        Cause::Late => kind(2),
+        Cause::Day(day) => wire::Cause { day: (*day).into(), ..kind(3) },
+        Cause::Spend(amount) => wire::Cause { amount: money_to_wire(*amount), ..kind(4) },
+        Cause::Purchases => kind(5),
+        Cause::Shortfall => kind(6),
+        Cause::Refund(refund) => wire::Cause {
+            amount: money_to_wire(refund.amount),
+            payer: refund.payer.to_string(),
+            number: refund.number,
+            reason: refund.reason.clone(),
+            reference: refund.reference.clone(),
+            ..kind(7)
+        },
+    }
+}
+
+pub(super) fn cause_from_wire(cause: &wire::Cause) -> Result<Cause, String> {
+    Ok(match cause.kind {
+        1 => Cause::Asked,
+        2 => Cause::Late,
+        3 => Cause::Day(u8::try_from(cause.day).map_err(text)?),
+        4 => Cause::Spend(money_from_wire(&cause.amount)?),
+        5 => Cause::Purchases,
+        6 => Cause::Shortfall,
+        7 => Cause::Refund(Refund {
+            payer: account(&cause.payer)?,
+            number: cause.number,
+            amount: money_from_wire(&cause.amount)?,
+            reason: cause.reason.clone(),
+            reference: cause.reference.clone(),
+        }),
+        kind => return Err(format!("cause {kind} is unknown")),
+    })
+}
+
+pub(super) fn money_to_wire(amount: Money) -> Vec<u8> {
+    amount.0.to_le_bytes().to_vec()
+}
+
+pub(super) fn money_from_wire(bytes: &[u8]) -> Result<Money, String> {
+    let amount = bytes.try_into().map_err(|_| format!("an amount has {} bytes, not 16", bytes.len()))?;
+    Ok(Money(i128::from_le_bytes(amount)))
+}
+
+/// Empty bytes are none.
+pub(super) fn some_hash(bytes: &[u8]) -> Result<Option<Hash>, String> {
+    Some(bytes).filter(|bytes| !bytes.is_empty()).map(hash).transpose()
+}
+
+pub(in crate::machine) fn hash(bytes: &[u8]) -> Result<Hash, String> {
+    bytes.try_into().map_err(|_| format!("a hash has {} bytes, not 32", bytes.len()))
+}
+
+pub(in crate::machine) fn cycle(ordinal: u32) -> Result<CycleId, String> {
+    CycleId::from_ordinal(ordinal).ok_or_else(|| format!("cycle {ordinal} is out of range"))
+}
+
+pub(in crate::machine) fn account(name: &str) -> Result<AccountId, String> {
+    AccountId::new(name).map_err(text)
+}
+
+pub(in crate::machine) fn slot(number: u32) -> Result<Slot, String> {
+    u16::try_from(number).map(Slot).map_err(|_| format!("slot {number} is out of range"))
+}
+
+pub(in crate::machine) fn text(error: impl std::fmt::Display) -> String {
+    error.to_string()
+}

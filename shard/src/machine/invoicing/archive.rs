@@ -1,0 +1,258 @@
+//! The counters of a billed cycle as bytes, kept beside its bills once they have left memory, and back. Where the bytes
+//! lie is the node's business.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use prost::Message;
+
+use super::fold_source::FoldCounter;
+use crate::base::formats;
+use crate::base::id::AccountId;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::CycleId;
+use crate::billing::invoicing::cycle::Status;
+use crate::machine::encoding::snapshot_rows;
+use crate::machine::encoding::wire_state;
+use crate::machine::encoding::wire_values;
+use crate::machine::query::View;
+use crate::machine::state::{RootRow, SlotData, join_of};
+use crate::pricing::catalogue::{Catalogue, MeterIndex};
+use crate::pricing::document::Aggregation;
+use crate::usage::counter::SideCell;
+use crate::usage::observation::{Entry, Join, Observation, ObservationKey, entries_of, joined};
+use crate::usage::series::SeriesKey;
+
+/// First field of an archive.
+pub const ARCHIVE_FORMAT: u32 = formats::ARCHIVE.newest;
+
+/// Number of the field `series` of [`wire_state::Archive`].
+const SERIES_TAG: u32 = 4;
+
+impl View {
+    /// The counters of a cut cycle as bytes, to be kept beside its bills; the hash is blake3 of them.
+    pub fn archive(&self, root: &AccountId, cycle: CycleId) -> Result<Vec<u8>, Refusal> {
+        match self.cycle_status(root, cycle)? {
+            Status::Closing => self.packed(root, cycle),
+            status => {
+                let detail =
+                    format!("cycle {cycle} of '{root}' is {status:?}, only one that is being billed is archived");
+                Err(Refusal::new(Reason::CycleNotOpen, detail))
+            }
+        }
+    }
+
+    /// What a cycle that is in memory counted on time so far, as an archive keeps it.
+    pub fn packed(&self, root: &AccountId, cycle: CycleId) -> Result<Vec<u8>, Refusal> {
+        let slot = self.slot_of_root(root)?;
+        let row = self.root_row(root)?;
+        let status = row.cycles.status(cycle, self.stamp);
+        if matches!(status, Status::Never | Status::Ahead | Status::Issued) {
+            let open = row.cycles.open;
+            let detail = format!("counters of cycle {cycle} of '{root}' are not in memory; {open} and the next are");
+            return Err(Refusal::new(Reason::CycleNotOpen, detail));
+        }
+        Ok(slot.archive_of(&row, cycle))
+    }
+}
+
+impl SlotData {
+    /// [`View::packed`] of a cycle that is in memory.
+    pub(in crate::machine) fn archive_of(&self, row: &RootRow, cycle: CycleId) -> Vec<u8> {
+        // The series are the last field, written one by one: all of a large customer's at once are gigabytes.
+        let mut bytes = archive(&row.hierarchy.root, cycle, Vec::new()).encode_to_vec();
+        self.on_time(row, cycle).for_each(|series| prost::encoding::message::encode(SERIES_TAG, &series, &mut bytes));
+        bytes
+    }
+
+    /// What a hierarchy's series counted in a cycle that is in memory.
+    pub(in crate::machine) fn on_time<'a>(
+        &'a self,
+        row: &RootRow,
+        cycle: CycleId,
+    ) -> impl Iterator<Item = wire_state::ArchivedSeries> + use<'a> {
+        let counted = move |number| {
+            let cells = self.counted(number, cycle.ordinal());
+            let join = self.meter_of(number).join();
+            (cells, join.map_or_else(BTreeMap::new, |join| self.observations_of(number, cycle.ordinal(), join)))
+        };
+        self.pack(self.series_of(row), counted)
+    }
+
+    /// What they counted after its cut.
+    pub(in crate::machine) fn late(&self, row: &RootRow, cycle: CycleId) -> Vec<wire_state::ArchivedSeries> {
+        self.late_of(self.series_of(row), cycle)
+    }
+
+    /// The same of some series, by their numbers.
+    pub(super) fn late_of(&self, series: Vec<u32>, cycle: CycleId) -> Vec<wire_state::ArchivedSeries> {
+        let ordinal = cycle.ordinal();
+        let counted = move |number| {
+            let cells = self.counters.late.of(number, ordinal).map(|(key, cell)| (key.bucket, cell)).collect();
+            (cells, self.late_observations_of(number, cycle))
+        };
+        self.pack(series, counted).collect()
+    }
+
+    /// What a series keeps beside a sum of a cycle after its cut. Changes of a level that is carried on are kept under
+    /// the cycle that was open when they came: they change all closed ones from their own on.
+    fn late_observations_of(&self, number: u32, cycle: CycleId) -> BTreeMap<i128, Observation> {
+        let (meter, late, ordinal) = (self.meter_of(number), &self.counters.late_observations, cycle.ordinal());
+        let join = meter.join().unwrap_or(Join::Add);
+        if !meter.is_carried() {
+            return joined(late.of(number, ordinal, ordinal), join);
+        }
+        let root = self.series.members[self.series.rows[number as usize].member as usize].root;
+        let end = self.roots[root].calendar().period(cycle).until;
+        let came_since = late.of(number, ordinal + 1, u32::MAX).into_iter();
+        joined(came_since.filter(|(key, _)| key.at < i128::from(end.0)), join)
+    }
+
+    fn pack<'a, C>(
+        &'a self,
+        series: Vec<u32>,
+        counted: C,
+    ) -> impl Iterator<Item = wire_state::ArchivedSeries> + use<'a, C>
+    where
+        C: Fn(u32) -> (Vec<(Option<u16>, SideCell)>, BTreeMap<i128, Observation>),
+    {
+        series.into_iter().filter_map(move |number| {
+            let (cells, observations) = counted(number);
+            let key = (!(cells.is_empty() && observations.is_empty())).then(|| self.series.key_of(number))?;
+            Some(pack(&key, self.meter_of(number).id.as_str(), &cells, &observations))
+        })
+    }
+}
+
+/// Bytes of series, sorted by account, then dimensions.
+pub(in crate::machine) fn archive(
+    root: &AccountId,
+    cycle: CycleId,
+    series: Vec<wire_state::ArchivedSeries>,
+) -> wire_state::Archive {
+    wire_state::Archive { format: ARCHIVE_FORMAT, root: root.to_string(), cycle: cycle.ordinal(), series }
+}
+
+/// A series that has nothing but the sum and the records of a month.
+pub(in crate::machine) fn month_series(
+    key: &SeriesKey,
+    meter: &str,
+    (value, records): (i128, u64),
+) -> wire_state::ArchivedSeries {
+    pack(key, meter, &[(None, SideCell { value, records })], &BTreeMap::new())
+}
+
+fn pack(
+    key: &SeriesKey,
+    meter: &str,
+    cells: &[(Option<u16>, SideCell)],
+    observations: &BTreeMap<i128, Observation>,
+) -> wire_state::ArchivedSeries {
+    let of = |at: &i128| ObservationKey { number: 0, cycle: 0, at: *at };
+    wire_state::ArchivedSeries {
+        account: key.account.to_string(),
+        dimensions: Some(snapshot_rows::dimensions_to_wire(&key.dimensions)),
+        meter: meter.to_owned(),
+        cells: cells.iter().map(|(bucket, cell)| snapshot_rows::cell_to_wire(*bucket, cell)).collect(),
+        observations: observations
+            .iter()
+            .map(|(at, observation)| snapshot_rows::observation_to_wire(&of(at), observation))
+            .collect(),
+    }
+}
+
+/// A series of an archive.
+struct ArchivedCounters {
+    key: SeriesKey,
+    meter: MeterIndex,
+    cells: BTreeMap<Option<u16>, SideCell>,
+    observations: BTreeMap<i128, Observation>,
+    join: Join,
+}
+
+fn unpack(series: &wire_state::ArchivedSeries, catalogue: &Catalogue) -> Result<ArchivedCounters, String> {
+    let dimensions = series.dimensions.as_ref().ok_or("a series has no dimensions")?;
+    let key = SeriesKey {
+        account: wire_values::account(&series.account)?,
+        dimensions: Arc::new(snapshot_rows::dimensions_from_wire(dimensions)),
+    };
+    let index = catalogue.meter_by_id(&series.meter);
+    let index = index.ok_or_else(|| format!("meter {} is not in the catalogue", series.meter))?;
+    let meter = catalogue.meter(index);
+    let join = join_of(meter.aggregation, meter.level.records, meter.keeps_records).unwrap_or(Join::Add);
+    let observations = joined(series.observations.iter().map(snapshot_rows::observation_from_wire), join);
+    let cells = series.cells.iter().map(snapshot_rows::cell_from_wire).collect::<Result<_, _>>()?;
+    Ok(ArchivedCounters { key, meter: index, cells, observations, join })
+}
+
+/// The counters of an archive, as a fold takes them under a catalogue; the error says what is wrong with the bytes.
+pub fn read_archive(bytes: &[u8], catalogue: &Catalogue) -> Result<Vec<FoldCounter>, String> {
+    let mut counters = Vec::new();
+    for series in &decode(bytes)?.series {
+        let ArchivedCounters { key: series, meter, mut cells, observations, join } = unpack(series, catalogue)?;
+        let mut observations: Vec<Entry> = entries_of(observations, join);
+        if cells.is_empty() && !observations.is_empty() {
+            // Meters that keep something alone have one counter a cycle, of nothing.
+            cells.insert(None, SideCell::default());
+        }
+        for (bucket, SideCell { value, records }) in cells {
+            let observations = std::mem::take(&mut observations);
+            counters.push(FoldCounter { series: series.clone(), meter, bucket, value, records, observations });
+        }
+    }
+    Ok(counters)
+}
+
+/// Archives of one cycle, their bytes one behind the other, together with what came late, as one archive.
+pub(super) fn with_late(
+    bytes: &[u8],
+    late: &[wire_state::ArchivedSeries],
+    catalogue: &Catalogue,
+) -> Result<wire_state::Archive, String> {
+    let mut whole = decode(bytes)?;
+    let mut all: BTreeMap<SeriesKey, ArchivedCounters> = BTreeMap::new();
+    for series in whole.series.iter().chain(late) {
+        let next = unpack(series, catalogue)?;
+        match all.entry(next.key.clone()) {
+            std::collections::btree_map::Entry::Vacant(vacant) => {
+                vacant.insert(next);
+            }
+            std::collections::btree_map::Entry::Occupied(mut vacant) => join(vacant.get_mut(), next, catalogue)?,
+        }
+    }
+    let series = all.values().map(|series| {
+        let cells: Vec<_> = series.cells.iter().map(|(bucket, cell)| (*bucket, *cell)).collect();
+        pack(&series.key, catalogue.meter(series.meter).id.as_str(), &cells, &series.observations)
+    });
+    whole.series = series.collect();
+    Ok(whole)
+}
+
+fn join(series: &mut ArchivedCounters, late: ArchivedCounters, catalogue: &Catalogue) -> Result<(), String> {
+    let is_peak = catalogue.meter(series.meter).aggregation == Aggregation::Maximum;
+    for (bucket, own) in late.cells {
+        let cell = series.cells.entry(bucket).or_default();
+        cell.records = cell.records.saturating_add(own.records);
+        cell.value = match is_peak {
+            true => cell.value.max(own.value),
+            false => cell.value.checked_add(own.value).ok_or("a counter does not fit 128 bits")?,
+        };
+    }
+    for (at, own) in late.observations {
+        match series.observations.entry(at) {
+            std::collections::btree_map::Entry::Vacant(vacant) => {
+                vacant.insert(own);
+            }
+            std::collections::btree_map::Entry::Occupied(mut vacant) => vacant.get_mut().join(own, series.join),
+        }
+    }
+    Ok(())
+}
+
+fn decode(bytes: &[u8]) -> Result<wire_state::Archive, String> {
+    let archive = wire_state::Archive::decode(bytes).map_err(|error| error.to_string())?;
+    if !formats::ARCHIVE.reads(archive.format) {
+        return Err(format!("its format is {}, this code reads {}", archive.format, formats::ARCHIVE));
+    }
+    Ok(archive)
+}

@@ -1,0 +1,179 @@
+//! Bills outside a close, as commands: a billing run fixes what is known of a cycle at one entry, until its bills are
+//! agreed on. The rules are those of `billing::billing_run`.
+
+use std::sync::Arc;
+
+use prost::Message;
+
+use super::archive::{archive, read_archive, with_late};
+use super::fold_source::{FoldCounter, FoldSource, NoSource};
+use crate::base::hash::Hash;
+use crate::base::id::AccountId;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, Timestamp};
+use crate::billing::invoicing::cycle::{BillingRun, Inputs, Phase};
+use crate::billing::invoicing::kind::{Cause, Kind};
+use crate::machine::command::{Done, Effect};
+use crate::machine::encoding::wire_state;
+use crate::machine::query::View;
+use crate::machine::state::{Blobs, FrozenCounters, RootRow, SlotData, State};
+use crate::pricing::catalogue::Catalogue;
+
+impl State {
+    /// Starts a billing run on what is known of a cycle now, or what the cause takes of it.
+    pub(in crate::machine) fn start_run(
+        &mut self,
+        root: &AccountId,
+        cycle: CycleId,
+        cause: &Cause,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Done, Refusal> {
+        let (index, at, catalogues, machine) = (self.index, self.stamp, self.catalogues.clone(), self.machine);
+        let (live, number) = self.root_mut(root)?;
+        let row = live.row_mut(number);
+        let cut = row.cycles.find(cycle).map(|cut| Inputs::clone(&cut.inputs));
+        let (interim, mut inputs) = (cut.is_none(), cut.unwrap_or_else(|| row.inputs_at(cycle, &catalogues, machine)));
+        // A correction keeps the rules of its cycle's cutoff, or it would bill the change of rules. A refund takes the
+        // current ones, or an old bill could be over-refunded for ever.
+        if matches!(cause, Cause::Refund(_)) {
+            inputs.machine = inputs.machine.max(machine);
+        }
+        if matches!(cause, Cause::Asked | Cause::Late) {
+            row.check_settled(cycle)?;
+        }
+        let run = BillingRun { cycle, index, at, interim, cause: cause.clone(), inputs };
+        let step = Arc::make_mut(&mut row.cycles).start_run(run)?;
+        if step.changed {
+            let frozen = match cause {
+                Cause::Asked | Cause::Late | Cause::Day(_) | Cause::Spend(_) | Cause::Purchases => {
+                    let copy = live.freeze();
+                    live.thaw();
+                    FrozenCounters::Slot(copy)
+                }
+                // Nothing that came since the close is in these.
+                Cause::Shortfall | Cause::Refund(_) => FrozenCounters::Packed(Arc::default()),
+            };
+            Arc::make_mut(&mut live.data.frozen).insert(number, frozen);
+            effects.push(Effect::CycleCut { slot: live.data.slot, root: root.clone(), cycle });
+        }
+        Ok(Done::Cut { index: step.now.index, at: step.now.at, ended_grace: false })
+    }
+}
+
+impl RootRow {
+    /// What a contract year is short of comes before whatever is billed after its close.
+    pub(in crate::machine) fn check_settled(&self, cycle: CycleId) -> Result<(), Refusal> {
+        match self.cycles.run_due(self.plan(Timestamp(i64::MIN)), Timestamp(i64::MIN)) {
+            Some((last, Cause::Shortfall)) if self.cycles.find(cycle).is_none_or(|cut| cut.cycle == last) => {
+                let detail = format!("what {last} is short of a commitment is being billed; try again after it");
+                Err(Refusal::new(Reason::CloseOldestFirst, detail))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl FrozenCounters {
+    /// The series of a billing run: all, or those with late usage.
+    pub(in crate::machine) fn series(&self, number: u32, run: &BillingRun) -> Vec<wire_state::ArchivedSeries> {
+        match self {
+            FrozenCounters::Packed(series) => series.to_vec(),
+            FrozenCounters::Slot(slot) => known(slot, slot.roots.row(number), run.cycle, run.interim),
+        }
+    }
+}
+
+fn known(slot: &SlotData, row: &RootRow, cycle: CycleId, interim: bool) -> Vec<wire_state::ArchivedSeries> {
+    if interim { slot.on_time(row, cycle).collect() } else { slot.late(row, cycle) }
+}
+
+/// What of a cycle is to be folded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UsageSelection<'a> {
+    /// What is in memory and came in time.
+    OnTime,
+    /// All of an archived cycle, the late usage with it. The bytes are those of [`View::archives_of`].
+    WithLate(&'a [u8]),
+    /// What the billing run under way fixed; of an archived cycle with its archive.
+    AtRun(Option<&'a [u8]>),
+}
+
+impl View {
+    /// The billing run under way of a hierarchy, if it is of that cycle.
+    pub fn run_of(&self, root: &AccountId, cycle: CycleId) -> Option<BillingRun> {
+        let cycles = self.cycles(root).ok()?;
+        cycles.run.clone().filter(|run| run.cycle == cycle)
+    }
+
+    /// The input of a fold of an archived cycle with everything that came late, or of a billing run. The bytes of the
+    /// archive come from the store.
+    pub fn fold_source_for(
+        &self,
+        root: &AccountId,
+        cycle: CycleId,
+        blobs: &dyn Blobs,
+        what: UsageSelection<'_>,
+    ) -> Result<FoldSource, NoSource> {
+        let bytes = match what {
+            UsageSelection::OnTime => return self.fold_source(root, cycle, blobs),
+            UsageSelection::WithLate(bytes) => Some(bytes),
+            UsageSelection::AtRun(bytes) => bytes,
+        };
+        let slot = self.slot_of_root(root)?;
+        let row = &*self.root_row(root)?;
+        let number = slot.root_number(root)?;
+        let run = match what {
+            UsageSelection::AtRun(_) => Some(self.run_of(root, cycle).ok_or_else(|| no_run(root, cycle))?),
+            _ => None,
+        };
+        let series = match &run {
+            Some(run) => slot.frozen.get(&number).ok_or_else(|| no_run(root, cycle))?.series(number, run),
+            None => slot.late(row, cycle),
+        };
+        let mut source = self.source_of(row, cycle, run.as_ref(), blobs)?;
+        source.kind = Kind::Correction;
+        let broken = |why: String| Refusal::new(Reason::InvalidDocument, format!("the archive of {cycle}: {why}"));
+        let (counters, packed) = joined(root, cycle, bytes, series, &source.catalogue).map_err(broken)?;
+        source.counters = counters;
+        if let Some(run) = run {
+            source.kind = run.kind();
+            source.until = run.at;
+            if let Cause::Spend(least) = run.cause {
+                source.least = Some(least);
+            }
+            source.run = Some((run.index, packed));
+        }
+        Ok(source)
+    }
+
+    /// The archives of a closed cycle in memory: that of its close, then those of late usage. A fold takes their
+    /// bytes one behind the other.
+    pub fn archives_of(&self, root: &AccountId, cycle: CycleId) -> Option<Vec<Hash>> {
+        let cycles = self.cycles(root).ok()?;
+        let cut = cycles.find(cycle)?;
+        match cut.phase {
+            Phase::Issued { archive, .. } => Some([&[archive], &cut.late_archives[..]].concat()),
+            Phase::Closing => None,
+        }
+    }
+}
+
+/// The counters of both, and the bytes that they are read from.
+fn joined(
+    root: &AccountId,
+    cycle: CycleId,
+    bytes: Option<&[u8]>,
+    series: Vec<wire_state::ArchivedSeries>,
+    catalogue: &Catalogue,
+) -> Result<(Vec<FoldCounter>, Vec<u8>), String> {
+    let whole = match bytes {
+        Some(bytes) => with_late(bytes, &series, catalogue)?,
+        None => archive(root, cycle, series),
+    };
+    let packed = whole.encode_to_vec();
+    Ok((read_archive(&packed, catalogue)?, packed))
+}
+
+fn no_run(root: &AccountId, cycle: CycleId) -> Refusal {
+    Refusal::new(Reason::CycleNotOpen, format!("no bills of cycle {cycle} of '{root}' are being made"))
+}

@@ -1,0 +1,105 @@
+//! What a state names by hash and does not contain: bills, the counters that they were made of, and pages of
+//! history, which name more of both. Where they are kept, and how they reach another node, is not known here.
+
+use std::collections::BTreeSet;
+
+use super::history::HistoryPage;
+use crate::base::hash::Hash;
+use crate::base::id::Slot;
+use crate::base::refusal::Refusal;
+use crate::base::time::CycleId;
+use crate::billing::invoicing::cycle::Phase;
+use crate::machine::query::View;
+
+/// Names a bill's body, an archive of counters or a page of history. The order is that in which they are kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ContentId {
+    pub cycle: CycleId,
+    /// The root's.
+    pub slot: Slot,
+    /// blake3 of the bytes.
+    pub hash: Hash,
+}
+
+impl ContentId {
+    /// Bytes of an id.
+    pub const BYTES: usize = 38;
+
+    /// As it travels between nodes and stands in backups: cycle (4 bytes) and slot (2), big endian, and the hash.
+    pub fn to_bytes(&self) -> [u8; Self::BYTES] {
+        let mut bytes = [0; Self::BYTES];
+        bytes[..4].copy_from_slice(&self.cycle.ordinal().to_be_bytes());
+        bytes[4..6].copy_from_slice(&self.slot.0.to_be_bytes());
+        bytes[6..].copy_from_slice(&self.hash);
+        bytes
+    }
+
+    /// Reads what [`ContentId::to_bytes`] wrote; `None` for anything else.
+    pub fn from_bytes(bytes: &[u8]) -> Option<ContentId> {
+        let (cycle, rest) = bytes.split_first_chunk::<4>()?;
+        let (slot, hash) = rest.split_first_chunk::<2>()?;
+        let cycle = CycleId::from_ordinal(u32::from_be_bytes(*cycle))?;
+        Some(ContentId { cycle, slot: Slot(u16::from_be_bytes(*slot)), hash: hash.try_into().ok()? })
+    }
+}
+
+impl View {
+    /// The cycles of which the state names anything.
+    pub fn billed_cycles(&self) -> BTreeSet<CycleId> {
+        let rows = self.slots.values().flat_map(|slot| slot.roots.exceptions());
+        rows.flat_map(|(_, row)| {
+            let closed = row.cycles.cut.iter().filter(|cut| cut.phase != Phase::Closing).map(|cut| cut.cycle);
+            closed.chain(row.cycles.off_cycle.iter().map(|own_run| own_run.run.cycle))
+        })
+        .chain(self.slots.values().flat_map(|slot| slot.pages.iter().map(|(cycle, _)| *cycle)))
+        .chain(self.slots.values().flat_map(|slot| slot.books.contents().map(|(cycle, _)| cycle)))
+        .collect()
+    }
+
+    /// The pages of history that a cycle has.
+    pub fn pages_of(&self, cycle: CycleId) -> Vec<ContentId> {
+        let slots = self.slots.values();
+        slots.flat_map(|own| own.pages_of(cycle).map(|hash| ContentId { cycle, slot: own.slot, hash })).collect()
+    }
+
+    /// What the state itself names of a cycle, each once and in order. Its pages name more: [`named_by_page`].
+    pub fn contents_of(&self, cycle: CycleId) -> Vec<ContentId> {
+        let mut contents = self.pages_of(cycle);
+        for slot in self.slots.values() {
+            let named = slot.roots.exceptions().flat_map(|(_, row)| row.cycles.contents_of(cycle));
+            let of_books = slot.books.contents().filter(|own| own.0 == cycle).map(|(_, hash)| hash);
+            contents.extend(named.chain(of_books).map(|hash| ContentId { cycle, slot: slot.slot, hash }));
+        }
+        contents.sort_unstable();
+        contents.dedup();
+        contents
+    }
+
+    /// Whether slots are on their way from or to another shard.
+    pub fn is_moving(&self) -> bool {
+        self.migrations.is_under_way()
+    }
+}
+
+/// The bills and archives that a page of history names.
+///
+/// # Errors
+/// A newer program wrote the page.
+pub fn named_by_page(page: &ContentId, bytes: &[u8]) -> Result<Vec<ContentId>, Refusal> {
+    let hashes = HistoryPage::read(bytes)?.contents(page.cycle)?;
+    Ok(hashes.into_iter().map(|hash| ContentId { hash, ..*page }).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_is_read_as_it_was_written() {
+        let id = ContentId { cycle: "2024-09".parse().unwrap(), slot: Slot(4_095), hash: [7; 32] };
+        let bytes = id.to_bytes();
+        assert_eq!(ContentId::from_bytes(&bytes), Some(id));
+        assert_eq!((ContentId::from_bytes(&bytes[1..]), ContentId::from_bytes(&[])), (None, None));
+        assert_eq!(ContentId::from_bytes(&[u8::MAX; ContentId::BYTES]), None, "no such cycle is kept");
+    }
+}

@@ -1,0 +1,189 @@
+//! The steps of a close, as commands: cut, then billed. The rules are those of `billing::cycle`.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::base::id::{AccountId, Slot};
+use crate::base::money::Money;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, Timestamp};
+use crate::billing::invoicing::billing_run::BillingRunResult;
+use crate::billing::invoicing::cycle::{CutRequest, CycleBills, Cycles, Inputs, IssuedBill, OffCycleBills, Phase};
+use crate::billing::invoicing::kind::{Cause, Kind};
+use crate::books::ledger::Reversal;
+use crate::contract::balance::BalanceKey;
+use crate::machine::command::{BilledRoot, Done, Effect};
+use crate::machine::customers::catalogues::check_not_pending;
+use crate::machine::metering::compact::compact_if_idle;
+use crate::machine::receivables::bookkeeping::{Bookkeeper, NewBills};
+use crate::machine::state::{LiveSlot, SlotData, State, unknown_root};
+use crate::pricing::document::LevelRecords;
+
+impl State {
+    /// Cuts a cycle and fixes its inputs.
+    pub(in crate::machine) fn cut(
+        &mut self,
+        root: &AccountId,
+        cycle: CycleId,
+        manual: bool,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Done, Refusal> {
+        let (index, stamp, catalogues, machine) = (self.index, self.stamp, self.catalogues.clone(), self.machine);
+        let pending = self.pending.clone();
+        let (live, number) = self.root_mut(root)?;
+        let row = live.row_mut(number);
+        if row.cycles.is_stored(cycle) {
+            return Ok(Done::Unchanged);
+        }
+        row.check_settled(cycle)?;
+        check_not_pending(&pending, &row.hierarchy.catalogue, cycle, stamp)?;
+        let inputs = row.inputs_at(cycle, &catalogues, machine);
+        let (close, grace) = (row.hierarchy.close, row.hierarchy.grace);
+        let step =
+            Arc::make_mut(&mut row.cycles).cut(cycle, &CutRequest { index, stamp, manual, close, grace }, inputs)?;
+        live.opens[number as usize] = live.data.roots[number].open_ordinal();
+        if step.changed {
+            effects.push(Effect::CycleCut { slot: live.data.slot, root: root.clone(), cycle });
+        }
+        Ok(Done::Cut { index: step.now.index, at: step.now.at, ended_grace: step.now.ended_grace })
+    }
+
+    /// Records what a majority agrees on: all of it, or nothing. The counters of cycles that are closed with it leave
+    /// memory.
+    pub(in crate::machine) fn billed(
+        &mut self,
+        slot: Slot,
+        roots: &[BilledRoot],
+        generation: u32,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Done, Refusal> {
+        self.check_owned(slot)?;
+        let (position, stamp) = (usize::from(slot.0), self.stamp);
+        let Some(live) = self.slots[position].as_mut() else {
+            return Err(roots.first().map_or_else(
+                || Refusal::new(Reason::NotFound, format!("slot {slot} has no hierarchies")),
+                |first| unknown_root(&first.root),
+            ));
+        };
+        let mut next = Vec::with_capacity(roots.len());
+        let (mut changed, mut closed, mut new_bills) = (false, Vec::new(), Vec::new());
+        for billed in roots {
+            let number = live.data.root_number(&billed.root)?;
+            let row = live.data.roots[number].exception().ok_or_else(|| not_cut_alone(billed))?;
+            row.check_not_halted()?;
+            // A root may be here with several cycles: each step builds on the one before.
+            let earlier = next.iter().rev().find(|(other, _)| *other == number).map(|(_, cycles)| cycles);
+            let mut cycles = Arc::clone(earlier.unwrap_or(&row.cycles));
+            let BilledRoot { cycle, bills, postings, archive, .. } = billed;
+            let now = Arc::make_mut(&mut cycles);
+            if let Some(reason) = &billed.failure {
+                if now.withdraw(*cycle, billed.run, reason, stamp) {
+                    let (root, reason) = (billed.root.clone(), reason.clone());
+                    effects.push(Effect::CycleUnbillable { root, cycle: *cycle, reason });
+                    changed = true;
+                }
+                next.push((number, cycles));
+                continue;
+            }
+            if billed.payables.len() != bills.len() {
+                let detail = format!("the bills of cycle {cycle} of '{}' come without their payables", billed.root);
+                return Err(Refusal::new(Reason::InvalidDocument, detail));
+            }
+            let is_new = match billed.run {
+                Some(index) => {
+                    let result = BillingRunResult { cycle: *cycle, index, bills, postings, archive: *archive };
+                    now.finish_run(&result, stamp)?
+                }
+                None => {
+                    let archive = archive.ok_or_else(|| without_archive(billed))?;
+                    now.billed(&CycleBills { cycle: *cycle, bills, postings, archive }, stamp)?
+                }
+            };
+            if is_new {
+                effects.push(Effect::CycleBilled { root: billed.root.clone(), cycle: *cycle });
+                new_bills.extend(newest_bills(now, number, billed));
+                closed.extend(billed.run.is_none().then_some((number, *cycle)));
+            }
+            changed |= is_new;
+            next.push((number, cycles));
+        }
+
+        live.thaw();
+        for (number, cycles) in next {
+            if cycles.run.is_none() && live.data.frozen.contains_key(&number) {
+                Arc::make_mut(&mut live.data.frozen).remove(&number);
+            }
+            live.row_mut(number).cycles = cycles;
+            live.opens[number as usize] = live.data.roots[number].open_ordinal();
+            live.due.changed(number);
+        }
+        let keeper = Bookkeeper { catalogues: &self.catalogues, blobs: &self.compiled, now: stamp, cluster: 0 };
+        new_bills.into_iter().for_each(|new| keeper.book(&mut live.data, new));
+        for (number, cycle) in closed {
+            // A month later, so that others of the slot have closed the same month by then.
+            live.data.deduplication.forget_before(&mut live.deduplication_index, cycle.ordinal());
+            forget_counters(live, number, cycle);
+            compact_if_idle(live, number, generation);
+        }
+        Ok(if changed { Done::Changed } else { Done::Unchanged })
+    }
+}
+
+/// The bills that were just recorded, with their envelopes; `None` where there are none.
+fn newest_bills(cycles: &Cycles, root: u32, billed: &BilledRoot) -> Option<NewBills> {
+    let (bills, kind, inputs, refunds) = match billed.run {
+        Some(index) => {
+            let OffCycleBills { run, bills, .. } = cycles.off_cycle.last().filter(|own| own.run.index == index)?;
+            let refunds = if let Cause::Refund(refund) = &run.cause { Some(refund.number) } else { None };
+            (bills, run.kind(), run.inputs.clone(), refunds)
+        }
+        None => {
+            let cut = cycles.find(billed.cycle)?;
+            let Phase::Issued { bills, .. } = &cut.phase else { return None };
+            (bills, Kind::Anniversary, Inputs::clone(&cut.inputs), None)
+        }
+    };
+    let new = |(bill, payable): (&IssuedBill, &Money)| {
+        (bill.clone(), *payable, refunds.map(Reversal::Bill).or_else(|| given_back(billed, &bill.payer)))
+    };
+    let bills = bills.iter().zip(&billed.payables).map(new).collect();
+    Some(NewBills { root, cycle: billed.cycle, kind, inputs, bills })
+}
+
+/// The other cycles of whose charges a payer's new bill gives something back.
+fn given_back(billed: &BilledRoot, payer: &AccountId) -> Option<Reversal> {
+    let lowered = billed.postings.iter().filter(|own| own.amount < Money::ZERO).map(|own| &own.balance);
+    let of_payer = lowered.filter(|key| key.payer.as_ref().is_none_or(|own| own == payer));
+    let cycles: BTreeSet<CycleId> =
+        of_payer.filter_map(BalanceKey::charged_in).filter(|cycle| *cycle != billed.cycle).collect();
+    (!cycles.is_empty()).then(|| Reversal::Cycles(cycles.into_iter().collect()))
+}
+
+fn not_cut_alone(billed: &BilledRoot) -> Refusal {
+    Refusal::new(Reason::CycleNotOpen, format!("'{}' is a plain customer, and is billed with its slot", billed.root))
+}
+
+fn without_archive(billed: &BilledRoot) -> Refusal {
+    let detail = format!("the bills of cycle {} of '{}' come without its counters", billed.cycle, billed.root);
+    Refusal::new(Reason::InvalidDocument, detail)
+}
+
+/// Lets the counters of a closed cycle leave memory; levels are carried on.
+pub(in crate::machine) fn forget_counters(live: &mut LiveSlot, root: u32, cycle: CycleId) {
+    let SlotData { series, meters, roots, counters, .. } = &mut live.data;
+    for member in series.members_from(roots[root].newest()) {
+        for number in series.series_of(member) {
+            let meter = &meters[usize::from(series.metrics[series.rows[number as usize].metric as usize].meter)];
+            if meter.is_carried() {
+                let account = &series.members[member as usize].account;
+                let entry = roots[root].exception().and_then(|row| row.hierarchy.account(account));
+                let calendar = roots[root].calendar();
+                let since =
+                    entry.map_or(Timestamp(i64::MIN), |entry| entry.latest_since(calendar.instants(cycle).until));
+                let changes = meter.level.records == LevelRecords::Change;
+                counters.carry(number, cycle.ordinal(), (calendar.local(since), calendar.period(cycle).until), changes);
+            }
+            counters.forget(number, cycle.ordinal());
+        }
+    }
+}

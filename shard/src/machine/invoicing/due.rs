@@ -1,0 +1,217 @@
+//! What is due for the hierarchies of a shard: cycles to cut and to bill, billing runs to start. A slot remembers when
+//! each of its hierarchies has to be looked at again, so that a look costs what is due and not what exists. None of
+//! this is part of the state proper: after a restart all are looked at once.
+
+#[cfg(test)]
+use super::timetable::Timetable;
+use super::timetable::{FOLDING, NEVER};
+use crate::base::id::{AccountId, Slot};
+use crate::base::money::Money;
+use crate::base::time::{CycleId, DAY, MINUTE, Timestamp};
+use crate::billing::invoicing::kind::Cause;
+use crate::machine::state::{LiveSlot, RootRow, State};
+use crate::placement::{SLOTS, slot_of};
+
+/// What can be done for a cycle now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DueStep {
+    /// Its grace is over and nobody has to be asked.
+    Cut,
+    /// Cut, or in a billing run since an entry: fold and agree.
+    Bill { run: Option<u64> },
+    /// Bills are made outside the close: start a billing run.
+    BillingRun(Cause),
+    /// It is old: move it out of memory.
+    Store,
+    /// It is stored and has to be corrected: bring it back first.
+    Recall,
+}
+
+/// One thing to do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Due {
+    pub slot: Slot,
+    pub root: AccountId,
+    pub cycle: CycleId,
+    pub step: DueStep,
+}
+
+/// A hierarchy that has interim bills as soon as so much of a payer is not billed yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Threshold {
+    pub slot: Slot,
+    pub root: AccountId,
+    /// The cycle that may have one now.
+    pub cycle: CycleId,
+    pub spend: Money,
+}
+
+/// What one look lists.
+#[derive(Clone, Copy)]
+struct Look {
+    now: Timestamp,
+    max: usize,
+    /// Bills that an earlier look has listed, too.
+    with_folding: bool,
+}
+
+impl RootRow {
+    /// The next step for it at a time. One thing is done at a time, the most urgent.
+    fn due(&self, now: Timestamp) -> Option<(CycleId, DueStep)> {
+        if self.halted.is_some() {
+            return None;
+        }
+        let cycles = &self.cycles;
+        if let Some(cycle) = cycles.closing() {
+            return Some((cycle, DueStep::Bill { run: None }));
+        }
+        if let Some(run) = &cycles.run {
+            return Some((run.cycle, DueStep::Bill { run: Some(run.index) }));
+        }
+        let is_over = cycles.due_at(self.hierarchy.close, self.hierarchy.grace).is_some_and(|at| at <= now);
+        let may_cut = is_over && !cycles.is_unbillable(cycles.open, now);
+
+        // A cut waits for what is billed before it, but not for a stored cycle: that one's page may be lost.
+        let run = cycles.run_due(self.plan(now), now).filter(|(cycle, _)| !(may_cut && cycles.is_stored(*cycle)));
+        if let Some((cycle, cause)) = run {
+            return Some((cycle, if cycles.is_stored(cycle) { DueStep::Recall } else { DueStep::BillingRun(cause) }));
+        }
+        if may_cut {
+            return Some((cycles.open, DueStep::Cut));
+        }
+        cycles.due_for_storing().map(|cycle| (cycle, DueStep::Store))
+    }
+
+    /// Before this time nothing becomes due for it, where nothing is now and it does not change: the end of its grace,
+    /// or the next day where bills go by days.
+    fn next_due(&self, now: Timestamp) -> Timestamp {
+        if self.halted.is_some() {
+            return NEVER;
+        }
+        let cut = self.cycles.due_at(self.hierarchy.close, self.hierarchy.grace).filter(|at| *at > now);
+        let cut = cut.unwrap_or(NEVER).min(self.cycles.next_retry(now).unwrap_or(NEVER));
+        let goes_by_days =
+            !self.hierarchy.interim.days.is_empty() || self.contracts.iter().any(|version| version.automatic.purchases);
+        let calendar = &self.hierarchy.calendar;
+        let tomorrow =
+            calendar.instant(Timestamp(calendar.local(now).0.div_euclid(DAY).saturating_add(1).saturating_mul(DAY)));
+        if goes_by_days { cut.min(tomorrow) } else { cut }
+    }
+
+    /// The threshold that its open cycle may have come to.
+    fn threshold(&self, slot: Slot, now: Timestamp) -> Option<Threshold> {
+        let (spend, cycles) = (self.hierarchy.interim.spend?, &self.cycles);
+        let is_free = !cycles.is_unbillable(cycles.open, now)
+            && self.due(now).is_none()
+            && self.halted.is_none()
+            && cycles.calendar.instants(cycles.open).contains(now);
+        is_free.then(|| Threshold { slot, root: self.hierarchy.root.clone(), cycle: cycles.open, spend })
+    }
+}
+
+impl LiveSlot {
+    /// Adds what is due of the hierarchies from number `from` up to `until`, `max` at most; the number behind the last
+    /// that was looked at.
+    fn due(&mut self, (from, until): (u32, u32), look: Look, due: &mut Vec<Due>) -> u32 {
+        let Look { now, max, with_folding } = look;
+        let is_listed = |time: Timestamp| time <= now || with_folding && time == FOLDING;
+        let (data, known) = (&self.data, &mut self.due);
+        for (&root, time) in known.times.range_mut(from..until).filter(|(_, time)| is_listed(**time)) {
+            if due.len() >= max {
+                return root;
+            }
+            // A command that changed nothing left it plain.
+            let Some(row) = data.roots[root].exception() else {
+                *time = NEVER;
+                continue;
+            };
+            match row.hierarchy.interim.spend {
+                Some(_) => known.with_threshold.insert(root),
+                None => known.with_threshold.remove(&root),
+            };
+            let Some((cycle, step)) = row.due(now) else {
+                *time = row.next_due(now);
+                continue;
+            };
+            if matches!(step, DueStep::Bill { .. }) {
+                (*time, known.has_folds) = (FOLDING, true);
+            }
+            due.push(Due { slot: data.slot, root: row.hierarchy.root.clone(), cycle, step });
+        }
+        known.earliest = known.times.values().copied().min().unwrap_or(NEVER);
+        known.has_folds = known.has_folds && known.times.values().any(|time| *time == FOLDING);
+        until
+    }
+}
+
+impl State {
+    /// What is due at a time, `max` steps at most. The next look goes on behind the last of them, so that what takes
+    /// long holds up nothing else. Slots that leave are left to their next owner.
+    pub fn due(&mut self, now: Timestamp, max: usize) -> Vec<Due> {
+        self.list_due(Look { now, max, with_folding: true })
+    }
+
+    /// The same without the bills that were listed before, unless their hierarchy has changed since or was given to
+    /// [`State::look_again`]. So a look costs nothing for the folds that still run.
+    pub fn newly_due(&mut self, now: Timestamp, max: usize) -> Vec<Due> {
+        self.list_due(Look { now, max, with_folding: false })
+    }
+
+    /// Has the next look list what is due for a hierarchy. One that is not here is passed over.
+    pub fn look_again(&mut self, root: &AccountId) {
+        if let Some(live) = &mut self.slots[usize::from(slot_of(root.as_str()).0)]
+            && let Some(number) = live.data.roots.number_of(root)
+        {
+            live.due.changed(number);
+        }
+    }
+
+    fn list_due(&mut self, look: Look) -> Vec<Due> {
+        let mut due = Vec::new();
+        let (first, begin) = self.due_from;
+        // Once around: the slot in which the last look ended comes first with its end, and last with its beginning.
+        let rest = (first + 1..SLOTS).chain(0..first).map(|slot| (slot, (0, u32::MAX)));
+        let parts = [(first, (begin, u32::MAX))].into_iter().chain(rest).chain([(first, (0, begin))]);
+        for (slot, part) in parts {
+            let Some(live) = self.slots[usize::from(slot)].as_mut() else { continue };
+            let has_any = live.due.earliest <= look.now || look.with_folding && live.due.has_folds;
+            if !has_any || self.migrations.leaving.contains_key(&slot) {
+                continue;
+            }
+            let end = live.due(part, look, &mut due);
+            if due.len() >= look.max {
+                self.due_from = (slot, end);
+                break;
+            }
+        }
+        due
+    }
+
+    /// The hierarchies whose open cycle may have come to a threshold since they were last handed out: once a minute at
+    /// most, and only where something changed. They are known once [`State::due`] came by.
+    pub fn thresholds(&mut self, now: Timestamp) -> Vec<Threshold> {
+        let mut thresholds = Vec::new();
+        for live in self.slots.iter_mut().flatten() {
+            let (data, known) = (&live.data, &mut live.due);
+            // A clock that was set back must not put the next look off for long.
+            let is_soon = (known.thresholds_at.0..known.thresholds_at.0.saturating_add(MINUTE)).contains(&now.0);
+            let is_due = known.is_written && !known.with_threshold.is_empty() && !is_soon;
+            if !is_due || self.migrations.leaving.contains_key(&data.slot.0) {
+                continue;
+            }
+            (known.thresholds_at, known.is_written) = (now, false);
+            let rows = known.with_threshold.iter().map(|root| data.roots.row(*root));
+            thresholds.extend(rows.filter_map(|row| row.threshold(data.slot, now)));
+        }
+        thresholds
+    }
+
+    /// Forgets when anything is due, as a restart does.
+    #[cfg(test)]
+    pub(in crate::machine) fn forget_due_times(&mut self) {
+        self.due_from = (0, 0);
+        for live in self.slots.iter_mut().flatten() {
+            live.due = Timetable::new(&live.data.roots);
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! Everything that a fold of one cycle needs, taken out of a view, and the bills that come of it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::account::tree::Hierarchy;
+use crate::base::hash::Hash;
+use crate::base::money::Money;
+use crate::base::refusal::Refusal;
+use crate::base::time::{CycleId, Timestamp};
+use crate::billing::annual::year_terms::YearTerms;
+use crate::billing::body::bill::BillBody;
+use crate::billing::fold::fold;
+use crate::billing::input::{Counter, FoldError, FoldInput};
+use crate::billing::invoicing::choose::purchases;
+use crate::billing::invoicing::cycle::{BillHash, post};
+use crate::billing::invoicing::difference::{after, further};
+use crate::billing::invoicing::kind::Kind;
+use crate::billing::plans::plan_purchases::plan_purchases;
+use crate::contract::balance::BalanceKey;
+use crate::contract::terms::Contract;
+use crate::machine::state::CatalogueVersion;
+use crate::pricing::catalogue::{Catalogue, MeterIndex};
+use crate::pricing::document_pool::PoolPeriod;
+use crate::usage::observation::Entry;
+use crate::usage::series::SeriesKey;
+
+/// A counter as a fold takes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FoldCounter {
+    pub series: SeriesKey,
+    pub meter: MeterIndex,
+    pub bucket: Option<u16>,
+    pub value: i128,
+    pub records: u64,
+    /// What its meter keeps beside a sum, in order of what the entries are of.
+    pub observations: Vec<Entry>,
+}
+
+/// Everything that a fold of one cycle needs, owned.
+#[derive(Clone, Debug)]
+pub struct FoldSource {
+    pub hierarchy: Arc<Hierarchy>,
+    pub cycle: CycleId,
+    /// Of the machine.
+    pub machine: u32,
+    pub version: CatalogueVersion,
+    pub catalogue: Arc<Catalogue>,
+    pub contract: Option<FoldContract>,
+    /// Sorted by account, then dimensions, then bucket.
+    pub counters: Vec<FoldCounter>,
+    /// What was used of the contract's lasting balances before the cycle.
+    pub balances: BTreeMap<BalanceKey, Money>,
+    /// What bills of later cycles drew of them.
+    pub drawn_later: BTreeMap<BalanceKey, Money>,
+    /// The price lists of the earlier cycles that climbed ladders of a year.
+    pub year_terms: Vec<YearTerms>,
+    /// The bills that the cycle has so far, oldest first, then its refunds: what is billed is the difference to them.
+    pub earlier: Vec<BillHash>,
+    /// What is made.
+    pub kind: Kind,
+    /// Of purchases: those that were made by then.
+    pub until: Timestamp,
+    /// Only payers of whom so much is not billed yet have a bill.
+    pub least: Option<Money>,
+    /// Of a billing run its entry, and the archive of its counters.
+    pub run: Option<(u64, Vec<u8>)>,
+}
+
+impl FoldSource {
+    /// The same, borrowed as a fold wants it.
+    pub fn input(&self) -> FoldInput<'_> {
+        FoldInput {
+            hierarchy: &self.hierarchy,
+            cycle: self.cycle,
+            machine: self.machine,
+            catalogue: &self.catalogue,
+            contract: self.contract.as_ref().map(|contract| &*contract.contract),
+            counters: self
+                .counters
+                .iter()
+                .map(|counter| Counter {
+                    series: &counter.series,
+                    meter: counter.meter,
+                    bucket: counter.bucket,
+                    value: counter.value,
+                    records: counter.records,
+                    observations: &counter.observations,
+                })
+                .collect(),
+            balances: self.balances.clone(),
+            drawn_later: self.drawn_later.clone(),
+            year_terms: &self.year_terms,
+            interim: self.kind.is_early(),
+            until: if self.kind.is_early() { self.until } else { Timestamp(i64::MAX) },
+            without_history: false,
+            own_shortfalls: self.kind.has_shortfalls(),
+            settled: BTreeMap::new(),
+            drawn: BTreeMap::new(),
+        }
+    }
+
+    /// Whether anything that it bills looks at balances, or adds to them.
+    pub fn looks_at_balances(&self) -> bool {
+        let contract = self.contract.as_ref().map(|own| &own.contract);
+        let mut prices = self.catalogue.skus().iter().map(|sku| self.catalogue.price(sku.price));
+        !self.balances.is_empty()
+            || contract.is_some_and(|own| !own.subscriptions.is_empty())
+            || contract.is_some_and(|own| !own.balances(self.hierarchy.payers(), 1).is_empty())
+            || prices.any(|price| price.period == PoolPeriod::ContractYear)
+    }
+
+    /// Adds what bills that are made before these will post.
+    pub fn expect(&mut self, expected: &[ExpectedPostings]) {
+        for ExpectedPostings { terms, .. } in expected {
+            let balances = if terms.first < self.cycle { &mut self.balances } else { &mut self.drawn_later };
+            terms.brought.iter().for_each(|(balance, amount)| post(balances, balance, *amount));
+            self.year_terms.push(terms.clone());
+        }
+    }
+
+    /// The bills of the source: the one function behind estimates, closes, interim bills and corrections. `earlier`:
+    /// the bodies of [`FoldSource::earlier`], in any order; a payer to whom nothing new is billed has no bill.
+    pub fn bills(&self, earlier: &[BillBody]) -> Result<Vec<BillBody>, FoldError> {
+        let input = after(self.input(), earlier);
+        let all = || further(&input, fold(&input)?, earlier);
+        let bought = || purchases(&input, all()?, input.local_until());
+        let mut bodies =
+            if self.kind == Kind::Purchase { plan_purchases(&input, earlier).unwrap_or_else(bought)? } else { all()? };
+        // What is noted for later bills is never lost, also where nothing is charged.
+        let is_new = |body: &BillBody| !body.lines.is_empty() || !body.balances.is_empty();
+        bodies.retain(|body| body.difference.is_none() || is_new(body));
+        bodies.retain(|body| self.least.is_none_or(|least| body.total >= least));
+        Ok(bodies)
+    }
+}
+
+/// What the coming bills of another cycle will post.
+#[derive(Clone, Debug)]
+pub struct ExpectedPostings {
+    /// Of the price list.
+    pub version: u64,
+    /// The cycle, its price list, and all postings.
+    pub terms: YearTerms,
+}
+
+/// The contract version of a fold.
+#[derive(Clone, Debug)]
+pub struct FoldContract {
+    pub version: u32,
+    pub hash: Hash,
+    pub contract: Arc<Contract>,
+}
+
+/// Why a fold has no input.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NoSource {
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    /// The blob is not here yet.
+    #[error("catalogue blob {} is not here; fetch it from a peer", crate::base::hash::hex(.0))]
+    BlobMissing(Hash),
+}

@@ -1,0 +1,285 @@
+//! Pages of history: the records of one cycle that hierarchies of one slot stored together. A slot names its pages by
+//! hash, and each page names the bills and archives of its records. So a closed month costs a slot one hash, however
+//! many customers it has. Pages lie beside the bills; the rules are those of `billing::history`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use prost::Message;
+
+use super::archive::archive;
+use super::fold_source::NoSource;
+use crate::base::hash::Hash;
+use crate::base::id::{AccountId, BadId, Currency, Slot};
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, Timestamp};
+use crate::billing::invoicing::cycle::{Cycles, Phase};
+use crate::billing::invoicing::kind::Kind;
+use crate::books::day::Day;
+use crate::books::notify::event::{Event, EventKind};
+use crate::books::notify::feed::FeedEntry;
+use crate::books::storage::page::StoredPayments;
+use crate::books::storage::payer_table::PayerKey;
+use crate::machine::command::{Done, Effect, StoredCycle};
+use crate::machine::customers::roots::Root;
+use crate::machine::encoding::snapshot_cycles::{cycles_from_wire, cycles_to_wire};
+use crate::machine::encoding::wire_pages;
+use crate::machine::encoding::wire_state;
+use crate::machine::plain::plain_page::{PlainRow, unreadable};
+use crate::machine::plain::plain_root::PLAIN_RECORD;
+use crate::machine::query::View;
+use crate::machine::state::{Blobs, RootRow, SlotData, State};
+
+/// A page ends with the record that takes it past this size: it is made while its shard waits, and read as a whole.
+pub(in crate::machine) const PAGE_BYTES: usize = 256 << 10;
+
+/// A page, read.
+pub struct HistoryPage(wire_pages::HistoryPage);
+
+impl HistoryPage {
+    /// Reads a page whose hash is right. It is refused where a newer program wrote it.
+    pub fn read(bytes: &[u8]) -> Result<HistoryPage, Refusal> {
+        wire_pages::HistoryPage::decode(bytes).map(HistoryPage).map_err(unreadable)
+    }
+
+    /// The cycle of a hierarchy, where this page has it.
+    ///
+    /// # Errors
+    /// The catalogue of a plain bill is not here, or this program cannot read the page or write that bill.
+    pub fn cycle_of(&self, root: &AccountId, blobs: &dyn Blobs) -> Result<Option<StoredCycle>, NoSource> {
+        if let Some(own) = self.0.records.iter().find(|own| own.root == root.as_str()) {
+            return Ok(Some(StoredCycle { record: own.record.clone(), contents: Vec::new() }));
+        }
+        self.0.plain.as_ref().map_or(Ok(None), |plain| plain.cycle_of(root.as_str(), blobs))
+    }
+
+    /// The root of each hierarchy here, with the number of bills of its close.
+    pub fn bill_counts(&self) -> Result<Vec<(String, u64)>, Refusal> {
+        let plain = self.plain_rows()?.into_iter().map(|row| Ok((row.root.name.to_owned(), row.body.is_some().into())));
+        let count = |cycles: Cycles| match cycles.cut.first().map(|cut| &cut.phase) {
+            Some(Phase::Issued { bills, .. }) => bills.len() as u64,
+            _ => 0,
+        };
+        let others = self.0.records.iter().map(|own| Ok((own.root.clone(), count(read_record(&own.record)?))));
+        plain.chain(others).collect()
+    }
+
+    /// The entries of a page of the feed.
+    pub fn feed_entries(&self) -> Result<Vec<FeedEntry>, Refusal> {
+        FeedEntry::read_all(&self.0.events).map_err(unreadable)
+    }
+
+    /// What a page of payments has of a payer that names it.
+    pub fn payments_of(&self, (root, payer): &PayerKey) -> Result<StoredPayments, Refusal> {
+        let record = self.0.payers.iter().find(|own| own.root == *root && own.payer == payer.as_str());
+        postcard::from_bytes(&record.ok_or_else(|| unreadable("a payer is missing"))?.payments).map_err(unreadable)
+    }
+
+    /// The events of its plain bills, whose due days the feed has in runs.
+    pub fn bill_events(&self, cycle: CycleId, dues: &[(u32, Option<Day>)]) -> Result<Vec<Event>, Refusal> {
+        let Some(page) = &self.0.plain else { return Ok(Vec::new()) };
+        let dues = dues.iter().flat_map(|(count, due)| std::iter::repeat_n(*due, *count as usize));
+        let event = |(row, due): (PlainRow<'_>, _)| {
+            let currency = row.root.cut.and_then(|at| page.currencies.get(at)).map_or("", String::as_str);
+            let (currency, payer) = (Currency::new(currency)?, Some(AccountId::new(row.root.name)?));
+            let (number, kind) = (u64::from(row.root.bills) + 1, Kind::Anniversary.name().into());
+            let kind = EventKind::BillIssued { number, cycle, kind, payable: row.payable, currency, due };
+            Ok(Event { at: Timestamp(page.issued_at), customer: payer.clone(), payer, kind })
+        };
+        let rows = page.all_rows()?.into_iter().filter(|row| row.body.is_some());
+        rows.zip(dues).map(event).collect::<Result<_, BadId>>().map_err(unreadable)
+    }
+
+    /// The bills and archives that lie beside it.
+    pub(in crate::machine) fn contents(&self, cycle: CycleId) -> Result<Vec<Hash>, Refusal> {
+        let stored = self.plain_rows()?.into_iter().filter(|row| row.archive.is_some());
+        let mut contents: Vec<Hash> = stored.flat_map(|row| row.body.into_iter().chain(row.archive)).collect();
+        for own in &self.0.records {
+            contents.extend(read_record(&own.record)?.contents_of(cycle));
+        }
+        Ok(contents)
+    }
+
+    fn plain_rows(&self) -> Result<Vec<PlainRow<'_>>, Refusal> {
+        self.0.plain.as_ref().map_or(Ok(Vec::new()), |plain| plain.all_rows())
+    }
+}
+
+impl Cycles {
+    /// The bodies and archives of a cycle that is in memory.
+    pub(in crate::machine) fn contents_of(&self, cycle: CycleId) -> impl Iterator<Item = Hash> {
+        let closed = self.find(cycle).and_then(|cut| match &cut.phase {
+            Phase::Closing => None,
+            Phase::Issued { bills, archive } => Some((bills, Some(*archive))),
+        });
+        let off_cycle = self.off_cycle_of(cycle);
+        let made = closed.into_iter().chain(off_cycle.map(|own_run| (&own_run.bills, own_run.archive)));
+        let late = self.find(cycle).into_iter().flat_map(|cut| cut.late_archives.iter().copied());
+        made.flat_map(|(bills, archive)| bills.iter().map(|bill| bill.body_hash).chain(archive)).chain(late)
+    }
+}
+
+/// Reads a record: cycles that have the stored one alone. It is refused where a newer program wrote it.
+pub fn read_record(bytes: &[u8]) -> Result<Cycles, Refusal> {
+    cycles_from_wire(&wire_state::Cycles::decode(bytes).map_err(unreadable)?).map_err(unreadable)
+}
+
+/// Makes a page the slot's newest of a cycle, and answers its hash.
+pub(in crate::machine) fn add_page(
+    data: &mut SlotData,
+    cycle: CycleId,
+    page: wire_pages::HistoryPage,
+    effects: &mut Vec<Effect>,
+) -> Hash {
+    let hash = emit(data.slot, cycle, page.encode_to_vec(), effects);
+    let pages = Arc::make_mut(&mut data.pages);
+    pages.retain(|page| *page != (cycle, hash));
+    pages.insert(pages.partition_point(|(own, _)| *own <= cycle), (cycle, hash));
+    hash
+}
+
+/// The bytes of a page of payments.
+pub(in crate::machine) fn payments_page(payers: &[(PayerKey, StoredPayments)]) -> Vec<u8> {
+    let record = |((root, payer), stored): &(PayerKey, StoredPayments)| {
+        let payments = postcard::to_allocvec(stored).expect("a vector takes any number of bytes");
+        wire_pages::PayerRecord { root: *root, payer: payer.to_string(), payments }
+    };
+    wire_pages::HistoryPage { payers: payers.iter().map(record).collect(), ..Default::default() }.encode_to_vec()
+}
+
+/// Hands a content to the node, and answers its hash.
+pub(in crate::machine) fn emit(slot: Slot, cycle: CycleId, bytes: Vec<u8>, effects: &mut Vec<Effect>) -> Hash {
+    let hash = *blake3::hash(&bytes).as_bytes();
+    effects.push(Effect::ContentMade { slot, cycle, hash, bytes });
+    hash
+}
+
+impl State {
+    /// Moves a cycle out of memory, of as many hierarchies of the slot as may store it and fit one page.
+    pub(in crate::machine) fn store_cycle(
+        &mut self,
+        slot: Slot,
+        cycle: CycleId,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Done, Refusal> {
+        self.check_owned(slot)?;
+        let Some(live) = self.slots[usize::from(slot.0)].as_mut() else { return Ok(Done::Unchanged) };
+        let is_storable = |row: &RootRow| {
+            row.halted.is_none() && row.cycles.oldest_in_memory() == cycle && row.cycles.storable().is_some()
+        };
+        let storable = live.data.roots.exceptions().filter(|(_, row)| is_storable(row));
+        let storable: Vec<u32> = storable.map(|(number, _)| number).collect();
+        if storable.is_empty() {
+            return Ok(Done::Unchanged);
+        }
+
+        live.thaw();
+        let (mut records, mut bytes, mut late) = (Vec::new(), 0, live.data.series_with_late_usage(cycle));
+        for number in storable {
+            let root = live.data.roots[number].name().clone();
+            live.due.changed(number);
+
+            // All late usage of the cycle is billed by now, so it leaves too.
+            let late = late.remove(&number).map(|series| live.data.take_late_usage(series, cycle));
+            let late = late.map(|series| emit(slot, cycle, archive(&root, cycle, series).encode_to_vec(), effects));
+            Arc::make_mut(&mut live.row_mut(number).cycles).store_oldest(|mut record| {
+                record.cut[0].late_archives.extend(late);
+                let record = cycles_to_wire(&record).encode_to_vec();
+                let hash = *blake3::hash(&record).as_bytes();
+                bytes += record.len();
+                records.push(wire_pages::HistoryRecord { root: root.to_string(), record });
+                hash
+            });
+            if bytes >= PAGE_BYTES {
+                break;
+            }
+        }
+        add_page(&mut live.data, cycle, wire_pages::HistoryPage { records, ..Default::default() }, effects);
+        Ok(Done::Changed)
+    }
+
+    /// Brings a hierarchy's newest stored cycle back into memory. What only its page held becomes contents like any
+    /// other, since the state names them from now on.
+    pub(in crate::machine) fn recall_cycle(
+        &mut self,
+        root: &AccountId,
+        cycle: CycleId,
+        stored: &StoredCycle,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Done, Refusal> {
+        let (live, number) = self.root_mut(root)?;
+        let cycles = &mut live.row_mut(number).cycles;
+        if !cycles.is_stored(cycle) {
+            return Ok(Done::Unchanged);
+        }
+        recall(cycles, &stored.record)?;
+        let cycle = cycles.oldest_in_memory();
+        stored.contents.iter().for_each(|bytes| _ = emit(live.data.slot, cycle, bytes.clone(), effects));
+        Ok(Done::Changed)
+    }
+}
+
+/// Takes no record but the one that the cycles name.
+fn recall(cycles: &mut Arc<Cycles>, bytes: &[u8]) -> Result<(), Refusal> {
+    let conflict = || Refusal::new(Reason::VersionConflict, "another cycle was stored meanwhile; try again");
+    let carried = cycles.carried.as_ref().ok_or_else(conflict)?;
+    if ![PLAIN_RECORD, *blake3::hash(bytes).as_bytes()].contains(&carried.latest) {
+        return Err(conflict());
+    }
+    let record = read_record(bytes)?;
+    let is_newest =
+        matches!(&record.cut[..], [cut] if cut.cycle.next() == carried.until && cut.phase != Phase::Closing);
+    if !is_newest || record.open != carried.until {
+        return Err(conflict());
+    }
+    Arc::make_mut(cycles).recall(record);
+    Ok(())
+}
+
+impl SlotData {
+    /// Series with late usage of a cycle, by root number and in order.
+    fn series_with_late_usage(&self, cycle: CycleId) -> BTreeMap<u32, Vec<u32>> {
+        let mut by_root: BTreeMap<u32, Vec<u32>> = BTreeMap::new();
+        for (key, _) in self.counters.late.iter().filter(|(key, _)| key.cycle == cycle.ordinal()) {
+            let member = self.series.rows[key.number as usize].member;
+            let series = by_root.entry(self.series.members[member as usize].root).or_default();
+            // A late change of a carried level stays: it belongs to all cycles since.
+            if series.last() != Some(&key.number) && !self.meter_of(key.number).is_carried() {
+                series.push(key.number);
+            }
+        }
+        by_root.retain(|_, series| !series.is_empty());
+        by_root
+    }
+
+    fn take_late_usage(&mut self, series: Vec<u32>, cycle: CycleId) -> Vec<wire_state::ArchivedSeries> {
+        let packed = self.late_of(series.clone(), cycle);
+        for number in series {
+            self.counters.late.forget(number, cycle.ordinal());
+            self.counters.late_observations.forget(number, cycle.ordinal());
+        }
+        packed
+    }
+
+    /// The pages of a cycle, oldest first. Where a hierarchy has a record in several, the last one counts.
+    pub fn pages_of(&self, cycle: CycleId) -> impl DoubleEndedIterator<Item = Hash> {
+        self.pages.iter().filter(move |(own, _)| *own == cycle).map(|(_, hash)| *hash)
+    }
+}
+
+impl StoredCycle {
+    pub fn contents_by_hash(&self) -> BTreeMap<Hash, Vec<u8>> {
+        self.contents.iter().map(|bytes| (*blake3::hash(bytes).as_bytes(), bytes.clone())).collect()
+    }
+}
+
+impl View {
+    /// Brings a hierarchy's newest stored cycle back for this reader alone. A view does that for one hierarchy.
+    pub fn recall(&mut self, root: &AccountId, stored: &StoredCycle) -> Result<(), Refusal> {
+        let mut row = self.root_row(root)?.into_owned();
+        recall(&mut row.cycles, &stored.record)?;
+        self.recalled = Some(Root::Exception(Arc::new(row)));
+        self.recalled_contents.extend(stored.contents_by_hash());
+        Ok(())
+    }
+}

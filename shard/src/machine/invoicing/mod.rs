@@ -1,0 +1,16 @@
+//! Billing cycles and bill runs: when a bill is due, its inputs, and the archive of issued bills.
+
+pub mod archive;
+pub mod billing_runs;
+pub mod contents;
+pub mod cycles;
+pub mod due;
+pub mod fold_source;
+pub mod history;
+mod later_draws;
+pub(super) mod timetable;
+
+#[cfg(test)]
+mod billing_runs_test;
+#[cfg(test)]
+mod history_test;

@@ -1,0 +1,50 @@
+//! When the hierarchies of a slot have to be looked at again. What is due for them is decided in [`super::due`].
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::machine::customers::roots::Roots;
+
+use crate::base::time::Timestamp;
+
+/// For a hierarchy that changed: it is looked at with the next look, whatever time that is.
+pub const NOW: Timestamp = Timestamp(i64::MIN);
+/// For a hierarchy of which nothing becomes due unless it changes.
+pub const NEVER: Timestamp = Timestamp(i64::MAX);
+/// For a hierarchy whose bills were listed as due: only the end of their fold brings it further.
+pub const FOLDING: Timestamp = Timestamp(i64::MAX - 1);
+
+/// When the hierarchies of one slot have to be looked at again.
+#[derive(Debug)]
+pub(in crate::machine) struct Timetable {
+    /// By root number: nothing is due before. Plain customers are due by their cohorts, and are not here.
+    pub times: BTreeMap<u32, Timestamp>,
+    /// The earliest of them, or one before it.
+    pub earliest: Timestamp,
+    /// Whether any of them may be [`FOLDING`].
+    pub has_folds: bool,
+    /// Numbers of the hierarchies that have interim bills at an amount of spend.
+    pub with_threshold: BTreeSet<u32>,
+    /// When these were last handed out, and whether the slot was written to since.
+    pub thresholds_at: Timestamp,
+    pub is_written: bool,
+}
+
+impl Timetable {
+    /// For hierarchies of which nothing is known yet.
+    pub fn new(roots: &Roots) -> Timetable {
+        Timetable {
+            times: roots.exceptions().map(|(number, _)| (number, NOW)).collect(),
+            earliest: NOW,
+            has_folds: false,
+            with_threshold: BTreeSet::new(),
+            thresholds_at: NOW,
+            is_written: true,
+        }
+    }
+
+    /// Something may be due for a hierarchy that changed, or is new.
+    pub fn changed(&mut self, root: u32) {
+        self.times.insert(root, NOW);
+        self.earliest = NOW;
+    }
+}

@@ -1,0 +1,68 @@
+//! What gives way when the memory for ids is full: who has most of it, as one producer and one customer, its
+//! oldest hour first. So neither a large file nor a clock that is ahead makes anybody else's usage too old.
+
+use crate::base::refusal::{Reason, Refusal};
+use crate::machine::state::State;
+use crate::usage::id_shares::Holder;
+use crate::usage::ids::{ID_BYTES, hour_of, id_owner, producer_hash};
+use crate::usage::segment::Segment;
+
+impl State {
+    fn id_capacity(&self) -> u64 {
+        self.identity.as_ref().map_or(0, |identity| identity.ids_bytes_max) / ID_BYTES
+    }
+
+    /// Whether the ids of a segment fit once older hours of whoever has most are forgotten. Nothing is forgotten yet.
+    pub(super) fn check_id_room(&self, segment: &Segment<'_>) -> Result<(), Refusal> {
+        let (capacity, records) = (self.id_capacity(), u64::from(segment.records));
+        if self.id_memory.count() + records <= capacity {
+            return Ok(());
+        }
+        // Who has a single hour, and sends more of it, would forget what it just sent.
+        let hours = |(slot, owner): Holder| {
+            let live = self.slots[usize::from(slot)].as_ref();
+            live.map_or_else(Vec::new, |live| live.data.deduplication.ids.hours_of(owner).take(2).collect())
+        };
+        let is_own = |(slot, owner): &Holder| {
+            *slot == segment.slot.0 && id_owner(*owner, 0) == id_owner(producer_hash(segment.producer), 0)
+        };
+        let (hour, known) = match self.id_memory.largest().filter(is_own).map(hours).as_deref() {
+            Some([only]) => *only,
+            _ if records <= capacity => return Ok(()),
+            _ => (i64::MAX, 0),
+        };
+        let is_other = |at: usize| hour_of(segment.start_of(segment.start.get(at) as u64)) != hour;
+        if records <= capacity && (0..segment.records as usize).any(is_other) {
+            return Ok(());
+        }
+        let detail = format!(
+            "one hour of producer '{}' has {known} ids and gets {records} more, and the shard has room for {capacity} in all; number the \
+             records, under another producer name",
+            segment.producer
+        );
+        Err(Refusal::new(Reason::LimitReached, detail))
+    }
+
+    /// Forgets until all ids fit again. It comes after a segment, so that its repeats were recognised first.
+    pub(in crate::machine) fn trim_ids(&mut self) {
+        let capacity = self.id_capacity();
+        while self.id_memory.count() > capacity {
+            let Some((slot, owner)) = self.id_memory.largest() else { break };
+            let Some(live) = self.slots[usize::from(slot)].as_mut() else { break };
+            let Some((oldest, _)) = live.data.deduplication.ids.hours_of(owner).next() else { break };
+            live.thaw();
+            let gone = live.data.deduplication.ids.forget_before(&mut live.deduplication_index.ids, owner, oldest + 1);
+            self.id_memory.forgot((slot, owner), gone);
+        }
+        self.sweep_ids();
+    }
+
+    /// Lets some of what was forgotten leave the look-ups: a whole hour at once would hold up everybody.
+    fn sweep_ids(&mut self) {
+        let Some(slot) = self.id_memory.sweeping() else { return };
+        let has_more = self.slots[usize::from(slot)].as_mut().is_some_and(|live| live.deduplication_index.ids.sweep());
+        if !has_more {
+            self.id_memory.swept(slot);
+        }
+    }
+}

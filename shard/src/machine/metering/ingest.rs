@@ -1,0 +1,588 @@
+//! A batch of usage, segment by segment: who may write, which records were counted before, and the fast way of those
+//! that are new and plain. Everything else of a record is `counting.rs`'s matter; what is remembered of records is in
+//! `usage::deduplication`.
+
+use std::collections::BTreeMap;
+
+use super::counting::count;
+use super::first_use::FIRST_USE_STEPS;
+use super::record::{Record, RecordName};
+use super::target::{Catalogues, Target, account_of, unknown_account};
+use super::window::Window;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{HOUR, Timestamp};
+use crate::machine::command::{BatchVerdict, NO_SERIES, SegmentVerdict, Verdict, VerdictRange};
+use crate::machine::moves::transfer_table::Transfers;
+use crate::machine::state::{LiveSlot, SlotData, State};
+use crate::usage::counter::{CYCLES_AHEAD_MAX, lane_of};
+use crate::usage::deduplication::Producer;
+use crate::usage::ids::{IdEntry, IdOwner, hour_of, id_owner, key_of, producer_hash};
+use crate::usage::numbers::NumberStatus;
+use crate::usage::segment::{Batch, Mode, Reference, Segment, signed};
+
+/// Records decoded at once: their columns fit the first-level cache, and their adds overlap in flight.
+const BLOCK: usize = 128;
+
+/// Records by id ahead whose places are read before their turn.
+const RECORDS_AHEAD: usize = 12;
+
+/// Segments ahead whose slots are read before their turn.
+const AHEAD: usize = 4;
+
+/// Meters of such a slot that are read: most slots have no more.
+const METERS_AHEAD: usize = 16;
+
+impl State {
+    /// Counts a batch, segment by segment.
+    pub(in crate::machine) fn ingest(&mut self, bytes: &[u8]) -> BatchVerdict {
+        let slot_epoch = self.identity.as_ref().map_or(0, |identity| identity.epoch);
+        let batch = match Batch::read(bytes) {
+            Ok(batch) => batch,
+            Err(refusal) => return BatchVerdict { refused: Some(refusal), slot_epoch, segments: Vec::new() },
+        };
+        let mut verdict = BatchVerdict { refused: None, slot_epoch, segments: Vec::new() };
+        let mut window = Window::new(self.stamp);
+        let (mut writer, mut steps) = (None, FIRST_USE_STEPS);
+        for (at, segment) in batch.segments.iter().enumerate() {
+            if let Some(later) = batch.segments.get(at + AHEAD) {
+                self.touch(later, &window);
+            }
+            let admitted = self.check_writer(segment, &mut writer);
+            let count = |state: &mut State| {
+                let new_series = (!segment.definitions.is_empty()).then(|| state.next_series(segment.slot));
+                let counted = state.ingest_segment(segment, &mut window)?;
+                new_series.into_iter().for_each(|from| state.watch_first_use(segment.slot, from, &mut steps));
+                Ok(counted)
+            };
+            let counted = admitted.and_then(|()| self.part(|state| state.roots_of_segment(segment), count));
+            let live = self.slots[usize::from(segment.slot.0)].as_ref();
+            let table = live.map_or(0, |live| live.data.series.generation);
+            let (whole, series, ranges) = match counted {
+                Ok(counted) => (None, counted.series, counted.ranges.0),
+                Err(refusal) => (Some(refusal), Vec::new(), Vec::new()),
+            };
+            let is_accepted = ranges.iter().all(|range| range.verdict == Verdict::Accepted { late: false });
+            let is_plain = whole.is_none()
+                && series.is_empty()
+                && is_accepted
+                && (segment.generation == table || segment.generation == 0);
+            if !is_plain {
+                let at = at as u32;
+                let (slot, generation) = (segment.slot, table);
+                verdict.segments.push(SegmentVerdict { at, slot, slot_epoch, generation, series, whole, ranges });
+            }
+        }
+        verdict
+    }
+
+    /// Reads a little of a segment's slot before its turn, so that its memory is on its way.
+    fn touch(&self, segment: &Segment<'_>, window: &Window) {
+        let Some(live) = &self.slots[usize::from(segment.slot.0)] else {
+            return;
+        };
+        let data = &live.data;
+        let meters = data.meters.iter().take(METERS_AHEAD).fold(0, |seen, meter| seen ^ meter.since);
+        let producer = data.deduplication.producers.get(0).map(|own| own.cycle);
+        std::hint::black_box((data.series.generation, meters, producer, live.opens.first().copied()));
+        // Two numbers stand for all: neighbours of a small slot share their chunks.
+        let mut some = [0; 2];
+        let some = &mut some[..2.min(segment.records as usize)];
+        segment.series.fill(0, some);
+        data.counters.lanes[lane_of(window.ordinal)].touch(some, segment.definitions.len() as u64);
+    }
+
+    /// Whether the writer of a segment may go on. Segments of a batch mostly have the same, which is looked up once.
+    fn check_writer<'a>(&self, segment: &Segment<'a>, latest: &mut Option<(&'a str, u64)>) -> Result<(), Refusal> {
+        let Some(epoch) = segment.mode.epoch().filter(|_| segment.records > 0) else { return Ok(()) };
+        if *latest != Some((segment.producer, epoch)) {
+            self.epochs.check(segment.producer, epoch, self.stamp)?;
+            *latest = Some((segment.producer, epoch));
+        }
+        Ok(())
+    }
+
+    fn ingest_segment(&mut self, segment: &Segment<'_>, window: &mut Window) -> Result<SegmentResult, Refusal> {
+        // These checks refuse the whole segment before anything changes.
+        self.check_owned(segment.slot)?;
+        let Some(live) = self.slots[usize::from(segment.slot.0)].as_deref() else {
+            check_generation(segment, 0)?;
+            return Ok(SegmentResult::nobody(segment));
+        };
+        check_generation(segment, live.data.series.generation)?;
+        if live.data.transfers.as_deref().is_some_and(Transfers::some_leave) {
+            check_leaving(&live.data, segment)?;
+        }
+        let by_id = segment.mode == Mode::ById;
+        let producer = live.data.deduplication.producer(&live.deduplication_index, segment.producer);
+        if segment.records > 0 {
+            live.data.deduplication.check_kind(producer, segment.producer, by_id)?;
+        }
+        if by_id {
+            self.check_id_room(segment)?;
+        }
+
+        // Resolve each series definition once for all its records.
+        let live = self.slots[usize::from(segment.slot.0)].as_deref_mut().expect("the slot is there");
+        live.thaw();
+        let (meters, metrics) = (live.data.meters.len(), live.data.series.metrics.len());
+        let catalogues = Catalogues { versions: &self.catalogues, compiled: &self.compiled };
+        let define = |definition| Target::of_definition(live, &catalogues, definition);
+        let defined = segment.definitions.iter().map(define).collect();
+        let mut counting = SegmentCounter { live, window, segment, defined, ranges: Ranges::default(), newest: 0 };
+
+        // The mode decides how duplicates are detected.
+        match segment.mode {
+            Mode::ById => {
+                let remembered = counting.by_id();
+                let counted = counting.finish(meters, metrics);
+                remembered.into_iter().for_each(|(owner, count)| self.id_memory.add((segment.slot.0, owner), count));
+                self.trim_ids();
+                return Ok(counted);
+            }
+            Mode::Sequenced { previous, first, .. } => counting.sequenced(producer, previous, first),
+            Mode::Unordered { first, .. } => counting.one_by_one(producer, None, first, Order::None),
+            Mode::Rerouted { first, .. } => counting.one_by_one(producer, None, first, Order::Rerouted),
+        }
+        Ok(counting.finish(meters, metrics))
+    }
+}
+
+/// Numbers of another table mean other series: such a segment is refused before anything moves.
+fn check_generation(segment: &Segment<'_>, table: u32) -> Result<(), Refusal> {
+    let definitions = segment.definitions.len() as u64;
+    let is_stale = match segment.generation {
+        0 => (0..segment.records as usize).any(|index| segment.series.get(index) as u64 >= definitions),
+        generation => generation != table,
+    };
+    if is_stale {
+        let detail = format!(
+            "the series numbers are of generation {}, slot {} is at {table}; define the series again",
+            segment.generation, segment.slot
+        );
+        return Err(Refusal::new(Reason::StaleSeries, detail));
+    }
+    Ok(())
+}
+
+/// Usage of an account that is leaving waits until it is known elsewhere: a segment with any is refused before anything
+/// moves.
+fn check_leaving(data: &SlotData, segment: &Segment<'_>) -> Result<(), Refusal> {
+    for index in 0..segment.records as usize {
+        let reference = segment.reference(segment.series.get(index) as u64);
+        let Some(account) = account_of(data, segment, reference) else { continue };
+        let start = segment.start_of(segment.start.get(index) as u64);
+        let end = segment.end_of(start, segment.end.get(index) as u64);
+        // A record that lasts ends before its end.
+        let last = end.map_or(start, |end| start.max(Timestamp(end.0.saturating_sub(1))));
+        if let Some(own) = data.transfers().waits(account, last) {
+            let detail = format!(
+                "account '{account}' is on its way from '{}' to '{}' from {} on; try again in a moment",
+                own.root, own.other, own.at
+            );
+            return Err(Refusal::new(Reason::Moving, detail));
+        }
+    }
+    Ok(())
+}
+
+/// A segment that was not refused whole.
+struct SegmentResult {
+    series: Vec<u32>,
+    ranges: Ranges,
+}
+
+impl SegmentResult {
+    /// In a slot without hierarchies nobody's usage counts.
+    fn nobody(segment: &Segment<'_>) -> SegmentResult {
+        let mut ranges = Ranges::default();
+        for index in 0..segment.records as usize {
+            let account = match segment.reference(segment.series.get(index) as u64) {
+                Reference::Definition(index) => segment.definitions[index as usize].account,
+                Reference::Number(_) => "",
+            };
+            ranges.push(1, Verdict::Refused(unknown_account(account, segment.slot)));
+        }
+        SegmentResult { series: vec![NO_SERIES; segment.definitions.len()], ranges }
+    }
+}
+
+/// Runs of equal verdicts.
+#[derive(Default)]
+struct Ranges(Vec<VerdictRange>);
+
+impl Ranges {
+    fn push(&mut self, count: u32, verdict: Verdict) {
+        if count == 0 {
+            return;
+        }
+        match self.0.last_mut() {
+            Some(last) if last.verdict == verdict => last.count += count,
+            last => {
+                let first = last.map_or(0, |last| last.first + last.count);
+                self.0.push(VerdictRange { first, count, verdict });
+            }
+        }
+    }
+}
+
+/// What the numbers of a segment say of those between them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Order {
+    /// What lies between is for other slots.
+    Rising,
+    /// Nothing: each stands for itself.
+    None,
+    /// Nothing, and they came to another slot first.
+    Rerouted,
+}
+
+/// Counts one segment.
+struct SegmentCounter<'a> {
+    live: &'a mut LiveSlot,
+    window: &'a mut Window,
+    segment: &'a Segment<'a>,
+    /// What the definitions came to.
+    defined: Vec<Result<Target, Refusal>>,
+    ranges: Ranges,
+    /// Ordinal of the newest cycle that a record counted in.
+    newest: u32,
+}
+
+impl<'a> SegmentCounter<'a> {
+    /// Forgets the meters that were looked up for refused records alone, and answers the series' numbers.
+    fn finish(self, meters: usize, metrics: usize) -> SegmentResult {
+        let data = &mut self.live.data;
+        if data.meters.len() > meters {
+            let used =
+                (metrics..data.series.metrics.len()).map(|metric| usize::from(data.series.metrics[metric].meter));
+            let until = used.map(|meter| meter + 1).max().unwrap_or(0).max(meters);
+            std::sync::Arc::make_mut(&mut data.meters).truncate(until);
+        }
+        let number = |defined: &Result<Target, Refusal>| defined.as_ref().ok().and_then(|target| target.number);
+        let series = self.defined.iter().map(|defined| number(defined).unwrap_or(NO_SERIES)).collect();
+        SegmentResult { series, ranges: self.ranges }
+    }
+
+    /// What a record counts in.
+    fn target(&self, at: usize) -> Result<Target, Refusal> {
+        match self.segment.reference(self.segment.series.get(at) as u64) {
+            Reference::Definition(index) => self.defined[index as usize].clone(),
+            Reference::Number(number) => Target::of_number(&self.live.data, number).ok_or_else(|| {
+                let detail = format!(
+                    "series number {number} is not in the table of slot {}; define the series",
+                    self.live.data.slot
+                );
+                Refusal::new(Reason::InvalidValue, detail)
+            }),
+        }
+    }
+
+    /// Counts a record with every check, and learns the number of its series.
+    fn count(&mut self, at: usize, record: &Record<'_>) -> Result<Verdict, Refusal> {
+        let counted = count(self.live, record, self.window.running)?;
+        self.newest = self.newest.max(counted.cycle);
+        if let Reference::Definition(index) = self.segment.reference(self.segment.series.get(at) as u64)
+            && let Ok(target) = &mut self.defined[index as usize]
+            && target.number.is_none()
+        {
+            *target = Target::of_number(&self.live.data, counted.series).unwrap_or(*target);
+        }
+        Ok(Verdict::Accepted { late: counted.late })
+    }
+
+    /// Records by number from a producer that sends in order: above what came before all are new.
+    fn sequenced(&mut self, producer: Option<u32>, previous: Option<u64>, first: u64) {
+        let known = producer.map(|index| &self.live.data.deduplication.producers[index as usize]);
+        let last = known.and_then(|known| known.numbers.last());
+        let departed = self.live.data.deduplication.forgotten_until(self.segment.producer);
+        let is_forgotten = departed > 0 && self.window.ordinal_of(Timestamp(self.segment.base)) <= departed;
+        let by_themselves =
+            self.live.data.transfers.as_deref().is_some_and(|own| own.some_arrived(Timestamp(self.segment.base)));
+        let (Some(index), Some(_)) = (producer, last.filter(|last| *last < first && !is_forgotten && !by_themselves))
+        else {
+            return self.one_by_one(producer, previous, first, Order::Rising);
+        };
+        if self.segment.records == 0 {
+            return;
+        }
+
+        let mut refused = Vec::new();
+        let until = self.new_records(first, &mut refused);
+        let records = self.segment.records as usize;
+        if refused.len() < records {
+            self.cover(index, self.gap_before(index, first, previous), until, &refused);
+        }
+    }
+
+    /// Where the numbers begin that a segment of a producer in order speaks for.
+    fn gap_before(&self, index: u32, first: u64, previous: Option<u64>) -> u64 {
+        let data = &self.live.data;
+        data.deduplication.producers[index as usize].numbers.gap_before(
+            first,
+            previous,
+            data.series.members.len() as u32,
+        )
+    }
+
+    /// Remembers that the numbers from `first` to `last` came, but for those that were refused.
+    fn cover(&mut self, index: u32, first: u64, last: u64, refused: &[u64]) {
+        let members = self.live.data.series.members.len() as u32;
+        let producer = self.live.data.deduplication.producers.get_mut(index as usize).expect("the producer is known");
+        producer.cycle = producer.cycle.max(self.newest);
+        let mut from = first;
+        for number in refused {
+            if from < *number {
+                producer.numbers.cover(from, number - 1, members);
+            }
+            from = number + 1;
+        }
+        if from <= last {
+            producer.numbers.cover(from, last, members);
+        }
+    }
+
+    /// Counts records that are all new, a block at once; answers the last number.
+    fn new_records(&mut self, first: u64, refused: &mut Vec<u64>) -> u64 {
+        let segment = self.segment;
+        let plain = segment.end.is_absent() && segment.amount.is_absent() && segment.corrects.is_none();
+        let wide = segment.quantity.width() > 8;
+        let records = segment.records as usize;
+        let mut corrects = segment.corrects.map(|texts| texts.iter());
+        let mut next = first;
+        let [mut series, mut quantities, mut starts, mut steps] = [[0u64; BLOCK]; 4];
+
+        let mut block = 0;
+        while block < records {
+            // Unpack the block's columns and bring its counters into the cache.
+            let count = BLOCK.min(records - block);
+            segment.series.fill(block, &mut series[..count]);
+            segment.start.fill(block, &mut starts[..count]);
+            segment.step.fill(block, &mut steps[..count]);
+            if !wide {
+                segment.quantity.fill(block, &mut quantities[..count]);
+            }
+            let ordinal = self.window.ordinal_of(segment.start_of(starts[0]));
+            self.live.data.counters.lanes[lane_of(ordinal)].touch(&series[..count], segment.definitions.len() as u64);
+
+            let mut accepted = 0;
+            for index in 0..count {
+                let number = next + steps[index];
+                next = number + 1;
+                let start = segment.start_of(starts[index]);
+                let quantity = match wide {
+                    false => i128::from((quantities[index] >> 1) as i64 ^ -((quantities[index] & 1) as i64)),
+                    true => signed(segment.quantity.get(block + index)),
+                };
+                let corrected = corrects.as_mut().and_then(Iterator::next).unwrap_or(&[]);
+                let known = match segment.reference(series[index]) {
+                    Reference::Number(number) => number,
+                    Reference::Definition(index) => match &self.defined[index as usize] {
+                        Ok(target) => target.number.unwrap_or(NO_SERIES),
+                        Err(_) => NO_SERIES,
+                    },
+                };
+
+                // Plain records take the fast path and share one range of verdicts.
+                if plain && self.count_plain(known, quantity, start) {
+                    accepted += 1;
+                    continue;
+                }
+
+                // Any other record ends that range and gets the full checks.
+                self.ranges.push(std::mem::take(&mut accepted), Verdict::Accepted { late: false });
+                let at = block + index;
+                let counted = self.target(at).and_then(|target| {
+                    let name = RecordName::Number(segment.producer, number);
+                    let record = Record::read(segment, at, name, target, corrected, self.window);
+                    self.count(at, &record)
+                });
+                refused.extend(counted.is_err().then_some(number));
+                self.ranges.push(1, counted.unwrap_or_else(Verdict::Refused));
+            }
+            self.ranges.push(accepted, Verdict::Accepted { late: false });
+            block += count;
+        }
+        next - 1
+    }
+
+    /// The hot path: one add at a known address. False where anything is out of the ordinary, and nothing has changed.
+    #[inline]
+    fn count_plain(&mut self, series: u32, quantity: i128, start: Timestamp) -> bool {
+        let ordinal = self.window.ordinal_of(start);
+        let data = &mut self.live.data;
+        let lane = &mut data.counters.lanes[lane_of(ordinal)];
+        let Some(cell) = lane.cell_mut(series) else {
+            return false;
+        };
+        let meta = cell.meta;
+        let meter = &data.meters[meta.meter()];
+        let ahead = ordinal.wrapping_sub(self.live.opens[meta.root()]);
+        let counts = ahead <= 1 || ahead <= CYCLES_AHEAD_MAX && ordinal <= self.window.running;
+        if !counts || meta.checked() || !meter.is_plain() || ordinal < meter.since || quantity < 0 {
+            return false;
+        }
+        let Some(sum) = cell.value().checked_add(quantity).filter(|sum| *sum <= meter.ceiling) else {
+            return false;
+        };
+        let is_first_or_carry = cell.count(sum);
+        lane.note_record(series, is_first_or_carry);
+        self.newest = self.newest.max(ordinal);
+        true
+    }
+
+    /// Records by number, each looked up: repeats, a producer's first ones here, and what came out of order or from
+    /// elsewhere.
+    fn one_by_one(&mut self, producer: Option<u32>, previous: Option<u64>, first: u64, order: Order) {
+        let segment = self.segment;
+        let mut corrects = segment.corrects.map(|texts| texts.iter());
+        let departed = self.live.data.deduplication.forgotten_until(segment.producer);
+        let (mut next, mut last) = (first, first);
+        let (mut refused, mut single) = (Vec::new(), Vec::new());
+        let mut accepted: Option<(u64, u32)> = None;
+        for at in 0..segment.records as usize {
+            let number = next + segment.step.get(at) as u64;
+            (next, last) = (number + 1, number);
+            let corrected = corrects.as_mut().and_then(Iterator::next).unwrap_or(&[]);
+            let verdict = self.target(at).and_then(|target| {
+                let name = RecordName::Number(segment.producer, number);
+                let record = Record::read(segment, at, name, target, corrected, self.window);
+                let target = record.owner(self.live)?;
+                let data = &self.live.data;
+                let account = data.series.members[target.member as usize].account.as_str();
+                // Numbers behind which this account's record may have been passed over say nothing of it.
+                let by_itself = data.transfers().is_by_itself(account, record.start);
+                let content = record.content_hash() ^ target.series_hash(data) as u32;
+                let known = producer.map(|index| &data.deduplication.producers[index as usize]);
+                let seen = known
+                    .map_or(Ok(NumberStatus::New), |known| known.seen(number, target.member, by_itself, content))?;
+                let is_exact = known.is_some_and(|known| known.numbers.seen_by_itself(number) == NumberStatus::Counted);
+                match seen {
+                    NumberStatus::Counted if order != Order::Rerouted || is_exact => return Ok(Verdict::Duplicate),
+                    NumberStatus::New if departed == 0 || record.cycle > departed => {}
+                    _ => return Err(too_old(segment.producer, number)),
+                }
+                let verdict = self.count(at, &record)?;
+                accepted = accepted.or(Some((number, content)));
+                single.extend((by_itself || order != Order::Rising).then_some((number, content)));
+                Ok(verdict)
+            });
+            refused.extend(verdict.is_err().then_some(number));
+            self.ranges.push(1, verdict.unwrap_or_else(Verdict::Refused));
+        }
+
+        // Only what was counted leaves anything.
+        let Some((number, content)) = accepted else { return };
+        let known = &mut self.live.data.deduplication;
+        let index =
+            producer.unwrap_or_else(|| known.producer_or_new(&mut self.live.deduplication_index, segment.producer));
+        if order == Order::Rising {
+            self.cover(index, self.gap_before(index, first, previous), last, &refused);
+        }
+        let known: &mut Producer = self.live.data.deduplication.producers.get_mut(index as usize).expect("it is there");
+        known.cycle = known.cycle.max(self.newest);
+        if producer.is_none() && single.is_empty() {
+            known.remember(number, content);
+        }
+        for (number, content) in single {
+            known.numbers.add(number);
+            known.remember(number, content);
+        }
+    }
+
+    /// Records by id; answers how many were remembered, by owner.
+    fn by_id(&mut self) -> BTreeMap<IdOwner, u64> {
+        let segment = self.segment;
+        let producer = producer_hash(segment.producer);
+        let ids: Vec<&[u8]> = segment.ids.map(|texts| texts.iter().collect()).unwrap_or_default();
+        let targets: Vec<Result<Target, Refusal>> = (0..ids.len()).map(|at| self.target(at)).collect();
+        let key = |data: &SlotData, target: &Target, id: &[u8]| key_of(segment.producer, target.root(data), id);
+        let keys: Vec<Option<[u64; 2]>> = (ids.iter().zip(&targets))
+            .map(|(id, target)| target.as_ref().ok().map(|target| key(&self.live.data, target, id)))
+            .collect();
+
+        let mut corrects = segment.corrects.map(|texts| texts.iter());
+        let mut remembered = BTreeMap::new();
+        for (at, target) in targets.into_iter().enumerate() {
+            if let Some(Some(later)) = keys.get(at + RECORDS_AHEAD) {
+                self.live.deduplication_index.ids.touch(*later);
+                let series = [segment.series.get(at + RECORDS_AHEAD) as u64];
+                let lane = &self.live.data.counters.lanes[lane_of(self.window.ordinal)];
+                lane.touch(&series, segment.definitions.len() as u64);
+            }
+            let corrected = corrects.as_mut().and_then(Iterator::next).unwrap_or(&[]);
+            let verdict = target.and_then(|target| {
+                let record = Record::read(segment, at, RecordName::Id(ids[at]), target, corrected, self.window);
+                let target = record.owner(self.live)?;
+                let owner = id_owner(producer, target.root(&self.live.data));
+                let verdict = self.count_by_id(at, &record, target, owner)?;
+                *remembered.entry(owner).or_default() += u64::from(verdict != Verdict::Duplicate);
+                Ok(verdict)
+            });
+            self.ranges.push(1, verdict.unwrap_or_else(Verdict::Refused));
+        }
+        remembered
+    }
+
+    fn count_by_id(
+        &mut self,
+        at: usize,
+        record: &Record<'_>,
+        target: Target,
+        owner: IdOwner,
+    ) -> Result<Verdict, Refusal> {
+        // Duplicates cannot be detected once the ids of their hour are forgotten.
+        let (name, hour) = (self.segment.producer, hour_of(record.start));
+        let data = &self.live.data;
+        let known_from = data.deduplication.ids.known_from(owner);
+        if hour < known_from {
+            let detail = format!(
+                "ids of producer '{name}' are remembered for usage from {} on, the record is of {}; number it, if it was not counted",
+                Timestamp(known_from.saturating_mul(HOUR)),
+                record.start
+            );
+            return Err(Refusal::new(Reason::IdTooOld, detail));
+        }
+
+        // A known id is a duplicate only if series and content match too.
+        let RecordName::Id(id) = record.name else { unreachable!("records of this segment have ids") };
+        let find = |id: &[u8]| {
+            let key = key_of(name, target.root(data), id);
+            (key, data.deduplication.ids.find(&self.live.deduplication_index.ids, owner, key))
+        };
+        let (series, content) = (target.series_hash(data) as u32, record.content_hash());
+        let (key, known) = find(id);
+        if let Some(known) = known {
+            if (known.series, known.content) == (series, content) {
+                return Ok(Verdict::Duplicate);
+            }
+            let detail = "a record with this id and another content was counted before, and the first stands; a correction is \
+                          the difference: to make 10 into 12, send 2 under a new id, with `corrects` = this id";
+            return Err(Refusal::new(Reason::IdReused, detail));
+        }
+
+        // A correction must be of the same series as its original.
+        let is_other = |corrected: &IdEntry| corrected.series != series;
+        if record.corrects() && find(record.corrected).1.is_some_and(is_other) {
+            let detail = format!(
+                "record '{}' is of another account or another thing than its correction; correct it under its own names",
+                String::from_utf8_lossy(record.corrected)
+            );
+            return Err(Refusal::new(Reason::InvalidValue, detail));
+        }
+
+        // Only a counted record leaves its id behind.
+        let verdict = self.count(at, record)?;
+        let LiveSlot { data, deduplication_index, .. } = &mut *self.live;
+        data.deduplication.ids.insert(&mut deduplication_index.ids, owner, hour, IdEntry { key, series, content });
+        Ok(verdict)
+    }
+}
+
+/// What was forgotten is not taken on trust.
+fn too_old(producer: &str, number: u64) -> Refusal {
+    let detail = format!(
+        "it is too long ago to tell whether number {number} of producer '{producer}' was counted; if it was not, send it under another \
+         producer name"
+    );
+    Refusal::new(Reason::NumberTooOld, detail)
+}

@@ -1,0 +1,182 @@
+//! One record on its way to a counter: its name, what its meter allows, and what it leaves beside a sum. Which counter
+//! it is, is found in [`super::counting`].
+
+use super::target::Target;
+use super::window::Window;
+use crate::base::calendar::Calendar;
+use crate::base::refusal::Refusal;
+use crate::base::time::Timestamp;
+use crate::machine::state::{LiveSlot, MeterRow};
+use crate::pricing::catalogue::check_correction;
+use crate::pricing::document::{Aggregation, LevelRecords};
+use crate::usage::counter::add;
+use crate::usage::observation::{Join, Observation, addition_key};
+use crate::usage::record::{check_sign, check_times};
+use crate::usage::segment::{Definition, Reference, Segment, signed};
+
+/// What names a record for its producer.
+#[derive(Clone, Copy)]
+pub(super) enum RecordName<'a> {
+    Id(&'a [u8]),
+    Number(&'a str, u64),
+}
+
+impl RecordName<'_> {
+    /// As bytes whose order is that of the names: numbers with leading zeros.
+    pub(in crate::machine) fn to_bytes(self) -> Box<[u8]> {
+        match self {
+            RecordName::Id(id) => id.into(),
+            RecordName::Number(producer, number) => format!("{producer}/{number:020}").into_bytes().into(),
+        }
+    }
+}
+
+/// One record, decoded.
+#[derive(Clone, Copy)]
+pub(super) struct Record<'a> {
+    pub name: RecordName<'a>,
+    pub target: Target,
+    /// How its series is named, where it may have no number yet.
+    pub definition: Option<&'a Definition<'a>>,
+    pub quantity: i128,
+    pub start: Timestamp,
+    /// Ordinal of the cycle that it starts in; one that no cycle has, where it starts beyond them all.
+    pub cycle: u32,
+    pub end: Option<Timestamp>,
+    /// At 12 decimals.
+    pub amount: Option<i128>,
+    /// Id of the record that it corrects; empty where it corrects none.
+    pub corrected: &'a [u8],
+}
+
+impl<'a> Record<'a> {
+    /// The record at a place of a segment.
+    pub fn read(
+        segment: &'a Segment<'a>,
+        at: usize,
+        name: RecordName<'a>,
+        target: Target,
+        corrected: &'a [u8],
+        window: &mut Window,
+    ) -> Record<'a> {
+        let start = segment.start_of(segment.start.get(at) as u64);
+        let definition = match segment.reference(segment.series.get(at) as u64) {
+            Reference::Definition(index) => Some(&segment.definitions[index as usize]),
+            Reference::Number(_) => None,
+        };
+        Record {
+            name,
+            target,
+            definition,
+            quantity: signed(segment.quantity.get(at)),
+            start,
+            cycle: window.ordinal_of(start),
+            end: segment.end_of(start, segment.end.get(at) as u64),
+            amount: segment.amount.get(at).checked_sub(1).map(signed),
+            corrected,
+        }
+    }
+
+    /// Whose it is: of the hierarchy that has the account when it starts; one that is cut may begin before its account
+    /// was anywhere, and is then of whoever has it at the end.
+    ///
+    /// # Errors
+    /// UNKNOWN_ACCOUNT where nobody has it, UNKNOWN_METER where that one prices by another catalogue.
+    pub fn owner(&self, live: &LiveSlot) -> Result<Target, Refusal> {
+        let at_start = self.target.at(live, self.definition, self.start);
+        let is_cut = || live.data.meters[usize::from(self.target.meter)].spreads;
+        match self.end.filter(|end| *end > self.start && at_start.is_err() && is_cut()) {
+            Some(end) => self.target.at(live, self.definition, Timestamp(end.0 - 1)).or(at_start),
+            None => at_start,
+        }
+    }
+
+    /// The same in a customer's local time and cycle.
+    pub fn local(&self, calendar: &Calendar) -> Result<Record<'a>, Refusal> {
+        if calendar.is_default() {
+            return Ok(*self);
+        }
+        let (start, end) = (calendar.local(self.start), self.end.map(|end| calendar.local(end)));
+        check_times(start, None)?;
+        Ok(Record { start, end, cycle: calendar.cycle_of(start).ordinal(), ..*self })
+    }
+
+    pub fn corrects(&self) -> bool {
+        !self.corrected.is_empty()
+    }
+
+    /// Hash of everything but its name and its series.
+    pub fn content_hash(&self) -> u32 {
+        let mut bytes = [0; 16 + 8 + 9 + 17 + 128];
+        bytes[..16].copy_from_slice(&self.quantity.to_le_bytes());
+        bytes[16..24].copy_from_slice(&self.start.0.to_le_bytes());
+        if let Some(end) = self.end {
+            bytes[24] = 1;
+            bytes[25..33].copy_from_slice(&end.0.to_le_bytes());
+        }
+        if let Some(amount) = self.amount {
+            bytes[33] = 1;
+            bytes[34..50].copy_from_slice(&amount.to_le_bytes());
+        }
+        bytes[50..50 + self.corrected.len()].copy_from_slice(self.corrected);
+        xxhash_rust::xxh3::xxh3_64(&bytes[..50 + self.corrected.len()]) as u32
+    }
+}
+
+/// What sign a record may have and whether it may correct another.
+pub(super) fn check_kind(meter: &MeterRow, quantity: i128, corrects: bool) -> Result<(), Refusal> {
+    check_correction(meter.aggregation, meter.keeps_records, meter.id.as_str(), corrects)?;
+    let changes = meter.aggregation == Aggregation::TimeWeighted && meter.level.records == LevelRecords::Change;
+    if changes || meter.is_signed { Ok(()) } else { check_sign(quantity, corrects) }
+}
+
+/// What a record leaves beside a sum: what it is of, the entry, and how it joins others.
+pub(in crate::machine) fn note(
+    meter: &MeterRow,
+    record: &Record<'_>,
+    counted: i128,
+) -> Result<Option<(i128, Observation, Join)>, Refusal> {
+    let bounded = || add(0, record.quantity, meter.ceiling);
+    let start = i128::from(record.start.0);
+    Ok(match meter.aggregation {
+        // All records compete for one key, and the latest wins.
+        Aggregation::Latest => {
+            let end = record.end.unwrap_or(record.start).0;
+            Some((
+                0,
+                Observation { value: bounded()?, end, id: record.name.to_bytes(), more: Vec::new() },
+                Join::Latest,
+            ))
+        }
+
+        // Levels are keyed by time: changes add up, and an absolute level replaces another.
+        Aggregation::TimeWeighted if meter.level.records == LevelRecords::Change => {
+            Some((start, Observation { value: bounded()?, ..Observation::default() }, Join::Add))
+        }
+        Aggregation::TimeWeighted if meter.level.takes_shares() => {
+            let key = addition_key(record.start, record.amount)?;
+            Some((key, Observation { value: bounded()?, ..Observation::default() }, Join::Add))
+        }
+        Aggregation::TimeWeighted => Some((
+            start,
+            Observation { value: bounded()?, id: record.name.to_bytes(), ..Observation::default() },
+            Join::Latest,
+        )),
+
+        // Each distinct value counts its records, so that a correction can take one back.
+        Aggregation::Unique => {
+            let value = if record.corrects() { -1 } else { 1 };
+            // The least of all numbers has no counterpart above zero.
+            let what = add(0, record.quantity, i128::MAX)?.abs();
+            Some((what, Observation { value, ..Observation::default() }, Join::Add))
+        }
+
+        // The others need only their counters, unless the meter keeps records.
+        Aggregation::Sum if meter.keeps_records => Some((
+            start,
+            Observation { value: counted, id: record.name.to_bytes(), ..Observation::default() },
+            Join::Collect,
+        )),
+        Aggregation::Sum | Aggregation::Count | Aggregation::Maximum | Aggregation::Percentile95 => None,
+    })
+}

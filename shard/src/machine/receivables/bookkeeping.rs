@@ -1,0 +1,533 @@
+//! The books in the machine: bills are booked by the entry that issues them, and commands change payers, feed and
+//! watches. The rules are those of `books`; what is due and what readers ask is in [`super::books_query`].
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use prost::Message;
+use serde::Deserialize;
+
+use crate::base::hash::Hash;
+use crate::base::id::{AccountId, CatalogueName, Currency};
+use crate::base::money::Money;
+use crate::base::party::{BillToDocument, PAYMENT_DAYS_DEFAULT};
+use crate::base::payment_terms::is_word;
+use crate::base::refusal::{Reason, Refusal};
+use crate::base::time::{CycleId, Timestamp};
+use crate::billing::invoicing::cycle::{Inputs, IssuedBill};
+use crate::billing::invoicing::kind::Kind;
+use crate::books::action::{BooksCommand, PayerAction, SlotAction};
+use crate::books::day::Day;
+use crate::books::ledger::{PaymentId, Reversal};
+use crate::books::notify::event::EventKind;
+use crate::books::notify::feed::FeedEntry;
+use crate::books::notify::watch::{Measurement, NEWCOMER, WATCHES_MAX, Watch, WatchRule};
+use crate::books::payer::{PackedPayer, Payer, Queue, WaitingPurchase};
+use crate::books::session::{AMOUNT_LIMIT, BookedBill, PayerClock, Session, Surroundings};
+use crate::books::storage::payer_table::PayerKey;
+use crate::books::storage::slot_books::{PlainItems, SlotBooks};
+use crate::machine::command::{Done, Effect};
+use crate::machine::customers::amendment::NO_CONTRACT;
+use crate::machine::customers::roots::Root;
+use crate::machine::encoding::wire_pages::HistoryPage;
+use crate::machine::invoicing::history::{emit, payments_page};
+use crate::machine::state::{Blobs, CatalogueVersion, SlotData, State, governing, unknown_root};
+use crate::pricing::catalogue::Catalogue;
+
+/// Payers of one look, which takes about a millisecond.
+const LOOK_PAYERS_MAX: usize = 256;
+
+/// What the books of a shard depend on beside their slot.
+#[derive(Clone, Copy)]
+pub(in crate::machine) struct Bookkeeper<'a> {
+    pub catalogues: &'a BTreeMap<CatalogueName, Vec<CatalogueVersion>>,
+    pub blobs: &'a dyn Blobs,
+    pub now: Timestamp,
+    pub cluster: u128,
+}
+
+/// The bills of one hierarchy that an entry has issued.
+pub(in crate::machine) struct NewBills {
+    pub root: u32,
+    pub cycle: CycleId,
+    pub kind: Kind,
+    pub inputs: Inputs,
+    /// Each with what it asks for, and what it takes back.
+    pub bills: Vec<(IssuedBill, Money, Option<Reversal>)>,
+}
+
+/// A bill of a plain customer that goes into the page that is being filled.
+pub(in crate::machine) struct NewPlainBill {
+    pub root: u32,
+    pub number: u32,
+    pub payable: Money,
+    pub currency: Currency,
+    pub payment_days: u32,
+}
+
+/// All that the books read of a contract.
+#[derive(Deserialize)]
+struct ContractParties {
+    #[serde(default)]
+    bill_to: Vec<BillToDocument>,
+}
+
+impl Blobs for BTreeMap<Hash, Arc<Catalogue>> {
+    fn catalogue(&self, hash: &Hash) -> Option<Arc<Catalogue>> {
+        self.get(hash).cloned()
+    }
+}
+
+impl SlotData {
+    pub(in crate::machine) fn books_mut(&mut self) -> &mut SlotBooks {
+        Arc::make_mut(&mut self.books)
+    }
+
+    /// Whether a payer has books, or terms that give it some.
+    fn keeps_books(&self, key: &PayerKey, catalogue: Option<&Catalogue>) -> bool {
+        catalogue.is_some_and(|own| !own.terms.is_empty())
+            || self.books.payer(key).is_some()
+            || (key.1 == *self.roots[key.0].name() && self.books.plain_bills_of(key.0).next().is_some())
+    }
+
+    /// Whether a payer's bill is booked.
+    fn is_booked(&self, key: &PayerKey, payable: Money, catalogue: Option<&Catalogue>) -> bool {
+        payable.0.saturating_abs() < AMOUNT_LIMIT.0 && self.keeps_books(key, catalogue)
+    }
+}
+
+impl Bookkeeper<'_> {
+    /// The version of a customer's catalogue whose terms hold now.
+    pub fn catalogue(&self, data: &SlotData, root: u32) -> Option<Arc<Catalogue>> {
+        self.blobs.catalogue(self.version(data, root, self.now.cycle())?)
+    }
+
+    /// The hash of the version whose terms hold for a customer in a cycle.
+    fn version(&self, data: &SlotData, root: u32, cycle: CycleId) -> Option<&Hash> {
+        let root = &data.roots[root];
+        let versions = self.catalogues.get(&data.catalogues[usize::from(root.catalogue())])?;
+        Some(&governing(versions, root.name(), cycle).or(versions.first())?.hash)
+    }
+
+    /// The same within the machine, which has every version.
+    fn own_catalogue(&self, data: &SlotData, root: u32) -> Arc<Catalogue> {
+        self.catalogue(data, root).expect("every version in use was loaded")
+    }
+
+    /// Another whenever the terms of any customer of the slot may be.
+    pub fn terms_mark(&self, data: &SlotData) -> u64 {
+        let versions = data.catalogues.iter().filter_map(|name| self.catalogues.get(name)).flatten();
+        let cycle = self.now.cycle();
+        versions.filter(|own| own.effective <= cycle).fold(0, |mark, own| mark.wrapping_add(own.version))
+    }
+
+    pub fn clock(&self, root: &Root) -> PayerClock {
+        PayerClock { now: self.now, shift: root.calendar().local(self.now).0.saturating_sub(self.now.0) }
+    }
+
+    /// Begins a change of a payer. One without books so far brings the bills that it got as a plain customer.
+    pub fn session<'s>(&self, data: &SlotData, key: &'s PayerKey, catalogue: &'s Catalogue) -> Session<'s> {
+        let (root, terms, currency) = (&data.roots[key.0], &catalogue.terms[..], catalogue.currency);
+        let (home, clock) = ((data.slot, key.0), self.clock(root));
+        let around = Surroundings { name: &key.1, home, terms, currency, clock, cluster: self.cluster };
+        let known = data.books.payer(key);
+        let mut session = Session::new(known.map(PackedPayer::unpack).unwrap_or_default(), around);
+        if known.is_none() && key.1 == *root.name() {
+            data.books.plain_bills_of(key.0).for_each(|bill| session.book(bill));
+        }
+        session
+    }
+
+    /// Ends a change of a payer and tells the feed. Answers whether the payer is different.
+    fn commit(&self, data: &mut SlotData, key: &PayerKey, (payer, events): (Payer, Vec<EventKind>)) -> bool {
+        let (is_empty, packed) = (payer == Payer::default(), payer.pack());
+        let packed = PackedPayer(&packed);
+        if events.is_empty() && data.books.payer(key).map_or(is_empty, |known| known == packed) {
+            return false;
+        }
+
+        let (customer, mark) = (data.roots[key.0].name().clone(), self.terms_mark(data));
+        let books = data.books_mut();
+        if !books.has_payers() {
+            books.terms_mark = mark;
+        }
+        events.into_iter().for_each(|kind| books.tell(self.now, Some(&customer), Some(&key.1), kind));
+        books.put_payer(key.clone(), packed);
+        true
+    }
+
+    /// Makes a change of a payer that cannot be refused.
+    fn update(&self, data: &mut SlotData, key: &PayerKey, work: impl FnOnce(&mut Session<'_>)) {
+        let catalogue = self.own_catalogue(data, key.0);
+        let mut session = self.session(data, key, &catalogue);
+        work(&mut session);
+        self.commit(data, key, session.finish());
+    }
+
+    /// Tells the feed of a hierarchy's bills, and books them. They are due on the day that they print.
+    pub fn book(&self, data: &mut SlotData, new: NewBills) {
+        let NewBills { root, cycle, kind, inputs, bills } = new;
+        let (customer, mut parties) = (data.roots[root].name().clone(), None);
+        for (IssuedBill { payer, currency, number, issued_at, .. }, payable, reverses) in bills {
+            let (key, day) = ((root, payer), Day::of(data.roots[root].calendar().local(issued_at)));
+            let due = data.is_booked(&key, payable, self.catalogue(data, root).as_deref()).then(|| {
+                let parties = parties.get_or_insert_with(|| parties_of(data, root, &inputs));
+                let own = BillToDocument::of(parties, &key.1).and_then(|own| own.payment_days);
+                let issuers = || self.blobs.catalogue(&inputs.catalogue_hash).map(|own| own.payment_days);
+                day.plus(own.or_else(issuers).unwrap_or(PAYMENT_DAYS_DEFAULT) as i32)
+            });
+            let event = EventKind::BillIssued { number, cycle, kind: kind.name().into(), payable, currency, due };
+            data.books_mut().tell(self.now, Some(&customer), Some(&key.1), event);
+            if let Some(due) = due {
+                self.update(data, &key, |own| {
+                    own.book(BookedBill { number, cycle, payable, currency, day, due, reverses })
+                });
+            }
+        }
+    }
+
+    /// The same for the bills of a page of plain customers, with one entry of the feed. A customer without books gets
+    /// none for that.
+    pub fn book_plain(&self, data: &mut SlotData, (cycle, page): (CycleId, Hash), bills: &[NewPlainBill]) {
+        let (day, mark) = (Day::of(self.now), self.terms_mark(data));
+        let (mut dues, mut with_books) = (Vec::<(u32, Option<Day>)>::new(), Vec::new());
+        let mut ranges: Vec<PlainItems> = Vec::new();
+        let (this_cycle, mut shared, mut catalogue, mut decimals) = (self.now.cycle(), None, None, 0);
+        for NewPlainBill { root, number, payable, currency, payment_days } in bills {
+            // Nearly every bill has the terms and the currency of the one before.
+            let version = self.version(data, *root, this_cycle);
+            if shared.replace((version, currency)) != Some((version, currency)) {
+                (catalogue, decimals) = (version.and_then(|hash| self.blobs.catalogue(hash)), currency.minor_unit());
+            }
+
+            let key = (*root, data.roots[*root].name().clone());
+            let due = data.is_booked(&key, *payable, catalogue.as_deref()).then(|| day.plus(*payment_days as i32));
+            match dues.last_mut().filter(|run| run.1 == due) {
+                Some(run) => run.0 += 1,
+                None => dues.push((1, due)),
+            }
+
+            let Some(due) = due.filter(|_| !payable.is_zero()) else { continue };
+            let Some(minor) = PlainItems::minor(*payable, decimals).filter(|_| data.books.payer(&key).is_none()) else {
+                let (number, payable, currency) = ((*number).into(), *payable, *currency);
+                with_books.push((key, BookedBill { number, cycle, payable, currency, day, due, reverses: None }));
+                continue;
+            };
+            let look_at = catalogue.as_deref().and_then(|own| first_step_at(own, due));
+            let is_same = |own: &PlainItems| (own.currency, own.due, own.look_at) == (*currency, due, look_at);
+            let at = ranges.iter().position(is_same).unwrap_or_else(|| {
+                ranges.push(PlainItems { cycle, currency: *currency, day, due, look_at, bills: Arc::default() });
+                ranges.len() - 1
+            });
+            Arc::make_mut(&mut ranges[at].bills).push((*root, *number, minor));
+        }
+
+        if !dues.is_empty() {
+            data.books_mut().feed.push(&FeedEntry::PlainBills { at: self.now, cycle, page, dues });
+        }
+        if !ranges.is_empty() {
+            let books = data.books_mut();
+            books.terms_mark = if books.has_payers() { books.terms_mark } else { mark };
+            ranges.iter_mut().for_each(|own| Arc::make_mut(&mut own.bills).shrink_to_fit());
+            Arc::make_mut(&mut books.plain).extend(ranges);
+        }
+        with_books.into_iter().for_each(|(key, bill)| self.update(data, &key, |own| own.book(bill)));
+    }
+
+    /// Whether [`SlotAction::Look`] has anything to do.
+    pub fn is_look_due(&self, data: &SlotData) -> bool {
+        let books = &data.books;
+        let is_due = || {
+            books.queued(Queue::Look, self.now).next().is_some()
+                || books.plain.iter().any(|items| items.look_at.is_some_and(|at| at <= self.now))
+                || books.reviewed.is_some()
+                || books.terms_mark != self.terms_mark(data)
+        };
+        books.feed.is_full() || (books.has_payers() && is_due())
+    }
+
+    fn look(&self, data: &mut SlotData, effects: &mut Vec<Effect>) {
+        self.review(data);
+
+        // Overdue bills of plain customers give them books, since a step is something to remember.
+        let due = data.books.plain.iter().position(|items| items.look_at.is_some_and(|at| at <= self.now));
+        if let Some(at) = due {
+            let bills = data.books.plain[at].bills.clone();
+            let rest = bills.len().saturating_sub(LOOK_PAYERS_MAX);
+            for (root, ..) in &bills[rest..] {
+                self.update(data, &(*root, data.roots[*root].name().clone()), |session| session.look());
+            }
+            let plain = Arc::make_mut(&mut data.books_mut().plain);
+            plain[at].bills = Arc::new(bills[..rest].to_vec());
+            plain.retain(|items| !items.bills.is_empty());
+        }
+
+        let due: Vec<PayerKey> = data.books.queued(Queue::Look, self.now).take(LOOK_PAYERS_MAX).cloned().collect();
+        let (page, mut leaving) = (data.books.next_page(Day::of(self.now)), Vec::new());
+        for key in due {
+            let catalogue = self.own_catalogue(data, key.0);
+            let mut session = self.session(data, &key, &catalogue);
+            session.look();
+            let (end, stored) = session.finish_storing(page);
+            self.commit(data, &key, end);
+            leaving.extend(stored.map(|stored| (key, stored)));
+        }
+
+        // Old payments and a full tail of the feed leave memory.
+        let (slot, cycle) = (data.slot, self.now.cycle());
+        if !leaving.is_empty() {
+            data.books_mut().add_page(page, emit(slot, cycle, payments_page(&leaving), effects));
+        }
+        if data.books.feed.is_full() {
+            let store =
+                |events| emit(slot, cycle, HistoryPage { events, ..Default::default() }.encode_to_vec(), effects);
+            data.books_mut().feed.turn_page(self.now, store);
+        }
+    }
+
+    /// Queues some payers anew where other terms may hold now, and goes on with the next look.
+    fn review(&self, data: &mut SlotData) {
+        let mark = self.terms_mark(data);
+        let is_new = data.books.terms_mark != mark && data.books.has_payers();
+        if is_new {
+            let again = |own: &PlainItems| {
+                let catalogues = own.bills.iter().filter_map(|bill| self.catalogue(data, bill.0));
+                let look_at = catalogues.filter_map(|catalogue| first_step_at(&catalogue, own.due)).min();
+                PlainItems { look_at, ..own.clone() }
+            };
+            let plain = Arc::new(data.books.plain.iter().map(again).collect());
+            let books = data.books_mut();
+            (books.plain, books.terms_mark, books.reviewed) = (plain, mark, None);
+        }
+        if is_new || data.books.reviewed.is_some() {
+            let keys = data.books.payers(data.books.reviewed.as_ref()).map(|(key, _)| key.clone());
+            let mut keys: Vec<PayerKey> = keys.take(LOOK_PAYERS_MAX).collect();
+            keys.iter().for_each(|key| self.update(data, key, |_| ()));
+            data.books_mut().reviewed = if keys.len() == LOOK_PAYERS_MAX { keys.pop() } else { None };
+        }
+    }
+
+    /// A purchase that the action has paid for goes to `paid`, with its payer.
+    fn act(
+        &self,
+        data: &mut SlotData,
+        key: &PayerKey,
+        action: &PayerAction,
+        paid: &mut Option<(PayerKey, WaitingPurchase)>,
+    ) -> Result<bool, Refusal> {
+        let (root, payer) = (&data.roots[key.0], &key.1);
+        root.check_not_halted()?;
+        check_payer(data, key)?;
+        if !data.keeps_books(key, self.catalogue(data, key.0).as_deref()) {
+            let catalogue = &data.catalogues[usize::from(root.catalogue())];
+            let detail =
+                format!("'{payer}' has no books, for catalogue {catalogue} has no terms now; add `terms` to it");
+            return Err(Refusal::new(Reason::NotFound, detail));
+        }
+        if let PayerAction::Buy(own) = action
+            && root.row().contracts.last().map_or(NO_CONTRACT, |newest| newest.hash) != own.replaces
+        {
+            return Err(Refusal::new(Reason::VersionConflict, "the contract has changed since this was priced"));
+        }
+
+        let catalogue = self.own_catalogue(data, key.0);
+        let mut session = self.session(data, key, &catalogue);
+        session.act(action)?;
+        *paid = session.take_paid_purchase(root.calendar()).map(|paid| (key.clone(), paid));
+        Ok(self.commit(data, key, session.finish()))
+    }
+
+    fn watch(&self, data: &mut SlotData, root: u32, name: &str, rule: Option<&WatchRule>) -> Result<bool, Refusal> {
+        let mut watches = data.books.watches.get(&root).map(|own| own.to_vec()).unwrap_or_default();
+        if watches.iter().find(|own| *own.name == *name).map(|own| &own.rule) == rule {
+            return Ok(false);
+        }
+        watches.retain(|own| *own.name != *name);
+        if let Some(rule) = rule {
+            let invalid = |detail: String| Err(Refusal::new(Reason::InvalidValue, detail));
+            let catalogue = self.own_catalogue(data, root);
+            match rule {
+                _ if !is_word(name) => return invalid("a watch is named by 1 to 64 letters, digits, - and _".into()),
+                WatchRule::Limit { meter, .. } if catalogue.meter_by_id(meter.as_str()).is_none() => {
+                    let detail = format!("catalogue {} has no meter '{meter}'; name one of its meters", catalogue.name);
+                    return Err(Refusal::new(Reason::UnknownMeter, detail));
+                }
+                _ if watches.len() >= WATCHES_MAX => {
+                    let detail = format!("a customer has {WATCHES_MAX} watches at most; remove one");
+                    return Err(Refusal::new(Reason::LimitReached, detail));
+                }
+                _ => watches.push(Watch::new(name, rule.clone())),
+            }
+        }
+        data.books_mut().put_watches(root, watches);
+        Ok(true)
+    }
+
+    fn observe(&self, data: &mut SlotData, root: u32, name: &str, reading: &Measurement) -> bool {
+        let mut watches = data.books.watches.get(&root).map(|own| own.to_vec()).unwrap_or_default();
+        if name == NEWCOMER && !watches.iter().any(|own| *own.name == *name) {
+            watches.push(Watch::new(name, WatchRule::Newcomer));
+        }
+        let Some(watch) = watches.iter_mut().find(|own| *own.name == *name) else { return false };
+        let customer = data.roots[root].name().clone();
+        for signal in watch.observe(&customer, reading, self.now) {
+            data.books_mut().tell(self.now, Some(&customer), None, EventKind::Signal(signal));
+        }
+        data.books_mut().put_watches(root, watches);
+        true
+    }
+}
+
+/// Refuses an account that has no books and pays for nothing in that hierarchy.
+pub(super) fn check_payer(data: &SlotData, key: &PayerKey) -> Result<(), Refusal> {
+    let (root, payer) = (&data.roots[key.0], &key.1);
+    let is_payer = root.exception().map_or(root.name() == payer, |row| row.hierarchy.payers().contains(payer));
+    if is_payer || data.books.payer(key).is_some() {
+        return Ok(());
+    }
+    let detail = format!("'{payer}' is no payer of '{}'; name one of its payers", root.name());
+    Err(Refusal::new(Reason::UnknownAccount, detail))
+}
+
+fn parties_of(data: &SlotData, root: u32, inputs: &Inputs) -> Vec<BillToDocument> {
+    let contracts = &data.roots.row(root).contracts;
+    let contract = contracts.iter().find(|own| inputs.contract.is_some_and(|(_, hash)| hash == own.hash));
+    let parties = contract.and_then(|own| serde_json::from_slice::<ContractParties>(&own.document).ok());
+    parties.map(|own| own.bill_to).unwrap_or_default()
+}
+
+/// The payer that has a payment, or else the one with the account that a bank file names for it.
+fn payer_of(data: &SlotData, id: PaymentId, action: &PayerAction) -> Result<PayerKey, Refusal> {
+    let has_account = |payer: &PackedPayer<'_>| {
+        let PayerAction::TakeIn { payment, .. } = action else { return false };
+        let mut named = payment.instrument.iter().map(|(_, means)| means);
+        named.any(|means| payer.unpack().instruments.iter().any(|own| own.means.is_of_same_account(means)))
+    };
+    let payers = || data.books.payers_of(id.home().1);
+    let mut by_account = payers().filter(|(_, payer)| has_account(payer));
+    let found = payers().find(|(_, payer)| payer.has_payment(id));
+    if found.is_none() && payers().any(|(_, payer)| !payer.pages().is_empty()) {
+        return Err(Refusal::new(Reason::ResourceExhausted, format!("payment {id} is not in memory; try again")));
+    }
+    let found = found.or_else(|| by_account.next().filter(|_| by_account.next().is_none()));
+    let missing = || Refusal::new(Reason::NotFound, format!("no payer here has payment {id} or its account"));
+    found.map(|(key, _)| key.clone()).ok_or_else(missing)
+}
+
+impl State {
+    pub(in crate::machine) fn change_books(
+        &mut self,
+        command: &BooksCommand,
+        generation: u32,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Done, Refusal> {
+        self.check_owned(command.slot)?;
+        if matches!(command.action, SlotAction::RecordEntry { .. }) {
+            self.slot_mut(command.slot, generation)?;
+        }
+        let (catalogues, blobs, now) = (&*self.catalogues, &self.compiled, self.stamp);
+        let keeper = Bookkeeper { catalogues, blobs, now, cluster: command.cluster };
+        let Some(live) = self.slots[usize::from(command.slot.0)].as_mut() else {
+            return match (&command.action, command.root()) {
+                (_, Some(root)) => Err(unknown_root(root)),
+                (SlotAction::Look | SlotAction::File { .. } | SlotAction::Restored { .. }, _) => Ok(Done::Unchanged),
+                _ => Err(Refusal::new(Reason::NotFound, "there is no such payment, entry or event; check its id")),
+            };
+        };
+        live.thaw();
+        let data = &mut live.data;
+        let root = command.root().map(|root| data.root_number(root)).transpose()?.unwrap_or_default();
+
+        let mut paid = None;
+        let is_changed = match &command.action {
+            SlotAction::Look => keeper.is_look_due(data).then(|| keeper.look(data, effects)).is_some(),
+            SlotAction::Payer { payer, action, .. } => keeper.act(data, &(root, payer.clone()), action, &mut paid)?,
+            SlotAction::OfPayment { id, action } => {
+                keeper.act(data, &payer_of(data, *id, action)?, action, &mut paid)?
+            }
+            SlotAction::DryRun { id, action } => {
+                let key = payer_of(data, *id, action)?;
+                data.roots[key.0].check_not_halted()?;
+                keeper.session(data, &key, &keeper.own_catalogue(data, key.0)).act(action).map(|()| false)?
+            }
+            SlotAction::File { name, direction, planned_before, most } => {
+                let mut count = 0;
+                for key in data.books.queued(Queue::BankFile, *planned_before).cloned().collect::<Vec<PayerKey>>() {
+                    keeper.update(data, &key, |own| count += own.file(name, *direction, *planned_before, most - count));
+                    if count == *most {
+                        break;
+                    }
+                }
+                return Ok(Done::Count(count));
+            }
+
+            // These concern the bank, the feed and live usage.
+            SlotAction::FindEntry { id, statement } => {
+                return Ok(Done::Count(u32::from(data.books.entry(id)?.statement == *statement)));
+            }
+            SlotAction::RecordEntry { entry, apart } => data.books_mut().record_entry(entry, apart, now)?,
+            SlotAction::PlaceEntry { id, placement, by_hand } => {
+                data.books_mut().place_entry(id, placement.as_ref(), *by_hand)?
+            }
+            SlotAction::LeaveEntry { id } => data.books_mut().leave_entry(id)?,
+            SlotAction::FinishEntry { id } => data.books_mut().finish_entry(id, now)?,
+            SlotAction::UndoEntry { id, placement, step } => data.books_mut().undo_entry(id, placement, *step, now)?,
+            SlotAction::Deliver { endpoint, after, progress, endpoints } => {
+                data.books_mut().feed.advance(*endpoint, *after, progress, endpoints)
+            }
+            SlotAction::Replay { from, .. } if !(1..=data.books.feed.last).contains(from) => {
+                let detail = format!("the feed of slot {} has events 1 to {}", data.slot, data.books.feed.last);
+                return Err(Refusal::new(Reason::NotFound, detail));
+            }
+            SlotAction::Replay { endpoint, from } => {
+                data.books_mut().feed.replay(*endpoint, *from);
+                true
+            }
+            SlotAction::Restored { at } => {
+                let from = data.books_mut().feed.note_restore(*at, now);
+                from.map(|from| data.books_mut().tell(now, None, None, EventKind::FeedRestored { from })).is_some()
+            }
+            SlotAction::Watch { name, rule, .. } => keeper.watch(data, root, name, rule.as_ref())?,
+            SlotAction::Observe { name, reading, .. } => keeper.observe(data, root, name, reading),
+        };
+
+        let is_bought = paid.is_some() && matches!(command.action, Payer { action: PayerAction::Buy(_), .. });
+        paid.into_iter().for_each(|(key, paid)| self.make_purchase(command, &key, &paid));
+        use SlotAction::{Payer, Replay, Watch};
+        if is_changed && matches!(command.action, Payer { .. } | Replay { .. } | Watch { .. }) {
+            effects.push(Effect::BooksChanged);
+        }
+        Ok(match () {
+            () if is_bought => Done::Bought,
+            () if is_changed => Done::Changed,
+            () => Done::Unchanged,
+        })
+    }
+
+    /// Makes the change that a command has paid for. The contract may be another by now; the money is free then.
+    fn make_purchase(&mut self, command: &BooksCommand, key: &PayerKey, paid: &WaitingPurchase) {
+        let done = self.put_contract(&paid.purchase.contract, "", Some(&paid.purchase.replaces));
+        let is_made = done.is_ok_and(|done| done != Done::Unchanged);
+        let (catalogues, blobs, now) = (&*self.catalogues, &self.compiled, self.stamp);
+        let keeper = Bookkeeper { catalogues, blobs, now, cluster: command.cluster };
+        let data = &mut self.slots[usize::from(command.slot.0)].as_mut().expect("the command has just changed it").data;
+
+        let (customer, purchase) = (data.roots[key.0].name().clone(), &paid.purchase);
+        data.books_mut().tell(now, Some(&customer), None, if is_made { purchase.event() } else { purchase.dropped() });
+        if !is_made {
+            keeper.update(data, key, |own| own.release_advance(paid));
+        }
+    }
+
+    /// Tells the feed of a customer's slot, which has just been written to.
+    pub(in crate::machine) fn tell(&mut self, root: &AccountId, kind: EventKind) {
+        if let Some(live) = self.slots[usize::from(crate::placement::slot_of(root.as_str()).0)].as_mut() {
+            live.data.books_mut().tell(self.stamp, Some(root), None, kind);
+        }
+    }
+}
+
+/// When the first step may be due for a bill of a customer without books.
+fn first_step_at(catalogue: &Catalogue, due: Day) -> Option<Timestamp> {
+    Some(due.plus(catalogue.terms.first()?.steps.first()?.after.0).start())
+}

@@ -1,0 +1,4 @@
+//! Connects the receivables ledger (`books`) to the state machine.
+
+pub(super) mod bookkeeping;
+pub mod books_query;

@@ -1,0 +1,16 @@
+//! Tests that span several subjects of the state machine, and the test shard they share.
+
+mod charges_test;
+mod dependents_test;
+pub(super) mod extremes_draw;
+mod extremes_test;
+mod injected_bugs_test;
+mod kinds_test;
+mod machine_test;
+mod measure_test;
+mod plan_returns_test;
+mod refused_charges_test;
+mod returns_test;
+pub(super) mod test_bill_store;
+pub(super) mod test_shard;
+mod year_returns_test;

@@ -1,0 +1,200 @@
+//! A machine with what a node keeps beside it: bodies and archives, for tests that bill something.
+
+use std::collections::BTreeMap;
+
+use super::test_shard::{TestShard, account, cycle, rows, time};
+use crate::base::hash::Hash;
+use crate::base::money::Money;
+use crate::billing::adjustments::refund::refund_under;
+use crate::billing::body::bill::{BillBody, postings};
+use crate::billing::body::codec::{body_hash, encode};
+use crate::billing::invoicing::cycle::{BillHash, BillingRun, IssuedBill};
+use crate::billing::invoicing::kind::{Cause, Kind};
+use crate::machine::command::{BilledRoot, Command, Done};
+use crate::machine::invoicing::billing_runs::UsageSelection;
+use crate::machine::invoicing::due::DueStep;
+use crate::machine::state::State;
+use crate::placement::slot_of;
+use crate::usage::segment_writer::HeadMode;
+
+/// A machine with what a node keeps beside it.
+pub struct TestBillStore {
+    pub shard: TestShard,
+    pub bodies: BTreeMap<Hash, BillBody>,
+    pub archives: BTreeMap<Hash, Vec<u8>>,
+    pushed: u64,
+}
+
+impl TestBillStore {
+    pub fn new(contract: Option<&str>) -> TestBillStore {
+        let mut store = TestBillStore::of(TestShard::acme());
+        if let Some(clauses) = contract {
+            store.contract(&format!(r#""clauses":[{clauses}]"#));
+        }
+        store
+    }
+
+    /// With a hierarchy `acme` that bills by the shard's catalogue.
+    pub fn of(shard: TestShard) -> TestBillStore {
+        TestBillStore { shard, bodies: BTreeMap::new(), archives: BTreeMap::new(), pushed: 0 }
+    }
+
+    /// Agrees on a contract from 2024-09 on; `rest` are its fields besides.
+    pub fn contract(&mut self, rest: &str) {
+        self.contract_from("2024-09", rest);
+    }
+
+    /// The same from another cycle on.
+    pub fn contract_from(&mut self, effective: &str, rest: &str) {
+        let document = format!(r#"{{"kind":"Contract","customer":"acme","effective":"{effective}",{rest}}}"#);
+        self.shard.ok(Command::PutContract { document: document.into_bytes(), job: String::new() });
+    }
+
+    /// Account `a` uses bytes on the 10th, at a cent each.
+    pub fn push(&mut self, month: &str, bytes: i128) -> String {
+        self.push_of("a", month, bytes)
+    }
+
+    /// An account uses bytes on the 10th.
+    pub fn push_of(&mut self, account: &str, month: &str, bytes: i128) -> String {
+        let previous = (self.pushed > 0).then_some(self.pushed);
+        self.pushed += 1;
+        let mut row = rows(account, self.pushed, &[bytes]);
+        row[0].start = time(&format!("{month}-10"));
+        row[0].corrects = bytes < 0;
+        self.shard.send("acme", "p", HeadMode::Sequenced { epoch: 1, previous }, &row)
+    }
+
+    /// Bills cut cycles and billing runs.
+    pub fn bill(&mut self, name: &str) -> Vec<Money> {
+        let (root, cycle) = (account("acme"), cycle(name));
+        let view = self.shard.state.view();
+        let bytes = |hash: &Hash| self.archives.get(hash).map_or_else(|| self.shard.content(hash), Vec::as_slice);
+        let archive = view.archives_of(&root, cycle).map(|all| all.iter().map(bytes).collect::<Vec<_>>().concat());
+        let archive = archive.as_deref();
+        let what =
+            if view.run_of(&root, cycle).is_some() { UsageSelection::AtRun(archive) } else { UsageSelection::OnTime };
+        let run = view.run_of(&root, cycle);
+        if let Some(Cause::Refund(asked)) = run.as_ref().map(|run| &run.cause) {
+            let cycles = view.cycles(&root).unwrap();
+            let (billed, earlier) = cycles.refund_of(cycle, asked).unwrap();
+            let earlier: Vec<BillBody> = earlier.iter().map(|hash| self.bodies[hash].clone()).collect();
+            let machine = run.as_ref().unwrap().inputs.machine;
+            let body = refund_under(machine, &self.bodies[&billed], &earlier, &cycles.posted(), asked);
+            return self.agree(name, body.into_iter().collect(), run.map(|run| run.index), None);
+        }
+        let source = view.fold_source_for(&root, cycle, &self.shard.blobs, what).unwrap();
+        let earlier: Vec<BillBody> = source.earlier.iter().map(|bill| self.bodies[&bill.body_hash].clone()).collect();
+        let bodies = source.bills(&earlier).unwrap();
+        let (run, archive) = match source.run {
+            Some((index, archive)) => (Some(index), archive),
+            None => (None, view.archive(&root, cycle).unwrap()),
+        };
+        let hash = *blake3::hash(&archive).as_bytes();
+        self.archives.insert(hash, archive);
+        self.agree(name, bodies, run, Some(hash))
+    }
+
+    /// Agrees on bills, twice.
+    fn agree(&mut self, name: &str, bodies: Vec<BillBody>, run: Option<u64>, archive: Option<Hash>) -> Vec<Money> {
+        let (root, cycle) = (account("acme"), cycle(name));
+        let mut bills = Vec::new();
+        for body in &bodies {
+            let hash = body_hash(&encode(body));
+            bills.push(BillHash { payer: body.payer.clone(), currency: body.currency, body_hash: hash });
+            self.bodies.insert(hash, body.clone());
+        }
+        let billed = BilledRoot {
+            root: root.clone(),
+            cycle,
+            bills,
+            payables: bodies.iter().map(|body| body.payable).collect(),
+            postings: postings(&bodies),
+            run,
+            archive,
+            failure: None,
+        };
+        let command = Command::Billed { slot: slot_of("acme"), roots: vec![billed] };
+        assert_eq!((self.shard.ok(command.clone()), self.shard.ok(command)), (Done::Changed, Done::Unchanged));
+        bodies.iter().map(|body| body.payable).collect()
+    }
+
+    pub fn start_run(&mut self, name: &str) -> Vec<Money> {
+        self.run_for(name, Cause::Asked)
+    }
+
+    /// Corrects a cycle, then those that follow from it.
+    pub fn correct(&mut self, name: &str) -> Vec<Money> {
+        let mut bills = self.start_run(name);
+        while let Some((later, cause)) = self.due(&self.shard.stamp.to_string()) {
+            bills.extend(self.run_for(&later, cause));
+        }
+        bills
+    }
+
+    /// What these corrections come to together.
+    pub fn correct_in_all(&mut self, name: &str) -> Vec<Money> {
+        vec![Money(self.correct(name).iter().map(|bill| bill.0).sum())]
+    }
+
+    pub fn run_for(&mut self, name: &str, cause: Cause) -> Vec<Money> {
+        self.recall(name);
+        self.shard.ok(Command::StartBillingRun { root: account("acme"), cycle: cycle(name), cause });
+        self.bill(name)
+    }
+
+    /// What is to be billed automatically at a time.
+    pub fn due(&mut self, at: &str) -> Option<(String, Cause)> {
+        let due = self.shard.state.due(time(at), usize::MAX);
+        due.into_iter().find_map(|due| match due.step {
+            DueStep::BillingRun(cause) => Some((due.cycle.to_string(), cause)),
+            _ => None,
+        })
+    }
+
+    /// Number, kind and payable of each bill of a cycle, refunds last.
+    pub fn listed(&mut self, name: &str) -> Vec<(u64, &'static str, String)> {
+        let cycles = self.shard.state.view().cycles(&account("acme")).unwrap();
+        let bills = cycles.bills_of(cycle(name)).chain(cycles.refunds_of(cycle(name)));
+        let row = |(run, bill): (Option<&BillingRun>, &IssuedBill)| {
+            let kind = run.map_or(Kind::Anniversary, BillingRun::kind);
+            (bill.number, kind.name(), self.bodies[&bill.body_hash].payable.to_string())
+        };
+        bills.map(row).collect()
+    }
+
+    pub fn close(&mut self, name: &str) -> Vec<Money> {
+        let (root, cycle) = (account("acme"), cycle(name));
+        self.shard.stamp = cycle.end();
+        self.shard.ok(Command::Cut { root, cycle, manual: true });
+        self.bill(name)
+    }
+
+    /// Stores every cycle that may leave memory.
+    pub fn store_old_cycles(&mut self) {
+        while let Some(cycle) = self.shard.state.view().cycles(&account("acme")).unwrap().storable() {
+            assert_eq!(self.shard.ok(Command::StoreCycle { slot: slot_of("acme"), cycle }), Done::Changed);
+        }
+    }
+
+    /// Brings a cycle back where it is stored.
+    pub fn recall(&mut self, name: &str) {
+        while self.shard.state.view().cycles(&account("acme")).unwrap().is_stored(cycle(name)) {
+            let command = self.shard.recall_newest(&account("acme"));
+            assert_eq!((self.shard.ok(command.clone()), self.shard.ok(command)), (Done::Changed, Done::Unchanged));
+        }
+    }
+
+    /// Through a snapshot: equal states go on equally.
+    pub fn restart(&mut self) {
+        let hash = self.shard.state.hash();
+        let mut parts = Vec::new();
+        self.shard.state.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
+        self.shard.state = State::restore(parts).unwrap();
+        assert_eq!(self.shard.state.hash(), hash);
+    }
+}
+
+pub fn money(amounts: &[&str]) -> Vec<Money> {
+    amounts.iter().map(|amount| amount.parse().unwrap()).collect()
+}

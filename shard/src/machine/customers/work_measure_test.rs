@@ -21,6 +21,9 @@ const STEPS: u64 = CHECK_STEPS_MAX / 10;
 /// A tenth of a second is what they take in a release; tests are compiled with less care.
 const PATIENCE: Duration = Duration::from_secs(10);
 
+/// Allowed on top where two times are compared, since some are as short as a tick of the scheduler.
+const CLOCK_NOISE: Duration = Duration::from_millis(200);
+
 /// The most that a canonical document has in a cluster.
 const CATALOGUE_BYTES: usize = 7 << 20;
 
@@ -77,7 +80,9 @@ fn contracts_that_are_made_to_take_long_do_not() {
         assert!(bytes < CONTRACT_BYTES_MAX, "{name} has {bytes} bytes, which no cluster takes");
 
         let full = |work: &Work| Contract::compile_within(&document, Some(&catalogue), None, work);
+        let begin = processor_time();
         let (compiled, done, problems) = measured(name, STEPS, full);
+        let checking = processor_time() - begin;
         assert_eq!(compiled.is_some(), is_good, "{name}: {done} steps\n{problems}");
         assert!(
             is_good || problems.contains("steps of comparing, which is the limit"),
@@ -91,7 +96,11 @@ fn contracts_that_are_made_to_take_long_do_not() {
         assert!(Contract::compile_within(&document, Some(&catalogue), None, &trusting).is_ok(), "{name}");
         assert!(Contract::read(&document).is_ok(), "{name}");
         let held = processor_time() - begin;
-        assert!(held < PATIENCE / 5, "{name} held its shard for {held:?}");
+        assert!(trusting.done() < APPLY_STEPS_MAX + STEPS / 10, "{name}: {} steps when applied", trusting.done());
+
+        // Work that no step counts shows against the check above, whatever the machine's speed: compiling twice with
+        // half the steps takes at most twice as long.
+        assert!(held < checking * 3 + CLOCK_NOISE, "{name} held its shard for {held:?}; its check took {checking:?}");
     };
     let percent = |id: usize, scope: Value| {
         json!({"id": format!("c{id}"), "mechanism": "percent", "kind": "cross_service", "percent": "1",

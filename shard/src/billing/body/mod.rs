@@ -5,6 +5,7 @@ pub mod blend;
 mod body_reader;
 pub mod codec;
 pub mod explain;
+pub(super) mod field_numbers;
 pub mod overview;
 pub mod view;
 pub(super) mod wire;

@@ -1,6 +1,5 @@
 //! The canonical bytes of a plain bill, written from parts that many bills share. They must equal those of
-//! [`crate::billing::body::codec::encode`]; the numbers of fields are those of `wire.rs`. What a bill says is up to
-//! `plain_bill.rs`.
+//! [`crate::billing::body::codec::encode`]. What a bill says is up to `plain_bill.rs`.
 
 use std::borrow::Borrow;
 use std::hash::{Hash, Hasher};
@@ -16,6 +15,8 @@ use crate::base::packed::Pack;
 use crate::base::time::CycleId;
 use crate::billing::body::bill::{ContractVersion, FIRST_MACHINE, Source};
 use crate::billing::body::codec::{BODY_FORMAT, source_to_wire};
+use crate::billing::body::field_numbers as tags;
+use crate::billing::body::field_numbers::dimensions::{OPERATION, REGION, SERVICE, USAGE_TYPE};
 use crate::billing::body::wire::{self, Figures, stage_number, wide};
 use crate::pricing::catalogue::Catalogue;
 use crate::pricing::order::Stage;
@@ -108,7 +109,7 @@ impl Snippet {
     /// A string as a field of the body.
     fn of_string(text: &str) -> Snippet {
         let mut bytes = Vec::with_capacity(SHORT);
-        delimited(&mut bytes, 2, text.as_bytes());
+        delimited(&mut bytes, tags::body::STRINGS, text.as_bytes());
         Snippet::new(bytes)
     }
 
@@ -255,7 +256,7 @@ impl PlainCodec {
 
         // A customer who is called like anything else on its bill shares that string.
         own.clear();
-        delimited(own, 2, content.customer.as_bytes());
+        delimited(own, tags::body::STRINGS, content.customer.as_bytes());
         let customer = parts.strings.ids.get(own.as_slice()).copied().unwrap_or(CUSTOMER);
         let key = |key: &mut Vec<u32>| {
             let place = |line: &PlainLine| line.item.map_or(0, |item| item + 1) << 8 | line.stage as u32;
@@ -267,14 +268,19 @@ impl PlainCodec {
         let layout = layouts.get(key, |layout| parts.lay_out(customer, items, lines, layout));
 
         own.clear();
-        delimited(own, 40, content.customer.as_bytes());
-        content.contract.iter().for_each(|contract| version(own, 41, 0, contract.effective, &contract.hash));
-        nested(own, 42, |out| out.extend(content.stages.iter().map(|stage| stage_number(*stage) as u8)));
-        amount(own, 43, content.total);
-        amount(own, 44, content.payable);
-        delimited(own, 45, &content.figures.items);
+        delimited(own, tags::body::ROOT, content.customer.as_bytes());
+        content
+            .contract
+            .iter()
+            .for_each(|contract| version(own, tags::body::CONTRACT, 0, contract.effective, &contract.hash));
+        nested(own, tags::body::STAGES, |out| {
+            out.extend(content.stages.iter().map(|stage| stage_number(*stage) as u8))
+        });
+        amount(own, tags::body::TOTAL, content.total);
+        amount(own, tags::body::PAYABLE, content.payable);
+        delimited(own, tags::body::ITEM_FIGURES, &content.figures.items);
         if !lines.is_empty() {
-            delimited(own, 46, &content.figures.lines);
+            delimited(own, tags::body::LINE_FIGURES, &content.figures.lines);
         }
         PlainBytes { layout, own }
     }
@@ -294,16 +300,19 @@ impl Parts {
         // The payer is string 0, which is left out.
         let out = &mut layout.bytes;
         out.clear();
-        field(out, 1, BODY_FORMAT);
+        field(out, tags::body::FORMAT, BODY_FORMAT);
         out.extend_from_slice(&self.strings.bytes);
-        unless_zero(out, 5, currency);
-        unless_zero(out, 6, self.cycle.ordinal());
-        version(out, 7, catalogue, self.catalogue.effective, &self.catalogue.hash);
+        unless_zero(out, tags::body::CURRENCY, currency);
+        unless_zero(out, tags::body::CYCLE, self.cycle.ordinal());
+        version(out, tags::body::CATALOGUE, catalogue, self.catalogue.effective, &self.catalogue.hash);
         out.extend_from_slice(&self.dimensions.bytes);
-        items.iter().for_each(|names| nested(out, 12, |out| names.write(out)));
+        items.iter().for_each(|names| nested(out, tags::body::ITEMS, |out| names.write(out)));
         out.extend_from_slice(&self.sources.bytes);
-        lines.iter().zip(sources).for_each(|(line, source)| nested(out, 15, |out| line.write(source, out)));
-        unless_zero(out, 33, if self.machine == FIRST_MACHINE { 0 } else { self.machine });
+        lines
+            .iter()
+            .zip(sources)
+            .for_each(|(line, source)| nested(out, tags::body::LINES, |out| line.write(source, out)));
+        unless_zero(out, tags::body::MACHINE, if self.machine == FIRST_MACHINE { 0 } else { self.machine });
         layout.hashed.reset().update(out);
     }
 
@@ -312,10 +321,15 @@ impl Parts {
         let dimensions = self.dimensions.number(names.dimensions, |ids, out| {
             let (attributes, fields) = ids.split_at(ids.len() - 4);
             attributes.iter().for_each(|id| _ = strings.string(*id));
-            nested(out, 11, |out| {
-                (1..).zip(fields).for_each(|(tag, id)| unless_zero(out, tag, strings.string(*id)));
+            nested(out, tags::body::DIMENSIONS, |out| {
+                [SERVICE, USAGE_TYPE, OPERATION, REGION]
+                    .into_iter()
+                    .zip(fields)
+                    .for_each(|(tag, id)| unless_zero(out, tag, strings.string(*id)));
                 if !attributes.is_empty() {
-                    nested(out, 5, |out| attributes.iter().for_each(|id| out.number(strings.string(*id))));
+                    nested(out, tags::dimensions::ATTRIBUTES, |out| {
+                        attributes.iter().for_each(|id| out.number(strings.string(*id)))
+                    });
                 }
             });
         });
@@ -326,9 +340,9 @@ impl Parts {
 
     fn number_source(&mut self, source: PartId) -> u32 {
         self.sources.number(source, |parts, out| {
-            nested(out, 14, |out| {
-                field(out, 1, parts.kind);
-                for (tag, id) in (2..).zip(parts.strings) {
+            nested(out, tags::body::SOURCES, |out| {
+                field(out, tags::source::KIND, parts.kind);
+                for (tag, id) in [tags::source::ID, tags::source::TEXT].into_iter().zip(parts.strings) {
                     unless_zero(out, tag, id.map_or(0, |id| self.strings.string(id)));
                 }
                 parts.rest.write(out);
@@ -340,30 +354,30 @@ impl Parts {
 impl ItemNames {
     /// Its parts must be numbers in the tables of the body.
     fn write(&self, out: &mut Vec<u8>) {
-        unless_zero(out, 2, self.dimensions);
-        self.meter.into_iter().for_each(|meter| field(out, 3, meter));
-        unless_zero(out, 4, self.sku);
-        unless_zero(out, 5, self.unit);
-        unless_zero(out, 6, self.scale);
+        unless_zero(out, tags::item::DIMENSIONS, self.dimensions);
+        self.meter.into_iter().for_each(|meter| field(out, tags::item::METER, meter));
+        unless_zero(out, tags::item::SKU, self.sku);
+        unless_zero(out, tags::item::UNIT, self.unit);
+        unless_zero(out, tags::item::SCALE, self.scale);
     }
 }
 
 impl PlainLine {
     /// `source` is its number in the table of the body.
     fn write(&self, source: u32, out: &mut Vec<u8>) {
-        field(out, 1, stage_number(self.stage));
-        self.item.into_iter().for_each(|item| field(out, 2, item));
-        unless_zero(out, 3, source);
-        unless_zero(out, 5, self.stage == Stage::Usage);
+        field(out, tags::line::STAGE, stage_number(self.stage));
+        self.item.into_iter().for_each(|item| field(out, tags::line::ITEM, item));
+        unless_zero(out, tags::line::SOURCE, source);
+        unless_zero(out, tags::line::HAS_QUANTITY, self.stage == Stage::Usage);
     }
 }
 
 #[inline(always)]
 fn version(out: &mut Vec<u8>, tag: u32, name: u32, effective: CycleId, hash: &[u8; 32]) {
     nested(out, tag, |out| {
-        unless_zero(out, 1, name);
-        unless_zero(out, 2, effective.ordinal());
-        delimited(out, 3, hash);
+        unless_zero(out, tags::version::NAME, name);
+        unless_zero(out, tags::version::EFFECTIVE, effective.ordinal());
+        delimited(out, tags::version::HASH, hash);
     });
 }
 
@@ -371,8 +385,8 @@ fn version(out: &mut Vec<u8>, tag: u32, name: u32, effective: CycleId, hash: &[u
 fn amount(out: &mut Vec<u8>, tag: u32, value: Money) {
     let wire::Wide { low, high } = wide(value.0);
     nested(out, tag, |out| {
-        unless_zero(out, 1, low);
-        unless_zero(out, 2, high);
+        unless_zero(out, tags::wide::LOW, low);
+        unless_zero(out, tags::wide::HIGH, high);
     });
 }
 

@@ -12,8 +12,8 @@ use super::command::{
 use super::plan;
 use super::state::{MetaState, SLOTS, unchanged};
 
-/// Shards of a cluster: each costs its nodes a little even when it is idle.
-pub const SHARDS_MAX: usize = 256;
+/// The configured limit of shards, as a length.
+pub const SHARDS_MAX: usize = crate::base::config::SHARDS_MAX as usize;
 
 /// Slots of one move: usage of them waits while they are carried, so few at a time.
 pub const MOVE_SLOTS_MAX: u32 = 32;

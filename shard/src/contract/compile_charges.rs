@@ -18,6 +18,7 @@ use super::tax::{Tax, TaxRate};
 use super::terms::Mechanism;
 use super::usage_commitment::{TrueUp, UsageCommitment};
 use super::year::AnnualMeasure;
+use super::year::YEARS_MAX;
 use crate::base::id::check_name;
 use crate::base::money::{Money, Quantity, Rate};
 use crate::base::problem::DocumentPath;
@@ -28,8 +29,6 @@ use crate::pricing::document_fee::Prorate;
 use crate::pricing::document_price::TierBound;
 use crate::pricing::order::Stage;
 
-/// Years of a commitment: the longest known have five.
-const YEARS_MAX: usize = 20;
 /// A clause's first cycle, and the first without it.
 pub(super) type ClauseSpan = (CycleId, Option<CycleId>);
 
@@ -84,7 +83,7 @@ impl Compiler<'_> {
 
         // Each contract year has its own committed amount.
         let years_place = path.key("years");
-        if own.years.is_empty() || own.years.len() > YEARS_MAX {
+        if own.years.is_empty() || own.years.len() > YEARS_MAX as usize {
             let message = format!("clause {id} has {} years", own.years.len());
             self.problems.error(&years_place, message, format!("list the amounts of 1 to {YEARS_MAX} years"));
         }

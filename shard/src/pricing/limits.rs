@@ -64,8 +64,8 @@ pub const CLAUSES_MAX: usize = 2_000;
 pub const PATTERNS_MAX: usize = 1_000;
 /// Keys that split a pool: seven words and some attributes, of which a meter keeps 16 at most.
 pub const SPLIT_KEYS_MAX: usize = 32;
-/// Attributes that a meter keeps: each is part of every series' key.
-pub const ATTRIBUTES_MAX: usize = 16;
+/// A meter keeps at most as many attributes as a record can carry.
+pub const ATTRIBUTES_MAX: usize = crate::usage::segment::ATTRIBUTES_MAX;
 
 /// What one lot may cost at most, in currency units (10^15): 10^10 lots stay below 10^25 units, 10^37 in steps of
 /// 10^-12, while 128 bits hold 1.7 * 10^38.

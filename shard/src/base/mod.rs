@@ -17,3 +17,4 @@ pub mod spelling;
 pub mod time;
 pub mod wide;
 pub mod work;
+pub(crate) mod zigzag;

@@ -4,6 +4,7 @@
 use prost::encoding::{decode_varint, encode_varint};
 
 use super::hash::Hash;
+use super::zigzag;
 
 /// Appends values to bytes.
 pub trait Pack {
@@ -26,7 +27,7 @@ impl Pack for Vec<u8> {
     #[inline(always)]
     fn signed(&mut self, value: i128) {
         // The lowest bit says whether an upper part follows.
-        let zigzag = ((value << 1) ^ (value >> 127)) as u128;
+        let zigzag = zigzag::encode(value);
         match zigzag >> 63 {
             0 => long_number(self, (zigzag as u64) << 1),
             upper => longest_numbers(self, &[(zigzag as u64) << 1 | 1, upper as u64, (upper >> 64) as u64]),
@@ -92,7 +93,7 @@ impl<'a> Unpacker<'a> {
             zigzag |= u128::from(self.number::<u64>()?) << 63;
             zigzag |= u128::from(self.number::<u64>()?) << 127;
         }
-        Ok((zigzag >> 1) as i128 ^ -((zigzag & 1) as i128))
+        Ok(zigzag::decode(zigzag))
     }
 
     #[inline]

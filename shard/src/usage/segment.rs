@@ -34,6 +34,7 @@ use crate::base::formats;
 use crate::base::id::{NAME_BYTES_MAX, Slot};
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::Timestamp;
+pub use crate::base::zigzag::decode as signed;
 use crate::placement::SLOTS;
 
 /// Records of one batch: larger ones cost latency and gain nothing (6 ns a record an entry at 8,000).
@@ -239,15 +240,6 @@ impl Segment<'_> {
         let skipped = self.step.sum(self.records as usize) as u64;
         (self.records > 0).then(|| first + u64::from(self.records) - 1 + skipped)
     }
-}
-
-/// Undoes zigzag.
-pub fn signed(value: u128) -> i128 {
-    (value >> 1) as i128 ^ -((value & 1) as i128)
-}
-
-pub(super) fn zigzag(value: i128) -> u128 {
-    ((value << 1) ^ (value >> 127)) as u128
 }
 
 /// A checked batch over the bytes that it was read from.

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::segment::{Before, FORMAT, Reference, zigzag};
+use super::segment::{Before, FORMAT, Reference};
 use super::series::SeriesKey;
 use crate::base::id::{NAME_BYTES_MAX, Slot};
 use crate::base::time::{SECOND, Timestamp};
+use crate::base::zigzag;
 
 /// Head of a segment that is being written. The first number is that of its first record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -287,12 +288,12 @@ impl Writer {
             Reference::Number(number) => definitions + u64::from(*number),
         };
         let end = |(end, start): (&Option<i64>, &i64)| end.map_or(0, |end| offset(*start, end, step).saturating_add(1));
-        let amount = |amount: &Option<i128>| amount.map_or(0, |amount| zigzag(amount).saturating_add(1));
+        let amount = |amount: &Option<i128>| amount.map_or(0, |amount| zigzag::encode(amount).saturating_add(1));
         let mut columns = Columns { out, values: &mut self.values };
         let widths = [
             columns.narrow(open.series.iter().map(reference)),
             columns.narrow(open.steps.iter().copied()),
-            columns.wide(open.quantities.iter().map(|quantity| zigzag(*quantity))),
+            columns.wide(open.quantities.iter().map(|quantity| zigzag::encode(*quantity))),
             // A constant divides several times faster.
             match step {
                 SECOND => columns.narrow(open.starts.iter().map(|start| offset(base, *start, SECOND))),
@@ -366,5 +367,5 @@ fn put_varint(out: &mut Vec<u8>, mut value: u64) {
 }
 
 fn put_zigzag(out: &mut Vec<u8>, value: i64) {
-    put_varint(out, zigzag(i128::from(value)) as u64);
+    put_varint(out, zigzag::encode(i128::from(value)) as u64);
 }

@@ -4,6 +4,7 @@
 use crate::base::formats;
 use crate::base::money::{Money, Quantity};
 use crate::base::packed::Pack;
+use crate::base::zigzag;
 use crate::pricing::order::{DEFAULT_ORDER, Stage};
 
 /// Number of this encoding; a later one reads this one too.
@@ -352,12 +353,11 @@ pub(super) const ATTRIBUTE_KEY: u32 = 16;
 
 /// A number as two halves, with the sign in the lowest bit.
 pub(in crate::billing) fn wide(value: i128) -> Wide {
-    let zigzag = ((value << 1) ^ (value >> 127)) as u128;
-    Wide { low: zigzag as u64, high: (zigzag >> 64) as u64 }
+    let (low, high) = zigzag::to_halves(value);
+    Wide { low, high }
 }
 
 /// Reads what [`wide`] wrote.
 pub(in crate::billing) fn narrow(wide: &Wide) -> i128 {
-    let zigzag = u128::from(wide.high) << 64 | u128::from(wide.low);
-    (zigzag >> 1) as i128 ^ -((zigzag & 1) as i128)
+    zigzag::from_halves(wide.low, wide.high)
 }

@@ -15,6 +15,7 @@ use crate::account::tree::Hierarchy;
 use crate::base::calendar::{Calendar, ZoneOffsetDocument};
 use crate::base::formats;
 use crate::base::id::{CatalogueName, Currency, GroupName, MeterId};
+use crate::base::zigzag;
 use crate::billing::invoicing::cycle::Cycles;
 use crate::machine::state::{AutomaticBills, ContractVersion, MeterRow, RootRow};
 use crate::pricing::aggregation::AGGREGATIONS;
@@ -50,11 +51,11 @@ pub(in crate::machine) fn dimensions_from_wire(dimensions: &wire_state::Dimensio
 }
 
 pub(in crate::machine) fn cell_to_wire(bucket: Option<u16>, cell: &SideCell) -> wire_state::CounterCell {
-    let value = ((cell.value << 1) ^ (cell.value >> 127)) as u128;
+    let (low, high) = zigzag::to_halves(cell.value);
     wire_state::CounterCell {
         bucket: bucket.map_or(0, |bucket| u32::from(bucket) + 1),
-        low: value as u64,
-        high: (value >> 64) as u64,
+        low,
+        high,
         records: cell.records,
         number: 0,
         cycle: 0,
@@ -66,7 +67,7 @@ pub(in crate::machine) fn cell_from_wire(cell: &wire_state::CounterCell) -> Resu
         0 => None,
         bucket => Some(u16::try_from(bucket - 1).map_err(|_| "a bucket is out of range")?),
     };
-    let value = crate::usage::segment::signed(u128::from(cell.low) | u128::from(cell.high) << 64);
+    let value = zigzag::from_halves(cell.low, cell.high);
     Ok((bucket, SideCell { value, records: cell.records }))
 }
 
@@ -74,23 +75,22 @@ pub(in crate::machine) fn observation_to_wire(
     key: &ObservationKey,
     observation: &Observation,
 ) -> wire_state::Observation {
-    let wide = |value: i128| ((value << 1) ^ (value >> 127)) as u128;
-    let (at, value) = (wide(key.at), wide(observation.value));
+    let (at_low, at_high) = zigzag::to_halves(key.at);
+    let (value_low, value_high) = zigzag::to_halves(observation.value);
     wire_state::Observation {
         number: key.number,
         cycle: key.cycle,
-        at_low: at as u64,
-        at_high: (at >> 64) as u64,
-        value_low: value as u64,
-        value_high: (value >> 64) as u64,
+        at_low,
+        at_high,
+        value_low,
+        value_high,
         end: observation.end,
         id: observation.id.to_vec(),
         more: observation
             .more
             .iter()
             .map(|(id, value)| {
-                let value = wide(*value);
-                let (value_low, value_high) = (value as u64, (value >> 64) as u64);
+                let (value_low, value_high) = zigzag::to_halves(*value);
                 wire_state::Observation { value_low, value_high, id: id.to_vec(), ..wire_state::Observation::default() }
             })
             .collect(),
@@ -100,14 +100,16 @@ pub(in crate::machine) fn observation_to_wire(
 pub(in crate::machine) fn observation_from_wire(
     observation: &wire_state::Observation,
 ) -> (ObservationKey, Observation) {
-    let wide = |low: u64, high: u64| crate::usage::segment::signed(u128::from(low) | u128::from(high) << 64);
     let key = ObservationKey {
         number: observation.number,
         cycle: observation.cycle,
-        at: wide(observation.at_low, observation.at_high),
+        at: zigzag::from_halves(observation.at_low, observation.at_high),
     };
-    let value = wide(observation.value_low, observation.value_high);
-    let more = observation.more.iter().map(|more| (more.id.as_slice().into(), wide(more.value_low, more.value_high)));
+    let value = zigzag::from_halves(observation.value_low, observation.value_high);
+    let more = observation
+        .more
+        .iter()
+        .map(|more| (more.id.as_slice().into(), zigzag::from_halves(more.value_low, more.value_high)));
     (key, Observation { value, end: observation.end, id: observation.id.as_slice().into(), more: more.collect() })
 }
 

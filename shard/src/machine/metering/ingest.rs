@@ -11,6 +11,7 @@ use super::target::{Catalogues, Target, account_of, unknown_account};
 use super::window::Window;
 use crate::base::refusal::{Reason, Refusal};
 use crate::base::time::{HOUR, Timestamp};
+use crate::base::zigzag;
 use crate::machine::command::{BatchVerdict, NO_SERIES, SegmentVerdict, Verdict, VerdictRange};
 use crate::machine::moves::transfer_table::Transfers;
 use crate::machine::state::{LiveSlot, SlotData, State};
@@ -370,7 +371,7 @@ impl<'a> SegmentCounter<'a> {
                 next = number + 1;
                 let start = segment.start_of(starts[index]);
                 let quantity = match wide {
-                    false => i128::from((quantities[index] >> 1) as i64 ^ -((quantities[index] & 1) as i64)),
+                    false => i128::from(zigzag::decode_u64(quantities[index])),
                     true => signed(segment.quantity.get(block + index)),
                 };
                 let corrected = corrects.as_mut().and_then(Iterator::next).unwrap_or(&[]);

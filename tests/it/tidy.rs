@@ -225,6 +225,61 @@ fn paths_at(text: &str) -> Vec<String> {
     }
 }
 
+/// The `crate::` and `super::` paths in a file's code, each from the root of its crate.
+fn absolute_paths<'s>(file: &str, lines: impl Iterator<Item = &'s str>) -> Vec<Vec<String>> {
+    // Inside an inline module, `super` is the file itself, so each such module is read apart.
+    let own = file.trim_end_matches(".rs").trim_end_matches("/mod");
+    let mut parts = vec![(own.to_owned(), String::new())];
+    for line in lines {
+        let opened = line.strip_suffix(" {").and_then(|line| line.split_once("mod "));
+        match opened {
+            Some(("" | "pub " | "pub(crate) ", name)) => parts.push((format!("{own}/{name}"), String::new())),
+            _ if line == "}" => parts.push((own.to_owned(), String::new())),
+            _ => parts.last_mut().expect("one part at least").1.extend([line, " "]),
+        }
+    }
+    let mut found = Vec::new();
+    for (within, code) in &parts {
+        let starts = code.match_indices("crate::").chain(code.match_indices("super::"));
+        for path in starts.filter(|(at, _)| !code[..*at].ends_with(':')).flat_map(|(at, _)| paths_at(&code[at..])) {
+            let mut module: Vec<String> = within.split('/').map(str::to_owned).collect();
+            for part in path.split("::") {
+                match part {
+                    "crate" => module.clear(),
+                    "super" => drop(module.pop()),
+                    name => module.push(name.to_owned()),
+                }
+            }
+            found.push(module);
+        }
+    }
+    found
+}
+
+/// The file that a path leads to: its longest prefix that is a file, or a re-exported file of a subfolder.
+fn file_of<'f>(files: &BTreeSet<&'f str>, package: &str, path: &[String]) -> Option<&'f str> {
+    let file = |count: usize| format!("{package}/src/{}.rs", path[..count].join("/"));
+    let direct = (1..=path.len()).rev().find_map(|count| files.get(file(count).as_str()).copied());
+    direct.or_else(|| {
+        let (folder, name) = (format!("{package}/src/{}/", path.first()?), format!("/{}.rs", path.get(1)?));
+        files.iter().copied().find(|file| file.starts_with(&folder) && file.ends_with(&name))
+    })
+}
+
+#[test]
+fn imports_are_followed_through_inline_modules_and_re_exports() {
+    let code = ["pub mod command {", "    Enrol(super::super::plain::Enrol),", "}", "use super::values::hash;"];
+    let paths: Vec<String> = absolute_paths("a/wire.rs", code.into_iter()).iter().map(|path| path.join("::")).collect();
+    assert_eq!(paths, ["a::plain::Enrol", "a::values::hash"]);
+
+    let files = BTreeSet::from(["p/src/a/state.rs", "p/src/a/metering/ingest.rs"]);
+    let file = |path: &str| file_of(&files, "p", &path.split("::").map(str::to_owned).collect::<Vec<_>>());
+    assert_eq!(file("a::state::State"), Some("p/src/a/state.rs"));
+    assert_eq!(file("a::metering::ingest::count"), Some("p/src/a/metering/ingest.rs"));
+    assert_eq!(file("a::ingest::count"), Some("p/src/a/metering/ingest.rs"));
+    assert_eq!(file("a::Other"), None);
+}
+
 /// The files of its own crate that each file names, in `use` lines or in code.
 fn imports() -> BTreeMap<String, BTreeSet<String>> {
     let sources = sources();
@@ -232,24 +287,10 @@ fn imports() -> BTreeMap<String, BTreeSet<String>> {
     let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for source in sources.iter().filter(|source| !source.path.ends_with("_test.rs")) {
         let Some((package, inside)) = source.path.split_once("/src/") else { continue };
-        let code: String = source.product().flat_map(|(_, line)| [line, " "]).collect();
-        let starts = code.match_indices("crate::").chain(code.match_indices("super::"));
-        for path in starts.filter(|(at, _)| !code[..*at].ends_with(':')).flat_map(|(at, _)| paths_at(&code[at..])) {
-            let mut module: Vec<&str> = inside.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
-            for part in path.split("::") {
-                match part {
-                    "crate" => module.clear(),
-                    "super" => drop(module.pop()),
-                    name => module.push(name),
-                }
-            }
-
-            // The longest beginning of the path that is a file.
-            let mut prefixes =
-                (1..=module.len()).rev().map(|count| format!("{package}/src/{}.rs", module[..count].join("/")));
-            let file = prefixes.find(|file| files.contains(file.as_str())).filter(|file| *file != source.path);
-            imports.entry(source.path.clone()).or_default().extend(file);
-        }
+        let paths = absolute_paths(inside, source.product().map(|(_, line)| line));
+        let targets = paths.iter().filter_map(|path| file_of(&files, package, path));
+        let others = targets.filter(|file| *file != source.path).map(str::to_owned);
+        imports.insert(source.path.clone(), others.collect());
     }
     assert!(imports["node/src/replica/actor.rs"].contains("node/src/peers/contents.rs"), "imports are not read");
     imports

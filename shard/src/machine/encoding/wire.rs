@@ -70,11 +70,11 @@ pub mod command {
         #[prost(message, tag = "27")]
         RecallCycle(super::RecallCycle),
         #[prost(message, tag = "28")]
-        Enrol(super::super::wire_plain::Enrol),
+        Enrol(super::Enrol),
         #[prost(message, tag = "29")]
-        CutPlain(super::super::wire_plain::CutPlain),
+        CutPlain(super::CutPlain),
         #[prost(message, tag = "30")]
-        BilledPlain(super::super::wire_plain::BilledPlain),
+        BilledPlain(super::BilledPlain),
         #[prost(bytes, tag = "32")]
         Books(Vec<u8>),
         #[prost(uint32, tag = "21")]
@@ -84,6 +84,57 @@ pub mod command {
 
 #[derive(Clone, PartialEq, Message)]
 pub struct Empty {}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct Profile {
+    #[prost(string, tag = "1")]
+    pub catalogue: String,
+    #[prost(bool, tag = "2")]
+    pub manual: bool,
+    #[prost(uint32, tag = "3")]
+    pub grace_hours: u32,
+    #[prost(bytes = "vec", optional, tag = "4")]
+    pub contract: Option<Vec<u8>>,
+    /// Not in the log.
+    #[prost(uint32, tag = "5")]
+    pub stages: u32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct Enrol {
+    #[prost(message, required, tag = "1")]
+    pub profile: Profile,
+    #[prost(uint32, tag = "2")]
+    pub first: u32,
+    #[prost(string, repeated, tag = "3")]
+    pub names: Vec<String>,
+    /// One for each name.
+    #[prost(bytes = "vec", tag = "4")]
+    pub days: Vec<u8>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct CutPlain {
+    #[prost(uint32, tag = "1")]
+    pub slot: u32,
+    #[prost(uint32, tag = "2")]
+    pub cycle: u32,
+    #[prost(bool, tag = "3")]
+    pub manual: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct BilledPlain {
+    #[prost(uint32, tag = "1")]
+    pub slot: u32,
+    #[prost(uint32, tag = "2")]
+    pub cycle: u32,
+    #[prost(uint64, tag = "3")]
+    pub cut: u64,
+    /// Packed, of each: the customer's number, the hash of the body, the payable, the hash of the archive.
+    #[prost(bytes = "vec", tag = "4")]
+    pub bills: Vec<u8>,
+}
 
 #[derive(Clone, PartialEq, Message)]
 pub struct Genesis {

@@ -8,6 +8,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use prost::Message;
 
+pub use super::wire::{BilledPlain, CutPlain, Enrol, Profile};
 use super::wire_values::{account, cycle, hash, slot, text};
 use crate::account::document::{Close, GRACE_HOURS_MAX, Grace};
 use crate::base::hash::Hash;
@@ -19,57 +20,6 @@ use crate::contract::standard::StandardContract;
 use crate::machine::command::{self, Command};
 use crate::machine::plain::plain_root::{self, PlainRoot, Profiles, profile_hash};
 use crate::usage::series::NONE;
-
-#[derive(Clone, PartialEq, Message)]
-pub struct Profile {
-    #[prost(string, tag = "1")]
-    pub catalogue: String,
-    #[prost(bool, tag = "2")]
-    pub manual: bool,
-    #[prost(uint32, tag = "3")]
-    pub grace_hours: u32,
-    #[prost(bytes = "vec", optional, tag = "4")]
-    pub contract: Option<Vec<u8>>,
-    /// Not in the log.
-    #[prost(uint32, tag = "5")]
-    pub stages: u32,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub struct Enrol {
-    #[prost(message, required, tag = "1")]
-    pub profile: Profile,
-    #[prost(uint32, tag = "2")]
-    pub first: u32,
-    #[prost(string, repeated, tag = "3")]
-    pub names: Vec<String>,
-    /// One for each name.
-    #[prost(bytes = "vec", tag = "4")]
-    pub days: Vec<u8>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub struct CutPlain {
-    #[prost(uint32, tag = "1")]
-    pub slot: u32,
-    #[prost(uint32, tag = "2")]
-    pub cycle: u32,
-    #[prost(bool, tag = "3")]
-    pub manual: bool,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub struct BilledPlain {
-    #[prost(uint32, tag = "1")]
-    pub slot: u32,
-    #[prost(uint32, tag = "2")]
-    pub cycle: u32,
-    #[prost(uint64, tag = "3")]
-    pub cut: u64,
-    /// Packed, of each: the customer's number, the hash of the body, the payable, the hash of the archive.
-    #[prost(bytes = "vec", tag = "4")]
-    pub bills: Vec<u8>,
-}
 
 /// What packed customers name by number, in the order in which they first do.
 #[derive(Clone, PartialEq, Message)]

@@ -371,7 +371,7 @@ impl Client {
         let found = blake3::hash(&reply.json);
         if found.as_bytes() != hash {
             let asked = blake3::Hash::from_bytes(*hash);
-            return Err(Error::invalid(format!("a node answered blob {found} when asked for {asked}; ask another")));
+            return Err(Error::invalid(format!("a node returned blob {found} instead of {asked}; try another node")));
         }
         Ok(reply.json)
     }

@@ -38,7 +38,7 @@ impl Client {
     pub async fn catalogues_of(&self, documents: &DocumentsReply) -> Result<CatalogueTexts, Error> {
         let mut texts = CatalogueTexts::new();
         for version in documents.catalogue.iter().chain(documents.year_terms.iter().flat_map(|own| &own.catalogue)) {
-            let hash: Hash = version.hash[..].try_into().map_err(|_| unreadable("catalogue", "its hash is none"))?;
+            let hash: Hash = version.hash[..].try_into().map_err(|_| unreadable("catalogue", "its hash is invalid"))?;
             if !texts.contains_key(&version.hash) {
                 texts.insert(version.hash.clone(), self.blob(&hash).await?);
             }
@@ -57,7 +57,7 @@ pub fn bundle_of(
 ) -> Result<Bundle, Error> {
     let catalogue = |version: Option<proto::Version>| {
         let json = version.and_then(|own| catalogues.get(&own.hash));
-        let json = json.ok_or_else(|| unreadable("catalogue", "no version is named"))?;
+        let json = json.ok_or_else(|| unreadable("catalogue", "the response does not specify a version"))?;
         CatalogueDocument::from_json(json).map_err(|error| unreadable("catalogue", error))
     };
 
@@ -217,5 +217,5 @@ fn balances(all: Vec<proto::BalanceBefore>) -> Result<BTreeMap<BalanceKey, Money
 }
 
 fn unreadable(what: &str, why: impl std::fmt::Display) -> Error {
-    Error::invalid(format!("the {what} cannot be read: {why}; use a newer client"))
+    Error::invalid(format!("cannot read the {what}: {why}; use a newer client"))
 }

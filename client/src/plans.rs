@@ -33,7 +33,8 @@ impl Client {
                 let missing = || {
                     let plan = alone.document.name();
                     Error::invalid(format!(
-                        "plan {plan} is of catalogue '{name}', which is not known; apply it with or before the plan"
+                        "plan {plan} belongs to catalogue '{name}', which does not exist; apply the catalogue before \
+                         or together with the plan"
                     ))
                 };
                 let catalogue = CatalogueDocument { plans: Vec::new(), ..newest.clone().ok_or_else(missing)? };
@@ -55,7 +56,7 @@ impl Client {
         match self.show_catalogue(name.as_str(), None).await {
             Ok(reply) => CatalogueDocument::from_json(&reply.json)
                 .map(Some)
-                .map_err(|error| Error::invalid(format!("the cluster's catalogue cannot be read: {error}"))),
+                .map_err(|error| Error::invalid(format!("cannot read the catalogue returned by the cluster: {error}"))),
             Err(error) if matches!(error.reason(), Some(Reason::UnknownCatalogue | Reason::NotFound)) => Ok(None),
             Err(error) => Err(error),
         }

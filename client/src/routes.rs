@@ -152,14 +152,15 @@ impl Routes {
             seeds.push(address.to_owned());
         }
         if seeds.is_empty() {
-            return Err(Error::invalid("no endpoint given; name at least one node, like 127.0.0.1:7400"));
+            return Err(Error::invalid("no endpoint was specified; specify at least one node, such as 127.0.0.1:7400"));
         }
 
         let is_plain = credentials.token().is_some() && endpoints.iter().all(|own| own.starts_with("http://"));
         let tls = if connector.is_some() || is_plain { None } else { credentials.tls()? };
         let authorization = credentials.token().map(|token| format!("Bearer {token}").parse::<AsciiMetadataValue>());
-        let mut authorization =
-            authorization.transpose().map_err(|_| Error::invalid("the token is no line of text"))?;
+        let mut authorization = authorization.transpose().map_err(|_| {
+            Error::invalid("the token contains characters that are not allowed in an HTTP header; copy it again")
+        })?;
         authorization.iter_mut().for_each(|header| header.set_sensitive(true));
 
         let (leaders, nodes) = (BTreeMap::new(), BTreeMap::new());
@@ -281,12 +282,14 @@ impl Routes {
         for range in &reply.ranges {
             let (first, last) = (range.first as usize, range.last as usize);
             if first > last || last >= SLOTS {
-                return Err(Error::invalid(format!("a shard map names slots {first} to {last}, there are {SLOTS}")));
+                return Err(Error::invalid(format!(
+                    "the shard map has the invalid slot range {first} to {last}; there are {SLOTS} slots"
+                )));
             }
             shards[first..=last].fill(Some(ShardId(range.shard)));
         }
         let shards: Option<Arc<[ShardId]>> = shards.into_iter().collect();
-        let shards = shards.ok_or_else(|| Error::invalid("a shard map leaves slots without a shard"))?;
+        let shards = shards.ok_or_else(|| Error::invalid("the shard map does not assign every slot to a shard"))?;
         *self.asked.lock() = Some(Instant::now());
         let nodes: BTreeMap<u64, String> = reply.nodes.iter().map(|node| (node.node, node.address.clone())).collect();
         self.table.rcu(|table| {
@@ -346,7 +349,8 @@ impl Routes {
         if let Some(channel) = channels.get(address) {
             return Ok(Stub::new(channel.clone()));
         }
-        let bad = |error: tonic::transport::Error| Error::invalid(format!("'{address}' is not an address: {error}"));
+        let bad =
+            |error: tonic::transport::Error| Error::invalid(format!("'{address}' is not a valid address: {error}"));
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(bad)?
             .connect_timeout(CONNECT_TIMEOUT)

@@ -37,7 +37,7 @@ impl Offload {
                 let _ = give.send(catch_unwind(AssertUnwindSafe(job)).ok());
             }
         }));
-        take.await.ok().flatten().unwrap_or_else(|| Err(Error::unavailable("the work was given up; try again")))
+        take.await.ok().flatten().unwrap_or_else(|| Err(Error::unavailable("the task was aborted; try again")))
     }
 }
 

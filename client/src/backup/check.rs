@@ -43,12 +43,12 @@ impl Backup {
         let manifest = Manifest::read(folder)?;
         let path = folder.join(CLUSTER);
         let row = manifest.files.iter().find(|file| file.name == CLUSTER);
-        let row = row.ok_or_else(|| damaged(&path, "the manifest does not name it"))?;
+        let row = row.ok_or_else(|| damaged(&path, "the file is not listed in the manifest"))?;
         check_file(&path, row.bytes, &row.blake3, &mut |_| ())?;
         let bytes = std::fs::read(&path).map_err(|error| failed(&path, &error))?;
         let cluster = proto::BackupReply::decode(&bytes[..]).map_err(|error| damaged(&path, error))?;
         if cluster.format != manifest.format || cluster.cluster != manifest.cluster {
-            return Err(damaged(&path, "it is of another format or cluster than the manifest"));
+            return Err(damaged(&path, "the file's format or cluster ID does not match the manifest"));
         }
         Ok(Backup { folder: folder.to_owned(), manifest, cluster })
     }
@@ -82,7 +82,7 @@ impl Backup {
         }
         let shards: Vec<u32> = self.manifest.shards.iter().map(|row| row.shard).collect();
         if shards != self.cluster.shards {
-            return Err(damaged(&self.folder.join(CLUSTER), "it names other shards than the manifest"));
+            return Err(damaged(&self.folder.join(CLUSTER), "the file's list of shards does not match the manifest"));
         }
 
         // Every image is sound.
@@ -111,7 +111,7 @@ impl Backup {
         let was_lost =
             |id: &ContentId| self.manifest.lost.get(&id.cycle).is_some_and(|lost| lost.contains(&hex(&id.hash)));
         let Some(missing) = named.iter().find(|id| !found.contains(id) && !was_lost(id)) else { return Ok(()) };
-        let what = format!("it names bill or archive {} of {}, which is not here", hex(&missing.hash), missing.cycle);
+        let what = format!("bill or archive {} of {} is referenced but missing", hex(&missing.hash), missing.cycle);
         Err(damaged(&self.folder, what))
     }
 
@@ -125,7 +125,9 @@ impl Backup {
         let wrong = |what: String| Err(damaged(&path, what));
         if view.shard.0 != row.shard || view.index > row.index {
             let (shard, index) = (view.shard, view.index);
-            return wrong(format!("it is of shard {shard} at entry {index}, the manifest says otherwise"));
+            return wrong(format!(
+                "the file contains shard {shard} at log entry {index}, which does not match the manifest"
+            ));
         }
         let slots = |first: u32, last: u32| (first, last);
         let own: Vec<(u32, u32)> = view
@@ -137,11 +139,11 @@ impl Backup {
         let ranges = self.cluster.ranges.iter().filter(|range| range.shard == row.shard);
         let wanted: Vec<(u32, u32)> = ranges.map(|range| slots(range.first, range.last)).collect();
         if view.is_moving() || joined(own) != joined(wanted) {
-            return wrong("its slots are not those that the cluster's map gives it".to_owned());
+            return wrong("the snapshot's slots do not match the cluster's shard map".to_owned());
         }
         let versions = view.catalogues.values().flatten();
         if let Some(version) = versions.into_iter().find(|version| !has_catalogue(&version.hash)) {
-            return wrong(format!("it names catalogue {}, which is not here", hex(&version.hash)));
+            return wrong(format!("the snapshot refers to catalogue {}, which is missing", hex(&version.hash)));
         }
         let customers = view.roots().count() as u64;
         Ok(ImageSummary { shard: row.clone(), customers })
@@ -177,7 +179,12 @@ impl Backup {
         for file in self.manifest.files.iter().filter(|file| file.name.starts_with("contents-")) {
             let mut pack = BackupReader::begin(&self.folder, &file.name)?;
             while let Some((id, bytes)) = pack.content::<{ ContentId::BYTES }>()? {
-                let named = || damaged(&self.folder.join(&file.name), "it has a bill or archive of no cycle");
+                let named = || {
+                    damaged(
+                        &self.folder.join(&file.name),
+                        "the file contains a bill or archive with an invalid billing cycle",
+                    )
+                };
                 take(ContentId::from_bytes(&id).ok_or_else(named)?, bytes)?;
             }
         }
@@ -212,12 +219,12 @@ fn joined(mut ranges: Vec<(u32, u32)>) -> Vec<(u32, u32)> {
 
 fn check_file(path: &Path, bytes: u64, blake3: &str, told: &mut dyn FnMut(u64)) -> Result<(), Error> {
     let mut file = std::fs::File::open(path).map_err(|error| match error.kind() {
-        std::io::ErrorKind::NotFound => damaged(path, "it is missing"),
+        std::io::ErrorKind::NotFound => damaged(path, "the file is missing"),
         _ => failed(path, &error),
     })?;
     let found = file.metadata().map_err(|error| failed(path, &error))?.len();
     if found != bytes {
-        return Err(damaged(path, format!("it has {found} bytes, the manifest names {bytes}")));
+        return Err(damaged(path, format!("the file has {found} bytes, but the manifest lists {bytes}")));
     }
     let (mut digest, mut buffer) = (blake3::Hasher::new(), vec![0; READ_BYTES]);
     loop {
@@ -231,6 +238,6 @@ fn check_file(path: &Path, bytes: u64, blake3: &str, told: &mut dyn FnMut(u64)) 
     }
     match digest.finalize().to_hex().as_str() == blake3 {
         true => Ok(()),
-        false => Err(damaged(path, "it does not have the hash that the manifest names")),
+        false => Err(damaged(path, "the file's hash does not match the manifest")),
     }
 }

@@ -129,7 +129,7 @@ pub fn is_part(name: &str) -> bool {
 
 /// Damage, by the file that has it.
 pub fn damaged(path: &Path, what: impl std::fmt::Display) -> Error {
-    Error::invalid(format!("{}: {what}; the backup is damaged, use another", path.display()))
+    Error::invalid(format!("{}: {what}; the backup is damaged, so use another backup", path.display()))
 }
 
 /// The disk's refusal, by the file.
@@ -157,10 +157,13 @@ impl Manifest {
         let text = match std::fs::read_to_string(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let what = if folder.join(UNFINISHED).exists() { "a backup that did not end" } else { "no backup" };
+                let what =
+                    if folder.join(UNFINISHED).exists() { "the backup is incomplete" } else { "no backup found" };
                 return Err(Error::invalid(format!("{}: {what}: {MANIFEST} is missing", folder.display())));
             }
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => return Err(damaged(&path, "it is no text")),
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                return Err(damaged(&path, "the file is not valid text"));
+            }
             Err(error) => return Err(failed(&path, &error)),
         };
         let manifest: Manifest =
@@ -173,11 +176,11 @@ impl Manifest {
             })?;
         if !FORMATS.reads(manifest.format) {
             let found = manifest.format;
-            let why = format!("{}: it has format {found}, this version reads {FORMATS}", path.display());
+            let why = format!("{}: the backup has format {found}, but this version reads {FORMATS}", path.display());
             return Err(Error::invalid(why + "; use the version that wrote it"));
         }
         if manifest.text() != text {
-            return Err(damaged(&path, "it is not what its checksum says"));
+            return Err(damaged(&path, "the file does not match its checksum"));
         }
         Ok(manifest)
     }
@@ -250,7 +253,7 @@ impl BackupReader {
     pub fn begin(folder: &Path, name: &str) -> Result<BackupReader, Error> {
         let path = folder.join(name);
         let file = File::open(&path).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => damaged(&path, "it is missing"),
+            io::ErrorKind::NotFound => damaged(&path, "the file is missing"),
             _ => failed(&path, &error),
         })?;
         Ok(BackupReader { path, file: BufReader::with_capacity(1 << 20, file) })
@@ -272,11 +275,11 @@ impl BackupReader {
     /// The next content of a pack with its id of `N` bytes, checked; `None` at the end.
     pub fn content<const N: usize>(&mut self) -> Result<Option<([u8; N], Bytes)>, Error> {
         let Some(id) = self.label::<N>()? else { return Ok(None) };
-        let length = self.label()?.ok_or_else(|| damaged(&self.path, "it is cut short"))?;
+        let length = self.label()?.ok_or_else(|| damaged(&self.path, "the file is truncated"))?;
         let body = self.body(u64::from_le_bytes(length))?;
         let hash = id.last_chunk::<32>().expect("an id ends with a hash");
         if blake3::hash(&body).as_bytes() != hash {
-            return Err(damaged(&self.path, format!("{} is not what its hash says", hex(hash))));
+            return Err(damaged(&self.path, format!("the content of {} does not match its hash", hex(hash))));
         }
         Ok(Some((id, body.into())))
     }
@@ -288,17 +291,17 @@ impl BackupReader {
         if label.is_empty() {
             return Ok(None);
         }
-        label.try_into().map(Some).map_err(|_| damaged(&self.path, "it is cut short"))
+        label.try_into().map(Some).map_err(|_| damaged(&self.path, "the file is truncated"))
     }
 
     fn body(&mut self, length: u64) -> Result<Vec<u8>, Error> {
         if length > LENGTH_MAX {
-            return Err(damaged(&self.path, format!("a part claims {length} bytes")));
+            return Err(damaged(&self.path, format!("a section has an invalid length of {length} bytes")));
         }
         let mut body = Vec::new();
         (&mut self.file).take(length).read_to_end(&mut body).map_err(|error| failed(&self.path, &error))?;
         if body.len() as u64 != length {
-            return Err(damaged(&self.path, "it is cut short"));
+            return Err(damaged(&self.path, "the file is truncated"));
         }
         Ok(body)
     }
@@ -370,7 +373,7 @@ mod tests {
                     Err(error) => break error.to_string(),
                 }
             };
-            assert!(error.contains("cut short"), "{error}");
+            assert!(error.contains("is truncated"), "{error}");
         }
     }
 

@@ -76,7 +76,10 @@ pub async fn take(
         }
         let after = idle(client, deadline, told).await?;
         if after.cluster != before.cluster {
-            return Err(Error::invalid(format!("cluster {} answers, it began with {}", after.cluster, before.cluster)));
+            return Err(Error::invalid(format!(
+                "cluster {} responded, but the backup was started on cluster {}",
+                after.cluster, before.cluster
+            )));
         }
         if after.mark == before.mark {
             let manifest = end(client, folder, after, shards, files, packs).await?;
@@ -85,11 +88,11 @@ pub async fn take(
             return Ok(manifest);
         }
         if round == ROUNDS_MAX {
-            let why = format!("slots moved or documents were applied during each of {ROUNDS_MAX} rounds");
-            return Err(Error::unavailable(why + "; try again when that is over"));
+            let why = format!("slots moved or documents were applied during each of {ROUNDS_MAX} backup attempts");
+            return Err(Error::unavailable(why + "; try again when those changes have finished"));
         }
         told(BackupEvent::Waits {
-            why: "slots moved or documents were applied meanwhile; all shards are taken again".into(),
+            why: "slots moved or documents were applied during the backup; copying all shards again".into(),
         });
         before = after;
     }
@@ -107,13 +110,18 @@ async fn idle(
         let reply = client.backup(false).await?;
         if !FORMATS.reads(reply.format) {
             let found = reply.format;
-            return Err(Error::invalid(format!("the cluster makes backups of format {found}, this version {FORMATS}")));
+            return Err(Error::invalid(format!(
+                "the cluster writes backups in format {found}, but this client supports {FORMATS}"
+            )));
         }
         if reply.busy.is_empty() {
             return Ok(reply);
         }
         if Instant::now() + WAIT >= deadline {
-            return Err(Error::unavailable(format!("{}; shards do not fit each other until that is over", reply.busy)));
+            return Err(Error::unavailable(format!(
+                "{}; a consistent backup is not possible until that has finished",
+                reply.busy
+            )));
         }
         if said != reply.busy {
             told(BackupEvent::Waits { why: reply.busy.clone() });
@@ -134,12 +142,12 @@ fn claim(folder: &Path, cluster: &str) -> Result<File, Error> {
     // The folder may hold only the parts of an unfinished backup.
     let shown = folder.display();
     if names.iter().any(|name| name == MANIFEST) {
-        let of = Manifest::read(folder).map(|known| format!(" of cluster {}, taken {}", known.cluster, known.taken));
+        let of = Manifest::read(folder).map(|known| format!(" of cluster {}, created {}", known.cluster, known.taken));
         let of = of.unwrap_or_default();
-        return Err(Error::invalid(format!("{shown} holds a backup{of}; name another directory")));
+        return Err(Error::invalid(format!("{shown} already contains a backup{of}; specify another directory")));
     }
     if let Some(other) = names.iter().find(|name| !is_part(name)) {
-        return Err(Error::invalid(format!("{shown} is not empty, it has {other}; name an empty directory")));
+        return Err(Error::invalid(format!("{shown} is not empty (it contains {other}); specify an empty directory")));
     }
 
     // Those parts must come from this cluster.
@@ -151,8 +159,11 @@ fn claim(folder: &Path, cluster: &str) -> Result<File, Error> {
         Err(error) => return Err(io(error)),
     };
     if let Some(known) = known.filter(|known| known.cluster != cluster) {
-        let why = format!("{shown} holds a part of a backup of cluster {}, this is {cluster}", known.cluster);
-        return Err(Error::invalid(why + "; name another directory"));
+        let why = format!(
+            "{shown} contains an incomplete backup of cluster {}, but this cluster is {cluster}",
+            known.cluster
+        );
+        return Err(Error::invalid(why + "; specify another directory"));
     }
 
     // The lock on the marker file keeps a second backup out.
@@ -160,7 +171,9 @@ fn claim(folder: &Path, cluster: &str) -> Result<File, Error> {
     match held.try_lock() {
         Ok(()) => (),
         Err(TryLockError::WouldBlock) => {
-            return Err(Error::invalid(format!("{shown} is being written by another backup; name another directory")));
+            return Err(Error::invalid(format!(
+                "{shown} is being written by another backup; specify another directory"
+            )));
         }
         Err(TryLockError::Error(error)) => return Err(io(error)),
     }
@@ -168,7 +181,7 @@ fn claim(folder: &Path, cluster: &str) -> Result<File, Error> {
     // Another one may have ended between the look and the lock.
     if folder.join(MANIFEST).exists() {
         std::fs::remove_file(&path).map_err(io)?;
-        return Err(Error::invalid(format!("{shown} holds a backup; name another directory")));
+        return Err(Error::invalid(format!("{shown} already contains a backup; specify another directory")));
     }
 
     // The backup starts afresh: old parts are removed, and the marker names the cluster durably.
@@ -195,7 +208,7 @@ async fn image(
     loop {
         match image_once(client, shard, folder, told).await {
             Err(error) if error.retryable() && tries < TRIES_MAX => {
-                told(BackupEvent::Waits { why: format!("shard {shard} is begun again: {error}") });
+                told(BackupEvent::Waits { why: format!("restarting the backup of shard {shard}: {error}") });
                 tries += 1;
                 sleep(WAIT).await;
             }
@@ -211,15 +224,17 @@ async fn image_once(
     told: &mut dyn FnMut(BackupEvent),
 ) -> Result<(ShardRow, FileRow, Vec<ContentId>), Error> {
     let mut parts = client.image(ShardId(shard)).await?;
-    let broken = |what: &str| Error::unavailable(format!("the image of shard {shard} {what}"));
-    let first = next(parts.message()).await?.ok_or_else(|| broken("did not come"))?;
-    let head = first.head.ok_or_else(|| broken("came without its head"))?;
+    let broken = |what: &str| Error::unavailable(format!("the snapshot of shard {shard} {what}"));
+    let first = next(parts.message()).await?.ok_or_else(|| broken("was not received"))?;
+    let head = first.head.ok_or_else(|| broken("arrived without its header"))?;
     told(BackupEvent::Shard { shard, bytes: head.bytes });
     let mut file = BackupWriter::begin(folder, &image_name(shard))?;
     let mut contents = Vec::new();
     while let Some(part) = next(parts.message()).await? {
         for id in &part.contents {
-            contents.push(ContentId::from_bytes(id).ok_or_else(|| broken("names a bill of no cycle"))?);
+            contents.push(
+                ContentId::from_bytes(id).ok_or_else(|| broken("refers to a bill with an invalid billing cycle"))?,
+            );
         }
         file.put(&part.bytes)?;
         told(BackupEvent::Came { bytes: part.bytes.len() as u64 });
@@ -227,7 +242,7 @@ async fn image_once(
     let file = file.end()?;
     let digest = Hash::try_from(head.digest.as_ref()).map_err(|_| broken("has no hash"))?;
     if (file.bytes, &file.blake3) != (head.bytes, &hex(&digest)) {
-        return Err(broken("is not what its head announced"));
+        return Err(broken("does not match the size and hash in its header"));
     }
     let row = ShardRow {
         shard,
@@ -244,7 +259,7 @@ async fn image_once(
 async fn next<T>(message: impl Future<Output = Result<Option<T>, Status>>) -> Result<Option<T>, Error> {
     match timeout(SILENCE_MAX, message).await {
         Ok(came) => came.map_err(|status| Error::from_status(&status)),
-        Err(_) => Err(Error::unavailable(format!("nothing came for {} s", SILENCE_MAX.as_secs()))),
+        Err(_) => Err(Error::unavailable(format!("no data was received for {} s", SILENCE_MAX.as_secs()))),
     }
 }
 
@@ -295,12 +310,14 @@ impl Packs {
             } else if part.last {
                 let whole = bytes.split();
                 let id = ContentId::from_bytes(&part.id).filter(|id| blake3::hash(&whole).as_bytes() == &id.hash);
-                let id = id.ok_or_else(|| Error::unavailable("a bill or archive came damaged"))?;
+                let id = id.ok_or_else(|| Error::unavailable("a bill or archive was damaged in transit"))?;
                 self.put(id, &whole)?;
             }
         }
         match asked.iter().find(|id| self.lacks(id)) {
-            Some(missing) => Err(Error::unavailable(format!("bill or archive {} did not come", hex(&missing.hash)))),
+            Some(missing) => {
+                Err(Error::unavailable(format!("bill or archive {} was not received", hex(&missing.hash))))
+            }
             None => Ok(()),
         }
     }
@@ -345,7 +362,7 @@ async fn end(
     let mut kept = BTreeSet::new();
     for version in &cluster.catalogues {
         let hash: Hash =
-            version.hash.as_ref().try_into().map_err(|_| Error::invalid("a catalogue's hash has not 32 bytes"))?;
+            version.hash.as_ref().try_into().map_err(|_| Error::invalid("a catalogue's hash is not 32 bytes long"))?;
         if kept.insert(hash) {
             catalogues.content(&hash, &client.blob(&hash).await?)?;
         }
@@ -411,7 +428,7 @@ mod tests {
             let error = found.unwrap_err().to_string();
             assert!(error.contains(word), "{error}");
         };
-        refused(claim(&path, "one"), "another backup");
+        refused(claim(&path, "one"), "being written by another backup");
         drop(held);
         std::fs::write(path.join("shard-1.image"), "half").unwrap();
         refused(claim(&path, "two"), "of cluster one");
@@ -420,7 +437,7 @@ mod tests {
         std::fs::write(path.join("notes.txt"), "mine").unwrap();
         refused(claim(&path, "one"), "notes.txt");
         std::fs::rename(path.join("notes.txt"), path.join(MANIFEST)).unwrap();
-        refused(claim(&path, "one"), "holds a backup");
+        refused(claim(&path, "one"), "already contains a backup");
         assert_eq!(names(&path), [MANIFEST, UNFINISHED], "nothing was touched");
     }
 }

@@ -243,7 +243,8 @@ impl Batcher {
             return Ok(Err(refusal));
         }
         if self.shared.epoch.is_none() && record.id.is_empty() {
-            let detail = "a record of a producer by id has no id; give it one, or number the records";
+            let detail =
+                "the record has no ID, but its producer deduplicates by ID; add an ID, or use sequence numbers";
             return Ok(Err(Refusal::new(Reason::InvalidValue, detail)));
         }
         let (series, _) = self.resolve(key, record.start).await?;
@@ -342,7 +343,7 @@ impl Batcher {
             NotTaken::Full => self.room().await,
             NotTaken::Failed => Err(self.failure()),
             NotTaken::NotRising(last) => Err(Error::invalid(format!(
-                "a record's number does not rise above {last}; numbers count records in order"
+                "the record's sequence number is not greater than {last}; each number must be higher than the last"
             ))),
         }
     }

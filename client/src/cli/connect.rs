@@ -87,13 +87,13 @@ fn absent(endpoints: &[String], seen: &[AddressProbe]) -> Error {
     if let Some(at) = seen.iter().position(|seen| *seen == AddressProbe::NoCluster) {
         let endpoint = &endpoints[at];
         return Error::unavailable(format!(
-            "{endpoint} waits for its cluster; found one, once and with the secret of its nodes: reckoner cluster init \
-             --endpoint {endpoint}"
+            "{endpoint} is not part of a cluster yet; initialize the cluster once, using the secret of its nodes: \
+             reckoner cluster init --endpoint {endpoint}"
         ));
     }
     for (endpoint, seen) in endpoints.iter().zip(seen) {
         if let AddressProbe::Stranger(why) = seen {
-            let next = "set RECKONER_TOKEN to a token of that cluster, or name its secret with --secret";
+            let next = "set RECKONER_TOKEN to a token for that cluster, or pass its secret file with --secret";
             return Error::invalid(format!("{endpoint} is not trusted: {why}; {next}"));
         }
     }
@@ -103,7 +103,7 @@ fn absent(endpoints: &[String], seen: &[AddressProbe]) -> Error {
     });
     let why = why.collect::<Vec<_>>().join(", ");
     Error::unavailable(format!(
-        "no node answers at {why}; start one with 'reckoner serve', or name another with --endpoint"
+        "cannot reach a node at {why}; start one with 'reckoner serve', or specify another address with --endpoint"
     ))
 }
 
@@ -141,7 +141,7 @@ pub async fn tell_failure(client: Client, patience: Duration) {
         if let Some((since, why)) = client.routes().failure()
             && since >= SILENCE_MAX
         {
-            return say(&format!("still trying, for {} s at most: {why}", patience.as_secs()));
+            return say(&format!("retrying for up to {} s: {why}", patience.as_secs()));
         }
     }
 }
@@ -156,7 +156,7 @@ mod tests {
         let nobody = || AddressProbe::Nobody("connection refused".to_owned());
         let told = absent(&endpoints, &[nobody(), nobody()]).to_string();
         assert!(
-            told.starts_with("no node answers at a:1: connection refused, b:2: connection refused; start one"),
+            told.starts_with("cannot reach a node at a:1: connection refused, b:2: connection refused; start one"),
             "{told}"
         );
         let told = absent(&endpoints, &[nobody(), AddressProbe::NoCluster]).to_string();

@@ -93,19 +93,21 @@ impl From<Exit> for ExitCode {
 // Options that every verb understands. No doc comment: clap would print it as the program's description.
 #[derive(Args, Clone, Debug)]
 pub struct Globals {
-    /// Nodes to ask, host:port; the others are learnt from the first that answers
+    /// Node addresses as host:port, separated by commas. The other nodes are discovered from the first node that
+    /// responds
     #[arg(long, global = true, env = "RECKONER_ENDPOINT", value_delimiter = ',', value_name = "ADDR")]
     #[arg(default_value = "127.0.0.1:7400", help_heading = "Global options")]
     pub endpoint: Vec<String>,
-    /// How to print data: a table for people, JSON for programs (decimals are strings)
+    /// Output format. In JSON, decimals are strings
     #[arg(short = 'o', long, global = true, value_enum, default_value_t = Form::Table, value_name = "FORM")]
     #[arg(help_heading = "Global options")]
     pub output: Form,
-    /// Give a call up after so many seconds
+    /// Timeout for each API call, in seconds
     #[arg(long, global = true, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     #[arg(value_name = "SECONDS", help_heading = "Global options")]
     pub timeout: u64,
-    /// File with the cluster's secret; by default ~/.config/reckoner/secret. Callers without it set RECKONER_TOKEN
+    /// File that contains the cluster secret. Defaults to ~/.config/reckoner/secret. To use an API token instead, set
+    /// RECKONER_TOKEN
     #[arg(long, global = true, env = "RECKONER_SECRET_FILE", value_name = "FILE", help_heading = "Global options")]
     pub secret: Option<PathBuf>,
     /// Wins over files and the environment; for programs that embed the command line.
@@ -150,80 +152,81 @@ impl Globals {
 // The verbs. No doc comment, as above.
 #[derive(Subcommand, Clone, Debug)]
 pub enum Command {
-    /// Check catalogues, plans, hierarchies and contracts without a server
+    /// Validate catalogues, plans, hierarchies and contracts offline
     Validate(documents::Files),
     /// Apply catalogues, plans, hierarchies and contracts to the cluster
     Apply(documents::Files),
-    /// Tell what applying files would change in the cluster; exit 2 where they differ from it
+    /// Show what applying files would change in the cluster. Exits with 2 if there are differences
     Diff(documents::Files),
-    /// Print the JSON Schema of a kind of document
+    /// Print the JSON Schema for a kind of document
     Schema(schema::SchemaArguments),
-    /// Push usage and read counters
+    /// Send usage records and show usage counters
     #[command(subcommand)]
     Usage(usage::UsageCommand),
-    /// Close a month
+    /// Close billing cycles
     #[command(subcommand, alias = "cycle")]
     Cycles(close::CyclesCommand),
     /// Estimate, issue, show and explain bills
     #[command(subcommand, alias = "bill")]
     Bills(bills::BillsCommand),
-    /// Write the bills of a cycle for other programs: FOCUS, tables, a journal
+    /// Export a billing cycle's bills as FOCUS datasets, tables or an accounting journal
     Export(export::ExportArguments),
-    /// Customers and their accounts
+    /// List, import and move customers and their accounts
     #[command(subcommand, aliases = ["account", "customers", "customer"])]
     Accounts(accounts::AccountsCommand),
-    /// Customers take plans, switch, pause and cancel them
+    /// Start, change, pause and cancel subscriptions to plans
     #[command(subcommand, alias = "subscription")]
     Subscriptions(subscriptions::SubscriptionsCommand),
-    /// What payers owe and have paid; their terms, holds and write-offs
+    /// Show payers' receivables, and manage collection policies, holds and write-offs
     #[command(subcommand, alias = "payer")]
     Payers(payer_books::PayersCommand),
-    /// How payers pay: cards, direct debits, transfers
+    /// Add and remove payment methods: cards, direct debits and bank transfers
     #[command(subcommand, alias = "instrument")]
     Instruments(instruments::InstrumentsCommand),
-    /// Collect, book and pay back money
+    /// Collect, record and refund payments
     #[command(subcommand, alias = "payment")]
     Payments(payments::PaymentsCommand),
-    /// SEPA files for the bank, and statements from it
+    /// Create SEPA files, and import and match bank statements
     #[command(subcommand)]
     Bank(bank::BankCommand),
-    /// What needs a person
+    /// List payment and webhook exceptions that need manual action
     #[command(subcommand)]
     Work(work::WorkCommand),
-    /// What happened to bills, payments and payers
+    /// List events for bills, payments and payers
     #[command(subcommand, alias = "event")]
     Events(events::EventsCommand),
-    /// Watch limits, budgets and bursts of usage
+    /// Manage alerts for usage limits, budgets and cost spikes
     #[command(subcommand, alias = "signal")]
     Signals(signals::SignalsCommand),
-    /// Where events are sent as webhooks
+    /// Manage the webhook endpoints that receive events
     #[command(subcommand, alias = "endpoint")]
     Endpoints(endpoints::EndpointsCommand),
-    /// Bills and payments as double entry, for accounting
+    /// Export bills and payments as a double-entry accounting journal
     #[command(subcommand)]
     Journal(journal::JournalCommand),
-    /// Catalogues and their versions
+    /// List, show and import catalogues
     #[command(subcommand, alias = "catalogues")]
     Catalogue(catalogue::CatalogueCommand),
-    /// The state of nodes and shards
+    /// Check cluster health, manage nodes and shards, and create backups
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Who may come in: make, list, rotate and revoke tokens
+    /// Create, list, rotate and revoke API tokens
     #[command(subcommand, alias = "tokens")]
     Token(access::TokenCommand),
-    /// Who did what: export and verify the audit log
+    /// Export and verify the audit log
     #[command(subcommand)]
     Audit(access::AuditCommand),
-    /// Print a new secret for a cluster: reckoner secret > cluster.secret
+    /// Generate a new cluster secret: reckoner secret > cluster.secret
     Secret,
-    /// Print the certificate of the cluster's authority, for curl and other programs
+    /// Print the cluster's CA certificate, for curl and other TLS clients
     Authority,
-    /// Print an address and a token of 12 hours for curl and Python: eval "$(reckoner env)"
+    /// Print the API URL and a token for curl and Python: eval "$(reckoner env)". Uses RECKONER_TOKEN, or creates a
+    /// 12-hour token
     Env,
-    /// Print an address that opens the console in a browser, signed in for 12 hours
+    /// Print a URL that signs you in to the web console. Uses RECKONER_TOKEN, or creates a 12-hour token
     Console,
-    /// Compute bills from files, with the function that computes them in the cluster: of usage in a file, or of what a
-    /// cycle really counted
+    /// Simulate bills from local documents, using a usage file or a billing cycle's actual usage. The rating logic is
+    /// the same as in the cluster
     Simulate(simulate::Simulate),
 }
 
@@ -290,7 +293,7 @@ pub async fn run(command: Command, globals: &Globals) -> Exit {
     result.unwrap_or_else(|error| {
         out.error(&error);
         if error.retryable() && !is_status {
-            out.next("while any node answers, 'reckoner cluster status' says what is missing");
+            out.next("if any node is reachable, run 'reckoner cluster status' to see what is unavailable");
         }
         match error {
             Error::Refused { .. } | Error::Invalid { .. } => Exit::Failed,

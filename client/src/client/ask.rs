@@ -99,7 +99,7 @@ impl Client {
                 }
                 Ok(Err(status)) => Error::from_status(&status),
                 Err(_) => Error::Unavailable {
-                    message: format!("no answer within {} ms", timeout.as_millis()),
+                    message: format!("no response within {} ms", timeout.as_millis()),
                     unknown: true,
                     retry_after: None,
                     redirect: None,
@@ -135,7 +135,7 @@ impl Client {
             let wait = self.learn(shard, &address, redirect.as_ref(), &mut followed, retry_after, &mut waits).await;
             let Some(wait) = wait else {
                 let spent = self.deadline.as_secs_f32();
-                let message = format!("{why}; {tries} tries in {spent} s, the last at {address}");
+                let message = format!("{why}; gave up after {tries} attempts in {spent} s, the last at {address}");
                 return Err(Error::Unavailable { message, unknown, retry_after, redirect });
             };
             tokio::time::sleep(wait).await;
@@ -212,11 +212,11 @@ impl Client {
         routes.heard(address, false);
         let reply = match tokio::time::timeout(MAP_TIMEOUT, stub.unary(rpc::cluster::ROUTES, request)).await {
             Ok(reply) => reply.map_err(|status| Error::from_status(&status))?,
-            Err(_) => return Err(Error::unavailable(format!("{address} does not answer"))),
+            Err(_) => return Err(Error::unavailable(format!("{address} is not responding"))),
         };
         routes.heard(address, true);
         routes.learn(&reply).inspect_err(|error| {
-            tracing::warn!(%error, "a shard map was not understood");
+            tracing::warn!(%error, "ignoring an invalid shard map");
         })
     }
 }

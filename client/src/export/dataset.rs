@@ -27,7 +27,7 @@ impl Dataset {
     /// The dataset of a name such as `cost-and-usage`, or which names there are.
     pub fn named(name: &str) -> Result<Dataset, String> {
         let all = || Dataset::value_variants().iter().map(|own| own.name()).collect::<Vec<_>>().join(", ");
-        Dataset::from_str(name, false).map_err(|_| format!("there is no dataset '{name:.40}'; there are {}", all()))
+        Dataset::from_str(name, false).map_err(|_| format!("unknown dataset '{name:.40}'; the datasets are {}", all()))
     }
 
     pub fn name(self) -> String {

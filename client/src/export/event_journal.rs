@@ -54,9 +54,9 @@ pub enum Dialect {
 /// What one transaction stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum JournalDetail {
-    /// A transaction for each event, with its payer
+    /// One transaction per event, tagged with its payer
     Payer,
-    /// A transaction for each day and currency
+    /// One transaction per day and currency
     Total,
 }
 
@@ -97,7 +97,9 @@ struct EventData {
 pub async fn journal(client: Client, offload: Offload, request: JournalRequest) -> Result<String, Error> {
     let JournalRequest { from, until, dialect, by, is_bounded } = request;
     if until <= from {
-        return Err(Error::invalid(format!("no day lies from {from} until {until}; until is the first day left out")));
+        return Err(Error::invalid(format!(
+            "the date range from {from} until {until} is empty; until is exclusive and must be later than from"
+        )));
     }
 
     let mut days = ListEventsRequest { from: from.to_string(), until: until.to_string(), ..Default::default() };
@@ -106,8 +108,10 @@ pub async fn journal(client: Client, offload: Offload, request: JournalRequest) 
         let ListEventsReply { mut events, next_page_token } = client.list_all_events(days.clone()).await?;
         events.retain(|event| !event.postings.is_empty());
         if is_bounded && journal.by_payer.len() + events.len() > TRANSACTIONS_MAX && by == JournalDetail::Payer {
-            let next = "ask for fewer days or for totals, or use 'reckoner journal export'";
-            return Err(Error::invalid(format!("these days have more than {TRANSACTIONS_MAX} transactions; {next}")));
+            let next = "request fewer days or daily totals, or use 'reckoner journal export'";
+            return Err(Error::invalid(format!(
+                "the date range has more than {TRANSACTIONS_MAX} transactions; {next}"
+            )));
         }
         let mut reads = futures::stream::iter(events).map(|event| read(&reader, event)).buffered(BILLS_AT_ONCE);
         while let Some(transaction) = reads.try_next().await? {
@@ -159,7 +163,7 @@ impl FromStr for Dialect {
     type Err = String;
 
     fn from_str(word: &str) -> Result<Dialect, String> {
-        ValueEnum::from_str(word, false).map_err(|_| "it is beancount, hledger or csv".to_owned())
+        ValueEnum::from_str(word, false).map_err(|_| "expected beancount, hledger or csv".to_owned())
     }
 }
 
@@ -167,7 +171,7 @@ impl FromStr for JournalDetail {
     type Err = String;
 
     fn from_str(word: &str) -> Result<JournalDetail, String> {
-        ValueEnum::from_str(word, false).map_err(|_| "it is payer or total".to_owned())
+        ValueEnum::from_str(word, false).map_err(|_| "expected payer or total".to_owned())
     }
 }
 
@@ -190,9 +194,9 @@ async fn read(reader: &InvoiceReader, event: Event) -> Result<Transaction, Error
     let EventData { number, cycle, .. } = data_of(&event)?;
     let customer = AccountId::new(&event.customer).map_err(|why| unreadable(&event, why))?;
     if number.is_empty() {
-        return Err(unreadable(&event, "it names no bill"));
+        return Err(unreadable(&event, "the event has no bill number"));
     }
-    let missing = Error::invalid(format!("'{customer}' has no bill {number}, of which {} tells", event.id));
+    let missing = Error::invalid(format!("'{customer}' has no bill {number}, but event {} refers to it", event.id));
     let request = ShowBillsRequest { number, cycle, ..ShowBillsRequest::default() };
     let invoice = reader.all(&customer, request).await?.pop().ok_or(missing)?;
 
@@ -224,7 +228,7 @@ fn data_of(event: &Event) -> Result<EventData, Error> {
 }
 
 fn unreadable(event: &Event, why: impl std::fmt::Display) -> Error {
-    Error::invalid(format!("event {} cannot be read: {why}; use a newer client", event.id))
+    Error::invalid(format!("cannot read event {}: {why}; use a newer client", event.id))
 }
 
 fn check_balance(transaction: &Transaction) -> Result<(), Error> {
@@ -234,7 +238,7 @@ fn check_balance(transaction: &Transaction) -> Result<(), Error> {
         if !sum.is_zero() {
             let (event, sum) = (&transaction.tags[0], sum.in_currency(currency));
             return Err(Error::invalid(format!(
-                "the postings of {event} sum to {sum}, not to zero, so no journal is written; report this defect"
+                "the postings of {event} sum to {sum} instead of zero, so no journal was written; report this as a bug"
             )));
         }
     }
@@ -246,7 +250,7 @@ fn currencies(transaction: &Transaction) -> BTreeSet<Currency> {
 }
 
 fn too_large() -> Error {
-    Error::invalid("the postings of a day are too large to be summed; report this defect")
+    Error::invalid("the postings of one day are too large to sum; report this as a bug")
 }
 
 /// The text for beancount or hledger.

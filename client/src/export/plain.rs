@@ -75,7 +75,12 @@ pub const LINES: &[Column] = &[
 ];
 
 pub fn usage(customer: &AccountId, cycle: CycleId, counter: UsageCounter) -> Result<Row, Error> {
-    let too_large = |_| Error::invalid(format!("'{customer}' counted {}, which no column holds", counter.quantity));
+    let too_large = |_| {
+        Error::invalid(format!(
+            "'{customer}' has a usage quantity of {}, which is too large to export",
+            counter.quantity
+        ))
+    };
     let mut row = Row::new(USAGE);
     row.set("quantity", counter.quantity.parse::<Quantity>().map_err(too_large)?).set("records", counter.records);
     row.set("customer", customer.as_str()).set("cycle", cycle.to_string()).set("account", counter.account);

@@ -184,9 +184,9 @@ impl BundledBill {
     /// The body; an error where the bytes have another hash than is stated.
     pub fn body(&self) -> Result<BillBody, Error> {
         let failed = |why: String| Error::invalid(format!("bill '{}': {why}; export it again", self.number));
-        let bytes = unhex(&self.body).ok_or_else(|| failed("its body is not hexadecimal".to_owned()))?;
+        let bytes = unhex(&self.body).ok_or_else(|| failed("the body is not hexadecimal".to_owned()))?;
         if hex(&codec::body_hash(&bytes)) != self.body_hash {
-            return Err(failed("its body has another hash than it states".to_owned()));
+            return Err(failed("the body does not match its hash".to_owned()));
         }
         codec::decode(&bytes).map_err(|error| failed(error.to_string()))
     }
@@ -195,17 +195,18 @@ impl BundledBill {
 impl Bundle {
     /// Reads a file.
     pub fn read(path: &Path) -> Result<Bundle, Error> {
-        let failed = |why: String| Error::invalid(format!("{}: {why}; give a file of 'bills export'", path.display()));
+        let failed =
+            |why: String| Error::invalid(format!("{}: {why}; pass a file written by 'bills export'", path.display()));
         let text = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
         let bundle: Bundle = serde_json::from_slice(&text).map_err(|error| match db8d293::is_export(&text) {
             true => Error::invalid(format!(
-                "{} was exported by release db8d293, whose bills only that release can verify; {SEE_UPGRADE_PAGE}",
+                "{} was exported by release db8d293, and only that release can verify its bills; {SEE_UPGRADE_PAGE}",
                 path.display()
             )),
             false => failed(error.to_string()),
         })?;
         if !FORMATS.reads(bundle.format) {
-            return Err(failed(format!("its format is {}, this program reads {FORMATS}", bundle.format)));
+            return Err(failed(format!("the file has format {}, but this version reads {FORMATS}", bundle.format)));
         }
         Ok(bundle)
     }
@@ -278,8 +279,8 @@ impl Bundle {
         let bodies = self.bills.iter().map(BundledBill::body).collect::<Result<Vec<_>, _>>()?;
         if let Some(machine) = bodies.iter().map(|body| body.machine).find(|machine| *machine > MACHINE_VERSION) {
             return Err(Error::invalid(format!(
-                "a bill was made by version {machine} of the machine, this program knows up to {MACHINE_VERSION}; use a \
-                 newer one"
+                "a bill was computed by state machine version {machine}, but this binary supports only up to \
+                 {MACHINE_VERSION}; use a newer binary"
             )));
         }
         Ok(bodies)
@@ -293,15 +294,18 @@ impl Bundle {
 
     /// The counters as a fold takes them.
     fn unpack(&self, catalogue: &Catalogue) -> Result<Vec<FoldCounter>, Error> {
-        let failed = |why: String| Error::invalid(format!("the counters cannot be read: {why}"));
-        let bytes =
-            unhex(&self.archive).ok_or_else(|| failed("they are not hexadecimal; export them again".to_owned()))?;
+        let failed = |why: String| Error::invalid(format!("cannot read the usage counters: {why}"));
+        let bytes = unhex(&self.archive)
+            .ok_or_else(|| failed("the archive is not hexadecimal; export the bills again".to_owned()))?;
         let counters = read_archive(&bytes, catalogue).map_err(failed)?;
         for counter in &counters {
             let meter = catalogue.meter(counter.meter);
             if counter.value.abs() > meter.ceiling {
                 let most = print_scaled(meter.ceiling, meter.scale);
-                return Err(failed(format!("a counter of meter {} is above {most}, the most at its prices", meter.id)));
+                return Err(failed(format!(
+                    "a counter of meter {} exceeds {most}, the maximum quantity that its prices allow",
+                    meter.id
+                )));
             }
         }
         Ok(counters)
@@ -320,9 +324,7 @@ impl Bundle {
     /// are not, or the other way round, differ; before the close not every payer needs to have one.
     pub fn verify(&self) -> Result<Vec<Verdict>, Error> {
         if self.readable()? != self.counters {
-            return Err(Error::invalid(
-                "the counters that can be read are not those of the archive; export them again",
-            ));
+            return Err(Error::invalid("the file's usage counters do not match its archive; export the bills again"));
         }
 
         // Only the last bill of each payer is computed from the counters.
@@ -471,7 +473,8 @@ fn refunded_again(
 
 impl BundledTerms {
     fn read(&self) -> Result<YearTerms, Error> {
-        let catalogue = Catalogue::read(&self.catalogue).map_err(|problems| said("other catalogue", &problems))?;
+        let catalogue = Catalogue::read(&self.catalogue)
+            .map_err(|problems| said("catalogue of another cycle in the contract year", &problems))?;
         Ok(YearTerms { first: self.first, catalogue: Arc::new(catalogue), brought: self.brought.clone() })
     }
 }
@@ -496,7 +499,7 @@ impl BundledCounter {
 
 fn said(what: &str, problems: &[Problem]) -> Error {
     let first = problems.iter().find(|problem| problem.is_error()).map_or_else(String::new, Problem::to_string);
-    Error::invalid(format!("the {what} has problems: {first}"))
+    Error::invalid(format!("the {what} is invalid: {first}"))
 }
 
 /// Hexadecimal digits as bytes.

@@ -23,10 +23,11 @@ impl std::str::FromStr for ColumnName {
     type Err = String;
 
     fn from_str(text: &str) -> Result<ColumnName, String> {
-        let (field, column) = text.split_once('=').ok_or("write it like quantity=Menge")?;
+        let (field, column) =
+            text.split_once('=').ok_or("expected a field name, '=' and a value, such as quantity=units")?;
         let is_attribute = field.strip_prefix(ATTRIBUTE).is_some_and(|name| !name.is_empty());
         if !FIELDS.contains(&field) && !is_attribute {
-            return Err(format!("a record has no field '{field}'; the fields are {}", words()));
+            return Err(format!("usage records have no field '{field}'; the fields are {}", words()));
         }
         Ok(ColumnName { field: field.to_owned(), column: column.trim().to_owned() })
     }
@@ -52,12 +53,16 @@ impl Columns {
     pub fn of(header: &StringRecord, renamed: &[ColumnName], fixed: &[ColumnName]) -> Result<Columns, String> {
         if header.len() > COLUMNS_MAX {
             return Err(format!(
-                "the header has {} columns, at most {COLUMNS_MAX} are read; leave some out",
+                "the header has {} columns, but at most {COLUMNS_MAX} are supported; remove some columns",
                 header.len()
             ));
         }
         if let Some(absent) = renamed.iter().find(|own| !header.iter().any(|name| name == own.column)) {
-            return Err(format!("there is no column '{}'; there are {}", absent.column, quoted(header.iter())));
+            return Err(format!(
+                "the file has no column '{}'; its columns are {}",
+                absent.column,
+                quoted(header.iter())
+            ));
         }
         let mut columns = Columns::default();
         for (at, name) in header.iter().enumerate() {
@@ -75,8 +80,8 @@ impl Columns {
         match missing {
             None => Ok(columns),
             Some(field) => Err(format!(
-                "column '{field}' is missing; the columns are {}; one with another name is given by --column {field}=NAME, \
-                 one value for all by --set {field}=VALUE",
+                "column '{field}' is missing; the supported columns are {}; map a column with a different name using \
+                 --column {field}=NAME, or set one value for all records using --set {field}=VALUE",
                 words()
             )),
         }
@@ -86,7 +91,7 @@ impl Columns {
         if let Some(position) = FIELDS.iter().position(|known| *known == field) {
             return match self.positions[position].replace(at) {
                 None => Ok(()),
-                Some(_) => Err(format!("column '{field}' is there twice; take one out")),
+                Some(_) => Err(format!("column '{field}' appears twice; remove one")),
             };
         }
         if name.is_empty() {
@@ -95,14 +100,14 @@ impl Columns {
         }
         match field.strip_prefix(ATTRIBUTE) {
             Some(attribute) if self.attributes.iter().any(|(_, known)| known == attribute) => {
-                return Err(format!("column '{field}' is there twice; take one out"));
+                return Err(format!("column '{field}' appears twice; remove one"));
             }
             Some(attribute) if !attribute.is_empty() => self.attributes.push((at, attribute.to_owned())),
             _ if may_leave_out => self.left_out.push(name.to_owned()),
             _ => {
                 return Err(format!(
-                    "column '{name}' is not known; the columns are {}; others are left out once one is named by --column \
-                     FIELD=NAME",
+                    "column '{name}' is not recognised; the supported columns are {}; to ignore other columns, map at \
+                     least one column with --column FIELD=NAME",
                     words()
                 ));
             }
@@ -140,15 +145,15 @@ impl Columns {
     /// What makes a row doubtful although it can be read.
     pub fn check(&self, row: &StringRecord) -> Result<(), String> {
         if let Some(cell) = self.unnamed.iter().filter_map(|at| row.get(*at)).find(|cell| !cell.is_empty()) {
-            return Err(format!("'{cell}' stands in a column without a name; name it in the header"));
+            return Err(format!("'{cell}' is in a column that has no name; add the column's name to the header"));
         }
         // Digits of it are gone, and two ids may look the same.
         let mut cells = self.positions.iter().flatten().filter_map(|at| row.get(*at));
         match cells.find(|cell| is_shortened(cell)) {
             None => Ok(()),
             Some(cell) => Err(format!(
-                "'{cell}' was shortened by a spreadsheet; show the column as text or as a number without exponent, and \
-                 save it again"
+                "'{cell}' was shortened by a spreadsheet; format the column as text or as a number without an \
+                 exponent, and save the file again"
             )),
         }
     }
@@ -197,8 +202,8 @@ mod tests {
         check("Account,Service,Usage Type,Quantity,START", &[], Ok(&[]));
         check("account,service,usage_type,quantity", &[], Err("'start' is missing"));
         check(&format!("{good},"), &[], Ok(&[]));
-        check(&format!("{good},colour"), &[], Err("'colour' is not known"));
-        check(&format!("{good},quantity"), &[], Err("'quantity' is there twice"));
+        check(&format!("{good},colour"), &[], Err("'colour' is not recognised"));
+        check(&format!("{good},quantity"), &[], Err("'quantity' appears twice"));
         check("customer,service,usage_type,quantity,start,colour", &["account=customer"], Ok(&["colour"]));
         check(&format!("{good},net"), &["quantity=net"], Ok(&["quantity"]));
         check(good, &["quantity=net"], Err("no column 'net'"));

@@ -120,14 +120,14 @@ impl SourceDocument {
             return None;
         }
         let size = self.document.canonical().len();
-        let what = format!("{} {} has {size} bytes as it is stored", self.document.kind(), self.document.name());
+        let what = format!("{} {} is {size} bytes when stored", self.document.kind(), self.document.name());
         (size > DOCUMENT_BYTES_MAX).then(|| {
             Finding::error(
                 &self.source,
                 Some(self.node.start()),
-                format!("{what}, at most {DOCUMENT_BYTES_MAX} are kept"),
+                format!("{what}, but the limit is {DOCUMENT_BYTES_MAX} bytes"),
             )
-            .with_help("split it")
+            .with_help("split the document into smaller ones")
         })
     }
 }
@@ -135,7 +135,7 @@ impl SourceDocument {
 /// The files that paths name: a directory stands for all `*.yaml` and `*.yml` directly in it, by name.
 pub fn expand(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
     let unreadable = |path: &Path, error: std::io::Error| {
-        Error::invalid(format!("{} cannot be read: {error}; check the path", path.display()))
+        Error::invalid(format!("cannot read {}: {error}; check the path", path.display()))
     };
     let mut files = Vec::new();
     for path in paths {
@@ -156,7 +156,7 @@ pub fn expand(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
         }
         if found.is_empty() {
             return Err(Error::invalid(format!(
-                "{} holds no *.yaml file; name files or another folder",
+                "{} contains no *.yaml files; specify files or another directory",
                 path.display()
             )));
         }
@@ -171,7 +171,9 @@ pub fn load(path: &Path) -> Result<Arc<Source>, Error> {
     let input = Input::open(path)?;
     let size = input.length()?;
     if size > FILE_BYTES_MAX {
-        return Err(input.failed(&format!("it has {size} bytes, at most {FILE_BYTES_MAX} are taken; split it")));
+        return Err(input.failed(&format!(
+            "the file has {size} bytes, but the limit is {FILE_BYTES_MAX}; split it into smaller files"
+        )));
     }
     let mut bytes = Vec::with_capacity(size as usize);
     input.text()?.read_to_end(&mut bytes).map_err(|error| input.failed(&error))?;
@@ -201,8 +203,11 @@ pub fn read_source(source: &Arc<Source>) -> (Vec<SourceDocument>, Vec<Finding>) 
         Err(finding) => return (Vec::new(), vec![finding]),
     };
     if nodes.is_empty() {
-        let finding = Finding::error(source, None, "the file has no document");
-        return (Vec::new(), vec![finding.with_help("begin one with 'kind: Catalogue', 'Hierarchy' or 'Contract'")]);
+        let finding = Finding::error(source, None, "the file contains no documents");
+        return (
+            Vec::new(),
+            vec![finding.with_help("start a document with 'kind: Catalogue', 'kind: Hierarchy' or 'kind: Contract'")],
+        );
     }
     let (mut placed, mut findings) = (Vec::new(), Vec::new());
     for node in nodes {
@@ -225,7 +230,7 @@ impl Draft {
     pub fn parse(source: Arc<Source>) -> Result<Draft, Finding> {
         match <[Node; 1]>::try_from(parse_documents(&source)?) {
             Ok([node]) if matches!(node.kind, Kind::Map(_)) => Ok(Draft { source, node }),
-            _ => Err(Finding::error(&source, None, "expected one document, an object with fields")),
+            _ => Err(Finding::error(&source, None, "expected exactly one document, written as an object with fields")),
         }
     }
 
@@ -286,10 +291,10 @@ fn read_node(source: &Arc<Source>, node: &Node) -> Result<Document, Finding> {
         Some("Contract") => read_contract(source, node).map(|document| Document::Contract(Box::new(document))),
         Some(other) => {
             let span = node.get("kind").map(|kind| kind.span.clone());
-            Err(Finding::error(source, span, format!("kind '{other}' is not known"))
-                .with_help("write Catalogue, Hierarchy, Contract or Plan"))
+            Err(Finding::error(source, span, format!("unknown document kind '{other}'"))
+                .with_help("use Catalogue, Hierarchy, Contract or Plan"))
         }
-        None => Err(Finding::error(source, Some(node.start()), "the document does not say its kind")
+        None => Err(Finding::error(source, Some(node.start()), "the document has no 'kind' field")
             .with_help("add 'kind: Catalogue', 'kind: Hierarchy' or 'kind: Contract'")),
     }
 }
@@ -374,11 +379,11 @@ pub fn stray_contracts(documents: &[SourceDocument]) -> Vec<Finding> {
         if customers.is_empty() || customers.contains(customer) {
             continue;
         }
-        let otherwise = "add its hierarchy, unless the cluster has this customer already";
+        let otherwise = "add its hierarchy, unless the customer already exists in the cluster";
         let mut problems = Problems::default();
         problems.warning(
             &DocumentPath::top().key("customer"),
-            format!("no hierarchy in these files has the customer '{customer}'"),
+            format!("no hierarchy in these files defines customer '{customer}'"),
             spelling.help(customer, customers.iter().copied(), otherwise),
         );
         findings.extend(problems.into_vec().iter().map(|problem| placed.finding(problem)));
@@ -508,9 +513,9 @@ skus:
             assert!(findings[0].to_string().contains(part), "{text:?}: {}", findings[0]);
         }
         check("", "no document");
-        check("name: x", "does not say its kind");
-        check("kind: Catalog", "kind 'Catalog' is not known");
-        check("- 1", "does not say its kind");
+        check("name: x", "has no 'kind' field");
+        check("kind: Catalog", "unknown document kind 'Catalog'");
+        check("- 1", "has no 'kind' field");
     }
 
     #[test]

@@ -44,11 +44,11 @@ impl OpenInput {
             return Ok(OpenInput::Stream("standard input".to_owned(), Box::new(std::io::stdin())));
         }
         let name = path.display().to_string();
-        let failed = |why: String| Error::invalid(format!("{name} cannot be read: {why}; check the path"));
+        let failed = |why: String| Error::invalid(format!("cannot read {name}: {why}; check the path"));
         let file = File::open(path).map_err(|error| failed(error.to_string()))?;
         let kind = file.metadata().map_err(|error| failed(error.to_string()))?.file_type();
         if kind.is_dir() {
-            return Err(failed("it is a folder".to_owned()));
+            return Err(failed("it is a directory".to_owned()));
         }
         Ok(if kind.is_file() { OpenInput::File(name, file) } else { OpenInput::Stream(name, Box::new(file)) })
     }
@@ -61,7 +61,8 @@ impl OpenInput {
                 let kept = keep(&mut stream);
                 let failed = |error| {
                     Error::invalid(format!(
-                        "{name} cannot be kept in a temporary file in {}: {error}; name a folder with room in TMPDIR",
+                        "cannot copy {name} to a temporary file in {}: {error}; set TMPDIR to a directory with free \
+                         space",
                         std::env::temp_dir().display()
                     ))
                 };
@@ -71,7 +72,7 @@ impl OpenInput {
         };
         let mut beginning = Vec::new();
         let read = file.rewind().and_then(|()| (&file).take(BEGINNING_BYTES as u64).read_to_end(&mut beginning));
-        read.map_err(|error| Error::invalid(format!("{name} cannot be read: {error}")))?;
+        read.map_err(|error| Error::invalid(format!("cannot read {name}: {error}")))?;
         let mark = text_begins(&beginning).map_err(|why| Error::invalid(format!("{name}: {why}")))?;
         beginning.drain(..mark);
         Ok(Input { name, file, mark: mark as u64, beginning })
@@ -93,14 +94,16 @@ fn keep(stream: &mut dyn Read) -> std::io::Result<File> {
 
 /// How many bytes of a byte-order mark come before the text; an error where it is no text in UTF-8.
 pub fn text_begins(beginning: &[u8]) -> Result<usize, String> {
-    let refused = |what: &str, next: &str| Err(format!("it is {what}; {next}"));
+    let refused = |what: &str, next: &str| Err(format!("the file is {what}; {next}"));
     let utf16 = || refused("UTF-16, not UTF-8", "save it as UTF-8, or convert it: iconv -f UTF-16 -t UTF-8 FILE");
     match beginning {
         [0xEF, 0xBB, 0xBF, ..] => Ok(3),
         [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] | [0, _, ..] | [_, 0, ..] => utf16(),
-        [0x1F, 0x8B, ..] => refused("compressed", "unpack it: gunzip -c FILE | reckoner ... -f -"),
-        [0x28, 0xB5, 0x2F, 0xFD, ..] => refused("compressed", "unpack it: zstd -dc FILE | reckoner ... -f -"),
-        [b'P', b'K', 3, 4, ..] => refused("an archive or a workbook", "unpack it, or save its sheet as CSV in UTF-8"),
+        [0x1F, 0x8B, ..] => refused("compressed", "decompress it: gunzip -c FILE | reckoner ... -f -"),
+        [0x28, 0xB5, 0x2F, 0xFD, ..] => refused("compressed", "decompress it: zstd -dc FILE | reckoner ... -f -"),
+        [b'P', b'K', 3, 4, ..] => {
+            refused("a ZIP archive or a spreadsheet workbook", "extract it, or save the sheet as CSV in UTF-8")
+        }
         _ => Ok(0),
     }
 }
@@ -178,7 +181,7 @@ impl Input {
 
     /// An error of reading.
     pub fn failed(&self, error: &dyn std::fmt::Display) -> Error {
-        Error::invalid(format!("{} cannot be read: {error}", self.name))
+        Error::invalid(format!("cannot read {}: {error}", self.name))
     }
 
     fn reader_at(&self, index: u64) -> Result<BufReader<File>, Error> {

@@ -77,8 +77,12 @@ impl FieldMapping {
         if !self.decimal_comma || self.fixed(field).is_some() {
             return Ok(text.into());
         }
-        let doubt =
-            || format!("{field}: '{text:.40}' has a point, and decimals have a comma; save it without thousands");
+        let doubt = || {
+            format!(
+                "{field}: '{text:.40}' contains a point, but --decimal-comma is set; save the file without thousands \
+                 separators"
+            )
+        };
         if text.contains('.') { Err(doubt()) } else { Ok(text.replace(',', ".").into()) }
     }
 }

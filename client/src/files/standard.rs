@@ -29,7 +29,7 @@ pub fn read_all(sources: &[Arc<Source>]) -> Result<BTreeMap<String, ContractDocu
             match read(source, draft) {
                 Ok((name, _)) if contracts.contains_key(&name) => {
                     let twice = Finding::error(source, Some(start), format!("two contracts are named '{name}'"));
-                    findings.push(twice.with_help("give each its own name"));
+                    findings.push(twice.with_help("give each contract a unique name"));
                 }
                 Ok((name, contract)) => drop(contracts.insert(name, contract)),
                 Err(finding) => findings.push(finding),
@@ -42,7 +42,8 @@ pub fn read_all(sources: &[Arc<Source>]) -> Result<BTreeMap<String, ContractDocu
 fn read(source: &Arc<Source>, mut draft: Draft) -> Result<(String, ContractDocument), Finding> {
     let start = draft.node.start();
     let error = |message: &str| Finding::error(source, Some(start.clone()), message);
-    let no_contract = || error("expected a standard contract").with_help("begin it with 'kind: Contract' and a name");
+    let no_contract =
+        || error("expected a standard contract").with_help("start the document with 'kind: Contract' and a name");
     let is_contract = draft.text("kind").is_none_or(|kind| kind == "Contract");
     let name = draft.text("name").filter(|_| is_contract).ok_or_else(no_contract)?.to_owned();
 
@@ -68,8 +69,8 @@ fn read(source: &Arc<Source>, mut draft: Draft) -> Result<(String, ContractDocum
 
 fn refuse_stated(source: &Arc<Source>, node: &Node, fields: &[&str]) -> Result<(), Finding> {
     let Some((field, value)) = fields.iter().find_map(|field| Some((field, node.get(field)?))) else { return Ok(()) };
-    let finding = Finding::error(source, Some(value.span.clone()), format!("a standard contract has no {field}"));
-    Err(finding.with_help("leave it out: each row says whose the contract is and when it begins"))
+    let finding = Finding::error(source, Some(value.span.clone()), format!("a standard contract cannot set '{field}'"));
+    Err(finding.with_help("remove the field; each imported row supplies the customer and the start date"))
 }
 
 #[cfg(test)]
@@ -87,7 +88,10 @@ mod tests {
         check("name: a\n---\nname: a\n", Err("two contracts are named 'a'"));
         check("clauses: []\n", Err("expected a standard contract"));
         check("kind: Catalogue\nname: a\n", Err("expected a standard contract"));
-        check("name: a\ncustomer: acme\n", Err("a standard contract has no customer"));
-        check("name: a\nsubscriptions: [{id: s, fee: f, from: 2026-01-01}]\n", Err("a standard contract has no from"));
+        check("name: a\ncustomer: acme\n", Err("a standard contract cannot set 'customer'"));
+        check(
+            "name: a\nsubscriptions: [{id: s, fee: f, from: 2026-01-01}]\n",
+            Err("a standard contract cannot set 'from'"),
+        );
     }
 }

@@ -97,7 +97,7 @@ impl<'n> Reader<'n> {
     fn wrong(self, expected: &dyn Expected) -> ReadError {
         let unexpected = match &self.node.kind {
             Kind::Null | Kind::Blank => {
-                return de::Error::custom("the value is missing; write one, or leave the key out");
+                return de::Error::custom("the value is missing; add a value, or remove the key");
             }
             Kind::Plain(text) | Kind::Quoted(text) => Unexpected::Str(text),
             Kind::List(_) => Unexpected::Other("a list"),
@@ -119,7 +119,9 @@ impl<'n> Reader<'n> {
 
     fn unsigned<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ReadError> {
         match self.node.text().filter(|text| text.parse::<i64>().is_ok_and(i64::is_negative)) {
-            Some(text) => self.placed(Err(de::Error::custom(format!("{text:.40} is below zero; leave the sign out")))),
+            Some(text) => {
+                self.placed(Err(de::Error::custom(format!("{text:.40} is negative; use a whole number of 0 or more"))))
+            }
             None => self.integer(visitor),
         }
     }
@@ -132,7 +134,7 @@ impl<'n> Reader<'n> {
                 _ => Err(de::Error::custom(format!("'{text:.40}' is not a whole number; write it like 3"))),
             },
             Kind::Quoted(text) => {
-                Err(de::Error::custom(format!("'{text:.40}' is a text; write a whole number without quotes")))
+                Err(de::Error::custom(format!("'{text:.40}' is a string; write a whole number without quotes")))
             }
             _ => Err(self.wrong(&"a whole number")),
         };
@@ -170,7 +172,7 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         match &self.node.kind {
             Kind::Plain(text) if text == "true" || text == "false" => self.placed(visitor.visit_bool(text == "true")),
             Kind::Plain(text) => self.placed(Err(de::Error::custom(format!(
-                "'{text:.40}' is not true or false; write one of these, in small letters"
+                "'{text:.40}' is not a boolean; write true or false in lower case"
             )))),
             _ => self.placed(Err(self.wrong(&"true or false, without quotes"))),
         }
@@ -288,7 +290,10 @@ impl<'de> VariantAccess<'de> for Reader<'_> {
     fn unit_variant(self) -> Result<(), ReadError> {
         match self.node.kind {
             Kind::Null | Kind::Blank => Ok(()),
-            _ => Err(ReadError { message: "takes no value".to_owned(), span: Some(self.node.start()) }),
+            _ => Err(ReadError {
+                message: "this option does not accept a value".to_owned(),
+                span: Some(self.node.start()),
+            }),
         }
     }
 
@@ -406,7 +411,8 @@ mod tests {
         );
         check(
             "id: a\nblocks: -3\n",
-            "error: -3 is below zero; leave the sign out\n --> p.yaml:2:9\n  |\n2 | blocks: -3\n  |         ^^\n",
+            "error: -3 is negative; use a whole number of 0 or more\n --> p.yaml:2:9\n  |\n\
+             2 | blocks: -3\n  |         ^^\n",
         );
         check("rate: 1\n", "error: missing field 'id'\n --> p.yaml:1:1\n  |\n1 | rate: 1\n  | ^^^^\n");
         check(

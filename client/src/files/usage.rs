@@ -26,10 +26,10 @@ const LINE_BYTES_MAX: usize = 1 << 20;
 /// How a usage file is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
-    /// JSON lines: an object a line
+    /// JSON Lines, with one object per line
     #[value(name = "jsonl")]
     JsonLines,
-    /// Comma-separated values with a header
+    /// Comma-separated values with a header row
     Csv,
 }
 
@@ -122,10 +122,10 @@ impl UsageReader {
             Next::Row(row) => Some(Ok(row)),
             Next::End => None,
             Next::CutOff(line, why) => Some(Err(Error::invalid(format!(
-                "{}: line {line} is cut off: {why}; the file is complete when this line is",
+                "{}: line {line} is truncated: {why}; complete the line, end it with a newline and try again",
                 self.name
             )))),
-            Next::Failed(error) => Some(Err(Error::invalid(format!("{} cannot be read: {error}", self.name)))),
+            Next::Failed(error) => Some(Err(Error::invalid(format!("cannot read {}: {error}", self.name)))),
         }
     }
 }
@@ -228,7 +228,11 @@ pub fn csv_records(text: &str, most: usize) -> Result<Vec<RecordOrRefusal>, Stri
 /// What is said of a row that runs over several lines.
 fn open_quote(row: &StringRecord) -> Option<String> {
     let swallowed = row.as_slice().matches('\n').count();
-    (swallowed > 0).then(|| format!("a quote is not closed in its line and swallows the next {swallowed}; close it"))
+    (swallowed > 0).then(|| {
+        format!(
+            "a quote is not closed on its line, so the value includes the next {swallowed} lines; add the closing quote"
+        )
+    })
 }
 
 fn unreadable(why: String) -> (String, Refusal) {
@@ -258,7 +262,7 @@ fn csv_record<T>(
         (true, Some(quote)) => Err(quote),
         (false, quote) => {
             let quote = quote.map(|own| format!(": {own}")).unwrap_or_default();
-            Err(format!("the row has {} cells, the header {cells}{quote}", row.len()))
+            Err(format!("the row has {} cells, but the header has {cells}{quote}", row.len()))
         }
     }
 }
@@ -267,7 +271,7 @@ impl Source {
     fn json(input: &Input) -> Result<Source, Error> {
         if input.first_letter() == Some(b'[') {
             return Err(Error::invalid(format!(
-                "{}: it is one JSON array; write an object a line: jq -c '.[]' FILE",
+                "{}: the file is a JSON array, but one object per line is required; convert it: jq -c '.[]' FILE",
                 input.name
             )));
         }
@@ -317,7 +321,9 @@ fn next_json<T>(
             if let Err(error) = input.skip_until(b'\n') {
                 return Next::Failed(error);
             }
-            let why = format!("the line has more than {LINE_BYTES_MAX} bytes; a record is a few hundred");
+            let why = format!(
+                "the line is longer than {LINE_BYTES_MAX} bytes; a usage record is typically a few hundred bytes"
+            );
             return Next::Row(Row { line, record: Err(why) });
         }
 
@@ -361,9 +367,7 @@ impl CsvSource {
                 Ok(false) => Next::End,
                 // Spreadsheets write their empty rows.
                 Ok(true) if self.row.iter().all(str::is_empty) => continue,
-                Ok(true) if is_cut_off => {
-                    Next::CutOff(line, "it has no line feed at its end; add one if it is complete".to_owned())
-                }
+                Ok(true) if is_cut_off => Next::CutOff(line, "the last line has no trailing newline".to_owned()),
                 Ok(true) => Next::Row(Row { line, record: csv_record(&self.columns, self.cells, &self.row, take) }),
                 Err(error) => match csv_words(error) {
                     Err(error) => Next::Failed(error),
@@ -432,7 +436,8 @@ mod tests {
             .map(|row| row.unwrap().record.map_or_else(|why| why, |own| own.quantity.to_string()))
             .collect();
         assert!(
-            matches!(&read[..], [a, b, c] if a == "1.5" && b.contains("has a point") && c.contains("is not closed")),
+            matches!(&read[..], [a, b, c]
+                if a == "1.5" && b.contains("contains a point") && c.contains("is not closed")),
             "{read:?}"
         );
     }
@@ -441,7 +446,7 @@ mod tests {
     fn an_open_quote_is_named() {
         let row = "a,s,u,1,2024-09-18T22:00:00Z\n";
         let text = format!("account,service,usage_type,quantity,start\n{row}\"{row}{row}{row}");
-        let why = "a quote is not closed in its line and swallows the next 2; close it";
+        let why = "a quote is not closed on its line, so the value includes the next 2 lines; add the closing quote";
         assert_eq!(csv_records(&text, 10).err(), Some(format!("line 3: {why}")));
         assert!(rows("u.csv", &text).0[1].1.ends_with(why));
     }
@@ -496,11 +501,11 @@ mod tests {
         let cut = &GOOD[..60];
         let (seen, last) = rows("u.jsonl", &format!("{GOOD}\n{cut}"));
         assert_eq!(seen.len(), 1);
-        assert!(last.unwrap().contains("line 2 is cut off"));
+        assert!(last.unwrap().contains("line 2 is truncated"));
         let header = "account,service,usage_type,quantity,start\n";
         let (seen, last) = rows("u.csv", &format!("{header}a,s,u,1,2024-09-18\na,s,u,2,2024-09-18"));
         assert_eq!(seen, [(2, "1".to_owned())]);
-        assert!(last.unwrap().contains("line 3 is cut off"));
+        assert!(last.unwrap().contains("line 3 is truncated"));
     }
 
     #[test]
@@ -520,7 +525,7 @@ mod tests {
         assert_eq!(lines, [2, 3, 4, 5, 9, 10], "numbers are lines of the file");
         assert_eq!(rows[0].1, "0.1");
         assert!(rows[1].1.starts_with("start: 'yesterday' is not a time"), "{}", rows[1].1);
-        assert_eq!(rows[2].1, "the row has 6 cells, the header 8");
+        assert_eq!(rows[2].1, "the row has 6 cells, but the header has 8");
         assert!(rows[4].1.starts_with("'1.2E+15' was shortened by a spreadsheet"), "{}", rows[4].1);
         assert_eq!(rows[5].1, "7");
     }

@@ -42,7 +42,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for Value<'a> {
             b'n' => Cow::Borrowed(""),
             _ => {
                 let found: String = raw.chars().take(20).collect();
-                return Err(serde::de::Error::custom(format!("expected a text or a number, not {found}")));
+                return Err(serde::de::Error::custom(format!("expected a string or a number, not {found}")));
             }
         };
         Ok(Value(text))

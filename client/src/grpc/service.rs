@@ -73,7 +73,7 @@ impl Service {
             .max_encoding_message_size(limits.reply_bytes);
         match self.handlers.iter().find(|(path, _)| *path == request.uri().path()) {
             Some((_, handler)) => grpc.streaming(service_fn(handler), request).await,
-            None => Status::unimplemented(format!("there is no call {}", request.uri().path())).into_http(),
+            None => Status::unimplemented(format!("unknown gRPC method {}", request.uri().path())).into_http(),
         }
     }
 }
@@ -83,7 +83,7 @@ async fn only_message(request: Request<Streaming<Bytes>>) -> Result<Request<Byte
     let (metadata, extensions, mut messages) = request.into_parts();
     match (messages.message().await?, messages.message().await?) {
         (Some(message), None) => Ok(Request::from_parts(metadata, extensions, message)),
-        _ => Err(Status::invalid_argument("this call takes exactly one message; nothing was done")),
+        _ => Err(Status::invalid_argument("this call accepts exactly one request message; nothing was changed")),
     }
 }
 

@@ -35,8 +35,9 @@ impl InvoiceReader {
     pub async fn one(&self, customer: &AccountId, number: &str) -> Result<Invoice, Error> {
         let request = ShowBillsRequest { number: number.to_owned(), ..ShowBillsRequest::default() };
         let found = self.all(customer, request).await?.pop();
-        let mut invoice =
-            found.ok_or_else(|| Error::invalid(format!("'{customer}' has no bill {number}; list its bills")))?;
+        let mut invoice = found.ok_or_else(|| {
+            Error::invalid(format!("'{customer}' has no bill {number}; list the customer's bills to find the number"))
+        })?;
         invoice.amends = self.amended_by(customer, &invoice, None).await?;
         Ok(invoice)
     }
@@ -158,5 +159,5 @@ fn contract(
 }
 
 fn unreadable(why: impl std::fmt::Display) -> Error {
-    Error::invalid(format!("a document of the bill cannot be read: {why}; use a newer client"))
+    Error::invalid(format!("cannot read a document that the bill refers to: {why}; use a newer client"))
 }

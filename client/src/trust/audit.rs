@@ -19,9 +19,13 @@ pub fn verify(text: &str, from: Option<&str>) -> Result<Option<String>, String> 
     let mut expected = from.map(str::to_owned);
     for (number, line) in (1..).zip(text.lines()) {
         let entry: serde_json::Value = serde_json::from_str(line).unwrap_or_default();
-        let Some(named) = entry["prev"].as_str() else { return Err(format!("line {number} is no audit entry")) };
+        let Some(named) = entry["prev"].as_str() else {
+            return Err(format!("line {number} is not an audit log entry"));
+        };
         if expected.is_some_and(|expected| expected != named) {
-            return Err(format!("line {number} does not fit what stands before it: that was changed or taken out"));
+            return Err(format!(
+                "line {number} does not match the hash of the previous entry, which was changed or removed"
+            ));
         }
         expected = Some(link(line));
     }
@@ -38,8 +42,8 @@ mod tests {
         let first = r#"{"prev":"0"}"#;
         let second = r#"{"prev":"d22a9535639959988d45b8d6da0ff38f0b75f8e69c86d7660c0b02a3581cfac8"}"#;
         assert_eq!(verify(&format!("{first}\n{second}\n"), Some("0")), Ok(Some(link(second))));
-        assert!(verify(&format!("{first} \n{second}"), None).unwrap_err().starts_with("line 2 does not fit"));
-        assert!(verify(first, Some("1")).unwrap_err().starts_with("line 1 does not fit"));
-        assert!(verify("{}", None).unwrap_err().starts_with("line 1 is no"));
+        assert!(verify(&format!("{first} \n{second}"), None).unwrap_err().starts_with("line 2 does not match"));
+        assert!(verify(first, Some("1")).unwrap_err().starts_with("line 1 does not match"));
+        assert!(verify("{}", None).unwrap_err().starts_with("line 1 is not an audit"));
     }
 }

@@ -135,7 +135,7 @@ impl Tls {
 
 /// What is said of a server that another secret has certified.
 pub const OTHER_AUTHORITY: &str =
-    "it has another secret than ours: the secret or token is of another cluster, or something in between ends TLS";
+    "the server's certificate does not match: the secret or token is for another cluster, or a proxy terminates TLS";
 
 fn builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
     ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions().expect("ring has them")
@@ -150,7 +150,7 @@ fn trusting(file: Option<&Path>) -> Result<ClientConfig, Error> {
     let mut roots = RootCertStore::empty();
     if roots.add_parsable_certificates(certificates).0 == 0 {
         let source = file.map_or("this system".to_owned(), |file| file.display().to_string());
-        return Err(Error::invalid(format!("{source} has no certificate of an authority; see 'reckoner authority'")));
+        return Err(Error::invalid(format!("{source} has no CA certificate; see 'reckoner authority'")));
     }
     Ok(builder().with_root_certificates(roots).with_no_client_auth())
 }

@@ -87,8 +87,10 @@ impl Secret {
     pub fn read(path: &Path) -> Result<Secret, Error> {
         let text = read_private(path)?;
         if text.len() < 64 || !text.bytes().all(|digit| digit.is_ascii_alphanumeric()) {
-            let (path, next) = (path.display(), "make one with 'reckoner secret > FILE'");
-            return Err(Error::invalid(format!("{path} holds no secret of 64 letters and digits; {next}")));
+            let (path, next) = (path.display(), "generate one with 'reckoner secret > FILE'");
+            return Err(Error::invalid(format!(
+                "{path} does not contain a valid secret of at least 64 letters and digits; {next}"
+            )));
         }
         Ok(Secret::new(&text))
     }
@@ -104,11 +106,11 @@ impl Secret {
     /// # Errors
     /// As [`Secret::read`]; there is no home directory, or it cannot be written.
     pub fn of_this_user() -> Result<Secret, Error> {
-        let path =
-            Secret::default_file().ok_or_else(|| Error::invalid("HOME is not set; name a file with --secret"))?;
+        let path = Secret::default_file()
+            .ok_or_else(|| Error::invalid("HOME is not set; specify the secret file with --secret"))?;
         if let Some(error) = (!path.exists()).then(|| create(&path).err()).flatten().filter(|_| !path.exists()) {
             return Err(Error::invalid(format!(
-                "{} cannot be made: {error}; name a file with --secret",
+                "cannot create {}: {error}; specify the secret file with --secret",
                 path.display()
             )));
         }
@@ -169,7 +171,7 @@ pub fn provider() -> Arc<CryptoProvider> {
 /// # Errors
 /// It cannot be read, or they can.
 pub fn read_private(path: &Path) -> Result<String, Error> {
-    let failed = |error: io::Error| Error::invalid(format!("{} cannot be read: {error}", path.display()));
+    let failed = |error: io::Error| Error::invalid(format!("cannot read {}: {error}", path.display()));
     if fs::metadata(path).map_err(failed)?.permissions().mode() & 0o006 != 0 {
         return Err(Error::invalid(format!("other users can read {0}; run: chmod 600 {0}", path.display())));
     }

@@ -9,10 +9,9 @@ use crate::proto;
 
 /// The body of a bill that was asked for in canonical form. Bytes that do not have the stated hash are an error.
 pub fn body_of(bill: &proto::Bill) -> Result<BillBody, Error> {
-    let broken =
-        |why: String| Error::invalid(format!("bill '{}' cannot be read: {why}; ask another node", bill.number));
+    let broken = |why: String| Error::invalid(format!("cannot read bill '{}': {why}; try another node", bill.number));
     if bill.body_hash[..] != codec::body_hash(&bill.body)[..] {
-        return Err(broken("its body has another hash than it states".to_owned()));
+        return Err(broken("the body does not match its hash".to_owned()));
     }
     codec::decode(&bill.body).map_err(|error| broken(error.to_string()))
 }

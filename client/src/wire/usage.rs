@@ -36,7 +36,7 @@ pub fn record(row: &proto::UsageRow) -> Result<UsageRecord, Refusal> {
     let mut attributes = std::collections::BTreeMap::new();
     for attribute in &row.attributes {
         if attributes.insert(attribute.name.clone(), attribute.value.clone()).is_some() {
-            return Err(invalid("attributes", format!("'{}' is given twice; give it once", attribute.name)));
+            return Err(invalid("attributes", format!("'{}' appears twice; specify it only once", attribute.name)));
         }
     }
     let (quantity, excess) =
@@ -134,7 +134,7 @@ mod tests {
         check(|row| row.quantity = "1_000".into(), "quantity");
         check(|row| row.amount = Some("x".into()), "amount");
         check(|row| row.service.clear(), "service");
-        check(|row| row.attributes.push(row.attributes[0].clone()), "given twice");
+        check(|row| row.attributes.push(row.attributes[0].clone()), "appears twice");
         check(|row| row.end_ns = Some(0), "before start");
     }
 

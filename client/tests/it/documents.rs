@@ -89,7 +89,7 @@ fn a_hierarchy_may_be_as_large_as_is_said() {
     };
     assert_eq!(findings(hierarchy(60)), Vec::<String>::new());
     let told = findings(hierarchy(80));
-    assert!(told.len() == 1 && told[0].contains("at most 7340032 are kept"), "{told:?}");
+    assert!(told.len() == 1 && told[0].contains("the limit is 7340032 bytes"), "{told:?}");
 }
 
 #[test]

@@ -30,7 +30,7 @@ impl Driver {
                     }
                     self.on_verdict(batch, &verdict);
                 }
-                Ok(Outcome::Commands(_)) => self.not_understood(batch, "an outcome of commands"),
+                Ok(Outcome::Commands(_)) => self.not_understood(batch, "a command result instead of ingest results"),
                 Err(error) => self.not_understood(batch, &error.to_string()),
             },
 
@@ -66,13 +66,15 @@ impl Driver {
                 }
             }
 
-            None => self.not_understood(batch, "nothing"),
+            None => self.not_understood(batch, "an empty result"),
         }
     }
 
     fn not_understood(&mut self, batch: InFlight, what: &str) {
         self.requeue(batch);
-        self.shared.fail(Error::invalid(format!("a node answered a batch with {what}; use a client of its version")));
+        self.shared.fail(Error::invalid(format!(
+            "a node responded to a batch with {what}; use a client of the same version as the node"
+        )));
     }
 
     fn on_verdict(&mut self, batch: InFlight, verdict: &BatchVerdict) {

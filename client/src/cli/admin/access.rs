@@ -21,63 +21,64 @@ use crate::trust::secret::Secret;
 /// `token ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum TokenCommand {
-    /// Make a token; it is printed once
+    /// Create an API token. The token is printed only once
     Create(CreateArguments),
-    /// Make a link to a customer's own page, where it reads its bills and usage
+    /// Create a link to the self-service page where a customer views their bills and usage
     Link {
-        /// The customer: the root account of its hierarchy
+        /// Customer ID, which is the ID of the customer's root account
         #[arg(long, value_name = "ACCOUNT")]
         customer: String,
-        /// How long the link works, 90 at most
+        /// Number of days until the link expires, at most 90
         #[arg(long, default_value_t = 7, value_parser = clap::value_parser!(u32).range(1..=90))]
         days: u32,
     },
-    /// All tokens, without their secret parts
+    /// List API tokens, without their secrets
     List,
-    /// Make another token of the same name and rights; both work for a while
+    /// Replace a token with a new one that has the same name and permissions. Both work during the overlap period
     Rotate {
-        /// Name of the token
+        /// Name of the token to replace
         name: String,
-        /// How long the old one goes on
+        /// How long the old token remains valid
         #[arg(long, default_value = "24h", value_name = "TIME")]
         overlap: String,
     },
-    /// End a token at once, on all nodes and open streams
+    /// Revoke a token immediately on all nodes, and end its open streams
     Revoke {
-        /// Name or id of the token
+        /// Name or ID of the token to revoke
         name: String,
     },
-    /// Who the cluster takes this command for
+    /// Show the identity and permissions of your current credentials
     Whoami,
 }
 
 /// Arguments of `token create`. Lists take commas.
 #[derive(Args, Clone, Debug)]
 pub struct CreateArguments {
-    /// Stands in the audit log
+    /// Name of the token, which identifies the caller in the audit log
     name: String,
-    /// What it is for
+    /// Roles to grant to the token, separated by commas
     #[arg(long, required = true, value_enum, value_delimiter = ',')]
     role: Vec<RoleName>,
-    /// Only for these customers; 'acme-*' is a pattern
+    /// Restrict the token to these customers. A trailing * matches any text, as in 'acme-*'
     #[arg(long, value_delimiter = ',')]
     customer: Vec<String>,
-    /// Only under these producers' names; patterns as above
+    /// Restrict the token to sending usage under these producer names. A trailing * matches any text
     #[arg(long, value_delimiter = ',')]
     producer: Vec<String>,
-    /// Only for these kinds of documents: Catalogue, Hierarchy, Contract, AccountMove
+    /// Restrict the token to applying these kinds of document: Catalogue, Hierarchy, Contract, AccountMove
     #[arg(long, value_delimiter = ',', value_name = "KIND")]
     document: Vec<String>,
-    /// Only from these networks, such as 10.0.0.0/8
+    /// Restrict the token to requests from these networks, such as 10.0.0.0/8
     #[arg(long, value_delimiter = ',')]
     network: Vec<String>,
-    /// At most so many calls a second, on each node
+    /// Maximum number of API calls per second, enforced separately on each node
     #[arg(long, value_name = "N")]
     calls_per_second: Option<u32>,
-    /// At most so many records a second, on each node
+    /// Maximum number of usage records per second, enforced separately on each node
     #[arg(long, value_name = "N")]
     records_per_second: Option<u32>,
-    /// Such as 30d, 12h or never; by default never for a producer, else 90d
+    /// How long the token is valid, such as 30d, 12h or never. Defaults to never for a token with only the producer
+    /// role, and to 90d otherwise
     #[arg(long, value_name = "TIME")]
     lifetime: Option<String>,
 }
@@ -96,17 +97,18 @@ enum RoleName {
 /// `audit ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum AuditCommand {
-    /// Print the entries that the cluster keeps, one JSON object a line
+    /// Export the retained audit log entries, one JSON object per line
     Export {
-        /// Only those after this number, to be appended to an earlier export
+        /// Export only entries after this entry number, so that you can append them to an earlier export
         #[arg(long, default_value_t = 0, value_name = "N")]
         after: u64,
     },
-    /// Check without a server that no line of an export was changed or taken out
+    /// Verify offline that no line of an audit log export was changed or removed
     Verify {
-        /// The export; - is standard input
+        /// File written by 'audit export', or - for standard input
         file: PathBuf,
-        /// The head of an earlier export, which this one must continue
+        /// Head hash of an earlier export (the hash of its last line). Verifies that this export continues from that
+        /// line
         #[arg(long, value_name = "HASH")]
         from: Option<String>,
     },
@@ -125,14 +127,17 @@ pub async fn token(command: TokenCommand, globals: &Globals, out: &Out) -> Resul
                 true => out.json(&json!({ "url": url, "token": token_json(&token) })),
                 false => out.line(&url),
             }
-            out.next(&format!("send it to the customer; 'reckoner token revoke {}' ends it early", token.name));
+            out.next(&format!(
+                "send the link to the customer; to revoke it before it expires, run 'reckoner token revoke {}'",
+                token.name
+            ));
         }
         TokenCommand::List => show(&client.list_tokens().await?, out),
         TokenCommand::Whoami => show(client.who_am_i().await?.token.as_slice(), out),
         TokenCommand::Revoke { name } => {
             let revoked = client.revoke_token(&name).await?;
             if revoked.is_empty() {
-                return Err(Error::invalid(format!("there is no token '{name}' now; see 'reckoner token list'")));
+                return Err(Error::invalid(format!("token '{name}' does not exist; see 'reckoner token list'")));
             }
             show(&revoked, out);
             out.say(&format!("{} revoked", count(revoked.len(), "token")));
@@ -166,9 +171,10 @@ fn show_new(NewToken { text, token }: NewToken, out: &Out) {
         return out.json(&json!({ "text": text, "token": token_json(&token) }));
     }
     out.line(&text);
-    let end = token.expires_at_ns.map_or("it never ends".to_owned(), |at| format!("it ends at {}", Timestamp(at)));
-    out.say(&format!("token {} is shown this once; {end}", token.name));
-    out.next("give it to its user as RECKONER_TOKEN");
+    let end =
+        token.expires_at_ns.map_or("it never expires".to_owned(), |at| format!("it expires at {}", Timestamp(at)));
+    out.say(&format!("token {} is shown only once; {end}", token.name));
+    out.next("set RECKONER_TOKEN to this token in the client that will use it");
 }
 
 fn token_json(token: &Token) -> Value {
@@ -218,7 +224,9 @@ pub async fn audit(command: AuditCommand, globals: &Globals, out: &Out) -> Resul
             let head = head.map_err(|why| Error::invalid(format!("{}: {why}", input.name)))?.unwrap_or_default();
             match out.is_json() {
                 true => out.json(&json!({ "lines": text.lines().count(), "head": head })),
-                false => out.line(&format!("{} fit; the head is {head}", count(text.lines().count(), "line"))),
+                false => {
+                    out.line(&format!("{} verified; the head hash is {head}", count(text.lines().count(), "line")))
+                }
             }
             Ok(Exit::Ok)
         }
@@ -231,13 +239,20 @@ async fn export(mut after: u64, globals: &Globals, out: &Out) -> Result<Exit, Er
         let page = client.audit(after).await?;
         let Some(last) = page.lines.last() else { return Ok(exit) };
         if after > 0 && page.first > after + 1 {
-            out.warn(&format!("entries {} to {} are no longer kept; export more often", after + 1, page.first - 1));
+            out.warn(&format!(
+                "audit log entries {} to {} are past retention and are missing from this export; export more often",
+                after + 1,
+                page.first - 1
+            ));
             exit = Exit::Degraded;
         }
         writeln!(std::io::stdout(), "{}", page.lines.join("\n")).map_err(|error| Error::invalid(error.to_string()))?;
         after = page.first + page.lines.len() as u64 - 1;
         if after >= page.newest {
-            out.say(&format!("the head is {}, of entry {after}; keep it elsewhere", audit::link(last)));
+            out.say(&format!(
+                "the head hash is {} (entry {after}); store it separately from the export to detect tampering",
+                audit::link(last)
+            ));
             return Ok(exit);
         }
     }
@@ -245,13 +260,13 @@ async fn export(mut after: u64, globals: &Globals, out: &Out) -> Result<Exit, Er
 
 /// Runs `secret`. A file that the shell made for it is closed to others first.
 pub fn secret(out: &Out) -> Result<Exit, Error> {
-    let failed = |error: std::io::Error| Error::invalid(format!("the secret cannot be written: {error}"));
+    let failed = |error: std::io::Error| Error::invalid(format!("cannot write the secret: {error}"));
     let mut file = std::fs::File::from(std::io::stdout().as_fd().try_clone_to_owned().map_err(failed)?);
     if file.metadata().is_ok_and(|metadata| metadata.is_file()) {
         file.set_permissions(std::fs::Permissions::from_mode(0o600)).map_err(failed)?;
     }
     writeln!(file, "{}", Secret::draw()).map_err(failed)?;
-    out.next("bring it to each machine, and start its node with --secret FILE");
+    out.next("copy the secret to each machine, and start each node with --secret FILE");
     Ok(Exit::Ok)
 }
 
@@ -273,7 +288,7 @@ pub async fn console(globals: &Globals, out: &Out) -> Result<Exit, Error> {
         true => out.json(&json!({ "url": url })),
         false => out.line(&url),
     }
-    out.next("open it in a browser, and pass it on to nobody: it may do all that you may");
+    out.next("open the URL in a browser; do not share it, because it grants all of your permissions");
     Ok(Exit::Ok)
 }
 

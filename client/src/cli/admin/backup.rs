@@ -18,7 +18,7 @@ use crate::error::Error;
 #[derive(Args, Clone, Debug)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct BackupArguments {
-    /// Directory to write into: absent, empty, or with a backup of this cluster that did not end
+    /// Directory to write the backup to. It must be new, be empty, or contain an incomplete backup of this cluster
     #[arg(long, required = true, value_name = "DIR")]
     pub to: Option<PathBuf>,
     #[command(subcommand)]
@@ -28,9 +28,9 @@ pub struct BackupArguments {
 /// `cluster backup ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum BackupVerb {
-    /// Check every file of a backup against its hash and decode it, without a server
+    /// Verify a backup offline by checking the hash of every file and decoding its contents
     Verify {
-        /// The directory
+        /// Directory that contains the backup
         #[arg(value_name = "DIR")]
         from: PathBuf,
     },
@@ -72,7 +72,7 @@ pub async fn run(arguments: BackupArguments, globals: &Globals, out: &Out) -> Re
     match (arguments.verb, arguments.to) {
         (Some(BackupVerb::Verify { from }), _) => verify(&from, out),
         (None, Some(to)) => backup(&to, globals, out).await,
-        (None, None) => Err(Error::invalid("name a directory with --to")),
+        (None, None) => Err(Error::invalid("specify the backup directory with --to")),
     }
 }
 
@@ -106,7 +106,7 @@ fn verify(from: &Path, out: &Out) -> Result<Exit, Error> {
     bar.finish_and_clear();
     let exit = report_loss(&backup.manifest, out);
     show(from, backup.manifest, &checked, out);
-    out.say("every file has its hash, and every image can be restored");
+    out.say("the backup is valid: all file hashes match, and every shard snapshot can be restored");
     Ok(exit)
 }
 
@@ -115,7 +115,8 @@ pub fn report_loss(manifest: &Manifest, out: &Out) -> Exit {
     for (cycle, lost) in &manifest.lost {
         let count = lost.len();
         out.say(&format!(
-            "{count} bills or archives of {cycle} were lost on every node; keep an older backup that has them"
+            "{count} bills or archives of {cycle} were lost on every node and are not in this backup; keep an older \
+             backup that contains them"
         ));
     }
     if manifest.lost.is_empty() { Exit::Ok } else { Exit::Degraded }
@@ -162,7 +163,7 @@ fn show(directory: &Path, manifest: Manifest, checked: &[ImageSummary], out: &Ou
     });
     out.table(&["shard", "index", "term", "bills and archives", "bytes", "blake3"], &[1, 2, 3, 4], rows.collect());
     out.say(&format!(
-        "{}: cluster {}, taken {}, {} files of {} bytes, {} bills and archives, {} catalogue versions",
+        "{}: backup of cluster {}, created {}, {} files, {} bytes, {} bills and archives, {} catalogue versions",
         shown.directory, shown.cluster, shown.taken, shown.files, shown.bytes, shown.contents, shown.catalogues
     ));
 }

@@ -20,10 +20,10 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(200);
 /// Which shards, and how far to go.
 #[derive(Args, Clone, Debug)]
 pub struct CheckShards {
-    /// Ids of shards; all unless named
+    /// IDs of the shards to check. Defaults to all shards
     #[arg(value_name = "SHARD")]
     pub shards: Vec<u32>,
-    /// Stay until every check has ended, at most --timeout seconds; exit 2 where replicas differ
+    /// Wait up to --timeout seconds for the checks to finish. Exits with 2 if replicas differ
     #[arg(long)]
     pub watch: bool,
 }
@@ -80,7 +80,7 @@ pub async fn run(arguments: CheckShards, globals: &Globals, out: &Out) -> Result
     let begun = client.check_shards(&arguments.shards).await?.shards;
     let mut exit = Exit::Ok;
     for shard in begun.iter().filter(|shard| !shard.error.is_empty()) {
-        out.warn(&format!("shard {} is not checked: {}", shard.shard, shard.error));
+        out.warn(&format!("the check of shard {} did not start: {}", shard.shard, shard.error));
         exit = Exit::Failed;
     }
     if arguments.watch {
@@ -150,9 +150,10 @@ async fn watch(client: &Client, begun: &[proto::ShardChecking], globals: &Global
     }
 
     // Inconclusive checks fail the command, but a difference takes precedence in the exit code.
-    for (shards, what) in
-        [(&missing, "have not ended"), (&untold, "had too few answers: start the nodes that are missing")]
-    {
+    for (shards, what) in [
+        (&missing, "did not finish before the timeout"),
+        (&untold, "are inconclusive because too few replicas responded; start the nodes that are down"),
+    ] {
         if !shards.is_empty() {
             out.warn(&format!("the checks of shards {} {what}", plain(shards)));
         }

@@ -23,28 +23,29 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 /// `cluster ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum ClusterCommand {
-    /// Health of nodes and shards; exit 3 where degraded, 4 where unavailable
+    /// Show the health of nodes and shards. Exits with 3 if the cluster is degraded, or 4 if it is unavailable
     Status {
-        /// First wait until so many nodes answer and every replica is where it should be; at most --timeout seconds
+        /// Wait up to --timeout seconds until this many nodes respond and all replicas are on their assigned nodes
         #[arg(long, value_name = "NODES")]
         wait: Option<usize>,
     },
-    /// Found a cluster on the first --endpoint, a node that was started with --join; the others then join by themselves
+    /// Initialize a cluster on the first --endpoint, which must be a node started with --join. The other nodes then
+    /// join automatically
     Init {
-        /// Shards, 1 to 256; by default what the node was started with, or 8
+        /// Number of shards, from 1 to 256. Defaults to the number that the node was started with, or 8
         #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "N")]
         shards: u32,
     },
-    /// The nodes: list, drain, remove, replace
+    /// List, drain, remove and replace nodes
     #[command(subcommand, alias = "node")]
     Nodes(NodesCommand),
-    /// The shards: list, scale, split, merge, move slots
+    /// List, scale, split, merge and check shards, and move slots between them
     #[command(subcommand, alias = "shard")]
     Shards(ShardsCommand),
-    /// Who leads
+    /// Balance shard leadership across nodes
     #[command(subcommand, alias = "leader")]
     Leaders(LeadersCommand),
-    /// Copy the whole cluster, bills included, into a directory; 'node restore' makes a new cluster of it
+    /// Back up the whole cluster, including bills, to a directory. Restore it as a new cluster with 'node restore'
     Backup(BackupArguments),
 }
 
@@ -82,7 +83,10 @@ async fn status(wait: Option<usize>, globals: &Globals, out: &Out) -> Result<Exi
         reply = client.status().await?;
     }
     if let Some(nodes) = wait.filter(|nodes| !is_stable(&reply, *nodes)) {
-        out.warn(&format!("not {nodes} nodes with every replica in place within {} s", globals.timeout));
+        out.warn(&format!(
+            "the cluster did not reach {nodes} nodes with all replicas assigned and in place within {} s",
+            globals.timeout
+        ));
     }
     let exit = match reply.health.as_str() {
         "healthy" => Exit::Ok,
@@ -97,7 +101,7 @@ async fn status(wait: Option<usize>, globals: &Globals, out: &Out) -> Result<Exi
     node_table(status.nodes, out);
     out.line("");
     shard_table(status.shards, out);
-    out.say(&format!("{}, as node {} sees it", status.health, status.answered_by));
+    out.say(&format!("{}, as reported by node {}", status.health, status.answered_by));
     for reason in &status.reasons {
         out.warn(reason);
     }

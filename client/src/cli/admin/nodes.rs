@@ -18,22 +18,22 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 /// `cluster nodes ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum NodesCommand {
-    /// The nodes of the cluster
+    /// List the nodes of the cluster
     List,
-    /// Move a node's replicas to the others; it serves until they are there, and may be removed then
+    /// Move a node's replicas to other nodes so that it can be removed. The node keeps serving until they have moved
     Drain(NodeArguments),
-    /// Undo a drain: the node may hold replicas again
+    /// Undo a drain, so that the node can hold replicas again
     Undrain(NodeArguments),
-    /// Strike a node off that is drained or lost; its id is never used again
+    /// Remove a drained or lost node from the cluster. Its ID is never reused
     Remove(NodeArguments),
-    /// Strike a lost node off, for which another one was started
+    /// Replace a lost node with a new node that has already joined the cluster
     Replace(ReplaceArguments),
 }
 
 /// A node, and how far to go.
 #[derive(Args, Clone, Debug)]
 pub struct NodeArguments {
-    /// Id or address of the node
+    /// ID or address of the node
     #[arg(value_name = "NODE")]
     pub name: String,
     #[command(flatten)]
@@ -43,10 +43,10 @@ pub struct NodeArguments {
 /// A lost node and its successor.
 #[derive(Args, Clone, Debug)]
 pub struct ReplaceArguments {
-    /// Id or address of the lost node
+    /// ID or address of the lost node
     #[arg(value_name = "NODE")]
     pub name: String,
-    /// Id or address of the node that joined in its place
+    /// ID or address of the replacement node
     #[arg(long, value_name = "NODE")]
     pub with: String,
     #[command(flatten)]
@@ -57,13 +57,13 @@ pub struct ReplaceArguments {
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("mode").required(true))]
 pub struct ApplyMode {
-    /// Tell what would move and what that risks; exit 2 where something would change
+    /// Preview the moves and their risks without applying them. Exits with 2 if anything would change
     #[arg(long, group = "mode", visible_alias = "dry-run")]
     pub plan: bool,
-    /// Do it; safe to interrupt and to run again
+    /// Apply the change. You can safely interrupt the command and run it again
     #[arg(long, group = "mode")]
     pub apply: bool,
-    /// With --apply: stay until everything is where it should be
+    /// Wait until all moves have finished. Requires --apply
     #[arg(long, requires = "apply")]
     pub watch: bool,
 }
@@ -71,7 +71,7 @@ pub struct ApplyMode {
 /// `cluster leaders ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum LeadersCommand {
-    /// Give every shard to the node that should lead it, so that each leads as many
+    /// Transfer shard leadership so that every node leads an equal share of the shards
     Balance(ApplyMode),
 }
 
@@ -88,9 +88,9 @@ pub async fn init(shards: u32, globals: &Globals, out: &Out) -> Result<Exit, Err
     if out.is_json() {
         out.json(&InitReport { cluster: reply.cluster, node: reply.node, already: reply.already });
     } else if reply.already {
-        out.say(&format!("node {} belongs to cluster {} already; nothing was changed", reply.node, reply.cluster));
+        out.say(&format!("node {} already belongs to cluster {}; nothing was changed", reply.node, reply.cluster));
     } else {
-        out.say(&format!("cluster {} is founded, node {} is its first", reply.cluster, reply.node));
+        out.say(&format!("initialized cluster {} with node {} as its first node", reply.cluster, reply.node));
         out.next("reckoner cluster status");
     }
     Ok(Exit::Ok)
@@ -170,7 +170,11 @@ async fn show(mode: &ApplyMode, reply: proto::PlanReply, client: &Client, out: &
         plan.risks.iter().for_each(|risk| out.warn(risk));
     }
     if mode.plan {
-        out.say(if plan.changes { "nothing was changed; --apply does it" } else { "nothing to change" });
+        out.say(if plan.changes {
+            "nothing was changed; use --apply to make these changes"
+        } else {
+            "nothing to change"
+        });
         return Ok(if plan.changes { Exit::Differences } else { Exit::Ok });
     }
     if !plan.changes {
@@ -187,7 +191,7 @@ async fn show(mode: &ApplyMode, reply: proto::PlanReply, client: &Client, out: &
 /// Returns once no replica is on its way; what is left is told as it gets less.
 async fn watch(client: &Client, out: &Out) -> Result<(), Error> {
     let (mut most, mut told) = (0, 0);
-    let bar = out.progress(0, "shards settled");
+    let bar = out.progress(0, "shards moved");
     loop {
         let status = client.status().await?;
         let moving = status.shards.iter().filter(|shard| shard.moving).count();
@@ -198,13 +202,13 @@ async fn watch(client: &Client, out: &Out) -> Result<(), Error> {
         bar.set_length(most as u64);
         bar.set_position((most - moving) as u64);
         if bar.is_hidden() && moving != told {
-            out.say(&format!("{moving} shards have replicas on their way"));
+            out.say(&format!("{moving} shards are still moving replicas"));
         }
         told = moving;
         tokio::time::sleep(WATCH_INTERVAL).await;
     }
     bar.finish_and_clear();
-    out.say("every replica is where it should be");
+    out.say("all replicas are on their assigned nodes");
     Ok(())
 }
 

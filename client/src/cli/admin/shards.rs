@@ -21,26 +21,26 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 /// `cluster shards ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum ShardsCommand {
-    /// Every shard: who leads, who holds replicas, who should
+    /// List the shards with their leaders, current replicas and planned replicas
     List,
-    /// Have so many shards, with as many slots each
+    /// Change the number of shards and spread the slots evenly across them
     Scale(Scale),
-    /// Give half of a shard's slots to a new shard
+    /// Split a shard by moving half of its slots to a new shard
     Split(Split),
-    /// Give all slots of a shard to another one, and the shard up
+    /// Merge a shard into another by moving all of its slots, then retire the empty shard
     Merge(Merge),
-    /// Give slots to a shard
+    /// Move slots, and the customers in them, to another shard
     Move(MoveSlots),
-    /// Leave slots where they are; those that are being carried arrive
+    /// Cancel pending slot moves. Moves that are already in progress finish
     Cancel(ApplyMode),
-    /// Compare the replicas of shards: all are to be the same, byte for byte
+    /// Verify that the replicas of each shard are identical, byte for byte
     Check(CheckShards),
 }
 
 /// How many.
 #[derive(Args, Clone, Debug)]
 pub struct Scale {
-    /// Shards, 1 to 256
+    /// Target number of shards, from 1 to 256
     #[arg(value_name = "N")]
     pub count: u32,
     #[command(flatten)]
@@ -50,7 +50,7 @@ pub struct Scale {
 /// Which one.
 #[derive(Args, Clone, Debug)]
 pub struct Split {
-    /// Id of the shard
+    /// ID of the shard to split
     #[arg(value_name = "SHARD")]
     pub shard: u32,
     #[command(flatten)]
@@ -60,10 +60,10 @@ pub struct Split {
 /// Which one into which other.
 #[derive(Args, Clone, Debug)]
 pub struct Merge {
-    /// Id of the shard that is given up
+    /// ID of the shard to retire
     #[arg(value_name = "SHARD")]
     pub shard: u32,
-    /// Id of the shard that takes its slots
+    /// ID of the shard that receives the slots
     #[arg(long, value_name = "SHARD")]
     pub into: u32,
     #[command(flatten)]
@@ -74,13 +74,13 @@ pub struct Merge {
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("which").required(true))]
 pub struct MoveSlots {
-    /// Slots, 0 to 4095: one, or FIRST-LAST
+    /// Slot to move, or a range written as FIRST-LAST. Slots are numbered from 0 to 4095
     #[arg(long, value_name = "SLOTS", value_parser = slots, group = "which")]
     pub slots: Option<(u32, u32)>,
-    /// The slot of this hierarchy
+    /// Move the slot that contains this customer
     #[arg(long, value_name = "CUSTOMER", group = "which")]
     pub customer: Option<String>,
-    /// Id of the shard that takes them
+    /// ID of the shard that receives the slots
     #[arg(long, value_name = "SHARD")]
     pub to: u32,
     #[command(flatten)]
@@ -91,7 +91,7 @@ fn slots(text: &str) -> Result<(u32, u32), String> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     match (first.parse(), last.parse()) {
         (Ok(first), Ok(last)) if first <= last && last < 4096 => Ok((first, last)),
-        _ => Err(format!("'{text}' are no slots; write 17 or 17-42, they go from 0 to 4095")),
+        _ => Err(format!("'{text}' is not a valid slot or range; use numbers from 0 to 4095, such as 17 or 17-42")),
     }
 }
 
@@ -129,10 +129,10 @@ async fn list(globals: &Globals, out: &Out) -> Result<Exit, Error> {
     }
     shard_table(shards, out);
     if left > 0 {
-        out.say(&format!("{left} slots are to go to other shards, {moving} of them are being carried"));
+        out.say(&format!("{left} slots still need to move to other shards, and {moving} of them are moving now"));
     }
     if !halted.is_empty() {
-        out.warn(&format!("slots stay where they should not be: {halted}"));
+        out.warn(&format!("slot moves have stopped: {halted}"));
     }
     Ok(Exit::Ok)
 }
@@ -189,7 +189,7 @@ async fn show(mode: &ApplyMode, reply: proto::LayoutReply, client: &Client, out:
         if !layout.moves.is_empty() {
             out.table(&["slots", "count", "from shard", "to shard", "bytes"], &[1, 2, 3, 4], rows.collect());
         }
-        for (shards, what) in [(&layout.created, "new shards"), (&layout.retired, "shards that are given up")] {
+        for (shards, what) in [(&layout.created, "new shards"), (&layout.retired, "retired shards")] {
             if !shards.is_empty() {
                 let ids: Vec<u64> = shards.iter().map(|shard| u64::from(*shard)).collect();
                 out.say(&format!("{what}: {}", plain(&ids)));
@@ -200,7 +200,11 @@ async fn show(mode: &ApplyMode, reply: proto::LayoutReply, client: &Client, out:
 
     // A plan tells by its exit code whether anything would change.
     if mode.plan {
-        out.say(if layout.changes { "nothing was changed; --apply does it" } else { "nothing to change" });
+        out.say(if layout.changes {
+            "nothing was changed; use --apply to make these changes"
+        } else {
+            "nothing to change"
+        });
         return Ok(if layout.changes { Exit::Differences } else { Exit::Ok });
     }
 
@@ -224,7 +228,7 @@ async fn watch(client: &Client, out: &Out) -> Result<Exit, Error> {
         let status = client.status().await?;
         if !status.halted.is_empty() {
             bar.finish_and_clear();
-            out.warn(&format!("slots stay where they should not be: {}", status.halted));
+            out.warn(&format!("slot moves have stopped: {}", status.halted));
             return Ok(Exit::Failed);
         }
         let left = status.slots_to_move.max(status.slots_moving);
@@ -248,7 +252,7 @@ async fn watch(client: &Client, out: &Out) -> Result<Exit, Error> {
         tokio::time::sleep(WATCH_INTERVAL).await;
     }
     bar.finish_and_clear();
-    out.say("every slot is where it should be");
+    out.say("all slots are on their assigned shards");
     Ok(Exit::Ok)
 }
 

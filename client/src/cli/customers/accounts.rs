@@ -19,20 +19,20 @@ const PAGE: u32 = 5_000;
 /// `accounts ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum AccountsCommand {
-    /// List the customers, or the accounts of one
+    /// List all customers, or the accounts of one customer
     List(ListArguments),
-    /// Show one account: its hierarchies over time, its payer, the cycles
+    /// Show an account's hierarchy membership over time, its payer and its billing cycles
     Show(ShowArguments),
-    /// Create customers of one account each from a file of rows
+    /// Create single-account customers in bulk from a CSV or JSON Lines file
     Import(accounts_import::CustomerImportArguments),
-    /// Move an account to another hierarchy, from a date on
+    /// Move an account to another customer's hierarchy from a given date
     Move(accounts_move::MoveArguments),
 }
 
 /// Arguments of `accounts list`.
 #[derive(Args, Clone, Debug)]
 pub struct ListArguments {
-    /// A customer: list its accounts
+    /// List the accounts of this customer
     #[arg(long, value_name = "ACCOUNT")]
     pub customer: Option<AccountId>,
 }
@@ -40,7 +40,7 @@ pub struct ListArguments {
 /// Arguments of `accounts show`.
 #[derive(Args, Clone, Debug)]
 pub struct ShowArguments {
-    /// The account
+    /// ID of the account to show
     pub account: AccountId,
 }
 
@@ -160,7 +160,7 @@ async fn list(arguments: &ListArguments, globals: &Globals, out: &Out) -> Result
     }
     if customer.is_empty() {
         if listed.customers.is_empty() {
-            out.say("there is no customer yet");
+            out.say("there are no customers yet");
             out.next("reckoner apply -f catalogue.yaml hierarchy.yaml");
             return Ok(Exit::Ok);
         }

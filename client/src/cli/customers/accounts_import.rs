@@ -31,21 +31,21 @@ const REFUSED_MAX: usize = 10_000;
 /// Arguments of `accounts import`.
 #[derive(Args, Clone, Debug)]
 pub struct CustomerImportArguments {
-    /// CSV or JSON lines with customer, since, contract and catalogue; - is standard input
+    /// CSV or JSON Lines file with the fields customer, since, contract and catalogue, or - for standard input
     pub file: PathBuf,
-    /// The catalogue of rows that name none
+    /// Catalogue for rows that do not specify one
     #[arg(long, value_name = "NAME")]
     pub catalogue: Option<CatalogueName>,
-    /// The first day of rows that name none: 2026-09-18
+    /// Start date for rows that do not specify one, such as 2026-09-18
     #[arg(long, value_name = "DAY")]
     pub since: Option<String>,
-    /// A file or folder with the standard contracts that rows name; may be repeated
+    /// File or directory with the standard contracts that the rows refer to. Can be repeated
     #[arg(long, value_name = "PATH")]
     pub contracts: Vec<PathBuf>,
-    /// What ends the grace of their cycles
+    /// Whether billing cycles close automatically after the grace period, or manually with 'cycles close'
     #[arg(long, value_parser = ["automatic", "manual"], default_value = "automatic")]
     pub close: String,
-    /// How long usage still counts after a cycle's end
+    /// Grace period: how long after a billing cycle ends its usage is still accepted as on time
     #[arg(long, default_value_t)]
     pub grace: Grace,
 }
@@ -111,7 +111,8 @@ pub async fn run(arguments: &CustomerImportArguments, globals: &Globals, out: &O
         bar.inc(some.len() as u64);
         sent = send(&client, terms.clone(), some, &mut report).await;
         if report.refused.len() >= REFUSED_MAX && lines.peek().is_some() {
-            sent = Err(input.failed(&format!("{} rows are refused, so the rest was not sent", report.refused.len())));
+            sent = Err(input
+                .failed(&format!("{} rows were rejected, so the remaining rows were not sent", report.refused.len())));
         }
     }
     bar.finish_and_clear();
@@ -120,7 +121,7 @@ pub async fn run(arguments: &CustomerImportArguments, globals: &Globals, out: &O
     report.refused.sort_by_key(|row| row.line);
     show(&report, &input.name, out);
     if sent.is_err() || !report.refused.is_empty() {
-        out.next("mend what is named and give the same command again; it creates nobody twice");
+        out.next("fix the reported problems and run the command again; no customer is created twice");
     }
     sent.map(|()| if report.refused.is_empty() { Exit::Ok } else { Exit::Failed })
 }
@@ -145,7 +146,10 @@ pub fn csv_lines<R: DeserializeOwned>(input: &Input, columns: &[&str]) -> Result
     let header = reader.headers().map_err(|error| input.failed(&error))?.clone();
     if !header.iter().any(|name| name == "customer") || header.iter().any(|name| !columns.contains(&name)) {
         let (found, known) = (Vec::from_iter(&header).join(", "), columns[1..].join(", "));
-        return Err(input.failed(&format!("its columns are [{found:.200}]; it needs customer, and may have {known}")));
+        return Err(input.failed(&format!(
+            "the header has the columns [{found:.200}]; the column customer is required, and the only other columns \
+             allowed are {known}"
+        )));
     }
     let mut records = reader.into_records();
     let numbered = std::iter::from_fn(move || Some((records.next()?, records.reader().position().line() - 1)));
@@ -153,9 +157,11 @@ pub fn csv_lines<R: DeserializeOwned>(input: &Input, columns: &[&str]) -> Result
     Ok(Box::new(numbered.map(move |(record, line)| {
         let row = record.map_err(|why| why.to_string()).and_then(|record| match record.len() == header.len() {
             true => record.deserialize(Some(&header)).map_err(|why| why.to_string()),
-            false => {
-                Err(format!("the row has {} cells, the header {}; check commas and quotes", record.len(), header.len()))
-            }
+            false => Err(format!(
+                "the row has {} cells, but the header has {}; check the commas and quotes",
+                record.len(),
+                header.len()
+            )),
         });
         (line, row)
     })))
@@ -203,7 +209,7 @@ fn show(report: &ImportReport, file: &str, out: &Out) {
         out.warn(&format!("{file}:{line}: {reason}: {detail}"));
     }
     if refused.len() > SHOWN_MAX {
-        out.warn(&format!("and {} more; -o json names all", refused.len() - SHOWN_MAX));
+        out.warn(&format!("and {} more; use -o json to list them all", refused.len() - SHOWN_MAX));
     }
     out.line(&format!("{} created, {same} the same, {} refused", count(*created, "customer"), refused.len()));
 }

@@ -19,24 +19,24 @@ use crate::proto;
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("mode").required(true))]
 pub struct MoveArguments {
-    /// The account; neither a root nor a payer
+    /// ID of the account to move. It cannot be a root account or a payer
     pub account: AccountId,
-    /// The customer that it goes to
+    /// Customer to move the account to
     #[arg(long, value_name = "CUSTOMER")]
     pub to: AccountId,
-    /// Usage from this instant on is the new hierarchy's: 2026-12-01, or 2026-12-01T00:00:00Z
+    /// Time from which the account's usage belongs to the new customer, such as 2026-12-01 or 2026-12-01T00:00:00Z
     #[arg(long, value_name = "TIME")]
     pub at: Timestamp,
-    /// Who pays for it there; the root, or the first payer, where it is left out
+    /// Payer for the account in the new hierarchy. Defaults to the root account, or to the first payer
     #[arg(long, value_name = "ACCOUNT")]
     pub payer: Option<AccountId>,
-    /// Billing group there
+    /// Billing group for the account in the new hierarchy
     #[arg(long, value_name = "GROUP")]
     pub group: Option<GroupName>,
-    /// Show what would move and change nothing; exit code 2 where something would
+    /// Preview the move without applying it. Exits with 2 if the account would move
     #[arg(long, group = "mode", visible_alias = "dry-run")]
     pub plan: bool,
-    /// Move it and wait until it is done
+    /// Move the account and wait until the move has finished
     #[arg(long, group = "mode")]
     pub apply: bool,
 }
@@ -63,8 +63,9 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
     let memberships = known.accounts.first().map_or(&[][..], |known| known.memberships.as_slice());
     let holds = |own: &&proto::Membership| own.from_ns <= at.0 && own.until_ns.is_none_or(|until| at.0 < until);
     let Some(from) = memberships.iter().find(holds).map(|own| own.customer.clone()) else {
-        let message =
-            format!("account '{account}' belongs to no hierarchy at {at}; see 'reckoner accounts show {account}'");
+        let message = format!(
+            "account '{account}' does not belong to any customer at {at}; see 'reckoner accounts show {account}'"
+        );
         return Err(Error::invalid(message));
     };
 
@@ -109,7 +110,9 @@ pub async fn run(arguments: &MoveArguments, globals: &Globals, out: &Out) -> Res
     moved.applied = reply.state == "done";
     show(&moved, true, out);
     if !moved.applied {
-        out.say(&format!("job {job} goes on by itself; usage of '{account}' from {at} on waits until it has ended"));
+        out.say(&format!(
+            "job {job} continues in the background; usage of '{account}' from {at} onwards is held until it finishes"
+        ));
         return Ok(Exit::Unavailable);
     }
     Ok(Exit::Ok)
@@ -129,12 +132,15 @@ fn show(moved: &MoveReport, changes: bool, out: &Out) {
     ];
     out.table(&["account", "from", "shard", "to", "shard", "at"], &[2, 4], vec![row]);
     if !changes {
-        return out.say("it is there already; nothing to change");
+        return out.say("the account already belongs to that customer; nothing to change");
     }
     if !moved.applied {
-        out.say("nothing was changed; --apply does it, unless usage from then on is counted where it is");
+        out.say(
+            "nothing was changed; use --apply to move the account, which fails if its current customer already has its \
+             usage from that time onwards",
+        );
         return;
     }
-    out.say(&format!("usage from {} on is billed by '{}'", moved.at, moved.to));
+    out.say(&format!("usage from {} onwards is billed to customer '{}'", moved.at, moved.to));
     out.next(&format!("reckoner accounts show {}", moved.account));
 }

@@ -18,26 +18,26 @@ use crate::proto;
 pub enum CatalogueCommand {
     /// List catalogues and their versions
     List(ListArguments),
-    /// Show one version as it can be applied again
+    /// Print a catalogue version as a document that you can apply again
     #[command(disable_version_flag = true)]
     Show(ShowArguments),
-    /// Make a catalogue of a provider's price list; what cannot be in it is told with its place
+    /// Create a catalogue from a cloud provider's price list, and report the entries that cannot be imported
     Import(import::ImportArguments),
 }
 
 /// Arguments of `catalogue list`.
 #[derive(Args, Clone, Debug)]
 pub struct ListArguments {
-    /// Only this catalogue
+    /// List only the versions of this catalogue
     pub name: Option<CatalogueName>,
 }
 
 /// Arguments of `catalogue show`.
 #[derive(Args, Clone, Debug)]
 pub struct ShowArguments {
-    /// The catalogue
+    /// Name of the catalogue
     pub name: CatalogueName,
-    /// Its version; without it the newest
+    /// Version number to show. Defaults to the newest version
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     pub version: Option<u32>,
 }
@@ -96,7 +96,7 @@ async fn list(arguments: &ListArguments, globals: &Globals, out: &Out) -> Result
         return Ok(Exit::Ok);
     }
     if rows.is_empty() {
-        out.say("there is no catalogue yet");
+        out.say("there are no catalogues yet");
         out.next("reckoner apply -f catalogue.yaml");
         return Ok(Exit::Ok);
     }
@@ -124,7 +124,7 @@ async fn show(arguments: &ShowArguments, globals: &Globals, out: &Out) -> Result
     let client = globals.connect().await?;
     let reply = client.show_catalogue(arguments.name.as_str(), arguments.version).await?;
     let version = reply.version.as_ref().map(row);
-    let unreadable = |why: String| Error::invalid(format!("the catalogue cannot be read: {why}; use a newer client"));
+    let unreadable = |why: String| Error::invalid(format!("cannot read the catalogue: {why}; use a newer client"));
     if out.is_json() {
         let document: serde_json::Value =
             serde_json::from_slice(&reply.json).map_err(|error| unreadable(error.to_string()))?;

@@ -27,7 +27,7 @@ pub(in crate::cli) async fn complete(
         findings.retain(|own| own.is_error() || told.is_empty());
         out.findings(&findings);
         if findings.iter().any(Finding::is_error) {
-            return Err(Error::invalid("the plans and their catalogue do not fit each other; nothing was applied"));
+            return Err(Error::invalid("the plans are not consistent with their catalogue; nothing was applied"));
         }
     }
     out.findings(&warnings(documents, client).await?);
@@ -94,5 +94,5 @@ pub(in crate::cli) fn found<T>(reply: Result<T, Error>) -> Result<Option<T>, Err
 }
 
 fn unreadable(error: serde_json::Error) -> Error {
-    Error::invalid(format!("the cluster's document cannot be read: {error}"))
+    Error::invalid(format!("cannot read the document returned by the cluster: {error}"))
 }

@@ -65,7 +65,7 @@ pub async fn run(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Er
     let (mut documents, findings) = read_files(&expand(&files.files)?)?;
     out.findings(&findings);
     if findings.iter().any(|finding| finding.is_error()) {
-        return Err(Error::invalid("the files above have errors; correct them first"));
+        return Err(Error::invalid("the files have errors; fix the errors above first"));
     }
     let client = globals.connect().await?;
     complete(&mut documents, &findings, &client, out).await?;
@@ -93,7 +93,7 @@ pub async fn run(files: &Files, globals: &Globals, out: &Out) -> Result<Exit, Er
         }
     }
     if differs {
-        out.next("reckoner apply with the same files");
+        out.next("run 'reckoner apply' with the same files");
     }
     Ok(exit)
 }
@@ -159,7 +159,8 @@ async fn row(placed: &SourceDocument, all: &[SourceDocument], client: &Client) -
 
 fn known_json(json: &[u8], against: String, own: bool) -> Result<CurrentDocument, Error> {
     let value = serde_json::from_slice(json);
-    let value = value.map_err(|error| Error::invalid(format!("the cluster's document cannot be read: {error}")))?;
+    let value =
+        value.map_err(|error| Error::invalid(format!("cannot read the document returned by the cluster: {error}")))?;
     Ok(CurrentDocument { against, value, own })
 }
 

@@ -25,7 +25,7 @@ const JOB_WAIT: Duration = Duration::from_secs(1);
 /// Files of documents.
 #[derive(Args, Clone, Debug)]
 pub struct Files {
-    /// YAML files; a folder stands for all *.yaml in it, - for standard input
+    /// YAML files to read. A directory means all *.yaml and *.yml files in it, and - means standard input
     #[arg(short = 'f', long = "file", required = true, num_args = 1.., value_name = "PATH")]
     pub files: Vec<PathBuf>,
 }
@@ -61,7 +61,10 @@ pub fn validate(files: &Files, out: &Out) -> Result<Exit, Error> {
         findings.extend(hints(&documents));
     }
     for alone in documents.iter().filter(|placed| matches!(placed.document, Document::Plan(_))) {
-        out.warn(&format!("plan {} is checked only in part; give its catalogue too", alone.document.name()));
+        out.warn(&format!(
+            "plan {} was only partly validated; include its catalogue to validate it fully",
+            alone.document.name()
+        ));
     }
     let documents: Vec<SourceDocument> =
         documents.iter().flat_map(|placed| std::iter::once(placed).chain(&placed.plans)).cloned().collect();
@@ -82,7 +85,7 @@ pub fn validate(files: &Files, out: &Out) -> Result<Exit, Error> {
         }
     }
     if errors > 0 {
-        out.say(&format!("{}: nothing of this can be applied", count(errors, "error")));
+        out.say(&format!("{} found; these files cannot be applied", count(errors, "error")));
         return Ok(Exit::Failed);
     }
     out.next(&format!("reckoner apply -f {}", words(&files.files)));
@@ -143,7 +146,7 @@ pub(super) async fn submit(documents: &[SourceDocument], globals: &Globals) -> R
             break;
         }
     }
-    all.ok_or_else(|| Error::invalid("the files have no documents; nothing was applied"))
+    all.ok_or_else(|| Error::invalid("the files contain no documents; nothing was applied"))
 }
 
 async fn submit_job(documents: &[SourceDocument], client: &Client, globals: &Globals) -> Result<ApplyReport, Error> {
@@ -205,18 +208,20 @@ impl ApplyReport {
     pub(in crate::cli) fn ended(&self, globals: &Globals, out: &Out) -> Exit {
         match self.state.as_str() {
             "done" => {
-                out.next("reckoner usage push -f usage.jsonl   (or 'reckoner accounts list' to see what is there)");
+                out.next("reckoner usage push -f usage.jsonl   (or 'reckoner accounts list' to list the customers)");
                 Exit::Ok
             }
             "running" => {
                 out.say(&format!(
-                    "the job goes on by itself; {} s are over and the steps above that wait are not done yet",
+                    "the job did not finish within {} s; its remaining steps continue in the background",
                     globals.timeout
                 ));
                 Exit::Unavailable
             }
             _ => {
-                out.next("correct what was refused and apply the files again; steps that are done change nothing");
+                out.next(
+                    "fix the rejected documents and apply the files again; repeating completed steps changes nothing",
+                );
                 Exit::Failed
             }
         }

@@ -25,39 +25,41 @@ const NOTES_SHOWN: usize = 50;
 /// Whose price list it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Provider {
-    /// AWS price list offer files, JSON, format v1
+    /// AWS Price List offer files (JSON, format v1)
     AwsOffer,
-    /// Pages of Azure's retail prices, JSON
+    /// Pages from the Azure Retail Prices API (JSON)
     Azure,
-    /// Oracle Cloud's price list, JSON
+    /// Oracle Cloud price list (JSON)
     Oci,
 }
 
 /// Arguments of `catalogue import`.
 #[derive(Args, Clone, Debug)]
 pub struct ImportArguments {
-    /// Whose price list it is
+    /// Cloud provider format of the price list
     #[arg(long, value_enum, value_name = "FORM")]
     pub from: Provider,
-    /// Files of the list; several make one catalogue
+    /// Price list files to import. Several files are combined into one catalogue
     #[arg(short = 'f', long = "file", required = true, num_args = 1.., value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// Name of the catalogue
+    /// Name of the catalogue to create
     #[arg(long)]
     pub name: CatalogueName,
-    /// First cycle of this version, like 2026-09; the prices in force when it begins are taken
+    /// First billing cycle of this catalogue version, such as 2026-09. Imports the prices in effect when that cycle
+    /// starts
     #[arg(long, value_name = "CYCLE")]
     pub effective: CycleId,
-    /// Needed where the list has prices in several currencies
+    /// Currency to import. Required if the price list has prices in several currencies
     #[arg(long, value_name = "CODE")]
     pub currency: Option<Currency>,
-    /// The version before, whose meters stay; with --apply the cluster is asked for it
+    /// File with the previous catalogue version, whose meters are kept. With --apply, defaults to the newest version in
+    /// the cluster
     #[arg(long, value_name = "CATALOGUE.yaml")]
     pub after: Option<PathBuf>,
     /// Write the catalogue to this file
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
-    /// Apply the catalogue to the cluster, unless something of the list was refused
+    /// Apply the catalogue to the cluster, unless an entry of the price list was rejected
     #[arg(long)]
     pub apply: bool,
 }
@@ -104,7 +106,7 @@ pub async fn run(arguments: &ImportArguments, globals: &Globals, out: &Out) -> R
     // A catalogue with refused products may be written to a file, but is never applied.
     let empty = built.document.skus.is_empty();
     if let Some(path) = arguments.out.as_ref().filter(|_| !empty) {
-        let failed = |error| Error::invalid(format!("{} cannot be written: {error}", path.display()));
+        let failed = |error| Error::invalid(format!("cannot write {}: {error}", path.display()));
         std::fs::write(path, &yaml).map_err(failed)?;
     }
     let refused = built.count(Treatment::Refused);
@@ -141,7 +143,7 @@ pub async fn run(arguments: &ImportArguments, globals: &Globals, out: &Out) -> R
     show(&built, out);
     if empty {
         return Err(Error::invalid(
-            "nothing of the list can be priced, so there is no catalogue; see the places above",
+            "no catalogue was created because the price list has no usable prices; see the notes above",
         ));
     }
     match (&applied, &arguments.out) {
@@ -150,11 +152,11 @@ pub async fn run(arguments: &ImportArguments, globals: &Globals, out: &Out) -> R
             return Ok(applied.ended(globals, out));
         }
         (None, Some(path)) => out.next(&format!("reckoner apply -f {}", path.display())),
-        (None, None) => out.next("give --out FILE to write the catalogue, or --apply"),
+        (None, None) => out.next("use --out FILE to write the catalogue to a file, or --apply to apply it"),
     }
     if refused > 0 {
         let not_applied = if arguments.apply { "nothing was applied: " } else { "" };
-        out.say(&format!("{not_applied}what was refused has no price in the catalogue; see the places above"));
+        out.say(&format!("{not_applied}the rejected products have no price in the catalogue; see the notes above"));
         return Ok(Exit::Failed);
     }
     Ok(Exit::Ok)
@@ -180,12 +182,12 @@ fn show(built: &ImportedCatalogue, out: &Out) {
         out.table(&["what", "file", "location", "why"], &[], notes);
     }
     if built.notes.len() > NOTES_SHOWN {
-        out.say(&format!("and {} more; -o json tells all", built.notes.len() - NOTES_SHOWN));
+        out.say(&format!("and {} more; use -o json to list them all", built.notes.len() - NOTES_SHOWN));
     }
     let document = &built.document;
     let products: usize = built.origins.iter().map(|origin| origin.products).sum();
     out.say(&format!(
-        "{products} products became {} SKUs under {} meters and {} pools in {}; {} refused, {} gaps closed",
+        "converted {products} products into {} SKUs, {} meters and {} pools in {}; {} rejected, {} tier gaps closed",
         document.skus.len(),
         document.meters.len(),
         document.pools.len(),
@@ -217,7 +219,7 @@ fn catalogue_in(path: &Path, name: &CatalogueName) -> Result<CatalogueDocument, 
             }
         }
     }
-    newest.ok_or_else(|| Error::invalid(format!("{} holds no catalogue '{name}'", path.display())))
+    newest.ok_or_else(|| Error::invalid(format!("{} does not contain catalogue '{name}'", path.display())))
 }
 
 /// The newest version that the cluster has; none where there is none yet.
@@ -228,5 +230,7 @@ async fn applied_before(name: &CatalogueName, globals: &Globals) -> Result<Optio
     }
     let reply = client.show_catalogue(name.as_str(), None).await?;
     let document = CatalogueDocument::from_json(&reply.json);
-    document.map(Some).map_err(|error| Error::invalid(format!("the catalogue of the cluster cannot be read: {error}")))
+    document
+        .map(Some)
+        .map_err(|error| Error::invalid(format!("cannot read the catalogue returned by the cluster: {error}")))
 }

@@ -10,7 +10,7 @@ use crate::files::schema::{Kind, schema};
 /// Arguments of `schema`.
 #[derive(Args, Clone, Debug)]
 pub struct SchemaArguments {
-    /// Kind of document
+    /// Kind of document whose schema to print
     #[arg(value_enum, ignore_case = true)]
     pub kind: Name,
 }

@@ -14,85 +14,88 @@ use crate::proto::{SubscriptionPhase, SubscriptionReply, SubscriptionRequest};
 /// The verbs of `subscriptions`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum SubscriptionsCommand {
-    /// Show which plan a customer has when
+    /// List a customer's subscriptions, with the plan, seats and status of each period
     List {
-        /// The customer: the root account of its hierarchy
+        /// Customer ID, which is the ID of the customer's root account
         #[arg(long, value_name = "ACCOUNT")]
         customer: AccountId,
-        /// Print the subscriptions as the newest contract has them, for its file
+        /// Print the subscriptions of the newest contract version as YAML, to copy into the contract file
         #[arg(long)]
         yaml: bool,
     },
-    /// Subscribe to a plan
+    /// Subscribe a customer to a plan
     Start {
-        /// The plan
+        /// Name of the plan
         plan: String,
         #[command(flatten)]
         common: Common,
-        /// Seats; by default 1
+        /// Number of seats. Defaults to 1
         #[arg(long, value_name = "NUMBER")]
         seats: Option<String>,
-        /// Only this account subscribes, not the whole customer
+        /// Subscribe only this account instead of the whole customer
         #[arg(long, value_name = "ACCOUNT")]
         account: Option<String>,
-        /// The first paid day, in place of the plan's trial
+        /// First paid day, which overrides the plan's trial period
         #[arg(long, value_name = "DAY")]
         trial_until: Option<String>,
-        /// Bill what is due once or in advance on its day
+        /// Bill one-time fees and fees in advance separately, on the day they fall due
         #[arg(long)]
         at_once: bool,
     },
-    /// Switch to another plan, or to another number of seats
+    /// Change a subscription's plan or number of seats
     Change {
-        /// The new plan
+        /// Name of the new plan
         #[arg(required_unless_present = "seats")]
         plan: Option<String>,
         #[command(flatten)]
         common: Common,
-        /// The new number of seats
+        /// New number of seats
         #[arg(long, value_name = "NUMBER")]
         seats: Option<String>,
-        /// By default time on the way up, and next on the way down
+        /// How to prorate the change. 'time' charges each plan for its days, 'difference' charges the whole period at
+        /// the new plan, 'full' starts a new period, and 'next' waits for the next period. Defaults to 'time' for an
+        /// upgrade and 'next' for a downgrade
         #[arg(long, value_name = "HOW", value_parser = ["time", "difference", "full", "next"])]
         settle: Option<String>,
     },
-    /// Pause; what was paid for the rest of the period comes back
+    /// Pause a subscription. The rest of the prepaid period earns a proration credit
     Pause(Common),
-    /// End a pause
+    /// Resume a paused subscription
     Resume(Common),
-    /// Cancel with the plan's notice
+    /// Cancel a subscription after the plan's notice period
     Cancel {
         #[command(flatten)]
         common: Common,
-        /// next, the default: to the end of a period; time: as soon as the notice has run
+        /// When the subscription ends. 'time' ends it as soon as the notice period is over. 'next', the default,
+        /// continues to the end of that billing period
         #[arg(long, value_name = "HOW", value_parser = ["time", "next"])]
         settle: Option<String>,
     },
     /// Withdraw a cancellation that has not taken effect
     Reinstate(Common),
-    /// End on the day, without notice; the unused part comes back
+    /// End a subscription on a given day, without notice. The unused time earns a proration credit
     End(Common),
 }
 
 /// What every change says.
 #[derive(Args, Clone, Debug)]
 pub struct Common {
-    /// The customer: the root account of its hierarchy
+    /// Customer ID, which is the ID of the customer's root account
     #[arg(long, value_name = "ACCOUNT")]
     pub customer: AccountId,
-    /// The subscription, where a customer has several
+    /// ID of the subscription, if the customer has several
     #[arg(long, default_value = "main")]
     pub id: String,
-    /// The customer's day, like 2026-09-11; by default today
+    /// Date of the change in the customer's calendar, such as 2026-09-11. Defaults to today
     #[arg(long, value_name = "DAY")]
     pub from: Option<String>,
-    /// Only tell what it would cost
+    /// Preview the cost without changing the subscription
     #[arg(long = "plan", id = "dry_run", visible_alias = "dry-run")]
     pub dry_run: bool,
-    /// Refuse unless this is what is due
+    /// Reject the request unless the amount due equals this amount
     #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true)]
     pub expect: Option<String>,
-    /// Charge the card what is due first, and change nothing unless that works
+    /// Charge the amount due to the payer's card first, and make the change only if the payment succeeds
     #[arg(long)]
     pub after_payment: bool,
 }
@@ -149,13 +152,13 @@ fn show(reply: &SubscriptionReply, out: &Out) {
     }
     table(phases, out);
     if verdict == "same" {
-        return out.line("it is so already; nothing was changed");
+        return out.line("the subscription is already in that state; nothing was changed");
     }
-    let verdict = if verdict == "waiting" { "waits for its payment, and then holds" } else { verdict };
+    let verdict = if verdict == "waiting" { "awaiting payment, then effective" } else { verdict };
     out.line(&format!("{verdict} from {effective} on, due {due} {currency}"));
     out.line(&format!("estimate of {cycle}: {estimate_before} before, {estimate_after} after"));
     if verdict == "planned" {
-        out.next(&format!("the same with --expect {due} in place of --plan"));
+        out.next(&format!("to make the change, run the same command with --expect {due} instead of --plan"));
     }
 }
 
@@ -163,7 +166,7 @@ async fn list(client: &Client, customer: &AccountId, out: &Out) -> Result<Exit, 
     let phases = client.subscriptions(customer).await?;
     match (out.is_json(), phases.is_empty()) {
         (true, _) => out.json(&json!({ "customer": customer, "phases": rows(&phases) })),
-        (false, true) => out.say(&format!("{customer} has no plan")),
+        (false, true) => out.say(&format!("{customer} has no subscriptions")),
         (false, false) => table(&phases, out),
     }
     Ok(Exit::Ok)
@@ -173,8 +176,8 @@ async fn list(client: &Client, customer: &AccountId, out: &Out) -> Result<Exit, 
 async fn as_written(client: &Client, customer: &AccountId, out: &Out) -> Result<Exit, Error> {
     let contract = client.documents(customer, None).await?.contracts.pop();
     let contract = contract.map(|own| ContractDocument::from_json(&own.json)).transpose();
-    let contract =
-        contract.map_err(|error| Error::invalid(format!("the cluster's contract cannot be read: {error}")))?;
+    let contract = contract
+        .map_err(|error| Error::invalid(format!("cannot read the contract returned by the cluster: {error}")))?;
     out.line("subscriptions:");
     for own in contract.iter().flat_map(|own| &own.subscriptions) {
         let text = serde_json::to_string(own).expect("a document of strings is always JSON");

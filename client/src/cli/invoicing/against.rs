@@ -74,7 +74,7 @@ pub async fn run(
     let currency = documents.catalogue.currency;
     if currency != bundle.catalogue.currency {
         return Err(Error::invalid(format!(
-            "the bills of {cycle} are in {}, the catalogue of the files is in {currency}; name one in {}",
+            "the bills of {cycle} are in {}, but the catalogue in the files is in {currency}; use a catalogue in {}",
             bundle.catalogue.currency, bundle.catalogue.currency
         )));
     }
@@ -130,7 +130,7 @@ pub async fn run(
     let issued = bundle.bills.iter().filter(|bill| bill.status == "issued").count();
     let status = if issued == billed.len() { "issued bills" } else { "estimate" };
     out.say(&format!(
-        "{} counters of {cycle} in {currency}, against the {status} of {customer}",
+        "priced {} usage counters of {cycle} in {currency} and compared the result with the {status} of {customer}",
         bundle.counters.len()
     ));
     Ok(Exit::Ok)
@@ -146,10 +146,10 @@ struct Own {
 
 fn choose(placed: &[SourceDocument], customer: &AccountId, cycle: CycleId, out: &Out) -> Result<Own, Error> {
     let mut own = Own::default();
-    let second = |kind: &str| Error::invalid(format!("the files hold two documents of kind {kind}; name one of them"));
+    let second = |kind: &str| Error::invalid(format!("the files contain two documents of kind {kind}; pass only one"));
     let other = |kind: &str, name: &AccountId| {
         Error::invalid(format!(
-            "the {kind} in the files is of '{name}', not of '{customer}'; name that of '{customer}'"
+            "the {kind} in the files belongs to '{name}', not to '{customer}'; pass the {kind} of '{customer}'"
         ))
     };
     for placed in placed {
@@ -182,7 +182,7 @@ fn choose(placed: &[SourceDocument], customer: &AccountId, cycle: CycleId, out: 
 /// A document that begins later is taken as if it began with the cycle: that is the question.
 fn moved(effective: CycleId, cycle: CycleId, kind: &str, out: &Out) -> CycleId {
     if effective > cycle {
-        out.say(&format!("the {kind} begins with {effective}; priced as if it began with {cycle}"));
+        out.say(&format!("the {kind} takes effect in {effective}; the simulation treats it as effective from {cycle}"));
     }
     effective.min(cycle)
 }

@@ -17,14 +17,14 @@ use crate::proto;
 /// What the rows of a bill's table are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum By {
-    /// Its lines, with rates and what made them
+    /// One row per bill line, with its rate and the price or clause that produced it
     #[default]
     Line,
-    /// What is paid for, with its quantity
+    /// One row per SKU, with its quantity
     Sku,
-    /// Who used it
+    /// One row per account
     Account,
-    /// Services
+    /// One row per service
     Service,
 }
 
@@ -137,7 +137,7 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
     let is_shown =
         |balance: &&BalanceView| balance.name.kind == BalanceKind::PoolUnits || !balance.name.is_of_catalogue();
     if body.difference.is_some() && body.lines.is_empty() && !body.balances.is_empty() {
-        out.line("no charge changes: this bill only notes what is used of balances");
+        out.line("no charges changed; this bill only records the use of balances");
     }
     for balance in view.balances.iter().filter(is_shown) {
         let (before, change) = (balance.before.digits(currency), balance.change.digits(currency));
@@ -163,11 +163,14 @@ pub fn show_bill(body: &BillBody, envelope: &Envelope, by: By, out: &Out) {
     }
     if !view.already_refunded.is_zero() {
         let (refunded, what) = match view.already_refunded {
-            refunded if refunded > Money::ZERO => (refunded, "takes back"),
+            refunded if refunded > Money::ZERO => (refunded, "credits"),
             refunded => (-refunded, "charges"),
         };
         let refunded = refunded.digits(view.currency);
-        out.line(&format!("of what it {what} {refunded} {} were refunded before", view.currency));
+        out.line(&format!(
+            "of the amount that this bill {what}, {refunded} {} was already credited by credit notes",
+            view.currency
+        ));
     }
     out.line("");
 }

@@ -27,36 +27,36 @@ use crate::wire::bills::body_of;
 /// `bills ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum BillsCommand {
-    /// What is owed if no more usage arrives: the bill that will be issued
+    /// Estimate the bill that will be issued if no more usage arrives
     Estimate(EstimateArguments),
-    /// Bill now what has no bill yet: an interim bill of an open cycle, a correction of late usage
+    /// Issue an interim bill for an open billing cycle, or a correction for late usage in a closed cycle
     Issue(close::IssueArguments),
-    /// Pay back of a bill: a document of its own, cut to what the bill leaves
+    /// Issue a credit note against a bill, up to the amount that has not been credited yet
     Refund(close::RefundArguments),
     /// Show issued bills with their lines
     Show(ShowArguments),
-    /// List bills
+    /// List a customer's bills
     List(ListArguments),
-    /// Explain a bill, or one line of it, down to prices, clauses and counters
+    /// Explain a bill or one of its lines by tracing it to prices, contract clauses and usage counters
     Explain(ExplainArguments),
-    /// Write a bill as its payer gets it: one HTML file, or a PDF
+    /// Write a bill as an invoice, in a single HTML or PDF file
     Print(invoice::PrintArguments),
-    /// Write a cycle's bills and all that they are made of to one file
+    /// Export a billing cycle's bills and all of their inputs to one file, for 'bills verify'
     Export(verify::ExportArguments),
-    /// Compute the bills of an exported file again, without a server; exit 2 where they differ
+    /// Recompute the bills in an exported file offline. Exits with 2 if the results differ
     Verify(verify::VerifyArguments),
 }
 
 /// Whose bill of which cycle.
 #[derive(Args, Clone, Debug)]
 pub struct Which {
-    /// The customer: the root account of its hierarchy
+    /// Customer ID, which is the ID of the customer's root account
     #[arg(long, value_name = "ACCOUNT")]
     pub customer: AccountId,
-    /// Only the bill of this payer
+    /// Show only this payer's bill
     #[arg(long, value_name = "ACCOUNT")]
     pub payer: Option<AccountId>,
-    /// Cycle, like 2024-09
+    /// Billing cycle, such as 2024-09
     #[arg(long)]
     pub cycle: CycleId,
 }
@@ -79,7 +79,7 @@ fn whose(customer: &AccountId, payer: Option<&AccountId>, cycle: &dyn std::fmt::
 pub struct ShowArguments {
     #[command(flatten)]
     pub which: Which,
-    /// What the rows of the table are
+    /// How to group the charges in the table
     #[arg(long, value_enum, default_value_t = By::Line)]
     pub by: By,
 }
@@ -89,7 +89,7 @@ pub struct ShowArguments {
 pub struct EstimateArguments {
     #[command(flatten)]
     pub shown: ShowArguments,
-    /// The pro forma bill of this billing group, which nobody owes, in place of the real ones
+    /// Show this billing group's pro forma bill instead of the payers' bills. A pro forma bill is for information only
     #[arg(long, value_name = "GROUP", conflicts_with = "payer")]
     pub pro_forma: Option<GroupName>,
 }
@@ -97,13 +97,13 @@ pub struct EstimateArguments {
 /// Arguments of `bills list`.
 #[derive(Args, Clone, Debug)]
 pub struct ListArguments {
-    /// The customer: the root account of its hierarchy
+    /// Customer ID, which is the ID of the customer's root account
     #[arg(long, value_name = "ACCOUNT")]
     pub customer: AccountId,
-    /// Only bills of this payer
+    /// List only this payer's bills
     #[arg(long, value_name = "ACCOUNT")]
     pub payer: Option<AccountId>,
-    /// Only this cycle
+    /// List only the bills of this billing cycle, such as 2024-09
     #[arg(long)]
     pub cycle: Option<CycleId>,
 }
@@ -113,10 +113,11 @@ pub struct ListArguments {
 pub struct ExplainArguments {
     #[command(flatten)]
     pub which: Which,
-    /// Number of the bill; without it that of the cycle's close, or the latest
+    /// Number of the bill to explain. Defaults to the bill issued when the cycle closed, or otherwise to the latest
+    /// bill
     #[arg(long, value_name = "NUMBER")]
     pub bill: Option<String>,
-    /// Line to explain; without it every line in a sentence
+    /// Number of the line to explain in detail. By default, every line is summarized in one sentence
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u32).range(1..))]
     pub line: Option<u32>,
 }
@@ -173,7 +174,10 @@ async fn estimate(arguments: &EstimateArguments, client: &Client, out: &Out) -> 
         let reply = client.pro_forma(&which.customer, group, Some(which.cycle), form).await?;
         show_bills(&reply.bills, by, out)?;
         if reply.bills.is_empty() {
-            out.say(&format!("nothing is on the pro forma bill of {group} for {}: no usage was counted", which.cycle));
+            out.say(&format!(
+                "the pro forma bill of {group} for {} is empty because no usage was recorded",
+                which.cycle
+            ));
         }
         return Ok(Exit::Ok);
     }
@@ -192,16 +196,19 @@ async fn estimate(arguments: &EstimateArguments, client: &Client, out: &Out) -> 
     let verb = if issued.iter().any(|bill| bill.kind == "anniversary") { "bills issue" } else { "cycles close" };
     match (reply.bills.is_empty(), issued.is_empty()) {
         (true, true) => {
-            out.say(&format!("nothing is owed for {cycle}: no usage was counted that has no bill yet"));
+            out.say(&format!("nothing is owed for {cycle} because there is no unbilled usage"));
             out.next("reckoner usage push -f usage.jsonl");
         }
         (true, false) => {
-            out.say(&format!("nothing more is due for {cycle} than is on {}", count(issued.len(), "bill")));
+            out.say(&format!("nothing is due for {cycle} beyond the {} already issued", count(issued.len(), "bill")));
             out.next(&format!("reckoner bills list {}", which.arguments()));
         }
         (false, is_first) => {
             if !is_first {
-                out.say(&format!("this comes on top of {} issued for {cycle}", count(issued.len(), "bill")));
+                out.say(&format!(
+                    "this estimate is in addition to the {} already issued for {cycle}",
+                    count(issued.len(), "bill")
+                ));
             }
             out.next(&format!(
                 "reckoner bills explain {} --line 1   (or 'reckoner {verb} --customer {customer} --cycle {cycle}')",
@@ -229,7 +236,7 @@ async fn show(arguments: &ShowArguments, client: &Client, out: &Out) -> Result<E
     show_bills(&reply.bills, by, out)?;
     if reply.bills.is_empty() {
         let whose = which.payer.as_ref().unwrap_or(&which.customer);
-        out.say(&format!("{whose} has no issued bill of {}", which.cycle));
+        out.say(&format!("{whose} has no issued bill for {}", which.cycle));
         out.next(&format!("reckoner bills estimate {}", which.arguments()));
     } else {
         out.next(&format!("reckoner bills explain {} --line 1", which.arguments()));
@@ -312,8 +319,9 @@ async fn explain_bill(arguments: &ExplainArguments, client: &Client, out: &Out) 
         number: arguments.bill.clone().unwrap_or_default(),
     };
     let reply = client.explain(request).await?;
-    let bill =
-        reply.bill.ok_or_else(|| Error::invalid("the answer has no bill; use a client of the node's version"))?;
+    let bill = reply.bill.ok_or_else(|| {
+        Error::invalid("the node's response contains no bill; use a client of the same version as the node")
+    })?;
     let body = body_of(&bill)?;
 
     // The client derives the explanations from the bill's body alone.
@@ -323,7 +331,11 @@ async fn explain_bill(arguments: &ExplainArguments, client: &Client, out: &Out) 
     };
     let explanations: Option<Vec<Explanation>> = ids.iter().map(|id| explain(&body, *id)).collect();
     let explanations = explanations.ok_or_else(|| {
-        Error::invalid(format!("the bill has lines 1 to {}, not line {}", body.lines.len(), ids.first().unwrap_or(&0)))
+        Error::invalid(format!(
+            "the bill has lines 1 to {}, so line {} does not exist",
+            body.lines.len(),
+            ids.first().unwrap_or(&0)
+        ))
     })?;
 
     let entries = reply.entries.into_iter().map(|entry| EntryRow {

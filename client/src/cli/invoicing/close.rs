@@ -18,7 +18,7 @@ use crate::proto;
 /// `cycles ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum CyclesCommand {
-    /// Close a cycle: cut it, compute and issue its bills
+    /// Close a billing cycle: set its usage cutoff, then compute and issue its bills
     Close(CloseArguments),
 }
 
@@ -26,13 +26,13 @@ pub enum CyclesCommand {
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("whose").required(true))]
 pub struct CloseArguments {
-    /// The customer: the root account of its hierarchy
+    /// Customer ID, which is the ID of the customer's root account
     #[arg(long, value_name = "ACCOUNT", group = "whose")]
     pub customer: Option<AccountId>,
-    /// All customers; waits for the last bill, is safe to repeat and goes on where it stopped
+    /// Close the cycle for all customers and wait for the last bill. If interrupted, run the command again to resume
     #[arg(long, group = "whose")]
     pub all: bool,
-    /// Cycle, like 2024-09
+    /// Billing cycle, such as 2024-09
     #[arg(long)]
     pub cycle: CycleId,
 }
@@ -40,10 +40,10 @@ pub struct CloseArguments {
 /// Arguments of `bills issue`.
 #[derive(Args, Clone, Debug)]
 pub struct IssueArguments {
-    /// The customer: the root account of its hierarchy
+    /// Customer ID, which is the ID of the customer's root account
     #[arg(long, value_name = "ACCOUNT")]
     pub customer: AccountId,
-    /// Cycle, like 2024-09: the one that is open, or a closed one with late usage
+    /// Billing cycle to bill, such as 2024-09. It can be the open cycle, or a closed cycle with late usage
     #[arg(long)]
     pub cycle: CycleId,
 }
@@ -51,19 +51,20 @@ pub struct IssueArguments {
 /// Arguments of `bills refund`.
 #[derive(Args, Clone, Debug)]
 pub struct RefundArguments {
-    /// The customer: the root account of its hierarchy
+    /// Customer ID, which is the ID of the customer's root account
     #[arg(long, value_name = "ACCOUNT")]
     pub customer: AccountId,
-    /// Number of the bill, like acme-0001
+    /// Number of the bill to credit, such as acme-0001
     #[arg(long, value_name = "NUMBER")]
     pub bill: String,
-    /// What to pay back, in the bill's currency; what the bill does not leave is not paid back
+    /// Amount to credit, in the bill's currency. It is capped at the part of the bill that has not been credited yet
     #[arg(long, value_name = "DECIMAL")]
     pub amount: Money,
-    /// Why, for people
+    /// Human-readable reason for the credit note
     #[arg(long, value_name = "TEXT")]
     pub reason: String,
-    /// Names the refund: the same again pays nothing twice; default: the reason
+    /// Idempotency key. Repeating the command with the same reference does not credit the bill twice. Defaults to the
+    /// reason
     #[arg(long, value_name = "NAME", default_value = "")]
     pub reference: String,
 }
@@ -115,12 +116,13 @@ async fn close(customer: &AccountId, cycle: CycleId, client: &Client, out: &Out)
         }
         if let Some(until) = ended_grace {
             out.say(&format!(
-                "grace until {until} was ended by this close; later usage of {cycle} becomes corrections"
+                "closing the cycle ended its grace period, which would have run until {until}; usage for {cycle} that \
+                 arrives later is billed as a correction"
             ));
         }
     }
     if reply.state == "issued" && reply.bills.is_empty() {
-        out.say(&format!("{cycle} is closed; nothing was left to bill to {customer}, so this close made no bill"));
+        out.say(&format!("{cycle} is closed; no bill was issued because {customer} had no unbilled charges"));
         out.next(&format!("reckoner bills list --customer {customer}"));
         return Ok(Exit::Ok);
     }
@@ -128,8 +130,8 @@ async fn close(customer: &AccountId, cycle: CycleId, client: &Client, out: &Out)
         out.next(&format!("reckoner bills show --customer {customer} --cycle {cycle}"));
         return Ok(Exit::Ok);
     }
-    out.say(&format!("the cycle is {}: its bills are being computed", reply.state));
-    out.next("give the same command again; it goes on and changes nothing that is done");
+    out.say(&format!("the cycle is {}; its bills are still being computed", reply.state));
+    out.next("run the same command again to continue; completed work is not repeated");
     Ok(Exit::Unavailable)
 }
 
@@ -149,12 +151,15 @@ pub async fn issue(arguments: &IssueArguments, client: &Client, out: &Out) -> Re
             Ok(Exit::Ok)
         }
         ("issued", None) => {
-            out.say(&format!("nothing more is due of {customer} for {cycle}; bills show names usage without a charge"));
+            out.say(&format!(
+                "{customer} has no unbilled charges for {cycle}; 'reckoner bills show' lists any usage that was not \
+                 charged"
+            ));
             Ok(Exit::Ok)
         }
         (state, _) => {
-            out.say(&format!("the bills are {state}: they are being computed"));
-            out.next("give the same command again; it goes on and bills nothing twice");
+            out.say(&format!("the bills are still being computed (state: {state})"));
+            out.next("run the same command again to continue; nothing is billed twice");
             Ok(Exit::Unavailable)
         }
     }
@@ -185,18 +190,21 @@ pub async fn refund(arguments: &RefundArguments, client: &Client, out: &Out) -> 
         ("issued", Some(made)) => {
             let (cycle, number) = (&made.cycle, &made.number);
             if let Some(paid) = made.payable.strip_prefix('-').filter(|paid| paid.parse() != Ok(*amount)) {
-                out.warn(&format!("{amount} were asked for, but only {paid} {} were left to pay back", made.currency));
+                out.warn(&format!(
+                    "you requested {amount}, but only {paid} {} of the bill was left to credit",
+                    made.currency
+                ));
             }
             out.next(&format!("reckoner bills explain --customer {customer} --cycle {cycle} --bill {number}"));
             Ok(Exit::Ok)
         }
         ("issued", None) => {
-            out.say(&format!("nothing of {bill} is left to be paid back"));
+            out.say(&format!("bill {bill} has no amount left to credit"));
             Ok(Exit::Failed)
         }
         _ => {
-            out.say("the refund is being made");
-            out.next("give the same command again; it goes on and pays nothing twice");
+            out.say("the credit note is still being issued");
+            out.next("run the same command again to continue; nothing is credited twice");
             Ok(Exit::Unavailable)
         }
     }
@@ -291,12 +299,12 @@ async fn close_all(cycle: CycleId, client: &Client, out: &Out) -> Result<Exit, E
     // The command succeeds only if the bills of every hierarchy are issued.
     match broken {
         Some(error) => {
-            out.next("give the same command again; it goes on where it stopped");
+            out.next("run the same command again to resume where it stopped");
             Err(error)
         }
         None if issued == customers && done => Ok(Exit::Ok),
         None => {
-            out.next("give the same command again once what is named above is settled");
+            out.next("fix the problems reported above, then run the same command again");
             Ok(Exit::Failed)
         }
     }

@@ -28,19 +28,19 @@ const MANIFEST: &str = "manifest.json";
 /// Arguments of `export`.
 #[derive(Args, Clone, Debug)]
 pub struct ExportArguments {
-    /// What to write
+    /// Data to export
     #[arg(value_enum)]
     pub contents: Contents,
-    /// Cycle, like 2026-09
+    /// Billing cycle to export, such as 2026-09
     #[arg(long)]
     pub cycle: CycleId,
-    /// Only this customer
+    /// Export only this customer
     #[arg(long, value_name = "ACCOUNT")]
     pub customer: Option<AccountId>,
-    /// The folder to write; it must be new or empty
+    /// Directory to write the files to. It must be new or empty
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
-    /// Of tables
+    /// File format for tables. Does not apply to journals
     #[arg(long, value_enum, default_value_t = TableFormat::Csv)]
     pub format: TableFormat,
 }
@@ -48,17 +48,17 @@ pub struct ExportArguments {
 /// What an export holds.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum Contents {
-    /// The four datasets of FOCUS 1.4
+    /// The four cost and billing datasets of FOCUS 1.4
     Focus,
-    /// A row for each counter
+    /// One row per usage counter
     Usage,
-    /// A row for each bill
+    /// One row per bill
     Bills,
-    /// A row for each line of a bill
+    /// One row per bill line
     Lines,
-    /// A journal for hledger
+    /// An accounting journal for hledger
     Hledger,
-    /// A journal for beancount
+    /// An accounting journal for beancount
     Beancount,
 }
 
@@ -105,9 +105,9 @@ enum Sink {
 /// Runs `export`. The folder appears once it is whole.
 pub async fn run(arguments: &ExportArguments, globals: &Globals, out: &Out) -> Result<Exit, Error> {
     let (target, cycle, datasets) = (&arguments.out, arguments.cycle, arguments.datasets()?);
-    let failed = |error: io::Error| Error::invalid(format!("{} cannot be written: {error}", target.display()));
+    let failed = |error: io::Error| Error::invalid(format!("cannot write {}: {error}", target.display()));
     if target.exists() && fs::read_dir(target).map_err(failed)?.next().is_some() {
-        return Err(Error::invalid(format!("{} is not empty; name a new folder", target.display())));
+        return Err(Error::invalid(format!("{} is not empty; specify a new or empty directory", target.display())));
     }
     let reader = InvoiceReader::new(globals.connect().await?, Offload::in_place());
     let parent = target.parent().filter(|own| !own.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -126,7 +126,7 @@ pub async fn run(arguments: &ExportArguments, globals: &Globals, out: &Out) -> R
         }
     }
     if totals.customers == 0 {
-        return Err(Error::invalid(format!("no customer has a cycle {cycle}; see 'reckoner customers list'")));
+        return Err(Error::invalid(format!("no customer has billing cycle {cycle}; see 'reckoner customers list'")));
     }
 
     let finish = |(dataset, own): (Dataset, Output)| own.finish(totals.last_piece(dataset), &folder);
@@ -157,7 +157,7 @@ fn report(manifest: &Manifest, folder: &Path, out: &Out) {
     }
     if manifest.open_customers > 0 {
         let open = count(manifest.open_customers as usize, "customer");
-        out.warn(&format!("{} is not closed for {open}; export it again once it is", manifest.cycle));
+        out.warn(&format!("{} is not yet closed for {open}; export the cycle again after it closes", manifest.cycle));
     }
 }
 
@@ -172,7 +172,7 @@ impl ExportArguments {
             Contents::Beancount => vec![Dataset::Beancount],
         };
         if self.format == TableFormat::Parquet && datasets[0].columns().is_none() {
-            return Err(Error::invalid("a journal is text; leave --format out"));
+            return Err(Error::invalid("a journal cannot be written as Parquet; omit --format"));
         }
         Ok(datasets)
     }

@@ -25,16 +25,16 @@ const BROWSER_PATIENCE: Duration = Duration::from_secs(300);
 /// Arguments of `bills print`.
 #[derive(Args, Clone, Debug)]
 pub struct PrintArguments {
-    /// The customer: the root account of its hierarchy
+    /// Customer ID, which is the ID of the customer's root account
     #[arg(long, value_name = "ACCOUNT")]
     pub customer: AccountId,
-    /// Number of the bill
+    /// Number of the bill to print, such as acme-0001
     #[arg(long, value_name = "NUMBER")]
     pub bill: String,
-    /// The file to write; its name ends in .html or .pdf
+    /// File to write. The name must end in .html or .pdf
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
-    /// For a PDF: Chromium, Chrome or Edge; by default the first of them on the path
+    /// Chromium, Chrome or Edge executable that renders the PDF. Defaults to the first one found on PATH
     #[arg(long, env = "RECKONER_BROWSER", value_name = "PROGRAM")]
     pub browser: Option<PathBuf>,
 }
@@ -45,19 +45,25 @@ pub async fn run(arguments: &PrintArguments, client: &Client, out: &Out) -> Resu
     let browser = match arguments.out.extension().and_then(|own| own.to_str()).map(str::to_ascii_lowercase).as_deref() {
         Some("html" | "htm") => None,
         Some("pdf") => Some(arguments.browser.clone().map_or_else(find_browser, Ok)?),
-        _ => return Err(Error::invalid(format!("{name} ends neither in .html nor in .pdf; name one that does"))),
+        _ => {
+            return Err(Error::invalid(format!(
+                "{name} has an unsupported extension; use a file name that ends in .html or .pdf"
+            )));
+        }
     };
     let reader = InvoiceReader::new(client.clone(), Offload::in_place());
     let page = html::page(&reader.one(&arguments.customer, &arguments.bill).await?)?;
     let bytes = match browser {
         Some(browser) => pdf(&browser, &page).await.map_err(|error| {
-            Error::invalid(format!("{} made no PDF: {error}; name another with --browser", browser.display()))
+            Error::invalid(format!(
+                "{} did not produce a PDF: {error}; specify another browser with --browser",
+                browser.display()
+            ))
         })?,
         None => page.into_bytes(),
     };
 
-    std::fs::write(&arguments.out, bytes)
-        .map_err(|error| Error::invalid(format!("{name} cannot be written: {error}")))?;
+    std::fs::write(&arguments.out, bytes).map_err(|error| Error::invalid(format!("cannot write {name}: {error}")))?;
     match out.is_json() {
         true => out.json(&json!({ "number": arguments.bill, "out": name })),
         false => out.line(&format!("{name}: bill {}", arguments.bill)),
@@ -68,9 +74,9 @@ pub async fn run(arguments: &PrintArguments, client: &Client, out: &Out) -> Resu
 fn find_browser() -> Result<PathBuf, Error> {
     let folders: Vec<PathBuf> = std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).collect();
     let mut all = BROWSERS.iter().flat_map(|name| folders.iter().map(move |folder| folder.join(name)));
-    let next = "install one, name it with --browser, or write a file that ends in .html";
+    let next = "install one, specify its path with --browser, or write an .html file instead";
     all.find(|path| path.is_file())
-        .ok_or_else(|| Error::invalid(format!("a PDF needs Chromium, Chrome or Edge; {next}")))
+        .ok_or_else(|| Error::invalid(format!("writing a PDF requires Chromium, Chrome or Edge; {next}")))
 }
 
 async fn pdf(browser: &Path, page: &str) -> std::io::Result<Vec<u8>> {

@@ -32,9 +32,9 @@ fn stranger(customer: &AccountId, payer: &AccountId, memberships: &[AccountMembe
         return None;
     }
     Some(match (payers.last(), memberships.last().and_then(of)) {
-        (Some(other), _) => format!("{other} pays for it"),
-        (None, Some(elsewhere)) => format!("it is an account of {elsewhere}"),
-        (None, None) => "no hierarchy has such an account".to_owned(),
+        (Some(other), _) => format!("the account's payer is {other}"),
+        (None, Some(elsewhere)) => format!("the account belongs to customer {elsewhere}"),
+        (None, None) => "the account does not exist in any hierarchy".to_owned(),
     })
 }
 
@@ -56,8 +56,8 @@ mod tests {
         }
         check(&[("acme", "x")], None);
         check(&[("acme", "x"), ("globex", "globex")], None);
-        check(&[("acme", "acme")], Some("acme pays for it"));
-        check(&[("globex", "x")], Some("it is an account of globex"));
-        check(&[], Some("no hierarchy has such an account"));
+        check(&[("acme", "acme")], Some("the account's payer is acme"));
+        check(&[("globex", "x")], Some("the account belongs to customer globex"));
+        check(&[], Some("the account does not exist in any hierarchy"));
     }
 }

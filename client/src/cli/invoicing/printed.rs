@@ -24,7 +24,7 @@ struct PrintedBills {
 pub fn read_billed(path: &Path) -> Result<Vec<BillBody>, Error> {
     let failed = |why: String| {
         Error::invalid(format!(
-            "{}: {why}; give what 'bills show -o json' or 'simulate -o json' printed",
+            "{}: {why}; pass the output of 'bills show -o json' or 'simulate -o json'",
             path.display()
         ))
     };
@@ -36,7 +36,7 @@ pub fn read_billed(path: &Path) -> Result<Vec<BillBody>, Error> {
     bills
         .iter()
         .map(|bill| {
-            let bytes = unhex(&bill.body).ok_or_else(|| failed("a body is not hexadecimal".to_owned()))?;
+            let bytes = unhex(&bill.body).ok_or_else(|| failed("a bill's body is not hexadecimal".to_owned()))?;
             codec::decode(&bytes).map_err(|error| failed(error.to_string()))
         })
         .collect()

@@ -30,30 +30,31 @@ use crate::files::usage::UsageReader;
 /// Arguments of `simulate`.
 #[derive(Args, Clone, Debug)]
 pub struct Simulate {
-    /// YAML files with one catalogue, one hierarchy and at most one contract (of several versions, the one in force);
-    /// with --against only what is to be different
+    /// YAML files with one catalogue, one hierarchy and at most one contract. If a document has several versions, the
+    /// one in effect is used. With --against, pass only the documents that you want to change
     #[arg(short = 'f', long = "file", required = true, num_args = 1.., value_name = "PATH")]
     pub files: Vec<PathBuf>,
-    /// Usage, JSON lines or CSV; - is standard input; by default none
+    /// Usage file in JSON Lines or CSV format, or - for standard input. Defaults to no usage
     #[arg(long, value_name = "FILE", conflicts_with = "against")]
     pub usage: Option<PathBuf>,
-    /// Cycle, like 2024-09
+    /// Billing cycle, such as 2024-09
     #[arg(long, required_unless_present = "against", conflicts_with = "against")]
     pub cycle: Option<CycleId>,
-    /// Price what this cycle of the cluster really counted, and compare with its bills
+    /// Price the actual usage of this billing cycle from the cluster, and compare the result with the cycle's bills
     #[arg(long, value_name = "CYCLE", requires = "customer")]
     pub against: Option<CycleId>,
-    /// With --against: the customer
+    /// Customer whose usage to price. Requires --against
     #[arg(long, value_name = "ACCOUNT", requires = "against")]
     pub customer: Option<AccountId>,
-    /// Bills that were issued before, as 'bills show -o json' or 'simulate -o json' printed them, oldest first: the
-    /// result is the difference to those of the cycle; those of earlier cycles say what was used of balances
+    /// Previously issued bills, oldest first, as printed by 'bills show -o json' or 'simulate -o json'. Bills of the
+    /// same cycle are deducted from the result. Bills of earlier cycles determine how much of each balance, such as a
+    /// credit, is already used
     #[arg(long, value_name = "BILL.json", conflicts_with = "against")]
     pub billed: Vec<PathBuf>,
-    /// The cycle still counts: minima and shortfalls wait for its last bill
+    /// Simulate an interim bill of an open cycle. Minimum charges and shortfalls are left for the cycle's final bill
     #[arg(long, conflicts_with = "against")]
     pub interim: bool,
-    /// What the rows of a bill's table are
+    /// How to group the charges in the table
     #[arg(long, value_enum, default_value_t = By::Line, conflicts_with = "against")]
     pub by: By,
 }
@@ -81,14 +82,16 @@ pub async fn run(arguments: &Simulate, globals: &Globals, out: &Out) -> Result<E
     match (arguments.against, &arguments.customer, arguments.cycle, &arguments.usage) {
         (Some(cycle), Some(customer), ..) => against::run(&arguments.files, customer, cycle, globals, out).await,
         (_, _, Some(cycle), usage) => of_files(arguments, cycle, usage.as_deref(), out),
-        _ => Err(Error::invalid("simulate needs --cycle, or --against and --customer")),
+        _ => Err(Error::invalid("simulate requires either --cycle, or both --against and --customer")),
     }
 }
 
 fn of_files(arguments: &Simulate, cycle: CycleId, usage: Option<&Path>, out: &Out) -> Result<Exit, Error> {
     if usage.is_some_and(|usage| usage == Path::new(STANDARD_INPUT) && arguments.files.iter().any(|file| file == usage))
     {
-        return Err(Error::invalid("documents and usage cannot both come from standard input; put one into a file"));
+        return Err(Error::invalid(
+            "documents and usage cannot both be read from standard input; pass one of them as a file",
+        ));
     }
     let (documents, findings) = read_files(&expand(&arguments.files)?)?;
     out.findings(&findings);
@@ -102,7 +105,9 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: Option<&Path>, out: &Ou
         billed.extend(read_billed(file)?);
         if let Some(other) = billed.iter().find(|body| body.root != chosen.hierarchy.root) {
             let (file, other, own) = (file.display(), &other.root, &chosen.hierarchy.root);
-            return Err(Error::invalid(format!("{file} has a bill of '{other}'; name only bills of '{own}'")));
+            return Err(Error::invalid(format!(
+                "{file} contains a bill of customer '{other}'; pass only bills of '{own}'"
+            )));
         }
     }
 
@@ -165,7 +170,7 @@ fn of_files(arguments: &Simulate, cycle: CycleId, usage: Option<&Path>, out: &Ou
         out.say(&format!("nothing is due for {cycle}, so there is no bill"));
     }
     out.say(&format!(
-        "{} records counted, {} duplicate, {} of other cycles, {} refused",
+        "{} records counted, {} duplicate, {} in other cycles, {} rejected",
         simulated.rows.counted,
         simulated.rows.duplicates,
         simulated.rows.elsewhere,
@@ -183,7 +188,10 @@ fn warn_of_history(bodies: &[BillBody], out: &Out) {
     let names: BTreeSet<&str> = lasting.map(|key| &*key.of).collect();
     if !names.is_empty() {
         let names = Vec::from_iter(names).join(", ");
-        out.warn(&format!("earlier cycles are taken to have used nothing of {names}; name their bills with --billed"));
+        out.warn(&format!(
+            "the simulation assumes that earlier cycles used none of these balances: {names}; pass the earlier bills \
+             with --billed"
+        ));
     }
 }
 
@@ -200,7 +208,7 @@ fn choose(documents: &[SourceDocument], cycle: CycleId) -> Result<ChosenDocument
         Document::Catalogue(_) | Document::Contract(_) | Document::Plan(_) => None,
     });
     let (Some(hierarchy), None) = (hierarchies.next(), hierarchies.next()) else {
-        return Err(Error::invalid("simulate needs exactly one hierarchy among the files; name its file with -f"));
+        return Err(Error::invalid("simulate requires exactly one hierarchy in the files; pass its file with -f"));
     };
     let catalogue = documents.iter().filter_map(|placed| match &placed.document {
         Document::Catalogue(document) if document.name == hierarchy.catalogue && document.effective <= cycle => {
@@ -210,7 +218,7 @@ fn choose(documents: &[SourceDocument], cycle: CycleId) -> Result<ChosenDocument
     });
     let Some(catalogue) = catalogue.max_by_key(|document| document.effective) else {
         return Err(Error::invalid(format!(
-            "no catalogue '{}' that is effective in {cycle} is among the files; name its file with -f",
+            "the files contain no version of catalogue '{}' that is effective in {cycle}; pass its file with -f",
             hierarchy.catalogue
         )));
     };

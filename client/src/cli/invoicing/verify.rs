@@ -25,16 +25,16 @@ const CHANGES_SHOWN: usize = 20;
 /// Arguments of `bills export`.
 #[derive(Args, Clone, Debug)]
 pub struct ExportArguments {
-    /// The customer: the root account of its hierarchy
+    /// Customer ID, which is the ID of the customer's root account
     #[arg(long, value_name = "ACCOUNT")]
     pub customer: AccountId,
-    /// Only the bill of this payer; the counters are those of the whole hierarchy all the same
+    /// Export only this payer's bill. The file still contains the usage counters of the whole hierarchy
     #[arg(long, value_name = "ACCOUNT")]
     pub payer: Option<AccountId>,
-    /// Cycle, like 2024-09; its issued bills, or before that the estimate
+    /// Billing cycle to export, such as 2024-09. If the cycle has no issued bills, the estimate is exported
     #[arg(long)]
     pub cycle: CycleId,
-    /// The file to write
+    /// File to write the export to
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
 }
@@ -42,7 +42,7 @@ pub struct ExportArguments {
 /// Arguments of `bills verify`.
 #[derive(Args, Clone, Debug)]
 pub struct VerifyArguments {
-    /// A file of 'bills export'
+    /// File written by 'bills export'
     pub file: PathBuf,
 }
 
@@ -72,10 +72,13 @@ pub async fn export(arguments: &ExportArguments, client: &Client, out: &Out) -> 
     let bundle = fetch(client, &arguments.customer, arguments.payer.as_ref(), arguments.cycle, true).await?;
     if bundle.bills.is_empty() {
         let whose = arguments.payer.as_ref().unwrap_or(&arguments.customer);
-        return Err(Error::invalid(format!("{whose} has no bill of {}: no usage was counted", arguments.cycle)));
+        return Err(Error::invalid(format!(
+            "{whose} has no bill for {} because no usage was recorded",
+            arguments.cycle
+        )));
     }
     let name = arguments.out.display().to_string();
-    let failed = |error| Error::invalid(format!("{name} cannot be written: {error}"));
+    let failed = |error| Error::invalid(format!("cannot write {name}: {error}"));
     std::fs::write(&arguments.out, bundle.text() + "\n").map_err(failed)?;
     let (bills, counters) = (bundle.bills.len(), bundle.counters.len());
     if out.is_json() {
@@ -113,10 +116,10 @@ pub fn verify(arguments: &VerifyArguments, out: &Out) -> Result<Exit, Error> {
             out.line(&format!("  {change}"));
         }
         if verdict.changes.len() > CHANGES_SHOWN {
-            out.line(&format!("  and {} more; -o json tells all", verdict.changes.len() - CHANGES_SHOWN));
+            out.line(&format!("  and {} more; use -o json to list them all", verdict.changes.len() - CHANGES_SHOWN));
         }
     }
-    out.say(&format!("{} bills of {} computed from {counters} counters", bills.len(), bundle.cycle));
+    out.say(&format!("recomputed {} bills for {} from {counters} usage counters", bills.len(), bundle.cycle));
     Ok(exit)
 }
 
@@ -138,7 +141,8 @@ pub(super) async fn fetch(
         }
     }
     Err(Error::unavailable(format!(
-        "usage of {cycle} comes in faster than it is read; try again, or once {cycle} is closed"
+        "cannot read a consistent estimate because usage for {cycle} keeps arriving; try again, or wait until {cycle} \
+         is closed"
     )))
 }
 

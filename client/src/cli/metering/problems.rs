@@ -116,7 +116,7 @@ impl Problems {
             }
         }
         let more = causes.into_iter().filter(|(_, (_, more))| *more > 0);
-        texts.extend(more.map(|(reason, (_, more))| format!("{more} more lines: {reason}; -o json lists them")));
+        texts.extend(more.map(|(reason, (_, more))| format!("{more} more lines: {reason}; use -o json to list them")));
 
         let told: u64 = self.groups.values().map(|group| group.count).sum();
         if self.count > told {
@@ -160,7 +160,7 @@ mod tests {
         }
         let texts = problems.texts();
         assert_eq!(texts.len(), CAUSES_TOLD + 2);
-        assert_eq!(texts[CAUSES_TOLD], "9980 more lines: UNREADABLE; -o json lists them");
+        assert_eq!(texts[CAUSES_TOLD], "9980 more lines: UNREADABLE; use -o json to list them");
         assert_eq!(texts[CAUSES_TOLD + 1], "3 more lines were not accepted");
     }
 }

@@ -123,7 +123,7 @@ pub async fn push(arguments: &PushArguments, globals: &Globals, out: &Out) -> Re
     let input = opened.read()?;
     let reader = UsageReader::new(&input, arguments.format, arguments.mapping())?;
     if !reader.left_out().is_empty() {
-        out.say(&format!("columns without a field are left out: {}", reader.left_out().join(", ")));
+        out.say(&format!("ignoring columns that are not mapped to a field: {}", reader.left_out().join(", ")));
     }
     drop(reader);
 
@@ -201,14 +201,17 @@ async fn open(
     producer: &ProducerId,
     out: &Out,
 ) -> Result<u64, Error> {
-    let why = if arguments.by_line { "" } else { "no record has an id: " };
+    let why = if arguments.by_line { "" } else { "the records have no IDs, so " };
     if arguments.producer.is_some() {
-        out.say(&format!("{why}each record counts once for its line; the file of {producer} may only grow at its end"));
+        out.say(&format!(
+            "{why}duplicates are detected by line number; only append to the file of producer {producer}, and do not \
+             edit its existing lines"
+        ));
         return open_named(client, input, producer).await;
     }
     out.say(&format!(
-        "{why}each record counts once for its line in this very file; an edited file is a new one, and all of it would count \
-         again (for a file that only grows: --producer NAME)"
+        "{why}duplicates are detected by line number within this exact file; if you edit the file, all its records are \
+         counted again (for an append-only file, use --producer NAME)"
     ));
     Ok(client.open_producer(producer, None, None).await?.epoch)
 }
@@ -219,16 +222,16 @@ async fn open_named(client: &Client, input: &Input, name: &ProducerId) -> Result
     if let Some(before) = &opened.file {
         let mismatch = |why: String| {
             let detail = format!(
-                "{} is not the file that producer '{name}' pushed before: {why}; push the original with new lines at its \
-                 end (under another name all of its lines would count again)",
+                "{} is not the file that producer '{name}' pushed earlier: {why}; push the original file with new \
+                 lines appended (under another producer name, all its lines would be counted again)",
                 input.name
             );
             Error::from(Refusal::new(Reason::ProducerMismatch, detail))
         };
         match input.progress(Some(before.lines))? {
-            None => return Err(mismatch(format!("it has fewer than the {} lines pushed so far", before.lines))),
+            None => return Err(mismatch(format!("the file has fewer than the {} lines already pushed", before.lines))),
             Some((_, digest)) if digest[..] != before.digest[..] => {
-                return Err(mismatch(format!("its first {} lines have changed", before.lines)));
+                return Err(mismatch(format!("the first {} lines have changed", before.lines)));
             }
             Some(_) => {}
         }
@@ -335,7 +338,7 @@ fn report(
 
     // The last lines tell the user what the totals mean and what to do next.
     if *records > 0 && totals.duplicate == *records {
-        out.say(&format!("all {records} records are duplicate: they were counted before, nothing changed"));
+        out.say(&format!("all {records} records are duplicates that were already counted; nothing changed"));
     }
     if let Some(advice) = advice(sender, read, totals, broken.is_some(), is_forgotten) {
         out.say(advice);
@@ -352,25 +355,30 @@ fn report(
 /// What can be done with the file now so that each record counts once.
 fn advice(sender: &Sender, read: &Feed, totals: Totals, is_broken: bool, is_forgotten: bool) -> Option<&'static str> {
     if sender.known_by == KnownBy::Line && sender.epoch.is_none() {
-        return Some("nothing was sent; repair them and push the file again");
+        return Some("nothing was sent; fix the reported lines and push the file again");
     }
     if is_broken {
-        return Some("the push broke off; push the same unchanged file again: what was counted stays, and counts once");
+        return Some(
+            "the push was interrupted; push the same file again without editing it, and records that were already \
+             counted are skipped",
+        );
     }
     if sender.known_by == KnownBy::Line && totals.refused > 0 {
         return Some(
-            "if the cause is mended in the cluster (reckoner apply), push the same unchanged file again: what was counted \
-             stays, and counts once. If the file is wrong, leave it as it is, and put only the refused lines, corrected, into \
-             a file of their own (without the --producer of this one)",
+            "if you can fix the cause in the cluster (reckoner apply), push the same file again without editing it. \
+             Records that were already counted are skipped. If the file itself is wrong, do not edit it. Copy only the \
+             rejected lines to a new file, correct them, and push that file without this file's --producer",
         );
     }
     if is_forgotten {
         return Some(
-            "ID_TOO_OLD: the cluster cannot tell any more whether these records were counted. If they were not, put them into a \
-             file of their own and push it once with --by-line",
+            "ID_TOO_OLD: these records are too old for the cluster to check whether they were already counted. If they \
+             were not counted, copy them to a separate file and push it once with --by-line",
         );
     }
-    read.stopped.is_some().then_some("what came before the cut stands; push the file again when it is complete")
+    read.stopped
+        .is_some()
+        .then_some("the records before the truncated line were processed; push the file again when it is complete")
 }
 
 #[cfg(test)]

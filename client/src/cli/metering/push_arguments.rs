@@ -12,27 +12,27 @@ use crate::files::usage::Format;
 /// Arguments of `usage push`.
 #[derive(Args, Clone, Debug)]
 pub struct PushArguments {
-    /// The file; - is standard input, which is read to its end before anything is sent
+    /// Usage file, or - for standard input. Standard input is read to its end before any record is sent
     #[arg(short = 'f', long, value_name = "FILE")]
     pub file: PathBuf,
-    /// How it is written; by default as its name or its first letter says
+    /// File format. By default, it is detected from the file extension or the first character
     #[arg(long, value_enum)]
     pub format: Option<Format>,
-    /// Of a file with other names: a field of the record and its column, like quantity=Menge, or its member in JSON,
-    /// like quantity=usage.tokens; may be given several times. What has no field is then left out
+    /// Map a record field to a CSV column or JSON property with a different name, such as quantity=units or
+    /// quantity=usage.tokens. Can be repeated. With this option, columns that match no field are ignored
     #[arg(long = "column", value_name = "FIELD=NAME")]
     pub columns: Vec<ColumnName>,
-    /// A field that is the same for all records, like usage_type=tokens; may be given several times
+    /// Set a field to the same value in all records, such as usage_type=tokens. Can be repeated
     #[arg(long = "set", value_name = "FIELD=VALUE")]
     pub fixed: Vec<ColumnName>,
-    /// Numbers are written like 1234,5
+    /// Read numbers with a decimal comma, such as 1234,5
     #[arg(long)]
     pub decimal_comma: bool,
-    /// Who sends the records: an id names one record of a producer and a customer. Default: usage-push. By line: a name
-    /// for a file that only grows
+    /// Producer name to send the records under. Record IDs are deduplicated per producer and customer, and the default
+    /// producer is usage-push. When records are deduplicated by line number, the name identifies an append-only file
     #[arg(long, value_name = "NAME")]
     pub producer: Option<ProducerId>,
-    /// Know records by their lines although they have ids: an edited file is a new one, and all of it counts again
+    /// Deduplicate by line number instead of ID. If you edit the file, all its records are counted again
     #[arg(long)]
     pub by_line: bool,
 }

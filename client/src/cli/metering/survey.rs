@@ -105,8 +105,8 @@ pub async fn survey(client: &Client, input: &Input, arguments: &PushArguments) -
         _ => {
             let more = if without > named.len() as u64 { ", ..." } else { "" };
             return Err(Error::invalid(format!(
-                "{}: {without} of its {records} records have no id (line {}{more}); give each an id, or push all by line with \
-                 --by-line; nothing was sent",
+                "{}: {without} of {records} records have no ID (line {}{more}); give every record an ID, or \
+                 deduplicate by line number with --by-line; nothing was sent",
                 input.name,
                 named.join(", ")
             )));
@@ -220,16 +220,16 @@ impl Ids {
             let count = ids.count();
             if count > all {
                 return Err(Error::invalid(format!(
-                    "{name}: about {count} of its ids belong to shard {shard}, which remembers {all}; push it by line with \
-                     --by-line (an edited file is then a new one), or give the cluster more memory for ids \
-                     (ids_bytes_max); nothing was sent"
+                    "{name}: about {count} record IDs belong to shard {shard}, which can store only {all} IDs for \
+                     deduplication; push the file with --by-line (an edited file is then counted again in full), or \
+                     increase the cluster's memory for IDs (ids_bytes_max); nothing was sent"
                 )));
             }
             if count > left {
                 warning = Some(format!(
-                    "{name}: about {count} of its ids belong to shard {shard}, which has room for {left} more and for {all} in \
-                     all. Where they are new, the oldest usage of whoever has most is forgotten for them, and refused if it \
-                     comes after that (ID_TOO_OLD); --by-line needs no such memory"
+                    "{name}: about {count} record IDs belong to shard {shard}, which has room for only {left} more of \
+                     {all} IDs. New IDs will evict the oldest IDs of the largest producer, and usage that old will \
+                     then be rejected with ID_TOO_OLD; --by-line uses no memory for IDs"
                 ));
             }
         }

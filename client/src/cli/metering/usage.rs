@@ -20,23 +20,23 @@ const PAGE: u32 = 5_000;
 /// `usage ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum UsageCommand {
-    /// Push usage records (JSON lines, or CSV with a header); under one --producer each counts once, however often
-    /// and in how many files it comes
+    /// Send usage records from a JSON Lines file or a CSV file with a header. Each record is counted once per
+    /// --producer, even if it is sent again or appears in several files
     Push(PushArguments),
-    /// Read the counters of a hierarchy
+    /// Show a customer's usage counters for a billing cycle
     Get(GetArguments),
 }
 
 /// Arguments of `usage get`.
 #[derive(Args, Clone, Debug)]
 pub struct GetArguments {
-    /// The customer: the root account of its hierarchy
+    /// Customer ID, which is the ID of the customer's root account
     #[arg(long, value_name = "ACCOUNT")]
     pub customer: AccountId,
-    /// Cycle, like 2024-09; without it the oldest that still counts
+    /// Billing cycle, such as 2024-09. Defaults to the oldest cycle that is not closed
     #[arg(long)]
     pub cycle: Option<CycleId>,
-    /// Only this account
+    /// Show only this account's usage
     #[arg(long, value_name = "ACCOUNT")]
     pub account: Option<AccountId>,
 }

@@ -20,46 +20,49 @@ use crate::proto::{
 /// The verbs of `bank`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum BankCommand {
-    /// Put the planned direct debits, or the money that goes back, into a SEPA file
+    /// Create a SEPA file with the planned direct debits or cash refunds
     File(BankFileArguments),
-    /// Book bank statements; entries that were booked before are passed over
+    /// Import bank statements. Entries that were already imported are skipped
     Import {
-        /// Statements as camt.053, oldest first
+        /// Bank statements in camt.053 format, oldest first
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
-        /// They are of an account of ours that no statement or bank file has named so far
+        /// Confirm that the statements are for one of your bank accounts that no earlier statement or bank file has
+        /// used
         #[arg(long)]
         new_account: bool,
-        /// They are further statements, though ones with their day and balances have been imported
+        /// Confirm that these are additional statements, although statements with the same date and balances were
+        /// already imported
         #[arg(long)]
         further: bool,
     },
-    /// Say whose money an entry of a statement is
+    /// Match a bank statement entry to a payer, a payment or a bank file
     Place {
-        /// The id of the entry
+        /// ID of the bank statement entry
         entry: String,
-        /// The items that it settles first
+        /// Bills or other ledger items to apply the money to first
         #[arg(value_name = "ITEM")]
         items: Vec<String>,
-        /// The customer: the root account of its hierarchy
+        /// Match the entry to this customer, identified by the ID of its root account
         #[arg(long, value_name = "ACCOUNT", required_unless_present_any = ["other", "provider", "payment", "file", "undo"])]
         customer: Option<AccountId>,
-        /// The payer; by default the customer itself
+        /// ID of the payer account. Defaults to the customer's root account
         #[arg(long, value_name = "ACCOUNT")]
         payer: Option<AccountId>,
-        /// It is no payer's, such as rent or interest
+        /// Mark the entry as unrelated to any payer, such as rent or interest
         #[arg(long, conflicts_with_all = ["customer", "payer", "items"])]
         other: bool,
-        /// It is what the payment provider pays out
+        /// Mark the entry as a payout from the payment provider
         #[arg(long, conflicts_with_all = ["customer", "payer", "items", "other"])]
         provider: bool,
-        /// It is this payment or its return; give it again for each part of a sum
+        /// Match the entry to this payment or its return. If the entry is the total of several payments, repeat the
+        /// option for each
         #[arg(long, value_name = "ID", conflicts_with_all = ["customer", "payer", "items", "other", "provider"])]
         payment: Vec<String>,
-        /// It is the sum of one day of this bank file
+        /// Match the entry to the total of one day's payments in this bank file
         #[arg(long, value_name = "NAME")]
         file: Option<String>,
-        /// Its placement was a mistake: take back what it has booked, and leave it unplaced
+        /// Undo an incorrect match. Its postings are reversed and the entry becomes unmatched
         #[arg(long)]
         undo: bool,
     },
@@ -68,24 +71,24 @@ pub enum BankCommand {
 /// Arguments of `bank file`.
 #[derive(Args, Clone, Debug)]
 pub struct BankFileArguments {
-    /// Such as 2026-10-16; the same name gives the same file
+    /// Name of the bank file, such as 2026-10-16. Using the same name again returns the same file
     name: String,
-    /// Where to write it
+    /// Path to write the SEPA file to
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
-    /// Money that goes back, in place of direct debits
+    /// Create a file of cash refunds instead of direct debits
     #[arg(long)]
     paybacks: bool,
-    /// Our name at the bank; without it, name and account are those of the file before
+    /// Your name as the account holder. If omitted, the name and account details are copied from the previous bank file
     #[arg(long, value_name = "NAME", requires = "iban")]
     creditor: Option<String>,
-    /// Our account
+    /// IBAN of your bank account
     #[arg(long, requires = "creditor")]
     iban: Option<String>,
-    /// Our bank
+    /// BIC of your bank
     #[arg(long, requires = "creditor")]
     bic: Option<String>,
-    /// Our creditor identifier, for direct debits
+    /// Your SEPA creditor identifier, used for direct debits
     #[arg(long, value_name = "ID", requires = "creditor")]
     creditor_id: Option<String>,
 }
@@ -121,7 +124,7 @@ pub fn read_xml(file: &Path) -> Result<String, Error> {
 
 async fn file(client: &Client, arguments: BankFileArguments, out: &Out) -> Result<(), Error> {
     let BankFileArguments { name, out: path, paybacks, creditor, iban, bic, creditor_id } = arguments;
-    let failed = |error: io::Error| format!("{} cannot be written: {error}", path.display());
+    let failed = |error: io::Error| format!("cannot write {}: {error}", path.display());
 
     // The call sets payments under way, so a path that cannot be written is found before it.
     let target = Destination::prepare(&path).map_err(|error| Error::invalid(failed(error)))?;
@@ -130,7 +133,10 @@ async fn file(client: &Client, arguments: BankFileArguments, out: &Out) -> Resul
     let file = client.put_bank_file(PutBankFileRequest { name, kind, creditor, iban, bic, creditor_id }).await?;
 
     if file.payments > 0 {
-        let remedy = format!("bank file {} is made; ask for the same name with another --out", file.name);
+        let remedy = format!(
+            "bank file {} was created in the cluster; run the command again with the same name and a different --out",
+            file.name
+        );
         target.write(&path, &file.xml).map_err(|error| Error::invalid(format!("{}; {remedy}", failed(error))))?;
     }
     show_file(&file, &path, out);
@@ -149,9 +155,9 @@ impl Destination {
         let folder = path.parent().filter(|own| !own.as_os_str().is_empty()).unwrap_or(Path::new("."));
         match std::fs::read(path) {
             Ok(bytes) if bytes.starts_with(b"<") => Ok(Destination::Occupied(bytes)),
-            Ok(_) => Err(io::Error::other("it exists and is no bank file")),
+            Ok(_) => Err(io::Error::other("the file already exists and is not a bank file")),
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            Err(_) if path.to_string_lossy().ends_with('/') => Err(io::Error::other("it names a folder")),
+            Err(_) if path.to_string_lossy().ends_with('/') => Err(io::Error::other("the path is a directory")),
             Err(_) => NamedTempFile::new_in(folder).map(Destination::Free),
         }
     }
@@ -159,7 +165,7 @@ impl Destination {
     fn write(self, path: &Path, xml: &str) -> io::Result<()> {
         match self {
             Destination::Occupied(bytes) if bytes == xml.as_bytes() => Ok(()),
-            Destination::Occupied(_) => Err(io::Error::other("it exists with other content")),
+            Destination::Occupied(_) => Err(io::Error::other("the file already exists with different content")),
             Destination::Free(mut scratch) => {
                 scratch.write_all(xml.as_bytes())?;
                 scratch.as_file().sync_all()?;
@@ -178,17 +184,19 @@ fn show_file(file: &BankFile, path: &Path, out: &Out) {
         }));
     }
     if *payments == 0 {
-        return out.say(&format!("no {kind} wait for the bank; nothing was written"));
+        return out.say(&format!("no {kind} are waiting to be sent to the bank; no file was written"));
     }
 
     out.line(&format!("{}: {}, {sum} EUR", path.display(), count(*payments as usize, "payment")));
     if *again {
-        out.warn(&format!("{name} was made before; the bank may have it, and must not get it twice"));
+        out.warn(&format!(
+            "bank file {name} was created earlier and may already have been submitted; do not submit it twice"
+        ));
     } else {
-        out.next("hand it to the bank; later 'reckoner bank import' books its statement");
+        out.next("submit the file to your bank; when the statement arrives, import it with 'reckoner bank import'");
     }
     if *more {
-        out.say("the file is full and more payments wait; make another under a new name");
+        out.say("the file is full and more payments are waiting; create another file with a new name");
     }
 }
 

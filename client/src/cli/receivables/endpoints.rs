@@ -13,38 +13,39 @@ use crate::proto::{
 /// The verbs of `endpoints`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum EndpointsCommand {
-    /// Send events to an address from now on, and print the secret that signs them
+    /// Create or update a webhook endpoint and print its signing secret. A new endpoint receives events from now on
     Put {
-        /// A name for the endpoint; the same name again changes it
+        /// Name of the endpoint. Using an existing name updates that endpoint
         name: String,
-        /// An https address
+        /// HTTPS URL that receives the webhooks
         #[arg(long)]
         url: String,
-        /// Only these types; 'payment.*' is a pattern
+        /// Include only events of these types. A trailing * matches any text, as in 'payment.*'
         #[arg(long = "type", value_name = "TYPE", num_args = 1.., value_delimiter = ',')]
         types: Vec<String>,
-        /// Only the events of this customer
+        /// Send only this customer's events
         #[arg(long, value_name = "ACCOUNT")]
         customer: Option<AccountId>,
-        /// A higher round makes a new secret; both sign for 24 hours
+        /// Version of the signing secret. Set a higher number to rotate the secret. Webhooks are then signed with both
+        /// secrets for 24 hours
         #[arg(long, value_name = "N")]
         round: Option<u32>,
-        /// Send nothing for now, and keep its place in the feed
+        /// Pause delivery. The endpoint keeps its position in the event feed
         #[arg(long)]
         off: bool,
     },
-    /// List all endpoints, without their secrets
+    /// List webhook endpoints, without their signing secrets
     List,
-    /// Remove an endpoint
+    /// Delete a webhook endpoint
     Remove {
-        /// The name of the endpoint
+        /// Name of the webhook endpoint
         name: String,
     },
-    /// Send the events of one slot again, from one of them on
+    /// Resend an event, and all later events in the same slot, to a webhook endpoint
     Replay {
-        /// The name of the endpoint
+        /// Name of the webhook endpoint
         name: String,
-        /// The first event, such as evt_17_1_5
+        /// ID of the first event to resend, such as evt_17_1_5
         #[arg(long, value_name = "EVENT_ID")]
         from: String,
     },
@@ -64,10 +65,15 @@ pub async fn run(command: EndpointsCommand, globals: &Globals, out: &Out) -> Res
             if out.is_json() {
                 out.json(&endpoint);
             }
-            out.say(&format!("endpoint {} is {}, in round {}", endpoint.name, endpoint.state, endpoint.round));
+            out.say(&format!(
+                "endpoint {} is {} and uses signing secret version {}",
+                endpoint.name, endpoint.state, endpoint.round
+            ));
             if !off {
                 out.line(&endpoint.secret);
-                out.next("give the secret to the receiver, for a library of Standard Webhooks");
+                out.next(
+                    "configure the receiver to verify webhooks with this secret, using a Standard Webhooks library",
+                );
             }
         }
         EndpointsCommand::List => show(client.list_endpoints(ListEndpointsRequest {}).await?, out),
@@ -77,7 +83,7 @@ pub async fn run(command: EndpointsCommand, globals: &Globals, out: &Out) -> Res
             if out.is_json() {
                 out.json(&endpoint);
             }
-            out.line(&format!("{} gets the events of that slot again from {from} on", endpoint.name));
+            out.line(&format!("{} will receive {from} and all later events in the same slot again", endpoint.name));
         }
     }
     Ok(Exit::Ok)
@@ -90,7 +96,7 @@ fn show(reply: EndpointsReply, out: &Out) {
     let header = ["endpoint", "state", "round", "customer", "types", "url"];
     match (out.is_json(), reply.endpoints.is_empty()) {
         (true, _) => out.json(&reply),
-        (false, true) => out.say("no endpoints"),
+        (false, true) => out.say("no webhook endpoints"),
         (false, false) => out.folded_table(&header, &[2], reply.endpoints.into_iter().map(row).collect()),
     }
 }

@@ -14,21 +14,21 @@ use crate::proto::{Event, ListEventsRequest};
 /// The verbs of `events`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum EventsCommand {
-    /// List what happened, oldest first
+    /// List events, oldest first
     List {
-        /// Only of this customer
+        /// Show results for this customer only
         #[arg(long, value_name = "ACCOUNT")]
         customer: Option<AccountId>,
-        /// Only the customer's events with a higher number, the last part of an id
+        /// Show only the customer's events after this event number, which is the last part of an event ID
         #[arg(long, value_name = "N", requires = "customer")]
         after: Option<u64>,
-        /// Only these types; 'payment.*' is a pattern
+        /// Include only events of these types. A trailing * matches any text, as in 'payment.*'
         #[arg(long = "type", value_name = "TYPE", num_args = 1.., value_delimiter = ',')]
         types: Vec<String>,
-        /// Only from this day on, in UTC
+        /// First day to include, in UTC
         #[arg(long, value_name = "DAY")]
         from: Option<String>,
-        /// Only before this day
+        /// Day on which the range ends, exclusive, in UTC
         #[arg(long, value_name = "DAY")]
         until: Option<String>,
     },

@@ -11,11 +11,11 @@ use crate::proto::PutInstrumentRequest;
 /// The verbs of `instruments`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum InstrumentsCommand {
-    /// Add a way to pay; they are tried in the order in which they were added
+    /// Add a payment method to a payer. Payment methods are tried in the order in which they were added
     Add(InstrumentArguments),
-    /// Remove a way to pay; payments that have left with it go on
+    /// Remove a payment method. Payments that were already submitted with it are not cancelled
     Remove {
-        /// The name of the instrument
+        /// Name of the payment method to remove
         name: String,
         #[command(flatten)]
         whose: PayerArguments,
@@ -26,26 +26,26 @@ pub enum InstrumentsCommand {
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("kind").required(true).args(["card", "debit", "transfer"]))]
 pub struct InstrumentArguments {
-    /// A name for the instrument
+    /// Name for the new payment method
     name: String,
     #[command(flatten)]
     whose: PayerArguments,
-    /// A card, by the provider's token and never by its number
+    /// Add a card, identified by the payment provider's token. Never pass a card number
     #[arg(long, value_name = "TOKEN")]
     card: Option<String>,
-    /// SEPA direct debit from this account
+    /// Collect by SEPA direct debit from the account with this IBAN
     #[arg(long, value_name = "IBAN", requires_all = ["holder", "mandate", "signed"])]
     debit: Option<String>,
-    /// The payer sends money by itself; what goes back goes to this account
+    /// Let the payer pay by bank transfer. Cash refunds go to the account with this IBAN
     #[arg(long, value_name = "IBAN", requires = "holder")]
     transfer: Option<String>,
-    /// Whose account it is
+    /// Name of the bank account holder
     #[arg(long, value_name = "NAME", conflicts_with = "card")]
     holder: Option<String>,
-    /// The id of the debit's mandate
+    /// ID of the direct debit mandate
     #[arg(long, value_name = "ID", conflicts_with_all = ["card", "transfer"])]
     mandate: Option<String>,
-    /// The day on which the mandate was signed
+    /// Date on which the mandate was signed, such as 2026-10-17
     #[arg(long, value_name = "DAY", conflicts_with_all = ["card", "transfer"])]
     signed: Option<String>,
 }

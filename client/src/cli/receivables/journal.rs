@@ -18,21 +18,21 @@ use crate::task::Offload;
 /// The verbs of `journal`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum JournalCommand {
-    /// Write the bills and payments of some days as transactions
+    /// Export the bills and payments in a date range as double-entry transactions
     Export {
-        /// The first day, in UTC
+        /// First day to include, in UTC
         #[arg(long, value_name = "DAY")]
         from: Date,
-        /// The first day that is left out
+        /// Day on which the range ends, exclusive, in UTC
         #[arg(long, value_name = "DAY")]
         until: Date,
-        /// The program that reads it
+        /// Output format of the journal
         #[arg(long = "as", value_enum)]
         dialect: Dialect,
-        /// What one transaction stands for
+        /// Level of detail of the transactions
         #[arg(long, value_enum, default_value_t = JournalDetail::Payer)]
         by: JournalDetail,
-        /// Where to write it; by default standard output
+        /// File to write the journal to. Defaults to standard output
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },
@@ -50,14 +50,14 @@ pub async fn run(command: JournalCommand, globals: &Globals, out: &Out) -> Resul
         out.warn(&format!("{today} has not ended in UTC, so the journal is not final"));
     }
 
-    let failed = |name: &str, error: io::Error| Error::invalid(format!("{name} cannot be written: {error}"));
+    let failed = |name: &str, error: io::Error| Error::invalid(format!("cannot write {name}: {error}"));
     match path {
         Some(path) => {
             let name = path.display().to_string();
             std::fs::write(&path, &text).map_err(|error| failed(&name, error))?;
             match out.is_json() {
                 true => out.json(&json!({ "from": from, "until": until, "out": name })),
-                false => out.say(&format!("{name} has the journal from {from} until {until}")),
+                false => out.say(&format!("wrote {name} with the journal from {from} up to but not including {until}")),
             }
         }
         None if out.is_json() => out.json(&json!({ "from": from, "until": until, "journal": text })),

@@ -25,56 +25,57 @@ const END_STATES: [&str; 5] = ["paid", "dropped", "received", "refused", "return
 /// The verbs of `payers`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum PayersCommand {
-    /// Show what is open, what was paid and what comes next
+    /// Show the balances, open items, payments and dunning level of a customer's payers
     Show {
-        /// The customer: the root account of its hierarchy
+        /// Customer ID, which is the ID of the customer's root account
         #[arg(long, value_name = "ACCOUNT")]
         customer: AccountId,
-        /// Only this payer
+        /// Show only this payer
         #[arg(long, value_name = "ACCOUNT")]
         payer: Option<AccountId>,
-        /// Also settled items and all payments
+        /// Include settled items and all payments
         #[arg(long)]
         all: bool,
     },
-    /// Give a payer other terms, or take a step that its terms leave to a person
+    /// Change a payer's collection policy, or advance the payer to a dunning level that requires manual action
     Set {
         #[command(flatten)]
         whose: PayerArguments,
-        /// The name of terms in its catalogue
+        /// Name of a collection policy in the payer's catalogue
         #[arg(long, value_name = "NAME", required_unless_present = "step")]
         terms: Option<String>,
-        /// The next step of collection
+        /// Dunning level to advance to. It must be the payer's next level
         #[arg(long, value_name = "NAME")]
         step: Option<String>,
     },
-    /// Stop collection and steps for a while
+    /// Place a hold that pauses collection and dunning for a payer
     Hold {
-        /// A name for the hold
+        /// Name for the hold, which you use to release it
         name: String,
         #[command(flatten)]
         whose: PayerArguments,
-        /// Why
+        /// Reason for the hold
         #[arg(long, value_name = "TEXT")]
         reason: String,
-        /// The first day on which it no longer holds, at most 90 days ahead
+        /// Date on which collection resumes, at most 90 days ahead
         #[arg(long, value_name = "DAY")]
         until: String,
     },
-    /// End a hold before its day
+    /// Release a collection hold before its end date
     Release {
-        /// The name of the hold
+        /// Name of the hold to release
         name: String,
         #[command(flatten)]
         whose: PayerArguments,
     },
-    /// Write off what is open of some items
+    /// Write off the unpaid amount of bills or other ledger items
     WriteOff(ItemArguments),
-    /// Decide that contested items are owed, so that they are collected again
+    /// Confirm that disputed items are owed, so that collection resumes
     Uphold(ItemArguments),
-    /// Take over open items, free money and instruments from another system
+    /// Migrate open items, unapplied cash and payment methods from another system
     Import {
-        /// CSV with customer, payer, name, and amount, currency, due or kind, token, iban, holder, mandate, signed
+        /// CSV file with the columns customer, payer and name. Add amount, currency and due for an opening balance, or
+        /// kind, token, iban, holder, mandate and signed for a payment method
         #[arg(short, long, value_name = "FILE")]
         file: PathBuf,
     },
@@ -83,10 +84,10 @@ pub enum PayersCommand {
 /// Whose books a verb changes.
 #[derive(Args, Clone, Debug)]
 pub struct PayerArguments {
-    /// The customer: the root account of its hierarchy
+    /// Customer ID, which is the ID of the customer's root account
     #[arg(long, value_name = "ACCOUNT")]
     pub customer: AccountId,
-    /// The payer; by default the customer itself
+    /// ID of the payer account. Defaults to the customer's root account
     #[arg(long, value_name = "ACCOUNT")]
     pub payer: Option<AccountId>,
 }
@@ -94,7 +95,7 @@ pub struct PayerArguments {
 /// Some items of a payer.
 #[derive(Args, Clone, Debug)]
 pub struct ItemArguments {
-    /// The items, such as acme-0007
+    /// Names of the ledger items, such as the bill number acme-0007
     #[arg(required = true, value_name = "ITEM")]
     items: Vec<String>,
     #[command(flatten)]
@@ -132,7 +133,7 @@ pub async fn run(command: PayersCommand, globals: &Globals, out: &Out) -> Result
             let reply = client.list_payers(request).await?;
             match (out.is_json(), reply.payers.is_empty()) {
                 (true, _) => out.json(&reply),
-                (false, true) => out.say(&format!("nothing is booked for {customer}")),
+                (false, true) => out.say(&format!("{customer} has no receivables ledger entries")),
                 (false, false) => show_books(reply.payers, all, out),
             }
             return Ok(Exit::Ok);
@@ -217,7 +218,7 @@ fn show_books(payers: Vec<Payer>, all: bool, out: &Out) {
 
 fn heading(Payer { payer, terms, step, next_step, next_step_on, .. }: &Payer) -> String {
     match (terms.is_empty(), next_step.is_empty()) {
-        (true, _) => format!("{payer}: it has no terms, so nothing is collected by itself"),
+        (true, _) => format!("{payer}: no collection policy (terms), so nothing is collected automatically"),
         (false, true) => format!("{payer}: terms {terms}, step {step}"),
         (false, false) => format!("{payer}: terms {terms}, step {step}, then {next_step} on {next_step_on}"),
     }

@@ -81,7 +81,7 @@ pub async fn run(file: &Path, client: &Client, out: &Out) -> Result<Exit, Error>
     report.refused.sort_by_key(|row| row.line);
     show(&report, &input.name, out);
     if sent.is_err() || !report.refused.is_empty() {
-        out.next("mend what is named and give the same command again; it books nothing twice");
+        out.next("fix the reported problems and run the command again; nothing is recorded twice");
     }
     sent.map(|()| if report.refused.is_empty() { Exit::Ok } else { Exit::Failed })
 }
@@ -108,7 +108,9 @@ async fn send(client: &Client, row: Row) -> Result<bool, Error> {
     let is_instrument = [&kind, &token, &iban, &mandate].iter().any(|cell| !cell.is_empty());
     let is_opening = !amount.is_empty() || !due.is_empty();
     if !is_instrument && !is_opening {
-        return Err(Error::invalid("the row has neither the amount of an item nor the kind of an instrument"));
+        return Err(Error::invalid(
+            "the row has neither an amount for an opening balance nor a kind for a payment method",
+        ));
     }
 
     let mut changed = false;
@@ -132,5 +134,5 @@ fn show(report: &ImportReport, file: &str, out: &Out) {
     for RefusedRow { line, reason, detail, .. } in refused {
         out.warn(&format!("{file}:{line}: {reason}: {detail}"));
     }
-    out.line(&format!("{} taken over, {same} the same, {} refused", count(*changed, "row"), refused.len()));
+    out.line(&format!("{} imported, {same} the same, {} refused", count(*changed, "row"), refused.len()));
 }

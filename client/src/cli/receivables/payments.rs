@@ -23,91 +23,92 @@ const STATES: [&str; 10] =
 pub enum PaymentsCommand {
     /// List the payments of all customers
     List {
-        /// Only those in this state
+        /// List only payments in this state
         #[arg(long, value_parser = STATES)]
         state: Option<String>,
-        /// Only those of this bank file
+        /// List only payments in this bank file
         #[arg(long, value_name = "NAME")]
         file: Option<String>,
     },
-    /// Collect open items now, whether they are due or not
+    /// Collect a payer's open items immediately, even if they are not yet due
     Pay {
-        /// The items; by default all that are open, not contested and not under way
+        /// Bills or other ledger items to collect. Defaults to all open items that are not disputed and have no pending
+        /// payment
         #[arg(value_name = "ITEM")]
         items: Vec<String>,
         #[command(flatten)]
         whose: PayerArguments,
-        /// Names this request, so that it is done once
+        /// Idempotency key. Requests with the same reference are processed only once
         #[arg(long, value_name = "KEY")]
         reference: String,
     },
-    /// Book money that has come by itself, such as cash or a cheque
+    /// Record a payment that was received outside Reckoner, such as cash or a cheque
     Receive {
-        /// The items that it settles first
+        /// Bills or other ledger items to apply the money to first
         #[arg(value_name = "ITEM")]
         items: Vec<String>,
         #[command(flatten)]
         whose: PayerArguments,
-        /// How much has come
+        /// Amount received
         #[arg(long)]
         amount: String,
-        /// Names this money, so that it is booked once
+        /// Idempotency key. A payment with the same reference is recorded only once
         #[arg(long, value_name = "KEY")]
         reference: String,
-        /// By default that of the payer's books
+        /// Currency of the amount. Defaults to the currency of the payer's receivables ledger
         #[arg(long, value_name = "CODE")]
         currency: Option<String>,
-        /// It is a part of an entry of a bank statement, and not cash
+        /// Record the payment as part of a bank statement entry instead of as cash
         #[arg(long)]
         bank: bool,
     },
-    /// Pay free money back the way it came
+    /// Refund unapplied cash to the original payment method
     PayBack {
         #[command(flatten)]
         whose: PayerArguments,
-        /// Names this request, so that it is done once
+        /// Idempotency key. Requests with the same reference are processed only once
         #[arg(long, value_name = "KEY")]
         reference: String,
-        /// By default all that is free and can go back
+        /// Amount to refund. Defaults to all unapplied cash that can be refunded
         #[arg(long)]
         amount: Option<String>,
-        /// By default that of the payer's books
+        /// Currency of the amount. Defaults to the currency of the payer's receivables ledger
         #[arg(long, value_name = "CODE")]
         currency: Option<String>,
-        /// It was paid outside, and is only booked
+        /// Record a refund that was already paid outside Reckoner. No money is sent
         #[arg(long)]
         by_hand: bool,
-        /// The same, from our bank account; place its entry of the statement with 'bank place --payment'
+        /// Record a refund already sent by bank transfer; match it with 'bank place --payment'
         #[arg(long)]
         bank: bool,
     },
-    /// Say what became of a payment, where no provider or bank tells it
+    /// Record a payment's outcome manually, when neither the payment provider nor the bank reports it
     Report {
-        /// The id of the payment
+        /// ID of the payment
         #[arg(value_name = "ID")]
         payment: String,
         #[command(flatten)]
         whose: PayerArguments,
-        /// What became of it; lost means that it never happened, not_returned takes a return back, and disputed
-        /// corrects the fee of its disputes
+        /// Outcome of the payment. 'refused' means declined, 'lost' means that the payment never took place,
+        /// 'not_returned' reverses a return, and 'disputed' corrects the payment's dispute fees
         #[arg(long, value_parser = ["received", "refused", "returned", "lost", "not_returned", "disputed"])]
         outcome: String,
-        /// The bank's code of a refusal or a return, such as AM04
+        /// The bank's reason code for a decline or return, such as AM04
         #[arg(long)]
         code: Option<String>,
-        /// What the provider charged for it
+        /// Fee that the payment provider charged you for the payment
         #[arg(long, value_name = "AMOUNT")]
         fee: Option<String>,
     },
-    /// After a restore, take in what was paid since; exit 2 where there are problems
+    /// Recover the payments made since the backup, after a restore. Exits with 2 if some cannot be recovered
     Reconcile {
-        /// All SEPA files that were made since the backup
+        /// All SEPA files that were created since the backup
         #[arg(long, value_name = "FILE", num_args = 1..)]
         bank_file: Vec<PathBuf>,
-        /// Afterwards let money move and webhooks go out again
+        /// Resume payments and webhooks after the reconciliation
         #[arg(long)]
         resume: bool,
-        /// Resume although some payments could not be taken in
+        /// Resume even if some payments could not be recovered
         #[arg(long, requires = "resume")]
         despite: bool,
     },
@@ -164,13 +165,15 @@ async fn reconcile(client: &Client, request: ReconcileRequest, out: &Out) -> Res
     if out.is_json() {
         out.json(&reply);
     }
-    reply.problems.iter().for_each(|problem| out.paragraph(&["not taken in"], problem));
-    let state = if reply.held { "still wait" } else { "go out" };
-    out.line(&format!("{} read, {} taken in; money and webhooks {state}", reply.read, reply.taken_in));
+    reply.problems.iter().for_each(|problem| out.paragraph(&["not recovered"], problem));
+    let state = if reply.held { "are still paused" } else { "are running" };
+    out.line(&format!("{} read, {} recovered; payments and webhooks {state}", reply.read, reply.taken_in));
 
     match (reply.held, reply.problems.is_empty()) {
-        (true, true) => out.next("the same with --resume, once it names all bank files since the backup"),
-        (true, false) => out.next("mend what is named, or give the same with --resume --despite"),
+        (true, true) => {
+            out.next("run the same command with --resume, once it includes all bank files created since the backup")
+        }
+        (true, false) => out.next("fix the reported problems, or run the same command with --resume --despite"),
         (false, _) => {}
     }
     Ok(if reply.problems.is_empty() { Exit::Ok } else { Exit::Differences })

@@ -13,28 +13,28 @@ use crate::proto::{ListEventsRequest, ListWatchesRequest, PutWatchRequest, Usage
 /// The verbs of `signals`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum SignalsCommand {
-    /// List what the watches have seen, oldest first
+    /// List the alerts that were raised, oldest first
     List {
-        /// Only of this customer
+        /// Show results for this customer only
         #[arg(long, value_name = "ACCOUNT")]
         customer: Option<AccountId>,
-        /// Only from this day on, in UTC
+        /// First day to include, in UTC
         #[arg(long, value_name = "DAY")]
         from: Option<String>,
     },
-    /// Watch a customer's usage; the same name again replaces the watch
+    /// Create or replace an alert rule on a customer's usage
     Watch(WatchArguments),
-    /// End a watch
+    /// Delete an alert rule
     Unwatch {
-        /// The name of the watch
+        /// Name of the alert rule to delete
         name: String,
-        /// The customer: the root account of its hierarchy
+        /// Customer ID, which is the ID of the customer's root account
         #[arg(long, value_name = "ACCOUNT")]
         customer: AccountId,
     },
-    /// List what is watched of a customer
+    /// List a customer's alert rules
     Watches {
-        /// The customer: the root account of its hierarchy
+        /// Customer ID, which is the ID of the customer's root account
         #[arg(long, value_name = "ACCOUNT")]
         customer: AccountId,
     },
@@ -44,24 +44,24 @@ pub enum SignalsCommand {
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("kind").required(true).args(["limit", "budget", "burst"]))]
 pub struct WatchArguments {
-    /// A name for the watch
+    /// Name of the alert rule. Using an existing name replaces that rule
     name: String,
-    /// The customer: the root account of its hierarchy
+    /// Customer ID, which is the ID of the customer's root account
     #[arg(long, value_name = "ACCOUNT")]
     customer: AccountId,
-    /// Tell when a meter's sum in a cycle reaches this
+    /// Raise an alert when a meter's total for the billing cycle reaches this quantity
     #[arg(long, value_name = "QUANTITY", requires = "meter")]
     limit: Option<String>,
-    /// The meter of the limit
+    /// Meter that --limit applies to
     #[arg(long, conflicts_with_all = ["budget", "burst"])]
     meter: Option<String>,
-    /// Tell when a cycle's estimate reaches 50, 80 and 100 percent of this
+    /// Raise an alert when the billing cycle's estimate reaches 50, 80 and 100 percent of this amount
     #[arg(long, value_name = "AMOUNT")]
     budget: Option<String>,
-    /// Tell of an hour that costs far more than usual
+    /// Raise an alert when one hour of usage costs far more than usual
     #[arg(long)]
     burst: bool,
-    /// The least rise that is told as a burst; by default 10
+    /// Smallest cost increase that raises a --burst alert. Defaults to 10
     #[arg(long, value_name = "AMOUNT", conflicts_with_all = ["limit", "budget"])]
     floor: Option<String>,
 }
@@ -73,7 +73,7 @@ pub async fn run(command: SignalsCommand, globals: &Globals, out: &Out) -> Resul
         SignalsCommand::List { customer, from } => {
             let [customer, from] = [customer.map(|id| id.to_string()), from].map(Option::unwrap_or_default);
             let request = ListEventsRequest { customer, from, types: vec!["signal.*".into()], ..Default::default() };
-            return events::list(&client, request, "no signals", out).await;
+            return events::list(&client, request, "no alerts", out).await;
         }
         SignalsCommand::Watch(arguments) => client.put_watch(request(arguments)).await?,
         SignalsCommand::Unwatch { name, customer } => {
@@ -91,7 +91,7 @@ pub async fn run(command: SignalsCommand, globals: &Globals, out: &Out) -> Resul
     let header = ["watch", "kind", "meter", "amount", "told"];
     match (out.is_json(), reply.watches.is_empty()) {
         (true, _) => out.json(&reply),
-        (false, true) => out.say("nothing is watched"),
+        (false, true) => out.say("no alert rules"),
         (false, false) => out.folded_table(&header, &[3], reply.watches.into_iter().map(row).collect()),
     }
     Ok(Exit::Ok)

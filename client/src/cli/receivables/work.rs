@@ -11,7 +11,7 @@ use crate::proto::Task;
 /// The verbs of `work`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum WorkCommand {
-    /// List what needs a person, and what to do about it
+    /// List the exceptions that need manual action, and how to resolve each one
     List,
 }
 
@@ -22,7 +22,7 @@ pub async fn run(WorkCommand::List: WorkCommand, globals: &Globals, out: &Out) -
         out.json(&json!({ "tasks": tasks }));
     }
     if tasks.is_empty() {
-        out.line("nobody is needed");
+        out.line("no exceptions need manual action");
     }
     for Task { kind, customer, payer, subject, detail } in &tasks {
         out.paragraph(&[kind, customer, if payer == customer { "" } else { payer }, subject], detail);

@@ -100,7 +100,8 @@ pub fn read_offers(files: &[PathBuf], pick: &Pick) -> Result<List, Error> {
         let name = path.display().to_string();
         if !offer.format.starts_with("v1.") {
             return Err(Error::invalid(format!(
-                "{name}: its format is '{}', offer files of format v1 are read; fetch the list in that format",
+                "{name}: the file has format '{}', but only v1 offer files are supported; download the price list in \
+                 that format",
                 offer.format
             )));
         }
@@ -148,7 +149,9 @@ impl<'a> Reader<'a> {
     fn run(mut self) {
         for (kind, products) in &self.offer.terms.left_out {
             let spot = Spot::new(self.file, format!("terms.{kind}"));
-            let message = format!("{kind} terms of {products} products: a catalogue holds on-demand prices");
+            let message = format!(
+                "{kind} terms of {products} products were skipped because a catalogue contains only on-demand prices"
+            );
             self.list.notes.push(Note::new(Treatment::LeftOut, &spot, message));
         }
         let mut terms: BTreeMap<&str, &'a Pairs<Term>> = BTreeMap::new();
@@ -157,14 +160,18 @@ impl<'a> Reader<'a> {
             if terms.insert(sku, own).is_some() {
                 self.list
                     .notes
-                    .push(Note::refused(&spot, format!("terms of {sku} stand there twice; the last are taken")));
+                    .push(Note::refused(&spot, format!("the terms of {sku} appear twice; the last entry is used")));
             }
         }
         let mut seen = BTreeSet::new();
         for (key, product) in &self.offer.products.0 {
             let spot = Spot::new(self.file, format!("products.{key}"));
             if !seen.insert(key.as_str()) || product.sku != *key {
-                let why = if product.sku == *key { "it stands there twice" } else { "its sku is another" };
+                let why = if product.sku == *key {
+                    "the entry appears twice"
+                } else {
+                    "the sku field does not match the key"
+                };
                 self.list.notes.push(Note::refused(&spot, format!("product {key}: {why} ('{}')", product.sku)));
                 terms.remove(key.as_str());
                 continue;
@@ -180,7 +187,7 @@ impl<'a> Reader<'a> {
         }
         for sku in terms.keys().filter(|sku| !seen.contains(**sku)) {
             let spot = Spot::new(self.file, format!("terms.OnDemand.{sku}"));
-            self.list.notes.push(Note::refused(&spot, format!("a price for {sku}, which is no product of the file")));
+            self.list.notes.push(Note::refused(&spot, format!("the file has a price for {sku} but no such product")));
         }
     }
 
@@ -189,7 +196,7 @@ impl<'a> Reader<'a> {
         let Some(usage_type) = named("usagetype") else {
             self.list
                 .notes
-                .push(Note::refused(spot, format!("product {sku} has no usagetype: no usage could be its own")));
+                .push(Note::refused(spot, format!("product {sku} has no usagetype, so no usage can match it")));
             return;
         };
         let (key, term) = match self.term_in_force(sku, terms) {
@@ -236,16 +243,17 @@ impl<'a> Reader<'a> {
         if let Some((at, key, _)) = dated.get(split).filter(|_| split > 0) {
             let inside = if *at < end { ", which is inside the cycle" } else { "" };
             let spot = Spot::new(self.file, format!("terms.OnDemand.{sku}.{key}"));
-            let message = format!("another price of {sku} begins {at}{inside}; import it with a later --effective");
+            let message =
+                format!("another price of {sku} takes effect at {at}{inside}; import it with a later --effective");
             self.list.notes.push(Note::new(Treatment::LeftOut, &spot, message));
         }
         match &dated[..split] {
             [.., (before, one, _), (at, two, _)] if before == at => {
-                Err(format!("two prices, {one} and {two}, begin at the same time, {at}"))
+                Err(format!("two prices, {one} and {two}, take effect at the same time, {at}"))
             }
             [.., (_, key, term)] => Ok((key, term)),
             [] => Err(match dated.first() {
-                Some((at, ..)) => format!("its price begins {at}, after the beginning of {}", self.effective),
+                Some((at, ..)) => format!("its price takes effect at {at}, after the start of {}", self.effective),
                 None => "it has no on-demand price".to_owned(),
             }),
         }
@@ -257,7 +265,11 @@ impl<'a> Reader<'a> {
         let mut unit: Option<&str> = None;
         for (key, dimension) in &term.dimensions.0 {
             if unit.is_some_and(|unit| unit != dimension.unit) {
-                return Err(format!("its ranges are in {} and {}", unit.unwrap_or_default(), dimension.unit));
+                return Err(format!(
+                    "its ranges use different units, {} and {}",
+                    unit.unwrap_or_default(),
+                    dimension.unit
+                ));
             }
             unit = Some(&dimension.unit);
             let rate = dimension.prices.get(currency.as_str()).ok_or_else(|| {
@@ -277,7 +289,10 @@ impl<'a> Reader<'a> {
                 ([Range { begin: Quantity::ZERO, end: Some(units), rate: Rate::ZERO }], [(_, dimension)]) => {
                     Ok(ProductPrice::Pool { unit, units: *units, skus: dimension.applies_to.clone() })
                 }
-                _ => Err("it applies to other products and is not one free range from 0 to an end".to_owned()),
+                _ => {
+                    Err("it applies to other products, but is not a single free range from 0 to a fixed limit"
+                        .to_owned())
+                }
             };
         }
         let (tiers, closed) = tiers(ranges)?;

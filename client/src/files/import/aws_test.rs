@@ -92,12 +92,14 @@ fn gaps_are_closed_and_what_has_no_price_is_refused() {
         &["CLOSED"],
         &[
             "Refused products.BARE: product BARE has no usagetype",
-            "Refused terms.OnDemand.ENDS.ENDS.T: product ENDS: its last range ends at 20000: units beyond have no price",
+            "Refused terms.OnDemand.ENDS.ENDS.T: product ENDS: \
+             its last range ends at 20000, so higher quantities have no price",
             "Refused terms.OnDemand.GAP.GAP.T: product GAP: units between 20000 and 20002 have no price",
             "Refused terms.OnDemand.LATE.LATE.T: product LATE: its first range begins at 5",
             "Refused terms.OnDemand.OVER.OVER.T: product OVER: ranges overlap: one ends at 20000, another begins at 19999",
             "Refused terms.OnDemand.WORD.WORD.T: product WORD: pricePerUnit of R0: 'free' is not a decimal number",
-            "Closed terms.OnDemand.CLOSED.CLOSED.T: a range ends at 20000 and the next begins at 20001: taken to begin at 20000",
+            "Closed terms.OnDemand.CLOSED.CLOSED.T: a range ends at 20000 and the next begins at 20001; \
+             the gap was closed by starting the next range at 20000",
         ],
     );
     assert_eq!(document.prices[0].tiers[0].up_to.as_deref(), Some("20000"));
@@ -117,13 +119,17 @@ fn the_price_in_force_when_the_cycle_begins_counts() {
     let older = [("2026-09-01T00:00:00Z", "0-Inf@2"), ("2026-01-01T00:00:00Z", "0-Inf@1")];
     assert_eq!(rate(check(&[with(&older)], &["A"], &[])), "2");
     let inside = [("2026-01-01T00:00:00Z", "0-Inf@1"), ("2026-09-15T00:00:00Z", "0-Inf@2")];
-    let note =
-        "LeftOut terms.OnDemand.A.A.1: another price of A begins 2026-09-15T00:00:00Z, which is inside the cycle";
+    let note = "LeftOut terms.OnDemand.A.A.1: another price of A takes effect at 2026-09-15T00:00:00Z, \
+                which is inside the cycle";
     assert_eq!(rate(check(&[with(&inside)], &["A"], &[note])), "1");
     let refused = "Refused products.A: product A: ";
-    check(&[with(&[("2026-09-02T00:00:00Z", "0-Inf@1")])], &[], &[&format!("{refused}its price begins 2026-09-02")]);
+    check(
+        &[with(&[("2026-09-02T00:00:00Z", "0-Inf@1")])],
+        &[],
+        &[&format!("{refused}its price takes effect at 2026-09-02")],
+    );
     let twice = [("2026-01-01T00:00:00Z", "0-Inf@1"), ("2026-01-01T00:00:00Z", "0-Inf@2")];
-    check(&[with(&twice)], &[], &[&format!("{refused}two prices, A.0 and A.1, begin at the same time")]);
+    check(&[with(&twice)], &[], &[&format!("{refused}two prices, A.0 and A.1, take effect at the same time")]);
     check(&[with(&[("soon", "0-Inf@1")])], &[], &[&format!("{refused}effectiveDate: 'soon' is not a time")]);
     check(&[with(&[])], &[], &[&format!("{refused}it has no on-demand price")]);
 }
@@ -147,8 +153,9 @@ fn products_of_one_usage_type_are_told_apart_or_refused() {
         &[offer(&clash, |_| ())],
         &["C"],
         &[
-            "Refused products.A: product A cannot be told from B: both price box of Svc (operation Run, region any)",
-            "Refused products.B: product B cannot be told from A",
+            "Refused products.A: product A cannot be distinguished from B: \
+             both price usage type box of service Svc (operation Run, region any)",
+            "Refused products.B: product B cannot be distinguished from A",
         ],
     );
     // The same data transfer stands in the lists of several services.
@@ -158,12 +165,20 @@ fn products_of_one_usage_type_are_told_apart_or_refused() {
         offer["terms"]["OnDemand"]["P"]["P.T"] = term("2026-01-01T00:00:00Z", "0-100@0");
         offer["terms"]["OnDemand"]["P"]["P.T"]["priceDimensions"]["R0"]["appliesTo"] = json!(["B"]);
     };
-    let note = "Repeated products.B: product B has usage, price and unit of A";
+    let note = "Repeated products.B: product B has the same usage, price and unit as A";
     let document = check(&[offer(&one, |_| ()), offer(&two, pool)], &["A"], &[note]);
     assert_eq!(document.pools[0].skus, ["A"], "the pool applies to what stands for its product");
-    check(&[offer(&one, |_| ()), offer(&one, |_| ())], &["A"], &["Repeated products.A: product A stands alike at"]);
+    check(
+        &[offer(&one, |_| ()), offer(&one, |_| ())],
+        &["A"],
+        &["Repeated products.A: product A also appears, with identical details, at"],
+    );
     let other = [("A", "out - us", "0-Inf@3")];
-    check(&[offer(&one, |_| ()), offer(&other, |_| ())], &["A"], &["Refused products.A: product A stands differently"]);
+    check(
+        &[offer(&one, |_| ()), offer(&other, |_| ())],
+        &["A"],
+        &["Refused products.A: product A also appears, with different details"],
+    );
 }
 
 #[test]
@@ -179,12 +194,12 @@ fn pools_are_free_and_have_an_end_and_products() {
     check(
         &[with("0-100@1", json!(["A"]))],
         &["A"],
-        &[&format!("{refused}product P: it applies to other products and is not")],
+        &[&format!("{refused}product P: it applies to other products, but is not")],
     );
     check(
         &[with("0-Inf@0", json!(["A"]))],
         &["A"],
-        &[&format!("{refused}product P: it applies to other products and is not")],
+        &[&format!("{refused}product P: it applies to other products, but is not")],
     );
     check(&[with("0-100@0 100-Inf@1", json!(["A"]))], &["A"], &[&format!("{refused}product P: it applies")]);
     check(&[with("0-100@0", json!(["X"]))], &["A"], &[&format!("{refused}pool P: none of the products")]);
@@ -206,8 +221,8 @@ fn what_is_no_on_demand_price_is_left_out_and_told() {
         &[offer(&[("A", "a - -", "0-Inf@1")], change)],
         &["A"],
         &[
-            "Refused products.OTHER: product OTHER: its sku is another ('ELSE')",
-            "Refused terms.OnDemand.STRAY: a price for STRAY, which is no product of the file",
+            "Refused products.OTHER: product OTHER: the sku field does not match the key ('ELSE')",
+            "Refused terms.OnDemand.STRAY: the file has a price for STRAY but no such product",
             "LeftOut products.NONE: product NONE has no on-demand price",
             "LeftOut terms.Reserved: Reserved terms of 2 products",
         ],
@@ -223,10 +238,10 @@ fn a_file_that_is_no_offer_says_where() {
         let error = list_of(&[offer], None).unwrap_err().to_string();
         assert!(error.contains(part), "{error}");
     };
-    check(&|offer| offer["formatVersion"] = json!("v2.0"), "its format is 'v2.0'");
+    check(&|offer| offer["formatVersion"] = json!("v2.0"), "the file has format 'v2.0'");
     check(&|offer| offer["products"] = json!([]), "0.json:1:");
     check(&|offer| offer["version"] = json!(null), "expected a string");
-    check(&|offer| offer["terms"] = json!({}), "holds no price");
+    check(&|offer| offer["terms"] = json!({}), "contains no prices");
     let several = |offer: &mut Value| {
         offer["terms"]["OnDemand"]["A"]["A.T"]["priceDimensions"]["R0"]["pricePerUnit"]["CNY"] = json!("7");
     };
@@ -241,9 +256,9 @@ fn names_that_a_catalogue_cannot_hold_are_refused() {
         &[offer(&products, |_| ())],
         &[],
         &[
-            "Refused products.A: product A: usage_type 'a*b' holds *",
-            "Refused products.B: product B: operation 'Run*' holds *",
-            "Refused terms.OnDemand.C.C.T: product C: rate 2000000000 without end is outside",
+            "Refused products.A: product A: usage_type 'a*b' contains *",
+            "Refused products.B: product B: operation 'Run*' contains *",
+            "Refused terms.OnDemand.C.C.T: product C: rate 2000000000 with no upper bound is outside",
         ],
     );
 }
@@ -257,7 +272,11 @@ fn meters_of_the_version_before_stay_as_they_are() {
     let meters: Vec<&str> = built.document.meters.iter().map(|meter| meter.id.as_str()).collect();
     assert_eq!(meters, ["Svc/a", "Svc/b", "Svc/d"]);
     assert_eq!(built.document.skus.len(), 1);
-    assert!(built.notes[0].message.contains("attribute os, which meter Svc/a of the version before does not keep"));
+    assert!(
+        built.notes[0]
+            .message
+            .contains("attribute os, which meter Svc/a in the previous catalogue version does not keep")
+    );
     assert_eq!(
         reckoner_shard::pricing::catalogue::Catalogue::compile(&before).unwrap().check_successor(&built.document),
         []

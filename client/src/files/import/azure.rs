@@ -111,12 +111,14 @@ fn add(meters: &mut BTreeMap<String, Meter>, row: Row, spot: Spot) {
     let rate = decimal(row.retail_price.get()).parse::<Rate>();
     let trouble = match (begin, rate) {
         _ if meter.unit != row.unit_of_measure => {
-            Some(format!("it is measured in {} and in {}", meter.unit, row.unit_of_measure))
+            Some(format!("its rows use different units, {} and {}", meter.unit, row.unit_of_measure))
         }
         (Err(bad), _) => Some(format!("tierMinimumUnits: {bad}")),
         (_, Err(bad)) => Some(format!("retailPrice: {bad}")),
         (Ok(begin), Ok(rate)) => match meter.rates.insert(begin, rate) {
-            Some(other) if other != rate => Some(format!("from {begin} on it costs {other} and {rate}")),
+            Some(other) if other != rate => {
+                Some(format!("the tier that starts at {begin} has two prices, {other} and {rate}"))
+            }
             _ => None,
         },
     };
@@ -212,7 +214,9 @@ mod tests {
             .map(|note| note.message.as_str())
             .collect();
         assert!(
-            refused.len() == 2 && refused[0].contains("costs 0.02 and 0.03") && refused[1].contains("begins at 5"),
+            refused.len() == 2
+                && refused[0].contains("two prices, 0.02 and 0.03")
+                && refused[1].contains("begins at 5"),
             "{refused:?}"
         );
     }

@@ -49,7 +49,7 @@ impl ImportedCatalogue {
     pub fn yaml(&self) -> Result<String, Error> {
         let mut text = String::from("# Made by 'reckoner catalogue import'; import again rather than edit.\n");
         let yaml = serde_saphyr::to_string(&self.document);
-        text.push_str(&yaml.map_err(|error| Error::invalid(format!("the catalogue cannot be written: {error}")))?);
+        text.push_str(&yaml.map_err(|error| Error::invalid(format!("cannot write the catalogue: {error}")))?);
         Ok(text)
     }
 }
@@ -99,7 +99,7 @@ pub fn build(list: List, wanted: &ImportOptions<'_>) -> Result<ImportedCatalogue
     match errors.first() {
         None => Ok(ImportedCatalogue { document, origins, notes }),
         Some(first) => Err(Error::invalid(format!(
-            "the list makes no valid catalogue, {} problems, the first: {first}",
+            "the price list does not produce a valid catalogue; the first of {} problems is: {first}",
             errors.len()
         ))),
     }
@@ -119,8 +119,11 @@ fn distinct(items: Vec<Item>, notes: &mut Vec<Note>) -> BTreeMap<String, Item> {
             continue;
         };
         let same = Item { spot: first.spot.clone(), ..item.clone() } == *first;
-        let (what, word) = if same { (Treatment::Repeated, "alike") } else { (Treatment::Refused, "differently") };
-        let message = format!("product {} stands {word} at {} of {}", item.sku, first.spot.location, first.spot.file);
+        let (what, word) = if same { (Treatment::Repeated, "identical") } else { (Treatment::Refused, "different") };
+        let message = format!(
+            "product {} also appears, with {word} details, at {} of {}",
+            item.sku, first.spot.location, first.spot.file
+        );
         notes.push(Note::new(what, &item.spot, message));
     }
     known
@@ -131,7 +134,7 @@ fn check(item: &Item) -> Result<(), String> {
     let plain = |kind: &'static str, text: &str| {
         check_name(kind, text).map_err(|bad| bad.to_string())?;
         if text.contains('*') {
-            Err(format!("{kind} '{text}' holds *, which stands for any run of characters"))
+            Err(format!("{kind} '{text}' contains *, which is a wildcard in catalogues"))
         } else {
             Ok(())
         }
@@ -294,12 +297,13 @@ impl Meters {
         let own =
             (before.service.as_str(), before.usage_type.as_str()) == (item.service.as_str(), item.usage_type.as_str());
         if !own || before.aggregation != Aggregation::Sum {
-            return Err(format!("meter {id} of the version before measures something else"));
+            return Err(format!("meter {id} in the previous catalogue version measures different usage"));
         }
         match attributes.iter().find(|name| !before.attributes.contains(name)) {
             None => Ok(()),
             Some(name) => Err(format!(
-                "it is told from others by attribute {name}, which meter {id} of the version before does not keep, and a meter never changes"
+                "it differs from other products by attribute {name}, which meter {id} in the previous catalogue \
+                 version does not keep, and meters cannot be changed"
             )),
         }
     }
@@ -321,7 +325,7 @@ fn drop_ambiguous(
         let (one, other) = (&items[*first], &items[*second]);
         if alike(one, other) {
             if out.insert(*second) {
-                let message = format!("product {} has usage, price and unit of {}", other.sku, one.sku);
+                let message = format!("product {} has the same usage, price and unit as {}", other.sku, one.sku);
                 notes.push(Note::new(Treatment::Repeated, &other.spot, message));
                 alias.insert(other.sku.clone(), one.sku.clone());
             }
@@ -339,7 +343,8 @@ fn drop_ambiguous(
 fn clash(own: &Item, rival: &Item) -> String {
     let word = |text: &Option<String>| text.clone().unwrap_or_else(|| "any".to_owned());
     format!(
-        "product {} cannot be told from {}: both price {} of {} (operation {}, region {}), and no attribute differs",
+        "product {} cannot be distinguished from {}: both price usage type {} of service {} (operation {}, region {}), \
+         and no attribute differs",
         own.sku,
         rival.sku,
         own.usage_type,
@@ -376,12 +381,14 @@ fn pools_of(
         // A pool needs a valid and unique id, a size within bounds, and products of a single unit.
         let units: BTreeSet<&str> = members.iter().map(|(unit, _)| unit.as_str()).collect();
         let refusal = match units.iter().copied().collect::<Vec<_>>().as_slice() {
-            _ if documents.last().is_some_and(|last| last.id == pool.id) => Some("it stands there twice".to_owned()),
-            _ if pool.units > BOUND_MAX || pool.units == Quantity::ZERO => Some(format!("it has {} units", pool.units)),
-            _ if check_name("pool", &pool.id).is_err() => Some("its id is no name".to_owned()),
+            _ if documents.last().is_some_and(|last| last.id == pool.id) => Some("the entry appears twice".to_owned()),
+            _ if pool.units > BOUND_MAX || pool.units == Quantity::ZERO => {
+                Some(format!("its size of {} units is out of range", pool.units))
+            }
+            _ if check_name("pool", &pool.id).is_err() => Some("its ID is not a valid name".to_owned()),
             [] => Some("none of the products that it applies to is in the catalogue".to_owned()),
             [_] => None,
-            several => Some(format!("its products are in units that differ: {}", several.join(", "))),
+            several => Some(format!("its products use different units: {}", several.join(", "))),
         };
         if let Some(why) = refusal {
             notes.push(Note::refused(&pool.spot, format!("pool {}: {why}", pool.id)));
@@ -405,8 +412,10 @@ fn pools_of(
 fn told(pool: &Pool, units: &BTreeSet<&str>, missing: &[&str], notes: &mut Vec<Note>) {
     let spot: &Spot = &pool.spot;
     if let Some(unit) = units.iter().find(|unit| **unit != pool.unit) {
-        let message =
-            format!("pool {} is in {}, its products in {unit}: taken as {} {unit}", pool.id, pool.unit, pool.units);
+        let message = format!(
+            "pool {} is measured in {}, but its products are measured in {unit}; the pool was imported as {} {unit}",
+            pool.id, pool.unit, pool.units
+        );
         notes.push(Note::new(Treatment::Taken, spot, message));
     }
     if !missing.is_empty() {

@@ -136,9 +136,10 @@ impl Note {
 pub fn only(codes: &BTreeSet<&str>) -> Result<Currency, Error> {
     match codes.iter().copied().collect::<Vec<_>>().as_slice() {
         [one] => Currency::new(one).map_err(|bad| Error::invalid(bad.to_string())),
-        [] => Err(Error::invalid("the list holds no price; name another file")),
-        several => {
-            Err(Error::invalid(format!("the list has prices in {}; choose with --currency", several.join(" and "))))
-        }
+        [] => Err(Error::invalid("the price list contains no prices; specify another file")),
+        several => Err(Error::invalid(format!(
+            "the price list has prices in {}; choose with --currency",
+            several.join(" and ")
+        ))),
     }
 }

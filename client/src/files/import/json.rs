@@ -78,11 +78,13 @@ impl<'de> Deserialize<'de> for Count {
 /// Reads a file as it comes from disk, so that what is not wanted never takes memory.
 pub fn read<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
     let name = path.display();
-    let failed = |why: String| Error::invalid(format!("{name} cannot be read: {why}"));
+    let failed = |why: String| Error::invalid(format!("cannot read {name}: {why}"));
     let file = File::open(path).map_err(|error| failed(error.to_string()))?;
     let size = file.metadata().map_err(|error| failed(error.to_string()))?.len();
     if size >= LIST_BYTES_MAX {
-        return Err(failed(format!("it has {size} bytes, less than {LIST_BYTES_MAX} are taken; split it by region")));
+        return Err(failed(format!(
+            "the file has {size} bytes, but must be smaller than {LIST_BYTES_MAX}; split it by region"
+        )));
     }
     serde_json::from_reader(BufReader::with_capacity(1 << 16, file)).map_err(|error| {
         let what = error.to_string();

@@ -110,7 +110,7 @@ fn ladder(part: &Part, spot: &Spot, list: &mut List) -> Result<Vec<Tier>, String
     let mut own = part.localizations.iter().filter(|localization| localization.currency == code);
     let (Some(localization), None) = (own.next(), own.next()) else {
         let codes: Vec<&str> = part.localizations.iter().map(|own| own.currency.as_str()).collect();
-        return Err(format!("it has not one price in {code}; its prices are in {}", codes.join(", ")));
+        return Err(format!("it does not have exactly one price in {code}; its prices are in {}", codes.join(", ")));
     };
     let mut ranges = Vec::with_capacity(localization.prices.len());
     let mut others = BTreeSet::new();
@@ -133,7 +133,11 @@ fn ladder(part: &Part, spot: &Spot, list: &mut List) -> Result<Vec<Tier>, String
     }
     if !others.is_empty() {
         let models: Vec<&str> = others.into_iter().collect();
-        let message = format!("prices of part {} under {}: a catalogue holds {MODEL}", part.number, models.join(", "));
+        let message = format!(
+            "prices of part {} under {} were skipped because a catalogue contains only {MODEL} prices",
+            part.number,
+            models.join(", ")
+        );
         list.notes.push(Note::new(Treatment::LeftOut, spot, message));
     }
     let (tiers, closed) = tiers(ranges)?;

@@ -60,7 +60,7 @@ class Batch:
 
     def add(self, line: bytes, callback):
         if self.file and self.file.write(b"\n" + line) <= len(line):
-            raise OSError(f"{self.path} is on a full disk; the record was not taken")
+            raise OSError(f"cannot write to {self.path} because the disk is full; the record was not buffered")
         self.lines.append(line)
         self.callbacks.append(callback)
         self.size += len(line)
@@ -87,7 +87,7 @@ class Buffer:
         self._taken = self._answered = 0
         self._flushes = 0
         self._is_closed, self._logged = False, -LOG_INTERVAL
-        self.failure = "no answer yet"
+        self.failure = "no response yet"
         with self._changed:
             self._adopt()
         self._thread = threading.Thread(target=self._run, name="reckoner", daemon=True)
@@ -98,7 +98,7 @@ class Buffer:
             # A callback that records must not wait for its own thread.
             while self._taken - self._answered >= self._records_max and threading.current_thread() is not self._thread:
                 if not self._waits:
-                    raise BufferFull(f"{self._records_max} records wait for their verdicts: {self.failure}")
+                    raise BufferFull(f"the buffer is full with {self._records_max} unacknowledged records: {self.failure}")
                 self._changed.wait()
             if self._open is None or self._open.is_full():
                 self._open = Batch.in_spool(self._spool) if self._spool else Batch()
@@ -180,10 +180,10 @@ class Buffer:
                     self._tell(batch, verdict)
                 return True
 
-            self.failure = f"{answer.get('reason', status)}: {answer.get('detail', 'some are to be sent again')}"
+            self.failure = f"{answer.get('reason', status)}: {answer.get('detail', 'some records must be resent')}"
             if (tries >= 5 or not is_retried(status)) and time.monotonic() - self._logged >= LOG_INTERVAL:
                 self._logged = time.monotonic()
-                log.warning("records are kept and sent again: %s", self.failure)
+                log.warning("cannot deliver usage records; they stay buffered and will be retried: %s", self.failure)
             if not self._pause(pause(tries, retry_after)):
                 return False
 
@@ -203,17 +203,17 @@ class Buffer:
         if verdict["verdict"] != "refused":
             if time.monotonic() - self._logged >= LOG_INTERVAL:
                 self._logged = time.monotonic()
-                log.warning("meter %s does not keep %s", event["type"], ", ".join(verdict["ignored"]))
+                log.warning("meter %s ignores these fields: %s", event["type"], ", ".join(verdict["ignored"]))
             return
         refusal = Refusal(event, verdict["reason"], verdict["detail"])
         try:
             (batch.callbacks[verdict["index"]] or self._on_refused or _warn)(refusal)
         except Exception:
-            log.exception("on_refused failed for %s", refusal)
+            log.exception("the on_refused callback raised an exception for %s", refusal)
 
 
 def _warn(refusal: Refusal):
-    log.warning("record %s does not count: %s: %s", refusal.event["id"], refusal.reason, refusal.detail)
+    log.warning("record %s was rejected: %s: %s", refusal.event["id"], refusal.reason, refusal.detail)
 
 
 def _is_json(line: bytes) -> bool:

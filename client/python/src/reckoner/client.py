@@ -51,9 +51,9 @@ class Reckoner:
         url = url or os.environ.get("RECKONER_URL") or os.environ.get("RECKONER_ENDPOINT") or "http://127.0.0.1:7400"
         token = token or os.environ.get("RECKONER_TOKEN") or os.environ.get("RECKONER_AUTH", "").rpartition(" ")[2]
         if not token:
-            raise ValueError('there is no token; set RECKONER_TOKEN, or run: eval "$(reckoner env)"')
+            raise ValueError('no API token was provided; set RECKONER_TOKEN, or run: eval "$(reckoner env)"')
         if when_full not in ("wait", "raise") or buffer < 1:
-            raise ValueError('when_full is "wait" or "raise", and the buffer holds one record at least')
+            raise ValueError('when_full must be "wait" or "raise", and buffer must be at least 1')
         urls = [own.strip() for own in url.split(",")] if isinstance(url, str) else url
         self._transport = Transport(urls, token.strip(), os.environ.get("RECKONER_CA"))
         self._producer, self._patience = producer, patience
@@ -86,7 +86,7 @@ class Reckoner:
         }
         line = json.dumps(event, separators=(",", ":"), ensure_ascii=False).encode()
         if len(line) > EVENT_BYTES_MAX:
-            raise ValueError(f"the record has {len(line)} bytes, at most {EVENT_BYTES_MAX} are taken")
+            raise ValueError(f"the record has {len(line)} bytes, but the limit is {EVENT_BYTES_MAX}")
         self._own_buffer().add(line, on_refused)
         return event["id"]
 
@@ -94,14 +94,14 @@ class Reckoner:
         """Waits until all that was recorded has its verdict. After `timeout` seconds it raises; the records stay."""
         buffer = self._own_buffer()
         if missing := buffer.flush(timeout):
-            raise Unavailable(503, "UNAVAILABLE", f"{missing} records have no verdict yet: {buffer.failure}")
+            raise Unavailable(503, "UNAVAILABLE", f"{missing} records are not yet acknowledged: {buffer.failure}")
 
     def close(self, timeout: float = EXIT_PATIENCE):
         """Flushes for so many seconds, and ends the thread."""
         if buffer := self._buffer:
             if missing := buffer.flush(timeout):
-                fate = "stay in the spool" if self._settings[1] else "are lost"
-                log.error("%d records without a verdict %s: %s", missing, fate, buffer.failure)
+                fate = "remain in the spool" if self._settings[1] else "are lost"
+                log.error("%d unacknowledged records %s: %s", missing, fate, buffer.failure)
             buffer.close()
             self._buffer = None
             _running.discard(self)
@@ -116,7 +116,7 @@ class Reckoner:
             fields["accounts"] = [{"id": own} if isinstance(own, str) else own for own in accounts]
         answer = self.api.documents_put_customer(customer, {"catalogue": catalogue, **fields})
         if answer.verdict == "running" and self.api.documents_job(answer.job).state != "done":
-            raise Unavailable(202, "OUTCOME_UNKNOWN", f"job {answer.job} has not ended yet; sign up again")
+            raise Unavailable(202, "OUTCOME_UNKNOWN", f"job {answer.job} has not finished yet; call signup() again")
         return self.customer(customer)
 
     def __enter__(self):
@@ -156,7 +156,7 @@ class Estimate:
     def payable(self) -> Decimal:
         """Their sum."""
         if len({bill.currency for bill in self.bills}) > 1:
-            raise ValueError("the bills are in several currencies; look at each of `bills`")
+            raise ValueError("the bills are in several currencies; read the amount of each item in `bills` instead")
         return sum((bill.payable for bill in self.bills), Decimal(0))
 
 

@@ -39,7 +39,7 @@ def fingerprint(certificate: bytes) -> str:
 
     fields = split(split(certificate)[0])[0]
     if fields[:1] != b"\xa0":
-        raise ValueError("it is no certificate of version 3")
+        raise ValueError("the CA certificate is not an X.509 version 3 certificate")
     for _ in range(6):
         fields = split(fields)[1]
     return hashlib.sha256(split(fields)[0]).hexdigest()[:32]
@@ -75,7 +75,8 @@ class Transport:
         except (urllib3.exceptions.HTTPError, OSError, ValueError, IndexError) as error:
             status, retry_after, data = 503, None, {"reason": "UNAVAILABLE", "detail": f"{url.netloc}: {error}"}
         if not isinstance(data, dict):
-            status, data = status if status >= 400 else 502, {"reason": "NO_NODE", "detail": f"{url.netloc} answers {status}"}
+            detail = f"{url.netloc} returned HTTP {status} without a JSON object; check that the URL is a Reckoner node"
+            status, data = status if status >= 400 else 502, {"reason": "NO_NODE", "detail": detail}
         self._turn += status >= 500
         return status, data, retry_after
 
@@ -119,11 +120,11 @@ def _fetch_authority(host: str, port: int, pinned: str) -> bytes:
         connection.request("GET", "/v1/authority", headers={"host": "localhost"})
         der = ssl.PEM_cert_to_DER_cert(connection.getresponse().read(8192).decode())
     except http.client.HTTPException as error:
-        raise ValueError(f"it is no node: {error!r}") from error
+        raise ValueError(f"the server is not a Reckoner node: {error!r}") from error
     finally:
         connection.close()
 
     # Whatever stands behind the first certificate would be trusted too.
     if der[:2] != b"\x30\x82" or len(der) != 4 + int.from_bytes(der[2:4], "big") or fingerprint(der) != pinned:
-        raise ValueError("it is not of the cluster that the token names; behind a proxy set RECKONER_CA")
+        raise ValueError("the server does not belong to the token's cluster; if you use a TLS proxy, set RECKONER_CA")
     return der

@@ -12,15 +12,15 @@ from decimal import Decimal, InvalidOperation
 def exact(number: int | Decimal | str) -> str:
     """The digits of a number, without an exponent."""
     if isinstance(number, float):
-        raise TypeError(f'{number!r} is no exact number; write Decimal("{number!r}")')
+        raise TypeError(f'{number!r} is a float, which is not exact; use Decimal("{number!r}")')
     if isinstance(number, bool) or not isinstance(number, (int, Decimal, str)):
-        raise TypeError(f"{number!r} is no number; give an int or a Decimal")
+        raise TypeError(f"{number!r} is not a number; pass an int or a Decimal")
     try:
         value = Decimal(number)
     except InvalidOperation:
         value = Decimal("NaN")
     if not value.is_finite() or abs(value.adjusted()) > 99:
-        raise ValueError(f"{number!r} is no decimal number; write it like 12.5")
+        raise ValueError(f"{number!r} is not a valid decimal number; write it like 12.5")
     digits = format(value, "f")
     return digits.rstrip("0").rstrip(".") if "." in digits else digits
 
@@ -28,7 +28,7 @@ def exact(number: int | Decimal | str) -> str:
 def instant(at: datetime) -> str:
     """RFC 3339 in UTC."""
     if at.utcoffset() is None:
-        raise ValueError(f"{at} has no time zone, and the month depends on it; use datetime.now(timezone.utc)")
+        raise ValueError(f"{at} has no time zone, so its billing cycle is ambiguous; use datetime.now(timezone.utc)")
     return at.astimezone(timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.%f").rstrip("0").rstrip(".") + "Z"
 
 

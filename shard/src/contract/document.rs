@@ -20,7 +20,7 @@ use crate::pricing::order::Stage;
 /// `payer`. The contract's `effective` is [`CycleId::FIRST`], and each subscription's `from` is [`Timestamp::FIRST`].
 pub const ANY_CUSTOMER: &str = "$customer";
 
-/// The word `Contract` in the field `kind`.
+/// The document type, which is always `Contract`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum ContractKind {
@@ -28,87 +28,97 @@ pub enum ContractKind {
     Contract,
 }
 
-/// One version of a hierarchy's contract.
+/// One version of a customer's contract. It holds the customer's negotiated terms (clauses), subscriptions and billing
+/// addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ContractDocument {
+    /// The document type.
     pub kind: ContractKind,
-    /// The customer whose terms these are.
+    /// Name of the customer that the contract applies to. This is the id of the customer's root account.
     #[serde(rename = "customer")]
     pub root: AccountId,
-    /// For people.
+    /// Display name of the contract.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// First cycle of this version, `2024-09`.
+    /// First billing cycle that this version applies to, such as `2024-09`.
     pub effective: CycleId,
-    /// First cycle that it no longer governs.
+    /// First billing cycle that this version does not apply to. Default: the contract has no end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<CycleId>,
-    /// First cycle of the contract's years, for prices whose pools last one; default: `effective`. State it where a
-    /// later version of the contract goes on with the years.
+    /// First billing cycle of the first contract year. Prices with `period: contract_year` count their years from this
+    /// cycle. It cannot be later than `effective`, which is the default. Set it in a later contract version to continue
+    /// the running year.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub starts: Option<CycleId>,
-    /// The order of stages; wins over the catalogue's. Those left out are off.
+    /// The order in which the stages of bill computation run for this customer. The list must start with `usage` and
+    /// end with `rounding`. A stage that is left out is switched off. Default: the catalogue's order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stages: Option<Vec<Stage>>,
-    /// What decides which credit of a stage is used first, then second, ...; file order decides last. Default: all, in
-    /// the order of [`CreditKey`].
+    /// Sort keys that decide which credit is used first when a stage has several credits. Each key breaks the ties of
+    /// the previous key, and file order breaks any remaining tie. Default: `priority`, `expiry`, `services`, `age`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credit_order: Option<Vec<CreditKey>>,
+    /// The terms of the contract, such as discounts, credits, commitments, fees and taxes. At most 2,000.
     #[serde(default)]
     pub clauses: Vec<ClauseDocument>,
-    /// Who takes which fees and prices, whether they use anything or not.
+    /// The customer's subscriptions to plans, catalogue fees and SKUs. Their fees are due with or without usage. At
+    /// most 10,000.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub subscriptions: Vec<SubscriptionDocument>,
-    /// Billing groups that have pro forma bills beside the real ones, each priced by itself.
+    /// Billing groups that get a pro forma bill in addition to the real bills. Each group is priced separately. At most
+    /// 1,000.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pro_forma: Vec<ProFormaDocument>,
-    /// To whom bills are addressed, and when they are due.
+    /// The recipient details and payment due dates for the payers' bills.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bill_to: Vec<BillToDocument>,
 }
 
-/// A billing group as if its accounts were a family of their own: ladders, free units and free pools count only what
-/// they used, at public prices changed by the group's rules. Nothing of the real bills' clauses, subscriptions, credits
-/// and taxes applies, and nothing of it counts in them. Who is in the group when a cycle ends was in it for the whole
-/// cycle.
+/// Settings for the pro forma bill of one billing group. The bill shows what the group would pay as a separate
+/// customer, and is never issued. Tiers, free units and free pools count only the group's usage. Charges are list
+/// prices adjusted by `rules`. The contract's clauses, subscriptions, credits and taxes do not apply, and the pro forma
+/// bill does not affect the real bills. An account that is in the group at the end of a cycle counts as a member for
+/// the whole cycle.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ProFormaDocument {
-    /// A billing group of the hierarchy.
+    /// Name of the billing group. The group must be defined in the hierarchy.
     pub group: GroupName,
-    /// Stands as payer on the group's bill and bears its lines.
+    /// The account that appears as the payer on the pro forma bill. By default, the group's `lines` are also charged to
+    /// this account.
     pub account: AccountId,
-    /// Of those that match a line the most granular applies: one that names a sku, before usage types, operations,
-    /// regions or attributes (more of them first), a service, accounts, nothing. Two equally granular ones must not
-    /// overlap.
+    /// Markups and discounts on list prices. If several rules match a bill line, only the rule with the most specific
+    /// `scope` applies. Two equally specific rules must not be able to match the same line.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rules: Vec<ProFormaRuleDocument>,
-    /// Fees and credits of the group, after the rules, as clauses `custom_line` without the mechanism; a percentage is
-    /// of what the rules left of usage.
+    /// Extra fees and credits for the group, applied after `rules`. Each entry has the fields of a `custom_line`
+    /// clause, without `mechanism`. A percentage is based on the usage charges after `rules`. `effective` and `until`
+    /// must be billing cycles, not days.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lines: Vec<CustomLineDocument>,
 }
 
-/// A percentage on the public charge of each account's SKU.
+/// A percentage markup or discount on a pro forma bill. It applies to each account's list-price charge for each SKU.
+/// Set exactly one of `markup` and `discount`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ProFormaRuleDocument {
-    /// Each rule and line its own within the group.
+    /// Id of the rule. It must be unique among the rules and lines of the billing group.
     pub id: String,
-    /// What the bill's reader sees; default: the id.
+    /// Description shown on the pro forma bill. Default: the rule's `id`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
-    /// Default: everything.
+    /// The bill lines that the rule applies to. Default: all lines.
     #[serde(default, skip_serializing_if = "is_everything")]
     pub scope: ScopeDocument,
-    /// Added: 0 to 1,000 percent,
+    /// Percentage added to the list price, from 0 to 1,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub markup: Option<String>,
-    /// or taken off: 0 to 100.
+    /// Percentage taken off the list price, from 0 to 100.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discount: Option<String>,
 }
@@ -117,118 +127,152 @@ fn is_everything(scope: &ScopeDocument) -> bool {
     *scope == ScopeDocument::default()
 }
 
-/// Someone takes a plan, or a fee or a price of the catalogue, for a time. Only a plan has changes; of the others a
-/// change is an end and another subscription.
+/// A subscription to a plan, a catalogue fee or a SKU. Set exactly one of `plan`, `fee` and `sku`. The subscriber is an
+/// `account`, a `payer`, or a `group` together with its `payer`. By default, the subscriber is the customer's root
+/// account. Only a plan subscription supports `changes`. To change any other subscription, end it and start a new one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SubscriptionDocument {
-    /// Each its own within the contract.
+    /// Id of the subscription, unique within the contract. The id of a plan subscription can have at most 100 bytes and
+    /// must not contain `/`.
     pub id: String,
-    /// Who, by default the customer: an account of the hierarchy,
+    /// The subscribing account, which must belong to the hierarchy. Cannot be combined with `payer` or `group`.
+    /// Default: the customer's root account.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub account: Option<AccountId>,
-    /// or a payer, whose own account it then is,
+    /// The subscribing payer. The subscription is charged to the payer's own account. With `group`, this field names
+    /// the payer of that billing group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payer: Option<AccountId>,
-    /// or a billing group of that payer; its charges are on the payer's own account.
+    /// The subscribing billing group. Requires `payer`. The subscription is charged to that payer's own account.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupName>,
-    /// What: a plan, which covers the usage of all accounts that the subscriber stands for,
+    /// Name of the plan to subscribe to. If the subscriber is the customer, a payer or a billing group, the plan covers
+    /// the usage of all of its accounts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<String>,
-    /// or a fee,
+    /// Id of the catalogue fee to subscribe to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fee: Option<String>,
-    /// or a SKU, whose price's minimum, and flat part where it says `flat_when_zero`, are then due without usage too.
+    /// Id of the SKU to subscribe to. The `minimum` of the SKU's price is then due even without usage. If the price has
+    /// `flat_when_zero`, the flat fee of its first tier is also due.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sku: Option<String>,
-    /// How many of a fee, zero to 10^9; default 1.
+    /// Number of units of the fee, from 0 to 10^9. Only with `fee`. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quantity: Option<String>,
-    /// Of a plan, zero to 10^9; default 1.
+    /// Number of seats at the start of the subscription, from 0 to 10^9. Only with `plan`. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seats: Option<String>,
-    /// The first day, or the first instant where the fee is prorated by time: `2026-09-18`.
+    /// First day of the subscription, such as `2026-09-18`. For a fee that is prorated by time, this can be a
+    /// timestamp.
     pub from: Timestamp,
-    /// The day or instant that no longer counts; default: without end.
+    /// Day or timestamp at which the subscription ends. The end is exclusive, so this day is not charged. Default: no
+    /// end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Timestamp>,
-    /// What is due once or in advance is a bill of its own on its day, not a line of the cycle's.
+    /// If true, one-time fees and fees due in advance are billed on a separate purchase bill on the day they are due.
+    /// If false, they are lines on the cycle's bill. Only with `plan` or `fee`. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub at_once: bool,
-    /// Of a plan: the first paid day, in place of the plan's own trial.
+    /// First paid day after the free trial, such as `2026-10-01`. Overrides the plan's `trial_days`. Only with `plan`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial_until: Option<Timestamp>,
-    /// Of a plan, oldest first. Those of one day are one change, in which the later ones win.
+    /// Changes of plan, seats or status, oldest first. Changes on the same day are merged, and later entries override
+    /// earlier entries. Only with `plan`. At most 1,100.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<ChangeDocument>,
 }
 
-/// What is asked of a subscription to a plan on a day. What it leaves out stays as it is.
+/// A change to a plan subscription. Set at least one of `plan`, `seats` and `status`. A field that is left out keeps
+/// its current value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ChangeDocument {
-    /// The customer's day: `2026-09-11`.
+    /// Date of the change in the customer's time zone, such as `2026-09-11`. Depending on `settle` and the plan's
+    /// notice period, the change can take effect later.
     pub from: Timestamp,
+    /// Name of the plan to switch to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<String>,
+    /// The new total number of seats, from 0 to 10^9.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seats: Option<String>,
+    /// Pauses, resumes, cancels or reinstates the subscription.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<SubscriptionStatus>,
-    /// Default: `time` on the way up, and `next` on the way down and for a cancellation.
+    /// How a change in the middle of a period is billed. The default is `time` for an upgrade, and `next` for a
+    /// downgrade or a cancellation. An upgrade is a change to a longer period, or to the same period at an equal or
+    /// higher price. A cancellation accepts only `time` and `next`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settle: Option<Settle>,
 }
 
+/// The status that a change gives to a plan subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum SubscriptionStatus {
-    /// A pause ends.
+    /// Resumes a paused subscription.
     Active,
-    /// Nothing of the plan counts; what was paid for the rest of the period comes back.
+    /// Suspends the plan's fees, prices and allowances. Fees paid in advance earn a proration credit for the paused
+    /// days.
     Paused,
-    /// It ends once the plan's notice has run.
+    /// Cancels the subscription. It ends at the start of the first period after the plan's notice period
+    /// (`notice_days`). With `settle: time`, it ends as soon as the notice period is over.
     Cancelled,
-    /// A cancellation that has not taken effect is withdrawn.
+    /// Withdraws a cancellation that has not yet taken effect.
     Reinstated,
 }
 
-/// What a change in the middle of a period costs.
+/// How a subscription change in the middle of a period is billed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Settle {
-    /// Each side is paid for its days.
+    /// Prorates the change. The old plan and the new plan are each charged for their own days.
     Time,
-    /// The whole period counts as one of the new plan, so the difference of the two is due.
+    /// Applies the new plan to the whole period, and charges the difference between the two plans. Both plans must have
+    /// the same period and anchor.
     Difference,
-    /// Nothing comes back, and a whole new period begins; the plan needs `anchor: start`.
+    /// Starts a new, fully charged period on the day of the change. The old plan earns no proration credit. The new
+    /// plan must have `anchor: start`.
     Full,
-    /// The change waits for the next period.
+    /// Defers the change to the start of the next period.
     Next,
 }
 
-/// What credits are sorted by.
+/// A sort key that decides which credit is used first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum CreditKey {
-    /// Lower `priority` first.
+    /// The credit with the lowest `priority` is used first.
     Priority,
-    /// Sooner `until` first; those without one last.
+    /// The credit with the earliest `until` is used first. Credits that never expire are used last.
     Expiry,
-    /// Fewer patterns under the scope's `service` first; those without any last.
+    /// The credit with the fewest `service` patterns in its scope is used first. Credits that are not limited to any
+    /// service are used last.
     Services,
-    /// Earlier `effective` first.
+    /// The credit with the earliest `effective` is used first.
     Age,
 }
 
-/// One rule. Within a stage percentages come before fixed amounts, whatever the file's order; else clauses apply in
-/// file order, each on what the ones before left.
+/// A clause is one term of the contract, and `mechanism` selects its type. Clauses apply in stages. Each clause works
+/// on the net amount, which is the amount left after the clauses before it. Within a stage, percentages apply before
+/// fixed amounts and maximums before minimums, regardless of file order. Credits follow `credit_order`, and other
+/// clauses apply in file order.
+///
+/// Amounts are decimals in the catalogue's currency, from 0 to 10^15 with at most 12 decimal places. Percentages range
+/// from 0 to 100 with at most 16 decimal places, so `"12"` means 12 percent. A field's description states any
+/// exception.
+///
+/// A clause can start or end in the middle of a cycle if the meters in its scope can split usage by day. The mechanisms
+/// `usage_commitment`, `commitment`, `fee`, `custom_line`, `minimum`, `maximum` and `currency` accept only whole
+/// cycles. The same holds for any clause with `period: contract_year`. A prepayment with `purchase` must start with a
+/// whole cycle.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "mechanism", rename_all = "snake_case")]

@@ -19,14 +19,15 @@ macro_rules! clause {
         #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
         #[serde(deny_unknown_fields)]
         pub struct $name {
+            /// Unique id of the clause. It identifies the clause on bills and across contract versions.
             pub id: String,
-            /// What the bill's reader sees; default: the id.
+            /// Description shown on the bill. Default: the clause's `id`.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub text: Option<String>,
-            /// First cycle of the clause, or its first day; default: the contract's.
+            /// First cycle (`2026-09`) or day (`2026-09-16`) of the clause. Default: the contract's `effective`.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub effective: Option<crate::base::time::CycleOrDay>,
-            /// First cycle or day without the clause; default: the contract's.
+            /// Cycle or day at which the clause ends (exclusive). Default: the contract's `until`.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub until: Option<crate::base::time::CycleOrDay>,
             $($(#[$field_about])* pub $field: $type,)*
@@ -37,452 +38,468 @@ macro_rules! clause {
 pub(super) use clause;
 
 clause!(
-    /// Rates of the customer's own in place of the public ladder's amounts; stage `private_rates`. Either one `rate`,
-    /// or `tiers` over the clause's own pool: the paid units of all lines in scope, in their one unit, of the cycle or
-    /// of the contract year. A pool's tiers, lowest first, are divided over the public ladders in it (in the order of
-    /// their first lines: payer, item, tier) pro rata to the units that earlier tiers left of them, and meet each
-    /// ladder's units in its own order. Both ladders are cut at each other's bounds; what a line has of a cut is
-    /// divided by largest remainder and pays the private rate where that is lower.
+    /// A negotiated unit price that replaces the list price, in stage `private_rates`. Set either `rate` or `tiers`.
+    /// The fields `model`, `bound`, `per`, `period` and `starts` are allowed only with `tiers`.
     PrivateRateDocument {
+        /// The bill lines that get the private rate.
         scope: ScopeDocument,
-        /// Per priced unit, 0 to 10^9; one rate for everything, or `tiers`.
+        /// A single price per unit for all usage in the scope, from 0 to 10^9.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         rate: Option<String>,
-        /// Lowest first, without gaps; the last without `up_to`.
+        /// Tiered prices per unit, in ascending order. Each tier starts where the previous tier ends.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         tiers: Vec<PrivateTierDocument>,
-        /// How the tiers are climbed; only with `tiers`; default `graduated`.
+        /// How the tiers apply to the total quantity. Default: `graduated`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         model: Option<TierModel>,
-        /// Which tier holds a quantity at a bound; only with `tiers`; default `upper`.
+        /// Which tier contains a quantity that is exactly on a tier boundary. Default: `upper`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         bound: Option<TierBound>,
-        /// Whose units are one pool; only with `tiers`; default `payer`.
+        /// Whether the tiers count each payer's usage separately or all usage together. Default: `payer`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         per: Option<Per>,
-        /// How long the tiers are climbed; only with `tiers`; default `cycle`.
+        /// The period over which usage accumulates in the tiers. Default: `cycle`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         period: Option<LadderPeriod>,
-        /// First cycle of the first contract year, with `period: contract_year`; default: the clause's first. State it
-        /// where a later version of the contract goes on with the clause.
+        /// First cycle of the first contract year. Only with `period: contract_year`. Default: the clause's first
+        /// cycle. Set it in a later contract version to continue the running year.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starts: Option<CycleId>,
-        /// Also where it is dearer than the public slice; default no.
+        /// If true, the private rate also applies where it is higher than the list price.
         #[serde(default)]
         may_raise: bool,
-        /// Of the clauses of one group only the most granular that matches a line applies to it: one that names a sku
-        /// before one that names usage types, operations, regions or attributes (more of them first), then a service,
-        /// then groups, accounts or payers. Two equally granular ones that can match the same line are refused.
+        /// Name of a group of mutually exclusive clauses. Only the clause with the most specific matching `scope`
+        /// applies to a line. Two equally specific clauses that can match the same line are rejected.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         exclusive_group: Option<String>,
     }
 );
 
 clause!(
-    /// A share off what earlier stages left; the stage follows from `kind`.
+    /// A percentage discount on the net amount of the lines in scope.
     PercentDocument {
+        /// The type of discount, which determines its stage.
         kind: PercentKind,
+        /// The bill lines to discount. Default: all lines.
         #[serde(default)]
         scope: ScopeDocument,
-        /// 0 to 100: `"12"` takes 12 percent off.
+        /// The discount, from 0 to 100. For example, `"12"` takes 12 percent off.
         percent: String,
-        /// `remaining` (default): one after the other; `stage`: this percentage adds to those before it in its stage.
+        /// The amount that the discount is computed from. Default: `remaining`.
         #[serde(default, skip_serializing_if = "is_default")]
         base: PercentBase,
-        /// What is left out of the scope.
+        /// Lines to remove from `scope`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// What must be used before the percentage counts.
+        /// A spend or quantity threshold that must be reached before the discount applies. Default: none.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         trigger: Option<Box<TriggerDocument>>,
-        /// As on a private rate.
+        /// Name of a group of mutually exclusive clauses. Only the clause with the most specific matching `scope`
+        /// applies to a line. Two equally specific clauses that can match the same line are rejected.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         exclusive_group: Option<String>,
     }
 );
 
 clause!(
-    /// Units used of one thing make units of another cheaper; stage `usage_waiver`. `source_units` of the source
-    /// entitle to `target_units` of the target, fractions too, rounded half up to 12 decimals; of the cycle; what is
-    /// not used lapses. The target's price is what private rates left of a paid slice over its units. Order: the
-    /// account that used the source takes first (each account its own entitlement, accounts by id): highest price,
-    /// earliest bucket, largest amount in the bucket; what is left goes to other accounts: highest price, account id,
-    /// earliest bucket, largest amount; ties by account id, then SKU, then dimensions, then tier. Units that an earlier
-    /// waiver took are not taken again.
+    /// A bundled discount, in stage `usage_waiver`. Every `source_units` of source usage earn a discount on
+    /// `target_units` of target usage. This entitlement can be fractional, and is rounded half up to 12 decimals.
+    ///
+    /// Each account first uses its own entitlement, in order of account id. Its target usage is ordered by highest unit
+    /// price, earliest meter bucket, then largest quantity in the bucket. The remainder goes to other accounts, ordered
+    /// by highest unit price, account id, earliest bucket, then largest quantity. Account id, SKU, dimensions and tier
+    /// break any ties. A unit is never waived twice.
     WaiverDocument {
-        /// Usage that entitles, in its one priced unit: its whole quantity, free units too.
+        /// The usage that earns the entitlement, including free units. All its SKUs must have the same unit.
         source: ScopeDocument,
-        /// Usage that becomes cheaper, in its one priced unit: paid slices only.
+        /// The usage that is discounted, not counting free units. All its SKUs must have the same unit.
         target: ScopeDocument,
-        /// Above zero, at most 10^16; default 1.
+        /// Number of source units that earn `target_units`. Must be above 0 and at most 10^16.
         #[serde(default = "one")]
         source_units: String,
-        /// Above zero, at most 10^16; default 1.
+        /// Number of target units discounted for every `source_units`. Must be above 0 and at most 10^16.
         #[serde(default = "one")]
         target_units: String,
-        /// Off the target's price; default 100.
+        /// Percentage taken off the target's unit price after private rates, from 0 to 100.
         #[serde(default = "hundred")]
         percent: String,
-        /// How far an entitlement goes beyond its own account; default: the payer's accounts.
+        /// Which other accounts can use an entitlement that an account leaves unused: accounts of the same `payer`, or
+        /// all accounts of the `customer`.
         #[serde(default)]
         per: Per,
-        /// `cycle` (default), or `hour`: what an hour's source entitles to is used in the same hour or lapses; both
-        /// meters then keep hours or five minutes.
+        /// When an unused entitlement expires: at the end of the `cycle` (default) or of the `hour` that earned it.
+        /// With `hour`, the source and target meters must have hourly or five-minute buckets.
         #[serde(default, skip_serializing_if = "is_default")]
         period: WaiverPeriod,
     }
 );
 
 clause!(
-    /// A percentage that grows with what the period brought; stage `volume`. The discount is computed on the net of the
-    /// whole scope, rounded once, and split over its net lines pro rata. One line an item, or with `graduated` one an
-    /// item and band: a band takes its part of every item pro rata to the items' nets.
+    /// A percentage discount that grows with spend or quantity, in stage `volume`. The discount is computed on the net
+    /// amount of the whole scope and rounded once. It is then divided among the charges in proportion to their net
+    /// amounts. Each charge gets one discount line, or one line per band with `model: graduated`.
     VolumeDocument {
+        /// The bill lines that are measured and discounted. Default: all lines.
         #[serde(default)]
         scope: ScopeDocument,
-        /// What is left out of the scope.
+        /// Lines to remove from `scope`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// What chooses the band: the scope's net amount (default), or its quantity, in its one priced unit. A
-        /// graduated ladder over quantities divides the net amount pro rata to the quantities in the bands.
+        /// Whether the scope's net amount (`spend`) or its `quantity` selects the band. With `quantity`, all SKUs in
+        /// the scope must have the same unit. Graduated quantity bands divide the net amount in proportion to the
+        /// quantity in each band.
         #[serde(default)]
         measure: Measure,
-        /// `volume` (default): the reached band's percentage on everything; `graduated`: each band's on its part.
+        /// How the bands apply to the total spend or quantity.
         #[serde(default = "volume")]
         model: TierModel,
-        /// `lower` (default): a band is reached at its bound; `upper`: only above it.
+        /// Which band contains a total that is exactly on a band boundary. With `lower`, the total reaches the higher
+        /// band. With `upper`, it stays in the band that ends there.
         #[serde(default = "lower")]
         bound: TierBound,
-        /// Whose lines are measured together; default: each payer's own.
+        /// Whether each payer's spend or quantity is measured separately, or all payers count together.
         #[serde(default)]
         per: Per,
-        /// How long the bands are climbed.
+        /// The period over which spend or quantity accumulates. Default: `cycle`.
         #[serde(default, skip_serializing_if = "is_default")]
         period: LadderPeriod,
-        /// First cycle of the first contract year, with `period: contract_year`; default: the clause's first. State it
-        /// where a later version of the contract goes on with the clause.
+        /// First cycle of the first contract year. Only with `period: contract_year`. Default: the clause's first
+        /// cycle. Set it in a later contract version to continue the running year.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starts: Option<CycleId>,
-        /// Lowest first, without gaps, from zero; the last without `up_to`.
+        /// The discount bands in ascending order, starting at zero. The last band has no `up_to`.
         bands: Vec<BandDocument>,
     }
 );
 
 clause!(
-    /// An amount off, split pro rata over the net of the lines in scope and never more than that; after the percentages
-    /// of the stage that follows from `kind`.
+    /// A discount of a fixed amount, divided among the lines in scope in proportion to their net amounts. It never
+    /// exceeds their total, and applies after the percentage discounts of its stage.
     FixedDiscountDocument {
-        /// Default `cross_service`.
+        /// The type of discount, which determines its stage.
         #[serde(default = "cross_service")]
         kind: PercentKind,
+        /// The bill lines to discount. Default: all lines.
         #[serde(default)]
         scope: ScopeDocument,
-        /// What is left out of the scope.
+        /// Lines to remove from `scope`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// Off each cycle; or in all, where it is lasting.
+        /// The discount for each billing cycle. With `lasting: true`, the total discount over all cycles.
         amount: String,
-        /// What one bill does not need is kept for the next, until `until`; default no.
+        /// If true, `amount` is granted once, and the unused part carries over until the clause ends. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         lasting: bool,
-        /// `root` (default): the amount once for all payers together; `payer`: the amount for each payer.
+        /// With `customer`, all payers share one `amount`. With `payer`, each payer gets the full `amount`.
         #[serde(default = "per_customer")]
         per: Per,
     }
 );
 
 clause!(
-    /// An amount with a balance, used up charge by charge over as many bills as it lasts; stage `credits_before` or
-    /// `credits_after`. `until` is the first cycle in which it has expired. Credits of a stage apply in the contract's
-    /// `credit_order`. One credit goes to charges in this order: of its owner, then of the account with the highest net
-    /// of eligible charges (ties by account id); within an account the service with the highest net first (ties by
-    /// name); within a service the largest net charge first (ties in line order).
+    /// A credit balance that pays for charges until it is used up or expires (`until`). Several credits in one stage
+    /// are used in the contract's `credit_order`.
+    ///
+    /// A credit first pays the charges of its owner (`account`). Other accounts follow, highest eligible net amount
+    /// first. Within an account, the service with the highest net amount goes first, and within a service the largest
+    /// charge. Account id, service name and line order break ties.
     CreditDocument {
-        /// Default `before`.
+        /// When the credit is applied during bill computation.
         #[serde(default)]
         stage: CreditStage,
+        /// The bill lines that the credit can pay for. Default: all lines.
         #[serde(default)]
         scope: ScopeDocument,
-        /// What is left out of the scope.
+        /// Lines to remove from `scope`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// In all, over all bills. A later contract version may state more: the balance counts what was used.
+        /// Total credit over all bills. A later contract version can raise the total, and credit that has already been
+        /// used counts against the new total.
         amount: String,
-        /// The owner: its charges come first, and only charges of its payer's bill are eligible. Default: none; then
-        /// the charges of all payers are eligible.
+        /// The account that owns the credit. The credit then pays only for charges on the bill of that account's payer.
+        /// Default: no owner, so the charges of all payers are eligible.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         account: Option<AccountId>,
-        /// Whether other accounts than the owner may use it; default yes.
+        /// If false, the credit pays only for the charges of its owner (`account`). Default: true.
         #[serde(default = "yes", skip_serializing_if = "is_true")]
         sharing: bool,
-        /// Lower first; default 0.
+        /// Credits with a lower number are used first, subject to `credit_order`. Default: 0.
         #[serde(default, skip_serializing_if = "is_default")]
         priority: u32,
     }
 );
 
 clause!(
-    /// An amount paid in advance that settles charges at a discount until it is used up; stage `prepayment`. Charges of
-    /// c are settled by c x (1 - percent) of the balance, shared by all payers, pro rata over the net lines in scope: a
-    /// line of the discount and a line of what was drawn for each. `until` is the first cycle in which it has expired.
-    /// What is paid for it is billed elsewhere, unless it is bought by `purchase`.
+    /// A prepaid balance that pays for charges at an optional discount, in stage `prepayment`. All payers share the
+    /// balance until it is used up or expires (`until`). Each charge draws its discounted amount from the balance, so a
+    /// charge of 100 with a 10 percent discount draws 90.
+    ///
+    /// The covered amount is divided among the charges in scope in proportion to their net amounts. Each charge gets
+    /// one line for the discount and one line for the amount drawn. Reckoner bills the prepayment itself only if
+    /// `purchase` is true.
     PrepaymentDocument {
+        /// The bill lines that the balance can pay for. Default: all lines.
         #[serde(default)]
         scope: ScopeDocument,
-        /// What is left out of the scope.
+        /// Lines to remove from `scope`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// Paid in advance, in all.
+        /// Total amount paid in advance.
         amount: String,
-        /// Below 100; default 0.
+        /// Percentage discount on the charges that the balance pays for. Must be below 100.
         #[serde(default = "zero")]
         percent: String,
-        /// What of the amount no bill has charged yet is charged, as a purchase: a bill of its own at once. No
-        /// discount, credit or prepayment touches it; taxes do. Default no.
+        /// If true, the part of `amount` that has not been billed yet is charged immediately on a separate purchase
+        /// bill. Taxes apply to the purchase, but discounts, credits and prepayments do not. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         purchase: bool,
-        /// Who buys it; default: the payer of the root account.
+        /// The payer that is billed for the purchase. Only with `purchase`. Default: the payer of the root account.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payer: Option<AccountId>,
-        /// Of the charge; default: the clause's id.
+        /// The service that the purchase appears under on the bill. Default: the clause's `id`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         service: Option<String>,
     }
 );
 
 clause!(
-    /// A percentage of spend, as support plans have it; stage `fees`; one line a payer (or account), on the bill of
-    /// each payer that has one. Only usage is in the base, never what other clauses charge.
+    /// A fee that is a percentage of spend, such as a support plan, in stage `fees`. Each payer or account with spend
+    /// gets its own fee line. Charges that other clauses add do not count as spend. Set either `percent` or `tiers`.
     PercentFeeDocument {
-        /// `net` (default): what earlier stages left of the lines in scope; `list`: their usage at public rates.
+        /// Whether spend is measured after earlier stages (`net`) or at list prices (`list`).
         #[serde(default)]
         base: FeeBase,
+        /// The bill lines that count as spend. Default: all lines.
         #[serde(default)]
         scope: ScopeDocument,
-        /// What is left out of the scope.
+        /// Lines to remove from `scope`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// One percentage for everything, or `tiers`.
+        /// A single percentage for all spend, from 0 to 100.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         percent: Option<String>,
-        /// Lowest first, without gaps, from zero; the last without `up_to`; a tier holds (begin, end].
+        /// Percentages by spend, in ascending order from zero. Each tier includes its upper bound (`up_to`).
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         tiers: Vec<BandDocument>,
-        /// How the tiers are climbed; only with `tiers`; default `graduated`. A graduated fee has one line a tier.
+        /// How `tiers` apply to the spend. Default: `graduated`, which gives one bill line per tier.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         model: Option<TierModel>,
-        /// Least fee of a payer (or account) that has lines in scope; the difference is a line of its own.
+        /// Minimum fee for each payer or account with lines in scope. If the computed fee is lower, a separate line
+        /// charges the difference.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         minimum: Option<String>,
-        /// What of `minimum` holds in a cycle that `from` and `to` do not fill: days, or exact time, of it over the
-        /// cycle's.
+        /// How `minimum` is prorated in a cycle that `from` and `to` cover only partly. Default: `none`.
         #[serde(default = "whole", skip_serializing_if = "is_whole")]
         prorate: Prorate,
-        /// With `prorate`: the first day, or instant, that counts; default: the clause's first.
+        /// First day or timestamp at which `minimum` applies. Only with `prorate`. Default: the clause's start.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from: Option<Timestamp>,
-        /// With `prorate`: the day, or instant, that no longer counts; default: the clause's end.
+        /// Day or timestamp at which `minimum` ends (exclusive). Only with `prorate`. Default: the clause's end.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Timestamp>,
-        /// Whose spend is one base; default: each payer's own.
+        /// Whether the fee is computed for each payer or for each account.
         #[serde(default)]
         per: FeePer,
-        /// Who bears it; default: the payer, or with `per: account` each account. Not with `per: account`.
+        /// The account that is charged the fee. Not allowed with `per: account`. Default: the payer's own account.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         account: Option<AccountId>,
-        /// The service it is shown under; default: the clause's id.
+        /// The service that the fee appears under on the bill. Default: the clause's `id`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         service: Option<String>,
     }
 );
 
 clause!(
-    /// A fixed fee, each cycle or once; stage `fees`. Due whether or not there is usage; never prorated.
+    /// A fixed fee, charged in each cycle or once, in stage `fees`. It is due even without usage and is never prorated.
     FeeDocument {
-        /// Each.
+        /// Price per unit. The fee is `amount` multiplied by `quantity`.
         amount: String,
-        /// 0 to 10^16; default 1.
+        /// Number of units to charge, from 0 to 10^16.
         #[serde(default = "one")]
         quantity: String,
-        /// Only in the clause's first cycle; default no.
+        /// If true, the fee is charged only in the clause's first cycle. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         once: bool,
-        /// Who bears it; default: the payer of the root account.
+        /// The account that is charged the fee. Default: the payer of the root account.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         account: Option<AccountId>,
-        /// The service it is shown under; default: the clause's id.
+        /// The service that the fee appears under on the bill. Default: the clause's `id`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         service: Option<String>,
     }
 );
 
 clause!(
-    /// A line by agreement, up or down; stage `fees`, after its fees: a flat `amount`, or a `percent` of the net of the
-    /// lines in scope, usage only.
+    /// An agreed surcharge or rebate, applied in stage `fees` after the other fees. Set either a flat `amount` or a
+    /// `percent`. A percentage ignores charges that other clauses add.
     CustomLineDocument {
-        /// Flat, -10^15 to 10^15.
+        /// Flat amount for each cycle, from -10^15 to 10^15. A negative amount is a rebate.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         amount: Option<String>,
-        /// -100 to 100.
+        /// Percentage of the net amount of the lines in scope, from -100 to 100. A negative value is a rebate.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         percent: Option<String>,
-        /// Only with `percent`.
+        /// The bill lines that `percent` is computed from. Only with `percent`. Default: all lines.
         #[serde(default)]
         scope: ScopeDocument,
-        /// What is left out of the scope; only with `percent`.
+        /// Lines to remove from `scope`. Only with `percent`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// With `percent`: a line for each item, on its account, in place of one a payer; default no.
+        /// If true, `percent` adds one line per charge, on that charge's account. If false, it adds one line per payer.
+        /// Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         itemised: bool,
-        /// Who bears a line that is not itemised; default: the payer, of a flat amount the payer of the root account.
+        /// The account that is charged, unless the line is itemised. Default: each payer for a percentage, and the
+        /// payer of the root account for a flat amount.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         account: Option<AccountId>,
-        /// The service that a line which is not itemised is shown under; default: the clause's id.
+        /// The service that the line appears under, unless it is itemised. Default: the clause's `id`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         service: Option<String>,
     }
 );
 
 clause!(
-    /// The least that a scope comes to in a cycle; stage `limits`. Base: the net after the stages before, credits of
-    /// stage `credits_before` added back. One line of max(0, amount - base).
+    /// A minimum spend for each billing cycle, in stage `limits`. If the net amount of the scope is below `amount`, one
+    /// true-up line charges the difference. Charges paid by credits in stage `credits_before` count in full.
     MinimumDocument {
+        /// The bill lines that count towards the minimum. Default: all lines.
         #[serde(default)]
         scope: ScopeDocument,
-        /// What is left out of the scope.
+        /// Lines to remove from `scope`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
+        /// The minimum spend for one billing cycle.
         amount: String,
-        /// What of the amount holds in a cycle that `from` and `to` do not fill: days, or exact time, of it over the
-        /// cycle's.
+        /// How `amount` is prorated in a cycle that `from` and `to` cover only partly. Default: `none`.
         #[serde(default = "whole", skip_serializing_if = "is_whole")]
         prorate: Prorate,
-        /// With `prorate`: the first day, or instant, that counts; default: the clause's first.
+        /// First day or timestamp at which the minimum applies. Only with `prorate`. Default: the clause's start.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from: Option<Timestamp>,
-        /// With `prorate`: the day, or instant, that no longer counts; default: the clause's end.
+        /// Day or timestamp at which the minimum ends (exclusive). Only with `prorate`. Default: the clause's end.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Timestamp>,
-        /// `payer` (default): of each payer with lines in scope; `root`: of all together, on the bill of `payer`.
+        /// Whether each payer with lines in scope owes the minimum, or all payers owe it together.
         #[serde(default)]
         per: Per,
-        /// With `per: payer`: only this payer, also without usage. With `per: customer`: whose bill has the line
-        /// (default: root's).
+        /// With `per: payer`, the minimum applies only to this payer, even without usage. With `per: customer`, this
+        /// payer is billed for the true-up, and the default is the payer of the root account.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payer: Option<AccountId>,
-        /// The service it is shown under; default: the clause's id.
+        /// The service that the true-up appears under on the bill. Default: the clause's `id`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         service: Option<String>,
-        /// What was filled up comes off later cycles, as far as they lie above the amount. With an amount of 0, what a
-        /// scope comes to below zero is carried over and not paid out.
+        /// If true, each true-up is deducted from later cycles, to the extent that they exceed the minimum. With an
+        /// `amount` of 0, a negative total is carried forward instead of being paid out. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         carry_over: bool,
     }
 );
 
 clause!(
-    /// The most that a scope comes to in a cycle; stage `limits`. Base as of a minimum; what is above comes off pro
-    /// rata to net.
+    /// A spend cap for each billing cycle, in stage `limits`. Any net amount above `amount` is taken off the lines in
+    /// proportion to their net amounts. Charges paid by credits in stage `credits_before` count towards the cap.
     MaximumDocument {
+        /// The bill lines that are capped. Default: all lines.
         #[serde(default)]
         scope: ScopeDocument,
-        /// What is left out of the scope.
+        /// Lines to remove from `scope`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
+        /// The maximum spend for one billing cycle.
         amount: String,
-        /// What of the amount holds in a cycle that `from` and `to` do not fill: days, or exact time, of it over the
-        /// cycle's.
+        /// How `amount` is prorated in a cycle that `from` and `to` cover only partly. Default: `none`.
         #[serde(default = "whole", skip_serializing_if = "is_whole")]
         prorate: Prorate,
-        /// With `prorate`: the first day, or instant, that counts; default: the clause's first.
+        /// First day or timestamp at which the cap applies. Only with `prorate`. Default: the clause's start.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from: Option<Timestamp>,
-        /// With `prorate`: the day, or instant, that no longer counts; default: the clause's end.
+        /// Day or timestamp at which the cap ends (exclusive). Only with `prorate`. Default: the clause's end.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<Timestamp>,
-        /// Whose lines are held together; default: each payer's own.
+        /// Whether the cap applies to each payer separately, or to all payers together.
         #[serde(default)]
         per: Per,
     }
 );
 
 clause!(
-    /// Taxes; stage `tax`. Each item's net after all stages before, fees too, is taxed by the first of `rates` whose
-    /// scope matches it; taxes of several clauses add up and are not taxed themselves. One line a payer, rate and
-    /// service, rounded to the minor unit whatever the catalogue's rounding is at.
+    /// A table of tax rates, applied in stage `tax` to the net amount of each charge, including fees. Taxes from
+    /// several clauses add up, and a tax is never taxed itself. The bill has one tax line per payer, rate and service.
+    /// Each tax line is rounded to the currency's minor unit, regardless of the catalogue's `rounding.at`.
     TaxDocument {
-        /// First match wins; at most 1,000.
+        /// The tax rates, 1 to 1,000 entries. Each charge is taxed at the first rate whose scope matches it.
         rates: Vec<TaxRateDocument>,
-        /// The prices have the tax in them: the bill shows it, and comes to no more by it.
+        /// If true, prices already include the tax. The bill shows the tax but does not add it. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         included: bool,
     }
 );
 
 clause!(
-    /// Bills in another currency than the catalogue's; in the last stage. Lines, the exact total, balances and every
-    /// amount of a contract stay in the catalogue's currency; the exact total is converted once, at the rate that is in
-    /// force when the cycle ends, and rounded to the bill's currency. A cycle's first bill settles currency and rate
-    /// for its later ones.
+    /// Converts bills to another currency, in the final stage. Bill lines, the unrounded total, balances and all
+    /// contract amounts stay in the catalogue's currency. The unrounded total is converted once and then rounded. The
+    /// first bill of a cycle fixes the currency and the exchange rate for that cycle's later bills.
     CurrencyDocument {
-        /// The catalogue's currency.
+        /// The currency to convert from, as an ISO 4217 code. It must be the catalogue's currency.
         from: Currency,
-        /// The bill's.
+        /// The currency to bill in, as an ISO 4217 code such as `EUR`.
         to: Currency,
-        /// Whose bills; default: those of all payers that no other clause names.
+        /// The payer whose bills are converted. Default: all payers that no other currency clause names.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payer: Option<AccountId>,
-        /// By date; the latest that is in force when a cycle ends counts for it. At most 1,000.
+        /// 1 to 1,000 exchange rates, oldest first. Each cycle uses the rate that is in force when the cycle ends.
         rates: Vec<ExchangeRateDocument>,
-        /// Decimals of the payable, -6 to 12; default: those of the currency's minor unit. The catalogue says how to
-        /// round.
+        /// Decimal places of the converted total, from -6 to 12. Default: the minor unit of the billing currency. The
+        /// catalogue's rounding mode applies.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         decimals: Option<i32>,
     }
 );
 
-/// An exchange rate, from a day on.
+/// An exchange rate and the day on which it takes effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExchangeRateDocument {
-    /// First day of the rate, `2026-09-30`.
+    /// First day on which the rate applies, such as `2026-09-30`.
     pub effective: Timestamp,
-    /// What one unit of `from` is in `to`: above zero, at most 10^7, at most 18 decimals.
+    /// Value of one unit of `from` in the currency `to`. Must be above 0 and at most 10^7, with up to 18 decimals.
     pub rate: String,
 }
 
-/// One row of a tax table.
+/// One tax rate and the charges that it applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TaxRateDocument {
-    /// What the bill's reader sees: `VAT 19%`.
+    /// Name of the tax on the bill, such as `VAT 19%`.
     pub name: String,
-    /// Shown after the name.
+    /// The tax jurisdiction, shown in parentheses after `name` on the bill.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jurisdiction: Option<String>,
+    /// The bill lines that are taxed at this rate. Default: all lines.
     #[serde(default)]
     pub scope: ScopeDocument,
-    /// 0 to 100; 0 is an exemption that leaves no line.
+    /// The tax rate, from 0 to 100. A rate of 0 is an exemption and adds no line to the bill.
     pub percent: String,
 }
 
-/// Which of the percent stages a clause belongs to.
+/// The type of a discount, which determines its stage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PercentKind {
-    /// Lines chosen by sku, usage type, operation, region or attributes.
+    /// Applies in stage `attribute_percent`. The scope must set a SKU, usage type, operation, region or attribute.
     Attribute,
-    /// A service's lines.
+    /// Applies in stage `service_percent`. The scope must set a service.
     Service,
-    /// Lines of several services.
+    /// Applies in stage `cross_service_percent`. The scope can cover several services or the whole bill.
     CrossService,
 }
 
-/// How long an entitlement lasts.
+/// The period after which an unused waiver entitlement expires.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -492,7 +509,7 @@ pub enum WaiverPeriod {
     Hour,
 }
 
-/// What chooses a band.
+/// Whether spend or quantity selects the band of a volume discount.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -502,19 +519,19 @@ pub enum Measure {
     Quantity,
 }
 
-/// When a credit is used.
+/// When a credit is applied during bill computation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum CreditStage {
-    /// Before discounts over several services.
+    /// In stage `credits_before`, before cross-service discounts.
     #[default]
     Before,
-    /// After all discounts and fees.
+    /// In stage `credits_after`, after all discounts and fees.
     After,
 }
 
-/// What a percent fee is taken of.
+/// Whether a percentage fee is based on net amounts or on list prices.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -524,14 +541,15 @@ pub enum FeeBase {
     List,
 }
 
-/// Whose spend is one base of a percent fee.
+/// Whether a percentage fee is computed for each payer or for each account.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FeePer {
+    /// One fee is computed on the combined spend of each payer's accounts.
     #[default]
     Payer,
-    /// Each account's own, also by tier.
+    /// Each account is charged a fee on its own spend, with its own tiers and minimum.
     Account,
 }
 

@@ -9,91 +9,111 @@ use crate::base::id::AccountId;
 use crate::base::time::CycleId;
 
 clause!(
-    /// A percentage over all services bound to a spend commitment a contract year; stage `cross_service_percent`, and
-    /// `shortfall` for what was not spent. A contract year is twelve cycles from `starts`. Retired by a cycle: the net
-    /// of the lines in scope, not excluded and not of the marketplace, after stage `cross_service_percent`, credits of
-    /// stage `credits_before` added back; plus the marketplace's net after the same stage, of which the year counts at
-    /// most `marketplace_share` of its amount. The bill of the year's last cycle, or of the clause's last if that comes
-    /// first, has one line of max(0, amount - retired), which then counts as retired. What is spent beyond the amount
-    /// does not carry over. A later version of the contract must keep the clause while a year of it runs, or end it
-    /// with `until`.
+    /// An annual spend commitment, with an optional discount across services. A contract year is twelve billing cycles,
+    /// counted from `starts`. The discount applies in stage `cross_service_percent`. Any shortfall is charged in stage
+    /// `shortfall`.
+    ///
+    /// The spend that counts towards the commitment is the net amount of the lines in scope after stage
+    /// `cross_service_percent`. By default, charges paid by credits in stage `credits_before` count in full.
+    /// Marketplace spend is measured after the same stage, but counts only up to `marketplace_share`. Spend above one
+    /// year's commitment does not carry over to the next year.
+    ///
+    /// The shortfall is the commitment minus the counted spend, if that is above zero. It is charged as one line in the
+    /// last cycle of the contract year, or in the clause's last cycle if that comes first. A billed shortfall then
+    /// counts as spend for that year. While a contract year is running, a later contract version must keep the clause
+    /// or end it with `until`.
     CommitmentDocument {
-        /// Off the net of the lines in scope; default 0.
+        /// Percentage discount on the net amount of the lines in scope, from 0 to 100. Default: 0.
         #[serde(default = "zero")]
         percent: String,
-        /// As of a percentage.
+        /// The amount that the discount is computed from. Default: `remaining`.
         #[serde(default, skip_serializing_if = "is_default")]
         base: PercentBase,
+        /// The bill lines that are discounted and count towards the commitment. Default: all lines.
         #[serde(default)]
         scope: ScopeDocument,
-        /// What is left out of the scope: neither discounted nor counted.
+        /// Lines to remove from `scope`. They are not discounted and do not count towards the commitment.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// First cycle of the first contract year; default: the clause's first. State it where a later version of the
-        /// contract goes on with the clause.
+        /// First billing cycle of the first contract year. Default: the clause's first cycle. Set it in a later
+        /// contract version to continue the running year.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starts: Option<CycleId>,
-        /// What is committed in each contract year, in order, 1 to 20 years. After the last year nothing is.
+        /// Committed spend for each contract year, in order. List 1 to 20 amounts. Nothing is committed after the last
+        /// listed year.
         years: Vec<String>,
-        /// Lines that are not discounted and count up to `marketplace_share`; default: none.
+        /// Selects the bill lines that are marketplace spend. These lines get no commitment discount, and count towards
+        /// the commitment only up to `marketplace_share`. Default: no lines.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         marketplace: Option<ScopeDocument>,
-        /// 0 to 1, of the year's amount; default `"0.25"`.
+        /// Largest fraction of a year's commitment that marketplace spend can satisfy, from 0 to 1. The default of
+        /// `"0.25"` is 25 percent.
         #[serde(default = "quarter")]
         marketplace_share: String,
-        /// Credits of stage `credits_before` lower what is retired; default no.
+        /// If true, charges paid by credits in stage `credits_before` do not count towards the commitment. Default:
+        /// false.
         #[serde(default, skip_serializing_if = "is_default")]
         credits_reduce: bool,
-        /// Whose bill has the shortfall; default: the payer of the root account.
+        /// The payer that is billed for a shortfall. Default: the payer of the root account.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payer: Option<AccountId>,
-        /// Of a year that `until` cuts short, only the part of its amount for its cycles is committed; default no: all
-        /// of it.
+        /// If true, the commitment is prorated when `until` ends a contract year early. The year's amount is multiplied
+        /// by the number of elapsed cycles and divided by 12. Default: false, so the full amount is committed.
         #[serde(default, skip_serializing_if = "is_default")]
         prorate: bool,
-        /// What is missing is a bill of its own, made once the cycle that ends the year is closed; default no: a line
-        /// of that cycle's bill.
+        /// If true, the shortfall is issued as a separate bill after the last cycle of the contract year is closed.
+        /// Default: false, so the shortfall is a line on that cycle's bill.
         #[serde(default, skip_serializing_if = "is_default")]
         own_bill: bool,
     }
 );
 
 clause!(
-    /// An amount, or a quantity, that the prices in scope are expected to come to, of all payers together; stage
-    /// `usage_commitment`. Up to it usage costs its price; every unit beyond costs `overage_factor` times that, the
-    /// difference on a line of its own. What counts is all that prices charge after private rates: parts per record,
-    /// minima and maxima too, but no fees. Where the commitment ends, it is divided over the public ladders in scope
-    /// pro rata to what they came to, and each ladder is cut there: its first units lie within, its last beyond.
+    /// A commitment to an amount or a quantity of usage, shared by all payers of the customer. It applies in stage
+    /// `usage_commitment`. Set exactly one of `amount` and `quantity`. Also set `overage_factor`, `true_up` or both.
+    ///
+    /// Usage up to the commitment costs its normal price. Usage above the commitment (overage) costs that price
+    /// multiplied by `overage_factor`, and the surcharge appears on a separate line. All usage charges after private
+    /// rates count towards the commitment, including per-record fees and the minimums and maximums of prices.
+    /// Subscription fees do not count.
+    ///
+    /// If the scope covers several tiered pools, the commitment is divided among them in proportion to their charges,
+    /// or to their billable units for a quantity commitment. In each pool, the first units are within the commitment
+    /// and the last units are overage.
     UsageCommitmentDocument {
+        /// The bill lines that count towards the commitment. Default: all lines.
         #[serde(default)]
         scope: ScopeDocument,
-        /// What is left out of the scope.
+        /// Lines to remove from `scope`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         exclude: Vec<ScopeDocument>,
-        /// Committed spend; or `quantity`.
+        /// Committed spend for each period. Cannot be combined with `quantity`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         amount: Option<String>,
-        /// Committed units that are paid for, all in one priced unit.
+        /// Committed number of billable units for each period. All SKUs in the scope must have the same unit. Cannot be
+        /// combined with `amount`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         quantity: Option<String>,
-        /// 1 to 10; default 1.
+        /// Multiplier for the price of usage above the commitment, from 1 to 10. The default of 1 adds no surcharge.
         #[serde(default = "one")]
         overage_factor: String,
-        /// What a cycle is short of is due on a line of its own, without usage too; default no. Not with `period:
-        /// contract_year`: what a year is short of is up to a clause `commitment`.
+        /// If true, the unused part of each cycle's commitment is charged on a separate line, even if there is no
+        /// usage. Not allowed with `period: contract_year`. Use a `commitment` clause to charge for an annual
+        /// shortfall. Default: false.
         #[serde(default, skip_serializing_if = "is_default")]
         true_up: bool,
-        /// What a missing unit costs, 0 to 10^9; only with `quantity` and `true_up`.
+        /// Price of each unused committed unit, from 0 to 10^9. Required if both `quantity` and `true_up` are set, and
+        /// not allowed otherwise.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         true_up_rate: Option<String>,
-        /// Whose bill has the true-up; default: the payer of the root account.
+        /// The payer that is billed for the true-up. Only with `true_up`. Default: the payer of the root account.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         payer: Option<AccountId>,
-        /// How long usage counts towards the commitment.
+        /// The period that the commitment covers. Default: `cycle`.
         #[serde(default, skip_serializing_if = "is_default")]
         period: LadderPeriod,
-        /// First cycle of the first contract year, with `period: contract_year`; default: the clause's first. State it
-        /// where a later version of the contract goes on with the clause.
+        /// First billing cycle of the first contract year. Only with `period: contract_year`. Default: the clause's
+        /// first cycle. Set it in a later contract version to continue the running year.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         starts: Option<CycleId>,
     }

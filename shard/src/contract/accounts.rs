@@ -22,7 +22,7 @@ impl Compiler<'_> {
         for (index, own) in document.pro_forma.iter().enumerate() {
             let (whom, path) = (format!("group {}", own.group), DocumentPath::top().key("pro_forma").index(index));
             if !hierarchy.groups().contains(&own.group) {
-                let help = "declare it under groups of the hierarchy and name it on its accounts";
+                let help = "add the group to 'groups' in the hierarchy, and set 'group' on its member accounts";
                 let help =
                     self.spelling.help(own.group.as_str(), hierarchy.groups().iter().map(GroupName::as_str), help);
                 let message = format!("hierarchy '{}' has no billing group '{}'", hierarchy.root, own.group);
@@ -54,11 +54,11 @@ impl Compiler<'_> {
         }
         if let Some(group) = own.group.as_ref().filter(|group| !hierarchy.groups().contains(group)) {
             let message = format!(
-                "subscription {} is of group '{group}', which hierarchy '{}' does not have",
+                "subscription {} refers to billing group '{group}', which does not exist in hierarchy '{}'",
                 own.id, hierarchy.root
             );
-            let help =
-                "declare it under groups of the hierarchy; until then the fee stands on the payer's account alone";
+            let help = "add the group to 'groups' in the hierarchy; until then the fee is charged to the payer's \
+                        account without a group";
             let help = self.spelling.help(group.as_str(), hierarchy.groups().iter().map(GroupName::as_str), help);
             self.problems.warning(&path.key("group"), message, help);
         }
@@ -74,13 +74,14 @@ impl Compiler<'_> {
         let Some(payer) = hierarchy.payer_of(account, self.document.effective) else {
             let message = format!("{whom}: account '{account}' does not belong to hierarchy '{}'", hierarchy.root);
             let known = hierarchy.accounts().iter().map(|own| own.id.as_str());
-            let help = "add it to the hierarchy first, or name one that belongs to it";
+            let help = "add the account to the hierarchy first, or use one of the hierarchy's accounts";
             let help = self.spelling.help(account.as_str(), known, help);
             return self.problems.error(&path.key(field), message, help);
         };
         if field == "payer" && payer != account {
-            let message = format!("{whom}: account '{account}' has no bill of its own, '{payer}' pays for it");
-            self.problems.warning(&path.key(field), message, format!("name '{payer}'"));
+            let message =
+                format!("{whom}: account '{account}' is not a payer, because its charges are billed to '{payer}'");
+            self.problems.warning(&path.key(field), message, format!("use '{payer}' as the payer"));
         }
     }
 }

@@ -76,7 +76,8 @@ fn compile(
     let mut compiler = Compiler { document, catalogue, hierarchy, known, spelling, work, problems };
     let contract = compiler.run();
     let what = format!("this contract of {} clauses", document.clauses.len());
-    let help = "write names in place of patterns with *, shorten lists of them, or merge clauses that do the same";
+    let help =
+        "replace * patterns with exact names, shorten the pattern lists, or merge clauses that have the same effect";
     work.check_limit(&what, help, &mut compiler.problems);
     let good = !compiler.problems.has_errors();
     (contract.filter(|_| good), compiler.problems.into_vec())
@@ -99,17 +100,28 @@ impl Compiler<'_> {
         let (document, top) = (self.document, DocumentPath::top());
         self.check_span(document.effective, document.until, "the contract", &top.key("until"));
         if let Some(starts) = document.starts.filter(|starts| *starts > document.effective) {
-            let message =
-                format!("the contract counts years from {starts}, but is effective from {}", document.effective);
-            self.problems.error(&top.key("starts"), message, "let it begin with its first year, or in one");
+            let message = format!(
+                "the first contract year starts in {starts}, after the contract takes effect in {}",
+                document.effective
+            );
+            self.problems.error(
+                &top.key("starts"),
+                message,
+                "set 'starts' to the same cycle as 'effective', or to an earlier cycle",
+            );
         }
         if let Some(stages) = &document.stages {
             check_order(stages, &top.key("stages"), &mut self.problems);
         }
         let credit_order = self.credit_order(&top.key("credit_order"));
         if document.clauses.len() > CLAUSES_MAX {
-            let message = format!("{} clauses, at most {CLAUSES_MAX}", document.clauses.len());
-            self.problems.error(&top.key("clauses"), message, "merge those of one rate with a wider scope");
+            let message =
+                format!("the contract has {} clauses, but the limit is {CLAUSES_MAX}", document.clauses.len());
+            self.problems.error(
+                &top.key("clauses"),
+                message,
+                "merge clauses that have the same rate into one clause with a wider scope",
+            );
         }
 
         // Compile every clause, also after an error, so that the author sees all problems at once.
@@ -121,7 +133,7 @@ impl Compiler<'_> {
                 self.problems.error(
                     &path.key("id"),
                     format!("clause {} is declared twice, first at clauses[{first}]", clause.id()),
-                    "give each its own id",
+                    "give each clause a unique id",
                 );
             }
             seen.entry(clause.id()).or_insert(index);
@@ -158,7 +170,11 @@ impl Compiler<'_> {
         };
         for (index, key) in order.iter().enumerate() {
             if order[..index].contains(key) {
-                self.problems.error(&path.index(index), "a key of the order is listed twice", "list each once");
+                self.problems.error(
+                    &path.index(index),
+                    "credit_order lists the same sort key twice",
+                    "remove the duplicate",
+                );
                 // There are only four.
                 break;
             }
@@ -170,8 +186,8 @@ impl Compiler<'_> {
         if let Some(until) = until.filter(|until| *until <= from) {
             self.problems.error(
                 path,
-                format!("{what} is effective from {from} and ends before {until}: it governs no cycle"),
-                "until names the first cycle that is no longer governed",
+                format!("{what} covers no billing cycle, because its end ({until}) is not after its start ({from})"),
+                "set 'until' to the cycle after the last one to cover",
             );
         }
     }
@@ -257,9 +273,10 @@ impl Compiler<'_> {
             self.problems.error(
                 &path.key("until"),
                 format!(
-                    "clause {id} has more than {YEARS_MAX} contract years: the last ends before {end}, not {until}"
+                    "clause {id} exceeds the limit of {YEARS_MAX} contract years: 'until' is {until}, but can be {end} \
+                     at the latest"
                 ),
-                "end it by then; a later version of the contract may begin years of its own",
+                "end the clause earlier; a later contract version can start a new series of contract years",
             );
         }
         Some(until.map_or(end, |until| until.min(end)))
@@ -278,11 +295,15 @@ impl Compiler<'_> {
         if let Some(starts) = starts {
             let path = path.key("starts");
             if period == LadderPeriod::Cycle {
-                let message = format!("clause {id} says where its years start, but its ladder is of the cycle");
-                self.problems.error(&path, message, "state period: contract_year, or drop starts");
+                let message =
+                    format!("clause {id} sets 'starts' for contract years, but its period is the billing cycle");
+                self.problems.error(&path, message, "set period: contract_year, or remove 'starts'");
             } else if starts > effective {
-                let message = format!("clause {id} counts years from {starts}, but is effective from {effective} on");
-                self.problems.error(&path, message, "let the clause begin with its first contract year");
+                let message = format!(
+                    "the first contract year of clause {id} starts in {starts}, after the clause takes effect in \
+                     {effective}"
+                );
+                self.problems.error(&path, message, "set 'starts' to the clause's first cycle, or to an earlier cycle");
             }
         }
         (period == LadderPeriod::ContractYear).then(|| Yearly { starts: starts.unwrap_or(effective), of })
@@ -298,8 +319,8 @@ impl Compiler<'_> {
             let (id, stage) = (&clause.id, stage.name());
             self.problems.error(
                 path,
-                format!("clause {id} belongs to stage {stage}, which the {whose}'s stages leave out"),
-                "add the stage to the contract's stages, or drop the clause",
+                format!("clause {id} requires stage {stage}, which is missing from the {whose}'s stages"),
+                "add the stage to 'stages' in the contract, or remove the clause",
             );
         }
     }
@@ -308,7 +329,7 @@ impl Compiler<'_> {
     pub(super) fn share(&mut self, text: &str, path: &DocumentPath) -> Rate {
         let share = self.signed_share(text, path);
         if share < Rate::ZERO {
-            let help = "a discount takes off; write 0 to 100";
+            let help = "use a value from 0 to 100; write a discount as a positive number";
             self.problems.error(path, format!("percent {text} is below zero"), help);
             return Rate::ZERO;
         }
@@ -321,11 +342,11 @@ impl Compiler<'_> {
         match read {
             Err(error) => self.problems.refuse(path, error),
             Ok(share) if share > Rate::ONE.0 => {
-                let help = "write 0 to 100, as 12.5 for 12.5 percent";
+                let help = "use a value from 0 to 100, such as 12.5 for 12.5 percent";
                 self.problems.error(path, format!("percent {text} is above 100"), help);
             }
             Ok(share) if share < -Rate::ONE.0 => {
-                self.problems.error(path, format!("percent {text} is below -100"), "write -100 to 100");
+                self.problems.error(path, format!("percent {text} is below -100"), "use a value from -100 to 100");
             }
             Ok(share) => return Rate(share),
         }

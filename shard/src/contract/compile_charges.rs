@@ -53,8 +53,9 @@ impl Compiler<'_> {
 
     pub(super) fn credit(&mut self, id: &str, own: &CreditDocument, path: &DocumentPath) -> Mechanism {
         if !own.sharing && own.account.is_none() {
-            let message = format!("clause {id} is not shared and has no account: nobody could use it");
-            self.problems.error(&path.key("sharing"), message, "name its account, or drop sharing");
+            let message =
+                format!("no account can use the credit in clause {id}, because it has sharing: false and no owner");
+            self.problems.error(&path.key("sharing"), message, "set 'account' to the owner, or remove 'sharing'");
         }
         Mechanism::Credit(Credit {
             stage: match own.stage {
@@ -77,15 +78,26 @@ impl Compiler<'_> {
     ) -> Mechanism {
         let starts = own.starts.unwrap_or(effective);
         if starts > effective {
-            let message = format!("clause {id} counts years from {starts}, but is effective from {effective} on");
-            self.problems.error(&path.key("starts"), message, "let the clause begin with its first contract year");
+            let message = format!(
+                "the first contract year of clause {id} starts in {starts}, after the clause takes effect in \
+                 {effective}"
+            );
+            self.problems.error(
+                &path.key("starts"),
+                message,
+                "set 'starts' to the clause's first cycle, or to an earlier cycle",
+            );
         }
 
         // Each contract year has its own committed amount.
         let years_place = path.key("years");
         if own.years.is_empty() || own.years.len() > YEARS_MAX as usize {
             let message = format!("clause {id} has {} years", own.years.len());
-            self.problems.error(&years_place, message, format!("list the amounts of 1 to {YEARS_MAX} years"));
+            self.problems.error(
+                &years_place,
+                message,
+                format!("list the committed amount for each of 1 to {YEARS_MAX} contract years"),
+            );
         }
         let mut years = Vec::with_capacity(own.years.len());
         for (index, text) in own.years.iter().enumerate() {
@@ -134,7 +146,7 @@ impl Compiler<'_> {
             }
             (amount, _) => {
                 let what = if amount.is_some() { "both amount and quantity" } else { "neither amount nor quantity" };
-                self.problems.error(path, format!("clause {id} has {what}"), "state one of them");
+                self.problems.error(path, format!("clause {id} has {what}"), "set exactly one of them");
                 (Measure::Spend, AnnualMeasure::Spend, 0)
             }
         };
@@ -144,14 +156,18 @@ impl Compiler<'_> {
         let factor =
             number(&own.overage_factor, "overage_factor", OVERAGE_FACTOR_MAX, &factor_place, &mut self.problems);
         if factor < Rate::ONE && !self.problems.has_errors() {
-            let message = format!("clause {id} makes what lies beyond cheaper: overage_factor {factor} is below 1");
-            let help = "write 1 to 10; a clause volume takes off what lies beyond a bound";
+            let message = format!(
+                "clause {id} would make overage cheaper than committed usage: overage_factor {factor} is below 1"
+            );
+            let help = "use a value from 1 to 10; to discount usage above a threshold, use mechanism: volume";
             self.problems.error(&factor_place, message, help);
         }
         if factor == Rate::ONE && !own.true_up {
-            let message =
-                format!("clause {id} changes nothing: what lies beyond costs its price, what is missing nothing");
-            self.problems.error(path, message, "state overage_factor, true_up or both");
+            let message = format!(
+                "clause {id} has no effect, because it charges neither extra for overage nor a true-up for unused \
+                 commitment"
+            );
+            self.problems.error(path, message, "set overage_factor above 1, set true_up: true, or both");
         }
 
         let yearly = self.yearly(id, own.period, own.starts, of, effective, path);
@@ -170,8 +186,12 @@ impl Compiler<'_> {
     ) -> Option<TrueUp> {
         let id = &own.id;
         if own.true_up && own.period == LadderPeriod::ContractYear {
-            let message = format!("clause {id} is of a contract year, and is to charge what each cycle is short of");
-            let help = "drop true_up or period; a clause commitment charges what a contract year is short of";
+            let message = format!(
+                "clause {id} cannot combine true_up with period: contract_year, because a true-up is charged per \
+                 billing cycle"
+            );
+            let help =
+                "remove true_up or 'period'; to charge the shortfall of a contract year, use mechanism: commitment";
             self.problems.error(&path.key("true_up"), message, help);
         }
         let is_by_unit = own.true_up && measure == Measure::Quantity;
@@ -179,24 +199,38 @@ impl Compiler<'_> {
         let rate = match &own.true_up_rate {
             Some(text) if is_by_unit => rate(text, &rate_place, &mut self.problems),
             Some(_) => {
-                let message = format!("clause {id} has a price for missing units, and charges none");
-                self.problems.error(&rate_place, message, "state quantity and true_up: true, or drop true_up_rate");
+                let message = format!(
+                    "clause {id} sets true_up_rate, which applies only to a quantity commitment with a true-up"
+                );
+                self.problems.error(&rate_place, message, "set 'quantity' and true_up: true, or remove true_up_rate");
                 Rate::ZERO
             }
             None if is_by_unit => {
-                let message = format!("clause {id} charges missing units, which have no price of their own");
-                self.problems.error(&rate_place, message, "state true_up_rate: what each missing unit costs");
+                let message =
+                    format!("clause {id} charges a true-up for unused committed units, but has no rate for them");
+                self.problems.error(&rate_place, message, "set true_up_rate to the price of each unused unit");
                 Rate::ZERO
             }
             None => Rate::ONE,
         };
         if Money::of(Quantity(committed), rate).is_none_or(|most| most > AMOUNT_MAX) {
-            let message = format!("clause {id}: {} at {rate} are more than {AMOUNT_MAX}", Quantity(committed));
-            self.problems.error(&rate_place, message, "the limit keeps every bill exact");
+            let message = format!(
+                "the true-up of clause {id} is too large: {} units at {rate} each exceed the limit of {AMOUNT_MAX}",
+                Quantity(committed)
+            );
+            self.problems.error(
+                &rate_place,
+                message,
+                "lower the quantity or the unit price; the limit keeps bill arithmetic exact",
+            );
         }
         if own.payer.is_some() && !own.true_up {
-            let help = "add true_up: true, or drop payer; what lies beyond is on every payer's bill";
-            self.problems.error(&path.key("payer"), format!("clause {id} charges no payer of its own"), help);
+            let help = "add true_up: true, or remove 'payer'; overage is charged on each payer's own bill";
+            self.problems.error(
+                &path.key("payer"),
+                format!("clause {id} sets 'payer', but has no true-up to charge to that payer"),
+                help,
+            );
         }
         own.true_up.then(|| TrueUp { rate, payer: own.payer.clone() })
     }
@@ -204,13 +238,21 @@ impl Compiler<'_> {
     pub(super) fn prepayment(&mut self, id: &str, own: &PrepaymentDocument, path: &DocumentPath) -> Mechanism {
         let share = self.share(&own.percent, &path.key("percent"));
         if share == Rate::ONE {
-            let help = "write less than 100; nothing would ever be drawn from the balance";
-            self.problems.error(&path.key("percent"), "a prepayment at 100 percent settles without end", help);
+            let help = "use a percentage below 100";
+            self.problems.error(
+                &path.key("percent"),
+                "a prepayment with a 100 percent discount would cover all charges without ever reducing its balance",
+                help,
+            );
         }
         let share = if share == Rate::ONE { Rate::ZERO } else { share };
         if own.payer.is_some() && !own.purchase {
-            let help = "add purchase: true, or drop payer; what is settled is on every payer's bill";
-            self.problems.error(&path.key("payer"), "nothing of the prepayment is charged to a payer", help);
+            let help = "add purchase: true, or remove 'payer'; the balance covers charges on every payer's bill";
+            self.problems.error(
+                &path.key("payer"),
+                "the prepayment sets 'payer', but has no purchase to bill to that payer",
+                help,
+            );
         }
         let amount = self.amount(&own.amount, "amount", path);
         let service = self.service(id, own.service.as_deref(), path);
@@ -230,8 +272,12 @@ impl Compiler<'_> {
         let tiers = match (&own.percent, tiered) {
             (Some(text), false) => {
                 if own.model.is_some() {
-                    let message = format!("clause {id} has one percentage, which has no model");
-                    self.problems.error(&path.key("model"), message, "drop model, or list tiers");
+                    let message = format!("clause {id} has a single percentage, but 'model' applies only to tiers");
+                    self.problems.error(
+                        &path.key("model"),
+                        message,
+                        "remove 'model', or replace 'percent' with 'tiers'",
+                    );
                 }
                 Steps::one(self.share(text, &path.key("percent")))
             }
@@ -241,22 +287,23 @@ impl Compiler<'_> {
             }
             (percent, _) => {
                 let what = if percent.is_some() { "both percent and tiers" } else { "neither percent nor tiers" };
-                self.problems.error(path, format!("clause {id} has {what}"), "state one of them");
+                self.problems.error(path, format!("clause {id} has {what}"), "set exactly one of them");
                 Steps::one(Rate::ZERO)
             }
         };
 
         // The remaining fields must not contradict each other.
         if own.per == FeePer::Account && own.account.is_some() {
-            let message = format!("clause {id} is borne by each account and by one");
-            self.problems.error(&path.key("account"), message, "drop account, or per: account");
+            let message =
+                format!("clause {id} cannot be charged both to each account (per: account) and to one named account");
+            self.problems.error(&path.key("account"), message, "remove either 'account' or per: account");
         }
         let minimum = own.minimum.as_ref().map_or(Money::ZERO, |text| self.amount(text, "minimum", path));
         let service = self.service(id, own.service.as_deref(), path);
         let prorating = self.prorating(id, own.prorate, (own.from, own.to), span, path);
         if own.prorate != Prorate::None && own.minimum.is_none() {
-            let message = format!("clause {id} prorates its minimum and has none");
-            self.problems.error(&path.key("prorate"), message, "state a minimum, or drop prorate");
+            let message = format!("clause {id} sets 'prorate', but has no minimum to prorate");
+            self.problems.error(&path.key("prorate"), message, "set 'minimum', or remove 'prorate'");
         }
 
         let (base, per, account) = (own.base, own.per, own.account.clone());
@@ -267,8 +314,15 @@ impl Compiler<'_> {
         let amount = self.amount(&own.amount, "amount", path);
         let quantity = units(&own.quantity, "quantity", &path.key("quantity"), &mut self.problems);
         if Money::of(quantity, Rate(amount.0 * 1_000_000)).is_none_or(|total| total > AMOUNT_MAX) {
-            let message = format!("clause {}: {quantity} at {amount} are more than {AMOUNT_MAX}", own.id);
-            self.problems.error(&path.key("quantity"), message, "the limit keeps every bill exact");
+            let message = format!(
+                "the fee in clause {} is too large: {quantity} units at {amount} each exceed the limit of {AMOUNT_MAX}",
+                own.id
+            );
+            self.problems.error(
+                &path.key("quantity"),
+                message,
+                "lower the quantity or the unit price; the limit keeps bill arithmetic exact",
+            );
         }
         let service = self.service(&own.id, own.service.as_deref(), path);
         Mechanism::Fee(Fee { amount, quantity, once: own.once, account: own.account.clone(), service })
@@ -281,12 +335,17 @@ impl Compiler<'_> {
                 let size = text.strip_prefix('-').unwrap_or(text);
                 let size = number(size, "amount", AMOUNT_MAX, &path, &mut self.problems);
                 if own.itemised {
-                    let message = format!("clause {id} is a flat amount, which no item has a part of");
-                    self.problems.error(&path, message, "drop itemised, or state percent");
+                    let message = format!("clause {id} is a flat amount, but only a percentage can be itemised");
+                    self.problems.error(&path, message, "remove 'itemised', or replace 'amount' with 'percent'");
                 }
                 if own.scope != Default::default() || !own.exclude.is_empty() {
-                    let message = format!("clause {id} is a flat amount, which has no scope");
-                    self.problems.error(&path, message, "drop scope and exclude, or state percent");
+                    let message =
+                        format!("clause {id} is a flat amount, but only a percentage can have a scope or exclusions");
+                    self.problems.error(
+                        &path,
+                        message,
+                        "remove 'scope' and 'exclude', or replace 'amount' with 'percent'",
+                    );
                 }
                 Custom::Flat(if text.starts_with('-') { -size } else { size })
             }
@@ -295,7 +354,7 @@ impl Compiler<'_> {
             }
             (amount, _) => {
                 let what = if amount.is_some() { "both amount and percent" } else { "neither amount nor percent" };
-                self.problems.error(path, format!("clause {id} has {what}"), "state one of them");
+                self.problems.error(path, format!("clause {id} has {what}"), "set exactly one of them");
                 Custom::Flat(Money::ZERO)
             }
         };
@@ -342,23 +401,25 @@ impl Compiler<'_> {
         let begin = from.unwrap_or(Span::ALWAYS.from);
         if prorate == Prorate::None {
             if from.is_some() || to.is_some() {
-                let message = format!("clause {id} has days of its own and is not prorated");
-                let help = "state prorate: days or time, or let effective and until say its cycles";
+                let message = format!("clause {id} sets 'from' or 'to', which apply only to a prorated clause");
+                let help = "set 'prorate' to days or time, or use 'effective' and 'until' to select whole cycles";
                 self.problems.error(&path.key("prorate"), message, help);
             }
             return Prorating { prorate, span: Span::ALWAYS };
         }
         if from.is_none() && to.is_none() {
-            let message = format!("clause {id} is prorated and has neither from nor to: all its cycles are whole");
-            self.problems.error(&path.key("prorate"), message, "say from when or to when it holds, or drop prorate");
+            let message =
+                format!("clause {id} sets 'prorate' without 'from' or 'to', so there is no partial cycle to prorate");
+            self.problems.error(&path.key("prorate"), message, "set 'from' or 'to', or remove 'prorate'");
         }
         let calendar = self.hierarchy.map(|own| own.calendar.clone()).unwrap_or_default();
         let is_known = self.hierarchy.is_some() || !self.work.trusts();
         let last = until.filter(|_| is_known).map(|until| calendar.start(until)).into_iter().chain(to).min();
         let first = begin.max(effective.start());
         if let Some(last) = last.filter(|last| *last <= first) {
-            let message = format!("clause {id} would begin to hold at {first} and end before {last}");
-            let help = "from is the first day that counts, to the first that no longer does, both within its cycles";
+            let message =
+                format!("clause {id} would never apply, because its end ({last}) is not after its start ({first})");
+            let help = "set 'from' (inclusive) before 'to' (exclusive), both within the clause's cycles";
             self.problems.error(path, message, help);
         }
         Prorating { prorate, span: Span { from: begin, to } }
@@ -368,7 +429,11 @@ impl Compiler<'_> {
         let path = path.key("rates");
         if own.rates.is_empty() || own.rates.len() > TAX_RATES_MAX {
             let message = format!("clause {id} has {} rates", own.rates.len());
-            self.problems.error(&path, message, format!("list 1 to {TAX_RATES_MAX}; the first that matches counts"));
+            self.problems.error(
+                &path,
+                message,
+                format!("list 1 to {TAX_RATES_MAX} tax rates; the first rate that matches a charge applies"),
+            );
         }
         let mut rates = Vec::with_capacity(own.rates.len());
         for (index, row) in own.rates.iter().enumerate() {

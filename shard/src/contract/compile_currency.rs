@@ -28,18 +28,23 @@ impl Compiler<'_> {
                 "clause {id} converts from {}, but catalogue {} is in {}",
                 own.from, catalogue.name, catalogue.currency
             );
-            self.problems.error(&path.key("from"), message, format!("write from: {}", catalogue.currency));
+            self.problems.error(&path.key("from"), message, format!("set from: {}", catalogue.currency));
         }
         if own.from == own.to {
             let message = format!("clause {id} converts {} to itself", own.from);
-            self.problems.error(&path.key("to"), message, "drop the clause: bills are in the catalogue's currency");
+            self.problems.error(
+                &path.key("to"),
+                message,
+                "remove the clause; bills use the catalogue's currency by default",
+            );
         }
 
         // Rates must be positive and listed by date.
         let rates_place = path.key("rates");
         if own.rates.is_empty() || own.rates.len() > RATES_MAX {
             let message = format!("clause {id} has {} rates", own.rates.len());
-            let help = format!("list 1 to {RATES_MAX}, as {{effective: {effective}-01, rate: \"0.92\"}}");
+            let help =
+                format!("list 1 to {RATES_MAX} exchange rates, such as {{effective: {effective}-01, rate: \"0.92\"}}");
             self.problems.error(&rates_place, message, help);
         }
         let mut rates: Vec<DatedRate> = Vec::with_capacity(own.rates.len());
@@ -47,13 +52,21 @@ impl Compiler<'_> {
             let path = rates_place.index(index);
             let value = rate(&row.rate, &path.key("rate"), &mut self.problems);
             if value.is_zero() || value > EXCHANGE_MAX {
-                let message = format!("clause {id} has an exchange rate of {}", row.rate);
-                let help = format!("write what one {} is in {}: above zero, at most {EXCHANGE_MAX}", own.from, own.to);
+                let message = format!("clause {id} has an invalid exchange rate of {}", row.rate);
+                let help =
+                    format!("give the value of one {} in {}, above zero and at most {EXCHANGE_MAX}", own.from, own.to);
                 self.problems.error(&path.key("rate"), message, help);
             }
             if rates.last().is_some_and(|last| last.since >= row.effective) {
-                let message = format!("the rate of {} does not follow the one before it", row.effective);
-                self.problems.error(&path.key("effective"), message, "list rates by date, one for each");
+                let message = format!(
+                    "the exchange rate dated {} is not later than the previous rate in the list",
+                    row.effective
+                );
+                self.problems.error(
+                    &path.key("effective"),
+                    message,
+                    "list the rates oldest first, with one rate per date",
+                );
             }
             rates.push(DatedRate { since: row.effective, rate: value });
         }
@@ -65,17 +78,22 @@ impl Compiler<'_> {
             self.problems.error(
                 &rates_place.index(0).key("effective"),
                 format!(
-                    "clause {id} has no rate from {} to {} for cycle {first}: the first is in force from {} on",
+                    "clause {id} has no exchange rate from {} to {} for cycle {first}, because its earliest rate \
+                     starts at {}",
                     own.from, own.to, row.effective
                 ),
-                format!("add the rate that is in force when {first} ends, or let the clause begin later"),
+                format!("add a rate that starts before the end of {first}, or start the clause later"),
             );
         }
 
         let decimals = own.decimals.unwrap_or(own.to.minor_unit() as i32);
         if !DECIMALS.contains(&decimals) {
-            let message = format!("rounding to {decimals} decimals is outside -6 to 12");
-            self.problems.error(&path.key("decimals"), message, "leave it out for the currency's minor unit");
+            let message = format!("cannot round to {decimals} decimals, because the allowed range is -6 to 12");
+            self.problems.error(
+                &path.key("decimals"),
+                message,
+                "use a value in that range, or remove 'decimals' to round to the currency's minor unit",
+            );
         }
 
         // An empty list was reported above; a placeholder lets the other checks go on.
@@ -110,8 +128,11 @@ impl Compiler<'_> {
                 let whom = own.payer.as_ref().map_or("every payer".to_owned(), |payer| format!("payer '{payer}'"));
                 self.problems.error(
                     &DocumentPath::top().key("clauses").index(*index),
-                    format!("clauses {} and {} both say what currency {whom} is billed in", rival.id, clause.id),
-                    "drop one, or let one end before the other begins",
+                    format!(
+                        "clauses {} and {} both set the billing currency of {whom} for the same cycle",
+                        rival.id, clause.id
+                    ),
+                    "remove one clause, or end one before the other starts",
                 );
             }
         }

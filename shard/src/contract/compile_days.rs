@@ -15,23 +15,37 @@ impl Compiler<'_> {
         let (id, path) = (heading.id, path.key(if from.is_some() { "effective" } else { "until" }));
         let span = Span { from: from.unwrap_or(Timestamp(i64::MIN)), to };
         if span.end() <= span.from {
-            let message = format!("clause {id} begins on {} and ends before {}", day.date(), span.end().date());
-            self.problems.error(&path, message, "until names the first day that no longer counts");
+            let message = format!(
+                "clause {id} covers no day, because its start ({}) is not before its end ({})",
+                day.date(),
+                span.end().date()
+            );
+            self.problems.error(&path, message, "set 'until' to the day after the last one to cover");
         }
 
         let help = match &clause.mechanism {
-            Mechanism::Minimum(_) | Mechanism::Maximum(_) => "write cycles, like 2026-09, and from or to with prorate",
-            Mechanism::Fee(_) => "write cycles, like 2026-09, or subscribe to a fee of the catalogue",
+            Mechanism::Minimum(_) | Mechanism::Maximum(_) => {
+                "use a cycle such as 2026-09; to cover part of a cycle, set 'prorate' with 'from' or 'to'"
+            }
+            Mechanism::Fee(_) => {
+                "use a cycle such as 2026-09; to charge for part of a cycle, subscribe to a catalogue fee"
+            }
             Mechanism::UsageCommitment(_)
             | Mechanism::Commitment(_)
             | Mechanism::CustomLine(_)
-            | Mechanism::Currency(_) => "write cycles, like 2026-09",
-            Mechanism::Prepayment(own) if own.purchase.is_some() && from.is_some() => "let it begin with a cycle",
-            mechanism if mechanism.yearly().is_some() => "write cycles, like 2026-09",
+            | Mechanism::Currency(_) => "use a cycle such as 2026-09",
+            Mechanism::Prepayment(own) if own.purchase.is_some() && from.is_some() => {
+                "with purchase: true, set 'effective' to a cycle such as 2026-09"
+            }
+            mechanism if mechanism.yearly().is_some() => "use a cycle such as 2026-09",
             _ => "",
         };
         if !help.is_empty() {
-            self.problems.error(&path, format!("clause {id} holds for whole cycles, and names a day"), help);
+            self.problems.error(
+                &path,
+                format!("clause {id} gives a day, but this kind of clause requires a whole billing cycle"),
+                help,
+            );
         } else {
             [from, to].into_iter().flatten().for_each(|day| self.check_meters(clause, day, &path));
         }
@@ -50,8 +64,15 @@ impl Compiler<'_> {
         });
         if let Some((meter, _)) = coarse {
             let (id, day) = (&clause.id, day.date());
-            let message = format!("clause {id} begins or ends on {day}, which meter {} does not tell apart", meter.id);
-            self.problems.error(path, message, "use a sum with bucket: day, narrow the scope, or write a cycle");
+            let message = format!(
+                "clause {id} starts or ends mid-cycle on {day}, but meter {} cannot split usage by day",
+                meter.id
+            );
+            self.problems.error(
+                path,
+                message,
+                "use a sum meter with bucket: day, leave this meter out of the scope, or give a cycle instead of a day",
+            );
         }
     }
 }

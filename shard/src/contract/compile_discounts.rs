@@ -45,8 +45,12 @@ impl Compiler<'_> {
                     ("starts", own.starts.is_some()),
                 ] {
                     if given {
-                        let message = format!("clause {id} has one rate, which has no {field}");
-                        self.problems.error(&path.key(field), message, format!("drop {field}, or list tiers"));
+                        let message = format!("clause {id} has a single rate, but '{field}' applies only to tiers");
+                        self.problems.error(
+                            &path.key(field),
+                            message,
+                            format!("remove '{field}', or replace 'rate' with 'tiers'"),
+                        );
                     }
                 }
                 let path = path.key("rate");
@@ -76,7 +80,7 @@ impl Compiler<'_> {
             }
             (rate, _) => {
                 let what = if rate.is_some() { "both rate and tiers" } else { "neither rate nor tiers" };
-                self.problems.error(path, format!("clause {id} has {what}"), "state one of them");
+                self.problems.error(path, format!("clause {id} has {what}"), "set exactly one of them");
                 Mechanism::PrivateRate(PrivateRate { rate: Rate::ZERO, may_raise })
             }
         }
@@ -92,7 +96,7 @@ impl Compiler<'_> {
     ) -> Vec<Step> {
         let count = rows.len();
         if count == 0 || count > TIERS_MAX {
-            let help = format!("list 1 to {TIERS_MAX}, lowest first; the last without up_to");
+            let help = format!("list 1 to {TIERS_MAX} {what}s in ascending order, and omit up_to on the last");
             self.problems.error(path, format!("clause {id} has {count} {what}s"), help);
             return Steps::one(Rate::ZERO).steps;
         }
@@ -104,20 +108,23 @@ impl Compiler<'_> {
             match end {
                 Some(_) if last => self.problems.error(
                     &path,
-                    format!("the last {what} of clause {id} ends: what lies beyond would have none"),
-                    format!("drop up_to from the last {what}"),
+                    format!("the last {what} of clause {id} has an upper bound, so no {what} covers values above it"),
+                    format!("remove up_to from the last {what}"),
                 ),
                 None if !last => self.problems.error(
                     &path,
-                    format!("{what} {} of clause {id} has no up_to, but more follow", index + 1),
-                    format!("state where it ends; only the last {what} is open"),
+                    format!("{what} {} of clause {id} has no up_to, but is not the last {what}", index + 1),
+                    format!("set up_to on every {what} except the last"),
                 ),
                 Some(end) if end <= begin => {
                     let (end, begin) = (Quantity(end), Quantity(begin));
                     self.problems.error(
                         &path,
-                        format!("{what} {} of clause {id} ends at {end}, not above {begin} where it begins", index + 1),
-                        format!("sort the {what}s, lowest first; each begins where the one before ends"),
+                        format!(
+                            "{what} {} of clause {id} ends at {end}, which is not above its start at {begin}",
+                            index + 1
+                        ),
+                        format!("list the {what}s in ascending order; each starts where the previous {what} ends"),
                     );
                 }
                 _ => {}
@@ -164,15 +171,15 @@ impl Compiler<'_> {
         {
             self.problems.error(
                 &path.key("target"),
-                format!("clause {id} waives itself: the same usage can be its source and its target"),
-                "narrow the scopes until nothing is in both",
+                format!("the source and target of waiver clause {id} can match the same usage"),
+                "narrow 'source' or 'target' so that they do not overlap",
             );
         }
         let mut positive = |text: &str, field: &'static str| {
             let path = path.key(field);
             let read = units(text, field, &path, &mut self.problems);
             if read.is_zero() && !self.problems.has_errors() {
-                self.problems.error(&path, format!("clause {id} has {field} of zero"), "write more than zero");
+                self.problems.error(&path, format!("clause {id} sets {field} to zero"), "use a value above zero");
             }
             read.max(Quantity(1))
         };
@@ -215,15 +222,21 @@ impl Compiler<'_> {
     pub(super) fn check_kind(&mut self, id: &str, kind: PercentKind, scope: &Scope, path: &DocumentPath) {
         let (wrong, what, help) = match kind {
             PercentKind::Attribute => {
-                let help =
-                    "name sku, usage_type, operation, region or attributes, or use kind: service or cross_service";
+                let help = "add sku, usage_type, operation, region or attributes to the scope, or set 'kind' to \
+                            service or cross_service";
                 (!scope.names_attribute(), "attribute", help)
             }
-            PercentKind::Service => (!scope.names_service(), "service", "name the service, or use kind: cross_service"),
+            PercentKind::Service => {
+                (!scope.names_service(), "service", "add a service to the scope, or set kind: cross_service")
+            }
             PercentKind::CrossService => return,
         };
         if wrong {
-            self.problems.error(&path.key("scope"), format!("clause {id} is of kind {what} and names none"), help);
+            self.problems.error(
+                &path.key("scope"),
+                format!("clause {id} has kind: {what}, but its scope selects no {what}"),
+                help,
+            );
         }
     }
 
@@ -237,7 +250,7 @@ impl Compiler<'_> {
             }
             (spend, _) => {
                 let what = if spend.is_some() { "both spend and quantity" } else { "neither spend nor quantity" };
-                self.problems.error(path, format!("the trigger of clause {id} has {what}"), "state one of them");
+                self.problems.error(path, format!("the trigger of clause {id} has {what}"), "set exactly one of them");
                 Threshold::Quantity(Quantity::ZERO)
             }
         };
@@ -254,8 +267,8 @@ impl Compiler<'_> {
         if let Some((meter, _)) = scope.reach(catalogue, self.work).find(|(meter, _)| is_coarse(meter)) {
             self.problems.error(
                 path,
-                format!("clause {id} is used hour by hour, but meter {} does not count a sum by the hour", meter.id),
-                "let the meter keep hours, narrow the scope, or drop period",
+                format!("clause {id} has period: hour, but meter {} does not store hourly sums", meter.id),
+                "use a sum meter with bucket: hour, leave this meter out of the scope, or remove 'period'",
             );
         }
     }
@@ -269,8 +282,8 @@ impl Compiler<'_> {
             let listed: Vec<String> = units.iter().map(|(unit, sku)| format!("{unit} ({sku})")).collect();
             self.problems.error(
                 path,
-                format!("clause {id} adds up different units here: {}", listed.join(", ")),
-                "narrow the scope to one unit",
+                format!("clause {id} would add up quantities in different units: {}", listed.join(", ")),
+                "narrow the scope to SKUs that have the same unit",
             );
         }
     }
@@ -283,10 +296,11 @@ impl Compiler<'_> {
             self.problems.error(
                 path,
                 format!(
-                    "clause {id} may raise sku {} to {private}: a full counter of meter {} would then cost more than a bill holds",
+                    "clause {id} can raise the rate of SKU {} to {private}, at which the most usage that meter {} \
+                     accepts would cost more than a bill can hold",
                     sku.id, meter.id
                 ),
-                "lower the rate, or drop may_raise",
+                "lower the rate, or remove may_raise",
             );
         }
     }

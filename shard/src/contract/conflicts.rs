@@ -32,8 +32,10 @@ impl Compiler<'_> {
             let names = names(clauses, &ring);
             self.problems.error(
                 &DocumentPath::top().key("clauses").index(ring[0]),
-                format!("clauses {names} waive each other in a ring: each one's target is the next one's source"),
-                "drop one of them, or narrow its scopes",
+                format!(
+                    "waiver clauses {names} have a circular dependency: the target of each is the source of another"
+                ),
+                "remove one of the clauses, or narrow its source or target",
             );
         }
 
@@ -56,9 +58,10 @@ impl Compiler<'_> {
             self.problems.warning(
                 &DocumentPath::top().key("clauses").index(ring[0]),
                 format!(
-                    "clauses {names} wait for each other's spend: the one that comes first lowers what the other counts"
+                    "clauses {names} have spend triggers that depend on each other: the discount that applies first \
+                     lowers the spend that another trigger measures"
                 ),
-                "use quantity in the triggers, or make sure that the order is meant",
+                "use 'quantity' in the triggers, or check that the clauses apply in the intended order",
             );
         }
     }
@@ -75,9 +78,10 @@ impl Compiler<'_> {
                     self.problems.error(
                         &DocumentPath::top().key("clauses").index(index).key("exclusive_group"),
                         format!(
-                            "clauses {other} and {id} claim the same place in exclusive group {group}: both can match a line and neither is narrower"
+                            "clauses {other} and {id} conflict in exclusive group {group}: both can match the same \
+                             line, and neither is more specific"
                         ),
-                        "narrow one of them, or give it a group of its own",
+                        "narrow the scope of one clause, or move it to another exclusive group",
                     );
                     break;
                 }

@@ -91,9 +91,14 @@ impl<'c> Hints<'c> {
         });
         if let Some((below, above, costs)) = jumps.next() {
             let [before, after, by_tiers] = costs.map(|cost| cost.in_currency(self.currency));
-            let message = format!("under price {} {below} units cost {before}, and {above} cost {after}", price.id);
+            let message = format!(
+                "price {} reprices all units at a tier boundary: {below} units cost {before}, but {above} units cost \
+                 {after}",
+                price.id
+            );
             let help = format!(
-                "volume puts all units at the rate that is reached; with model: graduated they cost {by_tiers}"
+                "model: volume charges every unit at the rate of the tier reached; with model: graduated, {above} \
+                 units would cost {by_tiers}"
             );
             self.problems.hint(&path.key("model"), message, help);
         }
@@ -108,19 +113,26 @@ impl<'c> Hints<'c> {
         let is_pack = !plan.fees.is_empty() && plan.fees.iter().all(|own| own.fee.period == FeePeriod::Once);
         for (index, own) in plan.allowances.iter().enumerate() {
             if is_pack && own.period != FeePeriod::Once && plan.months.is_none() {
-                let message =
-                    format!("plan {} is paid once, and grants {} units anew in every period", plan.name, own.units);
-                self.problems.hint(&path.key("allowances").index(index), message, "a pack says period: once");
+                let message = format!(
+                    "plan {} is paid for only once, but grants another {} free units in every period",
+                    plan.name, own.units
+                );
+                self.problems.hint(
+                    &path.key("allowances").index(index),
+                    message,
+                    "for a one-time pack of units, set period: once on the allowance",
+                );
             }
             let mut skus = own.skus.iter().map(|sku| self.catalogue.sku(*plan.skus.get(sku).unwrap_or(sku)));
             if skus.all(|sku| self.is_free(sku)) {
                 let message = format!(
-                    "allowance {} saves nothing: {} units cost {} with and without it",
+                    "allowance {} has no effect, because its SKUs are already free: {} units cost {} with or without \
+                     it",
                     own.name,
                     own.units,
                     self.nothing()
                 );
-                self.problems.hint(&path.key("allowances").index(index), message, "give its skus a price");
+                self.problems.hint(&path.key("allowances").index(index), message, "give the allowance's SKUs a price");
             }
         }
     }
@@ -131,14 +143,19 @@ impl<'c> Hints<'c> {
         let is_listed =
             !has_plans && !skus.is_empty() && skus.iter().all(|sku| catalogue.sku_by_id(sku.id.as_str()).is_some());
         if clause.exclude.iter().any(|scope| *scope == clause.scope || *scope == Default::default()) {
-            let message =
-                format!("clause {id} excludes all that it holds: a bill of {} stays as it is", self.example());
-            self.problems.hint(&path.key("exclude"), message, "narrow the exclusion, or drop the clause");
+            let message = format!(
+                "clause {id} excludes everything in its scope, so a bill of {} would not change",
+                self.example()
+            );
+            self.problems.hint(&path.key("exclude"), message, "narrow the exclusion, or remove the clause");
         }
         match &clause.mechanism {
             Mechanism::Percent(_) if is_listed && skus.iter().all(|sku| self.is_free(sku)) => {
-                let message = format!("clause {id} has no effect: all that it holds costs {} anyway", self.nothing());
-                self.problems.hint(&path.key("scope"), message, "name what has a price");
+                let message = format!(
+                    "clause {id} has no effect, because everything in its scope already costs {}",
+                    self.nothing()
+                );
+                self.problems.hint(&path.key("scope"), message, "change the scope to SKUs that are not free");
             }
             Mechanism::Percent(own) => self.share(&format!("clause {id}"), own.share, &path.key("percent")),
             Mechanism::PrivateRate(own) if is_listed && !own.may_raise => {
@@ -159,8 +176,12 @@ impl<'c> Hints<'c> {
             plan.fees.iter().any(|fee| fee.free_seats.is_some()) || plan.allowances.iter().any(|own| own.per_seat)
         };
         if seats > Quantity::ONE && plans.peek().is_some() && !plans.any(counts_seats) {
-            let message = format!("{seats} seats of plan {} cost what 1 seat costs, and bring as much", own.plan);
-            self.problems.hint(path, message, "a fee or an allowance for each seat says per_seat: true");
+            let message = format!("{seats} seats on plan {} have the same price and allowances as 1 seat", own.plan);
+            self.problems.hint(
+                path,
+                message,
+                "set per_seat: true on each fee or allowance that should scale with seats",
+            );
         }
     }
 
@@ -169,8 +190,8 @@ impl<'c> Hints<'c> {
         if (1..Rate::ONE.0 / 100).contains(&rate.share.0) {
             let (tax, percent) = (EXAMPLE.share(rate.share).unwrap_or_default(), rate.share.percent());
             let (tax, bill) = (tax.in_currency(self.currency), self.example());
-            let message = format!("tax {} is {percent} percent: {tax} on a bill of {bill}", rate.text);
-            self.problems.hint(path, message, "write 10 for a tenth");
+            let message = format!("tax {} is only {percent} percent, which is {tax} on a bill of {bill}", rate.text);
+            self.problems.hint(path, message, "the value is a percentage, so write 10 for 10 percent, not 0.1");
         }
     }
 
@@ -178,8 +199,12 @@ impl<'c> Hints<'c> {
     fn share(&mut self, whose: &str, share: Rate, path: &DocumentPath) {
         if share.0 < Rate::ONE.0 / 100 {
             let off = EXAMPLE.share(share).unwrap_or_default().in_currency(self.currency);
-            let message = format!("{whose} takes {} percent: {off} off a bill of {}", share.percent(), self.example());
-            self.problems.hint(path, message, "write 10 for a tenth");
+            let message = format!(
+                "{whose} is only {} percent, which takes {off} off a bill of {}",
+                share.percent(),
+                self.example()
+            );
+            self.problems.hint(path, message, "the value is a percentage, so write 10 for 10 percent, not 0.1");
         }
     }
 
@@ -200,13 +225,14 @@ impl<'c> Hints<'c> {
         {
             let cost = Money(cost).in_currency(self.currency);
             let message = format!(
-                "clause {} has no effect: {units} {} of {} cost {cost} with and without it",
+                "clause {} has no effect, because its rate is not below the list price: {units} {} of {} cost {cost} \
+                 with or without it",
                 clause.id, first.unit, first.id
             );
             self.problems.hint(
                 &path.key("rate"),
                 message,
-                "a private rate only lowers a price, unless it says may_raise: true",
+                "lower the rate, or set may_raise: true to allow a private rate above the list price",
             );
         }
     }
@@ -220,14 +246,15 @@ impl<'c> Hints<'c> {
         let [less, more] =
             [below, above].map(|band| EXAMPLE.share(band.rate).unwrap_or_default().in_currency(self.currency));
         let message = format!(
-            "clause {} jumps at {bound} from {before} to {after} percent of everything: from {less} to {more} off each {}",
+            "at {bound}, the discount of clause {} jumps from {before} to {after} percent of the whole amount, or from \
+             {less} to {more} off every {}",
             clause.id,
             self.example()
         );
         self.problems.hint(
             &path.key("bands"),
             message,
-            format!("with model: graduated only what lies beyond {bound} gets {after} percent"),
+            format!("set model: graduated to apply {after} percent only to the part above {bound}"),
         );
     }
 

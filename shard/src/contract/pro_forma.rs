@@ -31,16 +31,17 @@ impl Compiler<'_> {
         let document = self.document;
         let top = DocumentPath::top().key("pro_forma");
         if document.pro_forma.len() > GROUPS_MAX {
-            let message = format!("{} billing groups, at most {GROUPS_MAX}", document.pro_forma.len());
-            self.problems.error(&top, message, "split the hierarchy");
+            let message =
+                format!("pro_forma lists {} billing groups, but the limit is {GROUPS_MAX}", document.pro_forma.len());
+            self.problems.error(&top, message, "split the hierarchy into several customers");
         }
         let mut groups: BTreeMap<&GroupName, usize> = BTreeMap::new();
         let mut made = Vec::with_capacity(document.pro_forma.len());
         for (index, own) in document.pro_forma.iter().enumerate() {
             let path = top.index(index);
             if let Some(first) = groups.insert(&own.group, index) {
-                let message = format!("group {} is priced twice, first at pro_forma[{first}]", own.group);
-                self.problems.error(&path.key("group"), message, "put all its rules and lines in one place");
+                let message = format!("billing group {} is listed twice, first at pro_forma[{first}]", own.group);
+                self.problems.error(&path.key("group"), message, "put all of the group's rules and lines in one entry");
             }
             made.push(self.group(own, hash, &path));
         }
@@ -50,16 +51,21 @@ impl Compiler<'_> {
     fn group(&mut self, own: &ProFormaDocument, hash: [u8; 32], path: &DocumentPath) -> Option<ProForma> {
         let count = own.rules.len() + own.lines.len();
         if count > CLAUSES_MAX {
-            let message = format!("{count} rules and lines, at most {CLAUSES_MAX}");
-            self.problems.error(path, message, "merge those of one percentage with a wider scope");
+            let message =
+                format!("the billing group has {count} pro forma rules and lines, but the limit is {CLAUSES_MAX}");
+            self.problems.error(
+                path,
+                message,
+                "merge rules that have the same percentage into one rule with a wider scope",
+            );
         }
 
         // Rules and lines both become clauses, so their ids must differ.
         let mut seen: BTreeMap<String, ()> = BTreeMap::new();
         let mut unique = |compiler: &mut Self, id: &str, path: &DocumentPath| {
             if seen.insert(id.to_owned(), ()).is_some() {
-                let message = format!("{id} is declared twice in group {}", own.group);
-                compiler.problems.error(&path.key("id"), message, "give each rule and line its own id");
+                let message = format!("id {id} is used twice in billing group {}", own.group);
+                compiler.problems.error(&path.key("id"), message, "give each rule and line a unique id");
             }
         };
         let mut clauses = Vec::with_capacity(count);
@@ -104,7 +110,11 @@ impl Compiler<'_> {
             (None, Some(text)) => self.share(text, &path.key("discount")),
             (markup, _) => {
                 let what = if markup.is_some() { "both markup and discount" } else { "neither markup nor discount" };
-                self.problems.error(path, format!("rule {} has {what}", own.id), "state one of them, in percent");
+                self.problems.error(
+                    path,
+                    format!("rule {} has {what}", own.id),
+                    "set exactly one of them, as a percentage",
+                );
                 Rate::ZERO
             }
         };
@@ -133,8 +143,8 @@ impl Compiler<'_> {
         match parse_scaled(text, RATE_SCALE - 2) {
             Err(error) => self.problems.refuse(path, error),
             Ok(share) if !(0..=MARKUP_MAX.0).contains(&share) => {
-                let help = "write 10 for 10 percent more than the public price; what lowers it is a discount";
-                self.problems.error(path, format!("markup {text} is outside 0 to 1000"), help);
+                let help = "write 10 to add 10 percent to the list price; to lower the price, use 'discount'";
+                self.problems.error(path, format!("markup {text} is outside the range 0 to 1000"), help);
             }
             Ok(share) => return Rate(share),
         }
@@ -146,7 +156,14 @@ impl Compiler<'_> {
         let effective = own.effective.map_or(self.document.effective, CycleOrDay::first);
         let until = own.until.map(CycleOrDay::after).or(self.document.until);
         if own.effective.into_iter().chain(own.until).any(|own| own.day().is_some()) {
-            self.problems.error(path, format!("line {} names a day", own.id), "write cycles, like 2026-09");
+            self.problems.error(
+                path,
+                format!(
+                    "pro forma line {} starts or ends on a day, but only whole billing cycles are supported",
+                    own.id
+                ),
+                "use a cycle such as 2026-09",
+            );
         }
         self.check_span(effective, until, &format!("line {}", own.id), &path.key("until"));
         let scope = self.scope(&own.id, &own.scope, &path.key("scope"));
@@ -180,10 +197,11 @@ impl Compiler<'_> {
                 self.problems.error(
                     &path.index(index).key("scope"),
                     format!(
-                        "rules {} and {} of group {group} overlap: both can match a line and neither is narrower",
+                        "rules {} and {} of billing group {group} overlap: both can match the same line, and neither \
+                         is more specific",
                         rival.id, rule.id
                     ),
-                    "narrow one of them until it names more than the other, or nothing is in both",
+                    "make one scope more specific than the other, or change the scopes so that they do not overlap",
                 );
             }
         }

@@ -76,11 +76,11 @@ impl Compiler<'_> {
         let is_checked = work.step();
         if is_checked && times(&of_line) > most && !work.is_over() {
             let message = format!(
-                "the percentages of fees, lines and taxes may come to more than {TIMES_MAX} times what was used with its \
-                 overage, which no bill can hold"
+                "overage, percentage fees, custom lines and taxes could raise a bill to more than {TIMES_MAX} times \
+                 its usage charges, which is the limit"
             );
-            let help =
-                "let rates of one tax clause, or tiers of one fee, take each other's place, or narrow their scopes";
+            let help = "list alternative percentages as the rates of one tax clause or the tiers of one fee, or narrow \
+                        the scopes so that fewer clauses overlap";
             self.problems.error(&DocumentPath::top().key("clauses"), message, help);
         }
     }

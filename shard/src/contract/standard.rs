@@ -53,8 +53,8 @@ impl StandardContract {
     pub fn read(bytes: &[u8]) -> Result<StandardContract, Refusal> {
         let invalid = |why: String| Refusal::new(Reason::InvalidDocument, format!("the standard contract {why}"));
         let too_long = |bytes: usize| {
-            let next = "apply it to each customer as a document";
-            invalid(format!("has {bytes} bytes, at most {STANDARD_BYTES_MAX} are taken; {next}"))
+            let next = "shorten it, or apply it to each customer as a separate contract document";
+            invalid(format!("has {bytes} bytes, but the limit is {STANDARD_BYTES_MAX}; {next}"))
         };
         if bytes.len() > STANDARD_BYTES_MAX {
             return Err(too_long(bytes.len()));
@@ -85,8 +85,9 @@ impl StandardContract {
             });
         let payers = text.matches(r#""payer":"$customer""#).count();
         if !are_open || blanks.len() != 2 + 2 * document.subscriptions.len() + payers {
-            let fields = "customer and effective, and of subscriptions account, from and to";
-            return Err(invalid(format!("names a customer or a date of its own; leave out {fields}")));
+            let fields = "'customer' and 'effective' from the contract, and 'account', 'from', 'to', 'trial_until' and \
+                'changes' from its subscriptions";
+            return Err(invalid(format!("must not name a specific customer or date; remove {fields}")));
         }
         let payment_days = BillToDocument::of(&document.bill_to, &document.root).and_then(|own| own.payment_days);
         Ok(StandardContract { text: text.into(), blanks, until: document.until, names_payer: payers > 0, payment_days })

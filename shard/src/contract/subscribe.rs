@@ -21,8 +21,11 @@ impl Compiler<'_> {
         let document = self.document;
         let top = DocumentPath::top().key("subscriptions");
         if document.subscriptions.len() > SUBSCRIPTIONS_MAX {
-            let message = format!("{} subscriptions, at most {SUBSCRIPTIONS_MAX}", document.subscriptions.len());
-            self.problems.error(&top, message, "subscribe payers or groups, with a quantity");
+            let message = format!(
+                "the contract has {} subscriptions, but the limit is {SUBSCRIPTIONS_MAX}",
+                document.subscriptions.len()
+            );
+            self.problems.error(&top, message, "use one subscription with a quantity for each payer or billing group");
         }
         let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
         let mut subscriptions = Vec::with_capacity(document.subscriptions.len());
@@ -31,7 +34,7 @@ impl Compiler<'_> {
             if let Some(first) = seen.insert(&subscription.id, index) {
                 let message =
                     format!("subscription {} is declared twice, first at subscriptions[{first}]", subscription.id);
-                self.problems.error(&path.key("id"), message, "give each its own id");
+                self.problems.error(&path.key("id"), message, "give each subscription a unique id");
             }
             subscriptions.push(self.subscription(subscription, &path));
         }
@@ -50,16 +53,19 @@ impl Compiler<'_> {
             _ => {
                 self.problems.error(
                     path,
-                    format!("subscription {own} does not say who takes it"),
-                    "state account, or payer, or group with its payer",
+                    format!("subscription {own} does not identify a single subscriber"),
+                    "set only 'account', only 'payer', or 'group' together with its 'payer'",
                 );
                 None
             }
         };
 
         if let Some(to) = document.to.filter(|to| *to <= document.from) {
-            let message = format!("subscription {own} begins at {} and ends before {to}", document.from);
-            self.problems.error(&path.key("to"), message, "to is the first day that no longer counts");
+            let message = format!(
+                "subscription {own} would never be active, because its start ({}) is not before its end ({to})",
+                document.from
+            );
+            self.problems.error(&path.key("to"), message, "set 'to' to the day after the last active day");
         }
 
         // The subscription takes a plan, a quantity of a fee or one SKU.
@@ -76,14 +82,15 @@ impl Compiler<'_> {
             (None, Some(fee), None) => self.subscribed_fee(own, fee, quantity, path),
             (None, None, Some(sku)) => {
                 if document.quantity.is_some() {
-                    let message = format!("subscription {own} takes a quantity of sku {sku}");
-                    self.problems.error(&path.key("quantity"), message, "drop it; only fees are taken several times");
+                    let message =
+                        format!("subscription {own} sets a quantity for SKU {sku}, but only a fee can have a quantity");
+                    self.problems.error(&path.key("quantity"), message, "remove 'quantity'");
                 }
                 self.subscribed_sku(own, sku, path)
             }
             _ => {
-                let message = format!("subscription {own} does not say what is taken");
-                self.problems.error(path, message, "state one of plan, fee and sku");
+                let message = format!("subscription {own} does not name exactly one plan, fee or SKU");
+                self.problems.error(path, message, "set one of 'plan', 'fee' and 'sku'");
                 None
             }
         };
@@ -105,9 +112,11 @@ impl Compiler<'_> {
     ) -> Option<SubscribedItem> {
         let path = path.key("fee");
         if let Some(catalogue) = self.catalogue.filter(|catalogue| catalogue.fee_by_id(fee).is_none()) {
-            let message =
-                format!("subscription {own} takes fee '{fee}', which catalogue {} does not have", catalogue.name);
-            let help = "declare it under fees of the catalogue, or correct the name";
+            let message = format!(
+                "subscription {own} refers to fee '{fee}', which does not exist in catalogue {}",
+                catalogue.name
+            );
+            let help = "add the fee to 'fees' in the catalogue, or correct the name";
             self.problems.error(&path, message, self.spelling.help(fee, catalogue.fee_ids(), help));
         }
         let id = SkuId::new(fee).map_err(|error| self.problems.refuse(&path, error)).ok();
@@ -118,13 +127,13 @@ impl Compiler<'_> {
     fn check_at_once(&mut self, document: &SubscriptionDocument, path: &DocumentPath) {
         let (own, path) = (&document.id, path.key("at_once"));
         let Some(id) = &document.fee else {
-            let message = format!("subscription {own} is billed at once, but takes no fee");
-            return self.problems.error(&path, message, "drop at_once; what is used is billed with the cycle");
+            let message = format!("subscription {own} sets at_once, which applies only to a fee or a plan");
+            return self.problems.error(&path, message, "remove at_once; usage is charged on the cycle's bill");
         };
         let fee = self.catalogue.and_then(|catalogue| catalogue.fee_by_id(id));
         if fee.is_some_and(|fee| fee.period != FeePeriod::Once && fee.due == FeeDue::Arrears) {
-            let message = format!("subscription {own} is billed at once, but fee {id} is due in arrears");
-            self.problems.error(&path, message, "drop at_once, or let the fee be due in advance, or once");
+            let message = format!("subscription {own} is billed immediately (at_once), but fee {id} is due in arrears");
+            self.problems.error(&path, message, "remove at_once, or use a fee that has in: advance or period: once");
         }
     }
 
@@ -140,8 +149,10 @@ impl Compiler<'_> {
     /// A SKU can be subscribed to where its price charges for nothing, and it is plain which pool is meant.
     fn check_sku(&mut self, own: &str, id: &str, catalogue: &Catalogue, path: &DocumentPath) {
         let Some(sku) = catalogue.sku_by_id(id).map(|index| catalogue.sku(index)) else {
-            let message =
-                format!("subscription {own} takes sku '{id}', which catalogue {} does not have", catalogue.name);
+            let message = format!(
+                "subscription {own} refers to SKU '{id}', which does not exist in catalogue {}",
+                catalogue.name
+            );
             let known = catalogue.skus().iter().map(|sku| sku.id.as_str());
             return self.problems.error(path, message, self.spelling.help(id, known, "correct the name"));
         };
@@ -153,17 +164,21 @@ impl Compiler<'_> {
             self.problems.error(
                 path,
                 format!(
-                    "subscription {own} takes sku {id}, whose price {} has no minimum, flat_when_zero or prorate_limits",
+                    "subscription {own} to SKU {id} has no effect, because price {} has no minimum, flat_when_zero or \
+                     prorate_limits",
                     price.id
                 ),
-                "give the price one, or subscribe to a fee",
+                "add one of these settings to the price, or subscribe to a fee instead",
             );
         }
         if price.period != PoolPeriod::Cycle {
             self.problems.error(
                 path,
-                format!("subscription {own} takes sku {id}, whose pools last a shorter or longer time than the cycle"),
-                "subscribe to a fee, or use a price whose pool lasts the cycle",
+                format!(
+                    "subscription {own} cannot use SKU {id}, because the pool period of its price is not the billing \
+                     cycle"
+                ),
+                "subscribe to a fee instead, or use a price whose pool has period: cycle",
             );
         }
 
@@ -181,9 +196,10 @@ impl Compiler<'_> {
                 self.problems.error(
                     path,
                     format!(
-                        "subscription {own} takes sku {id}, whose price has a pool a {key}, and does not say which"
+                        "subscription {own} is ambiguous: the price of SKU {id} has a separate pool for each {key}, \
+                         and the SKU is not limited to one {key}"
                     ),
-                    format!("use a sku with one {key}, or subscribe to a fee"),
+                    format!("use a SKU that matches exactly one {key}, or subscribe to a fee instead"),
                 );
             }
         }

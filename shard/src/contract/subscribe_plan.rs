@@ -28,12 +28,15 @@ impl Compiler<'_> {
     ) -> PlanSubscription {
         let id = &own.id;
         if id.len() > ID_BYTES_MAX || id.contains('/') {
-            let help = format!("use at most {ID_BYTES_MAX} bytes without /; bills number its fees as {id:.20}/1");
-            self.problems.error(&path.key("id"), "the id is too long for a plan, or holds /", help);
+            let help = format!(
+                "use at most {ID_BYTES_MAX} bytes and no '/', because bills number the subscription's fees as \
+                 {id:.20}/1"
+            );
+            self.problems.error(&path.key("id"), "the id of a plan subscription is too long or contains '/'", help);
         }
         if own.quantity.is_some() {
-            let message = format!("subscription {id} takes a quantity of a plan");
-            self.problems.error(&path.key("quantity"), message, "write seats");
+            let message = format!("subscription {id} sets a quantity for a plan, but only a fee can have a quantity");
+            self.problems.error(&path.key("quantity"), message, "use 'seats' instead of 'quantity'");
         }
         for (field, day) in [("from", Some(own.from)), ("to", own.to), ("trial_until", own.trial_until)] {
             day.into_iter().for_each(|day| self.check_day(id, day, &path.key(field)));
@@ -41,7 +44,11 @@ impl Compiler<'_> {
         self.check_plan(id, plan, own.from, path);
         if own.changes.len() > SUBSCRIPTION_CHANGES_MAX {
             let message = format!("subscription {id} has more than {SUBSCRIPTION_CHANGES_MAX} changes");
-            self.problems.error(&path.key("changes"), message, "end it with its period, and begin another");
+            self.problems.error(
+                &path.key("changes"),
+                message,
+                "end the subscription at the end of its current period, and start a new one",
+            );
         }
 
         // The changes of one day are one, in which the later ones win.
@@ -64,28 +71,48 @@ impl Compiler<'_> {
     /// Refuses on any other subscription what only one to a plan has.
     pub(super) fn check_no_plan(&mut self, own: &SubscriptionDocument, path: &DocumentPath) {
         if own.seats.is_some() || own.trial_until.is_some() || !own.changes.is_empty() {
-            let message = format!("subscription {} has seats, a trial or changes, and takes no plan", own.id);
-            self.problems.error(path, message, "subscribe to a plan, or end it with to and begin another");
+            let message = format!(
+                "subscription {} has seats, a trial or changes, which only a subscription to a plan supports",
+                own.id
+            );
+            self.problems.error(
+                path,
+                message,
+                "subscribe to a plan, or make a change by ending this subscription with 'to' and starting a new one",
+            );
         }
     }
 
     fn change(&mut self, id: &str, own: &ChangeDocument, earliest: Timestamp, path: &DocumentPath) -> Change {
         self.check_day(id, own.from, &path.key("from"));
         if own.from < earliest {
-            let message = format!("subscription {id} changes on {}, before {}", own.from.date(), earliest.date());
-            self.problems.error(&path.key("from"), message, "list its changes in order, from its first day on");
+            let message = format!(
+                "subscription {id} has a change on {}, which is before its start or previous change on {}",
+                own.from.date(),
+                earliest.date()
+            );
+            self.problems.error(
+                &path.key("from"),
+                message,
+                "list the changes oldest first, on or after the subscription's first day",
+            );
         }
         own.plan.iter().for_each(|plan| self.check_plan(id, plan, own.from, path));
 
         let (switches, cancels) =
             (own.plan.is_some() || own.seats.is_some(), own.status == Some(SubscriptionStatus::Cancelled));
         if !switches && own.status.is_none() {
-            let message = format!("the change of subscription {id} on {} changes nothing", own.from.date());
-            self.problems.error(path, message, "state plan, seats or status");
+            let message = format!("the change to subscription {id} on {} is empty", own.from.date());
+            self.problems.error(path, message, "set 'plan', 'seats' or 'status'");
         }
         if own.settle.is_some_and(|own| !(switches || cancels && matches!(own, Settle::Time | Settle::Next))) {
-            let help = "a cancellation is settled by time or next, a pause always by time";
-            self.problems.error(&path.key("settle"), format!("subscription {id} cannot be settled so"), help);
+            let help = "for a cancellation, use settle: time or next; omit 'settle' for other status changes, as a \
+                        pause is always prorated by time";
+            self.problems.error(
+                &path.key("settle"),
+                format!("this change to subscription {id} does not support the given 'settle' value"),
+                help,
+            );
         }
         let (plan, seats) = (own.plan.as_deref().map(Box::from), self.seats(own.seats.as_deref(), path));
         let (pauses, cancels) = match own.status {
@@ -104,8 +131,9 @@ impl Compiler<'_> {
 
     fn check_day(&mut self, id: &str, day: Timestamp, path: &DocumentPath) {
         if day.0 % DAY != 0 {
-            let message = format!("subscription {id} names {day}, which lies within a day");
-            self.problems.error(path, message, "plans go by the customer's days; write one like 2026-09-18");
+            let message =
+                format!("subscription {id} gives a time of day ({day}), but plan subscriptions use whole days");
+            self.problems.error(path, message, "use a date in the customer's time zone, such as 2026-09-18");
         }
     }
 
@@ -113,16 +141,23 @@ impl Compiler<'_> {
     fn check_plan(&mut self, id: &str, plan: &str, day: Timestamp, path: &DocumentPath) {
         let Some(catalogue) = self.catalogue else { return };
         let Some(first) = catalogue.plan(plan).first() else {
-            let message =
-                format!("subscription {id} takes plan '{plan}', which catalogue {} does not have", catalogue.name);
+            let message = format!(
+                "subscription {id} refers to plan '{plan}', which does not exist in catalogue {}",
+                catalogue.name
+            );
             let known = catalogue.plans().map(|own| own.name.as_str());
-            let help = self.spelling.help(plan, known, "give its document too, or correct the name");
+            let help = self.spelling.help(plan, known, "include the plan's document, or correct the name");
             return self.problems.error(&path.key("plan"), message, help);
         };
         if day < first.effective && self.document.root.as_str() != super::document::ANY_CUSTOMER {
             let (day, first) = (day.date(), first.effective.date());
-            let message = format!("subscription {id} takes plan {plan} on {day}, and that begins on {first}");
-            self.problems.error(&path.key("from"), message, "let the plan begin earlier, or take it later");
+            let message =
+                format!("subscription {id} starts plan {plan} on {day}, but the plan is not available until {first}");
+            self.problems.error(
+                &path.key("from"),
+                message,
+                "make the plan effective earlier, or subscribe from a later day",
+            );
         }
     }
 
@@ -144,18 +179,21 @@ impl Compiler<'_> {
             // A change on the last day may be the one that ends it.
             let is_late = end < change.from || end == change.from && change.cancels != Some(true);
             if is_late && self.hierarchy.is_some() {
-                let message = format!("subscription {id} changes on {day}, and has ended on {}", end.date());
-                self.problems.error(&path.key("from"), message, "begin another under an id of its own");
+                let message = format!("subscription {id} cannot change on {day}, because it ends on {}", end.date());
+                self.problems.error(&path.key("from"), message, "start a new subscription with a different id");
             }
             let Ok(at @ 1..) = phases.binary_search_by_key(&change.from, |phase| phase.span.from) else { continue };
             let (before, after) = (&phases[at - 1], &phases[at]);
             let needs = match change.settle {
-                Some(Settle::Full) => "full needs a plan with anchor: start",
-                Some(Settle::Difference) => "difference needs plans of the same period and anchor",
+                Some(Settle::Full) => "settle: full requires a plan with anchor: start",
+                Some(Settle::Difference) => "settle: difference requires both plans to have the same period and anchor",
                 _ => "",
             };
             if !needs.is_empty() && Some(after.settle) != change.settle {
-                let message = format!("subscription {id} cannot be settled so on {day}: {needs}, and a paid period");
+                let message = format!(
+                    "the change to subscription {id} on {day} cannot be billed as requested: {needs}, and the change \
+                     must fall within a paid period"
+                );
                 self.problems.error(&path.key("settle"), message, "use settle: time or next");
             }
             self.warn_of_months(id, (before, after), (catalogue, &calendar), &path);
@@ -180,12 +218,16 @@ impl Compiler<'_> {
         if let Some(meter) = meters.find_map(|(meter, _)| Some(catalogue.meter(meter)).filter(|own| !own.tells_days()))
         {
             let message = format!(
-                "subscription {id} switches on {}, and meter {} tells no days: the whole cycle's usage pays the prices of \
-                 the plan that it ends with",
+                "subscription {id} switches plans on {}, but meter {} cannot split usage by day, so the whole cycle's \
+                 usage is charged at the prices of the cycle's last plan",
                 day.date(),
                 meter.id
             );
-            self.problems.warning(path, message, "a sum with bucket: day pays each plan for its days");
+            self.problems.warning(
+                path,
+                message,
+                "to price each day's usage by that day's plan, use a sum meter with bucket: day",
+            );
         }
     }
 }

@@ -46,19 +46,23 @@ fn limits_with_days_of_their_own_are_prorated_within_their_cycles() {
     check(limit(json!({"prorate": "time", "to": "2024-10-05T06:00:00Z"})), &[]);
     // A later version goes on with what began before.
     check(limit(json!({"prorate": "days", "from": "2020-01-05"})), &[]);
-    check(limit(json!({"from": "2024-10-05"})), &["clauses[0].prorate: clause l has days of its own and is not"]);
-    check(limit(json!({"prorate": "days"})), &["clauses[0].prorate: clause l is prorated and has neither from nor to"]);
-    let last = "clauses[0]: clause l would begin to hold at";
+    check(
+        limit(json!({"from": "2024-10-05"})),
+        &["clauses[0].prorate: clause l sets 'from' or 'to', which apply only"],
+    );
+    check(limit(json!({"prorate": "days"})), &["clauses[0].prorate: clause l sets 'prorate' without 'from' or 'to'"]);
+    let last = "clauses[0]: clause l would never apply, because its end";
     check(limit(json!({"prorate": "days", "from": "2024-10-05", "to": "2024-10-05"})), &[last]);
     check(limit(json!({"prorate": "days", "from": "2024-10-05", "until": "2024-10"})), &[last]);
     check(limit(json!({"prorate": "days", "to": "2024-08-05"})), &[last]);
     let fee = json!([{"id": "f", "mechanism": "percent_fee", "percent": "3", "prorate": "days", "from": "2024-10-05"}]);
-    check(fee, &["clauses[0].prorate: clause f prorates its minimum and has none"]);
+    check(fee, &["clauses[0].prorate: clause f sets 'prorate', but has no minimum to prorate"]);
 }
 
 #[test]
 fn percentages_leave_a_bill_room() {
-    let too_much = "clauses: the percentages of fees, lines and taxes may come to more than 15 times what was used";
+    let too_much = "clauses: overage, percentage fees, custom lines and taxes could raise a bill to more than 15 \
+        times its usage charges";
     let tax = |id: usize, more: Value| {
         let mut rate = json!({"name": "t", "percent": "100"});
         rate["scope"] = more;
@@ -77,7 +81,7 @@ fn percentages_leave_a_bill_room() {
     check(json!((0..500).map(|id| tax(id, json!({"payer": format!("p{id}")}))).collect::<Vec<Value>>()), &[]);
     // Of one clause the first that matches counts.
     let rates: Vec<Value> = (0..50).map(|id| json!({"name": format!("r{id}"), "percent": "100"})).collect();
-    let unused = "clauses[0].rates[1]: rate r1 of clause t never counts: the first that matches does";
+    let unused = "clauses[0].rates[1]: tax rate r1 of clause t never applies, because the first matching rate wins";
     check(json!([{"id": "t", "mechanism": "tax", "rates": rates}]), &[unused]);
     // One after the other.
     let mut first = taxes(14);
@@ -102,10 +106,11 @@ fn commitments_on_usage_say_what_is_due() {
         own(json!({"amount": "1", "quantity": "1", "true_up": true})),
         &["clauses[0]: clause u has both amount and quantity"],
     );
-    check(own(json!({"amount": "100"})), &["clauses[0]: clause u changes nothing"]);
+    check(own(json!({"amount": "100"})), &["clauses[0]: clause u has no effect"]);
     check(
         own(json!({"amount": "100", "overage_factor": "0.9"})),
-        &["clauses[0].overage_factor: clause u makes what lies beyond cheaper: overage_factor 0.9 is below 1"],
+        &["clauses[0].overage_factor: clause u would make overage cheaper than committed usage: overage_factor 0.9 \
+           is below 1"],
     );
     check(
         own(json!({"amount": "100", "overage_factor": "11"})),
@@ -113,26 +118,30 @@ fn commitments_on_usage_say_what_is_due() {
     );
     check(
         own(json!({"amount": "100", "true_up": true, "period": "contract_year"})),
-        &["clauses[0].true_up: clause u is of a contract year, and is to charge what each cycle is short of"],
+        &["clauses[0].true_up: clause u cannot combine true_up with period: contract_year"],
     );
     check(
         own(json!({"quantity": "100", "true_up": true})),
-        &["clauses[0].true_up_rate: clause u charges missing units, which have no price of their own"],
+        &["clauses[0].true_up_rate: clause u charges a true-up for unused committed units, but has no rate"],
     );
     check(
         own(json!({"amount": "100", "true_up": true, "true_up_rate": "1"})),
-        &["clauses[0].true_up_rate: clause u has a price for missing units, and charges none"],
+        &["clauses[0].true_up_rate: clause u sets true_up_rate, which applies only to a quantity commitment"],
     );
     check(
         own(json!({"amount": "100", "overage_factor": "2", "payer": "a"})),
-        &["clauses[0].payer: clause u charges no payer of its own"],
+        &["clauses[0].payer: clause u sets 'payer', but has no true-up"],
     );
     check(
         own(json!({"quantity": "10000000000000000", "true_up": true, "true_up_rate": "1000000000"})),
-        &["clauses[0].true_up_rate: clause u: 10000000000000000 at 1000000000 are more than"],
+        &["clauses[0].true_up_rate: the true-up of clause u is too large: 10000000000000000 units at 1000000000 each \
+           exceed"],
     );
     let both = json!([{"id": "u", "mechanism": "usage_commitment", "quantity": "100", "overage_factor": "2"}]);
-    check(both, &["clauses[0].quantity: clause u adds up different units here: GB-Mo (storage), Hrs (box)"]);
+    check(
+        both,
+        &["clauses[0].quantity: clause u would add up quantities in different units: GB-Mo (storage), Hrs (box)"],
+    );
 
     // 1 + 9 + 9 are more than 15, unless nothing is beyond both.
     let two = |scope: &str| {
@@ -143,7 +152,10 @@ fn commitments_on_usage_say_what_is_due() {
         json!([own("one", "box"), own("other", scope)])
     };
     check(two("storage"), &[]);
-    check(two("box"), &["clauses: the percentages of fees, lines and taxes may come to more than 15 times"]);
+    check(
+        two("box"),
+        &["clauses: overage, percentage fees, custom lines and taxes could raise a bill to more than 15 times"],
+    );
 }
 
 #[test]
@@ -151,7 +163,7 @@ fn years_begin_where_the_contract_says() {
     let mut own = document(json!([]));
     own.starts = Some("2030-01".parse().unwrap());
     let found: Vec<String> = own.check(Some(&catalogue()), None).iter().map(Problem::to_string).collect();
-    assert!(found.len() == 1 && found[0].starts_with("starts: the contract counts years from 2030-01"), "{found:?}");
+    assert!(found.len() == 1 && found[0].starts_with("starts: the first contract year starts in 2030-01"), "{found:?}");
     let mut own = document(json!([]));
     let starts = |own: &ContractDocument| Contract::compile(own, None).unwrap().starts.unwrap();
     assert_eq!(starts(&own), own.effective);
@@ -180,9 +192,9 @@ fn a_good_contract_compiles_and_reads_back() {
 #[test]
 fn what_can_never_match_is_refused() {
     let rate = |scope: Value| json!([{"id": "c", "mechanism": "private_rate", "scope": scope, "rate": "1"}]);
-    let never = "clauses[0].scope: clause c can never match: catalogue public has no sku and meter in this scope";
+    let never = "clauses[0].scope: clause c can never match: catalogue public has no priced usage in this scope";
     let service =
-        "clauses[0].scope.service: clause c can never match: catalogue public has no sku and meter in this scope";
+        "clauses[0].scope.service: clause c can never match: catalogue public has no priced usage in this scope";
     check(rate(json!({"service": "AmazonSQS"})), &[service]);
     check(rate(json!({"service": "AmazonEC2", "region": "eu-*"})), &[never]);
     check(rate(json!({"service": "AmazonEC2", "attributes": {"class": "*"}})), &[never]);
@@ -196,23 +208,27 @@ fn percentages_and_triggers_are_checked() {
     let percent = |percent: &str, kind: &str, scope: Value| json!([{"id": "c", "mechanism": "percent", "kind": kind, "percent": percent, "scope": scope}]);
     check(
         percent("100.1", "cross_service", json!({})),
-        &["clauses[0].percent: percent 100.1 is above 100; write 0 to 100"],
+        &["clauses[0].percent: percent 100.1 is above 100; use a value from 0 to 100"],
     );
     check(percent("-1", "cross_service", json!({})), &["clauses[0].percent: percent -1 is below zero"]);
     check(percent("5%", "cross_service", json!({})), &["clauses[0].percent: '5%' is not a decimal number"]);
-    check(percent("5", "service", json!({})), &["clauses[0].scope: clause c is of kind service and names none"]);
+    check(
+        percent("5", "service", json!({})),
+        &["clauses[0].scope: clause c has kind: service, but its scope selects no service"],
+    );
     check(
         percent("5", "attribute", json!({"service": "AmazonS3"})),
-        &["clauses[0].scope: clause c is of kind attribute and names none; name sku"],
+        &["clauses[0].scope: clause c has kind: attribute, but its scope selects no attribute; add sku"],
     );
     let trigger = |trigger: Value| json!([{"id": "c", "mechanism": "percent", "kind": "cross_service", "percent": "5", "trigger": trigger}]);
     check(
         trigger(json!({"scope": {}, "quantity": "5"})),
-        &["clauses[0].trigger.quantity: clause c adds up different units here: GB-Mo (storage), Hrs (box); narrow"],
+        &["clauses[0].trigger.quantity: clause c would add up quantities in different units: GB-Mo (storage), Hrs \
+           (box); narrow"],
     );
     check(
         trigger(json!({"scope": {}})),
-        &["clauses[0].trigger: the trigger of clause c has neither spend nor quantity; state one"],
+        &["clauses[0].trigger: the trigger of clause c has neither spend nor quantity; set exactly one"],
     );
 }
 
@@ -223,8 +239,10 @@ fn spans_ids_stages_and_rates_are_checked() {
     check(
         json!([clause, {"id": "c", "mechanism": "private_rate", "scope": {}, "rate": "2"}]),
         &[
-            "clauses[0].until: clause c is effective from 2025-01 and ends before 2025-01: it governs no cycle",
-            "clauses[0].rate: clause c may raise sku storage to 1000000000: a full counter of meter storage would",
+            "clauses[0].until: clause c covers no billing cycle, because its end (2025-01) is not after its start \
+             (2025-01)",
+            "clauses[0].rate: clause c can raise the rate of SKU storage to 1000000000, at which the most usage that \
+             meter storage accepts",
             "clauses[1].id: clause c is declared twice, first at clauses[0]; give",
         ],
     );
@@ -232,12 +250,12 @@ fn spans_ids_stages_and_rates_are_checked() {
     off.stages = Some(vec![Stage::Usage, Stage::Rounding]);
     let found = off.check(None, None);
     assert_eq!(found.len(), 1);
-    assert!(found[0].to_string().starts_with("clauses[0]: clause c belongs to stage private_rates, which the"));
+    assert!(found[0].to_string().starts_with("clauses[0]: clause c requires stage private_rates, which is missing"));
     off.stages = None;
     let mut catalogue = catalogue();
     catalogue.stages = vec![Stage::Usage, Stage::Rounding];
     let found = off.check(Some(&catalogue), None);
-    assert!(found[0].to_string().contains("which the catalogue's stages leave out"), "{found:?}");
+    assert!(found[0].to_string().contains("which is missing from the catalogue's stages"), "{found:?}");
     let unknown = json!({"id": "c", "mechanism": "barter"});
     assert!(serde_json::from_value::<ClauseDocument>(unknown).is_err());
     let unknown = json!({"id": "c", "mechanism": "private_rate", "scope": {}, "rate": "1", "cap": "2"});
@@ -256,21 +274,26 @@ fn what_no_clause_can_mean_is_refused() {
     let tiers = json!([{"up_to": "10", "rate": "1"}, {"rate": "2"}]);
     let rate = |tiers: &Value, scope: Value| json!({"mechanism": "private_rate", "scope": scope, "tiers": tiers});
     one(rate(&tiers, json!({"sku": "box"})), &[]);
-    one(rate(&tiers, json!({})), &["clauses[0].tiers: clause c adds up different units here: GB-Mo (storage), Hrs"]);
+    one(
+        rate(&tiers, json!({})),
+        &["clauses[0].tiers: clause c would add up quantities in different units: GB-Mo (storage), Hrs"],
+    );
     let gap = json!([{"up_to": "10", "rate": "1"}, {"up_to": "10", "rate": "1"}, {"up_to": "20", "rate": "1"}]);
     one(
         rate(&gap, json!({"sku": "box"})),
         &[
-            "clauses[0].tiers[1].up_to: tier 2 of clause c ends at 10, not above 10 where it begins; sort the tiers",
-            "clauses[0].tiers[2].up_to: the last tier of clause c ends: what lies beyond would have none; drop up_to",
+            "clauses[0].tiers[1].up_to: tier 2 of clause c ends at 10, which is not above its start at 10; list the \
+             tiers",
+            "clauses[0].tiers[2].up_to: the last tier of clause c has an upper bound, so no tier covers values above \
+             it; remove up_to",
         ],
     );
     let mut both = rate(&tiers, json!({"sku": "box"}));
     both["rate"] = json!("1");
-    one(both, &["clauses[0]: clause c has both rate and tiers; state one"]);
+    one(both, &["clauses[0]: clause c has both rate and tiers; set exactly one"]);
     one(
         json!({"mechanism": "private_rate", "scope": {}, "rate": "1", "per": "customer"}),
-        &["clauses[0].per: clause c has one rate, which has no per; drop per, or list tiers"],
+        &["clauses[0].per: clause c has a single rate, but 'per' applies only to tiers; remove 'per', or replace"],
     );
 
     // Volume discounts need valid bands; waivers need a source apart from their target.
@@ -279,28 +302,30 @@ fn what_no_clause_can_mean_is_refused() {
         json!({"mechanism": "volume", "bands": bands}),
         &[
             "clauses[0].bands[1].percent: percent 101 is above 100",
-            "clauses[0].bands[0].up_to: band 1 of clause c has no up_to, but more follow",
+            "clauses[0].bands[0].up_to: band 1 of clause c has no up_to, but is not the last band",
         ],
     );
     one(json!({"mechanism": "volume", "bands": []}), &["clauses[0].bands: clause c has 0 bands"]);
     one(
         json!({"mechanism": "waiver", "source": {"sku": "box"}, "target": {"usage_type": "Box", "region": "us-1"}}),
-        &["clauses[0].target: clause c waives itself: the same usage can be its source and its target; narrow"],
+        &["clauses[0].target: the source and target of waiver clause c can match the same usage; narrow"],
     );
     one(
         json!({"mechanism": "waiver", "source": {"sku": "box"}, "target": {"sku": "storage"}, "source_units": "0"}),
-        &["clauses[0].source_units: clause c has source_units of zero; write more than zero"],
+        &["clauses[0].source_units: clause c sets source_units to zero; use a value above zero"],
     );
 
     // Credits, commitments and prepayments need usable dates and amounts.
     one(
         json!({"mechanism": "credit", "amount": "5", "effective": "2025-03", "until": "2025-01"}),
-        &["clauses[0].until: clause c is effective from 2025-03 and ends before 2025-01: it governs no cycle"],
+        &["clauses[0].until: clause c covers no billing cycle, because its end (2025-01) is not after its start \
+           (2025-03)"],
     );
     one(
         json!({"mechanism": "credit", "amount": "-5", "sharing": false}),
         &[
-            "clauses[0].sharing: clause c is not shared and has no account: nobody could use it; name its account",
+            "clauses[0].sharing: no account can use the credit in clause c, because it has sharing: false and no \
+             owner; set 'account'",
             "clauses[0].amount: amount -5 is below zero",
         ],
     );
@@ -311,38 +336,42 @@ fn what_no_clause_can_mean_is_refused() {
     one(
         json!({"mechanism": "commitment", "years": [], "starts": "2024-10", "marketplace_share": "1.5"}),
         &[
-            "clauses[0].starts: clause c counts years from 2024-10, but is effective from 2024-09 on; let",
-            "clauses[0].years: clause c has 0 years; list the amounts of 1 to 20 years",
+            "clauses[0].starts: the first contract year of clause c starts in 2024-10, after the clause takes effect \
+             in 2024-09; set",
+            "clauses[0].years: clause c has 0 years; list the committed amount for each of 1 to 20 contract years",
             "clauses[0].marketplace_share: marketplace_share 1.5 is above 1",
         ],
     );
     one(
         json!({"mechanism": "prepayment", "amount": "5", "percent": "100"}),
-        &["clauses[0].percent: a prepayment at 100 percent settles without end; write less than 100"],
+        &["clauses[0].percent: a prepayment with a 100 percent discount would cover all charges without ever \
+           reducing its balance; use a percentage below 100"],
     );
 
     // Fees, custom lines and taxes must say clearly what they charge.
-    one(json!({"mechanism": "percent_fee"}), &["clauses[0]: clause c has neither percent nor tiers; state one"]);
+    one(json!({"mechanism": "percent_fee"}), &["clauses[0]: clause c has neither percent nor tiers; set exactly one"]);
     one(
         json!({"mechanism": "percent_fee", "percent": "1", "per": "account", "account": "acme"}),
-        &["clauses[0].account: clause c is borne by each account and by one; drop account, or per: account"],
+        &["clauses[0].account: clause c cannot be charged both to each account (per: account) and to one named \
+           account; remove either"],
     );
     one(
         json!({"mechanism": "fee", "amount": "1000000000000", "quantity": "1001"}),
-        &["clauses[0].quantity: clause c: 1001 at 1000000000000 are more than 1000000000000000"],
+        &["clauses[0].quantity: the fee in clause c is too large: 1001 units at 1000000000000 each exceed the limit \
+           of 1000000000000000"],
     );
     one(
         json!({"mechanism": "custom_line", "amount": "5", "itemised": true}),
-        &["clauses[0].amount: clause c is a flat amount, which no item has a part of; drop itemised"],
+        &["clauses[0].amount: clause c is a flat amount, but only a percentage can be itemised; remove 'itemised'"],
     );
     one(
         json!({"mechanism": "custom_line", "percent": "-101"}),
-        &["clauses[0].percent: percent -101 is below -100; write -100 to 100"],
+        &["clauses[0].percent: percent -101 is below -100; use a value from -100 to 100"],
     );
     one(json!({"mechanism": "tax", "rates": []}), &["clauses[0].rates: clause c has 0 rates; list 1 to 1000"]);
     one(
         json!({"mechanism": "tax", "rates": [{"name": "VAT", "scope": {"service": "nowhere"}, "percent": "19"}]}),
-        &["clauses[0].rates[0].scope.service: clause c can never match: catalogue public has no sku"],
+        &["clauses[0].rates[0].scope.service: clause c can never match: catalogue public has no priced usage"],
     );
 }
 
@@ -354,12 +383,13 @@ fn clauses_that_hinder_each_other_are_refused() {
     check(json!([rate("here", narrow.clone()), rate("there", json!({"service": "AmazonEC2", "region": "us-2"}))]), &[]);
     check(
         json!([rate("one", narrow), rate("two", json!({"service": "Amazon*", "region": "us-*"}))]),
-        &["clauses[1].exclusive_group: clauses one and two claim the same place in exclusive group g: both can match"],
+        &["clauses[1].exclusive_group: clauses one and two conflict in exclusive group g: both can match"],
     );
     let waiver = |id: &str, source: &str, target: &str| json!({"id": id, "mechanism": "waiver", "source": {"sku": source}, "target": {"sku": target}});
     check(
         json!([waiver("w1", "storage", "box"), waiver("w2", "box", "storage")]),
-        &["clauses[0]: clauses w1, w2 waive each other in a ring: each one's target is the next one's source; drop"],
+        &["clauses[0]: waiver clauses w1, w2 have a circular dependency: the target of each is the source of \
+           another; remove"],
     );
     check(json!([waiver("w1", "storage", "box"), waiver("w3", "storage", "box")]), &[]);
     let percent = |id: &str, scope: &str, trigger: &str| {
@@ -368,7 +398,7 @@ fn clauses_that_hinder_each_other_are_refused() {
     };
     check(
         json!([percent("p1", "AmazonEC2", "AmazonS3"), percent("p2", "AmazonS3", "AmazonEC2")]),
-        &["clauses[0]: clauses p1, p2 wait for each other's spend: the one that comes first lowers what"],
+        &["clauses[0]: clauses p1, p2 have spend triggers that depend on each other: the discount that applies first"],
     );
     // Only a warning.
     let waiting = document(json!([percent("p1", "AmazonEC2", "AmazonS3"), percent("p2", "AmazonS3", "AmazonEC2")]));
@@ -385,20 +415,20 @@ fn a_currency_has_a_rate_from_the_first_cycle_on() {
     // The clause converts from the catalogue's currency into another.
     one(
         currency("EUR", "USD", good.clone()),
-        &["clauses[0].from: clause c converts from EUR, but catalogue public is in USD; write from: USD"],
+        &["clauses[0].from: clause c converts from EUR, but catalogue public is in USD; set from: USD"],
     );
-    one(currency("USD", "USD", good.clone()), &["clauses[0].to: clause c converts USD to itself; drop the clause"]);
+    one(currency("USD", "USD", good.clone()), &["clauses[0].to: clause c converts USD to itself; remove the clause"]);
 
     // Rates cover the first cycle, are positive and follow each other by date.
     one(
         currency("USD", "EUR", json!([])),
-        &["clauses[0].rates: clause c has 0 rates; list 1 to 1000, as {effective: 2024-09-01, rate: \"0.92\"}"],
+        &["clauses[0].rates: clause c has 0 rates; list 1 to 1000 exchange rates, such as {effective: 2024-09-01, \
+           rate: \"0.92\"}"],
     );
     one(
         currency("USD", "EUR", json!([{"effective": "2024-10-01", "rate": "0.9"}])),
-        &[
-            "clauses[0].rates[0].effective: clause c has no rate from USD to EUR for cycle 2024-09: the first is in force",
-        ],
+        &["clauses[0].rates[0].effective: clause c has no exchange rate from USD to EUR for cycle 2024-09, because \
+           its earliest rate"],
     );
     one(
         currency(
@@ -407,21 +437,23 @@ fn a_currency_has_a_rate_from_the_first_cycle_on() {
             json!([{"effective": "2024-09-02", "rate": "0"}, {"effective": "2024-09-02", "rate": "1"}]),
         ),
         &[
-            "clauses[0].rates[0].rate: clause c has an exchange rate of 0; write what one USD is in EUR",
-            "clauses[0].rates[1].effective: the rate of 2024-09-02T00:00:00Z does not follow the one before it",
+            "clauses[0].rates[0].rate: clause c has an invalid exchange rate of 0; give the value of one USD in EUR",
+            "clauses[0].rates[1].effective: the exchange rate dated 2024-09-02T00:00:00Z is not later than the \
+             previous rate",
         ],
     );
 
     let mut coarse = currency("USD", "EUR", good.clone());
     coarse["decimals"] = json!(-7);
-    one(coarse, &["clauses[0].decimals: rounding to -7 decimals is outside -6 to 12"]);
+    one(coarse, &["clauses[0].decimals: cannot round to -7 decimals, because the allowed range is -6 to 12"]);
 
     // A second currency must name its payer.
     let mut other = currency("USD", "GBP", good.clone());
     other["id"] = json!("d");
     check(
         json!([currency("USD", "EUR", good.clone()), other]),
-        &["clauses[1]: clauses c and d both say what currency every payer is billed in; drop one, or let one end"],
+        &["clauses[1]: clauses c and d both set the billing currency of every payer for the same cycle; remove one \
+           clause, or end one"],
     );
     other["payer"] = json!("acme");
     check(json!([currency("USD", "EUR", good.clone()), other]), &[]);
@@ -446,15 +478,15 @@ fn billing_groups_are_priced_by_rules_that_do_not_overlap() {
     check(
         rules(json!([{"id": "x", "markup": "10", "discount": "5"}, {"id": "y", "scope": s3}])),
         &[
-            "pro_forma[0].rules[0]: rule x has both markup and discount; state one of them",
-            "pro_forma[0].rules[1]: rule y has neither markup nor discount; state one of them",
+            "pro_forma[0].rules[0]: rule x has both markup and discount; set exactly one of them",
+            "pro_forma[0].rules[1]: rule y has neither markup nor discount; set exactly one of them",
         ],
     );
     check(
         rules(json!([{"id": "x", "markup": "-1"}, {"id": "x", "scope": s3, "discount": "101"}])),
         &[
-            "pro_forma[0].rules[0].markup: markup -1 is outside 0 to 1000; write 10 for 10 percent more",
-            "pro_forma[0].rules[1].id: x is declared twice in group red; give each rule and line its own id",
+            "pro_forma[0].rules[0].markup: markup -1 is outside the range 0 to 1000; write 10 to add 10 percent",
+            "pro_forma[0].rules[1].id: id x is used twice in billing group red; give each rule and line a unique id",
             "pro_forma[0].rules[1].discount: percent 101 is above 100",
         ],
     );
@@ -464,18 +496,17 @@ fn billing_groups_are_priced_by_rules_that_do_not_overlap() {
         rules(
             json!([{"id": "x", "markup": "1", "scope": s3}, {"id": "y", "discount": "1", "scope": {"service": "Amazon*"}}]),
         ),
-        &[
-            "pro_forma[0].rules[1].scope: rules x and y of group red overlap: both can match a line and neither is narrower",
-        ],
+        &["pro_forma[0].rules[1].scope: rules x and y of billing group red overlap: both can match the same line, \
+           and neither is more specific"],
     );
     check(
         json!([{"group": "red", "account": "a"}, {"group": "red", "account": "b"}]),
-        &["pro_forma[1].group: group red is priced twice, first at pro_forma[0]; put all its rules"],
+        &["pro_forma[1].group: billing group red is listed twice, first at pro_forma[0]; put all of the group's rules"],
     );
 
     check(
         json!([{"group": "red", "account": "a", "lines": [{"id": "l"}]}]),
-        &["pro_forma[0].lines[0]: clause l has neither amount nor percent; state one of them"],
+        &["pro_forma[0].lines[0]: clause l has neither amount nor percent; set exactly one of them"],
     );
 }
 
@@ -485,8 +516,9 @@ fn what_is_waived_by_the_hour_is_counted_by_the_hour() {
     check(
         json!([waiver]),
         &[
-            "clauses[0].source: clause w is used hour by hour, but meter storage does not count a sum by the hour; let the",
-            "clauses[0].target: clause w is used hour by hour, but meter box does not count a sum by the hour",
+            "clauses[0].source: clause w has period: hour, but meter storage does not store hourly sums; use a sum \
+             meter",
+            "clauses[0].target: clause w has period: hour, but meter box does not store hourly sums",
         ],
     );
 }
@@ -540,22 +572,29 @@ fn ladders_of_a_contract_year_are_checked() {
     one(json!({"tiers": tiers, "period": "contract_year", "starts": "2024-01", "until": "2044-01"}), &[]);
     one(
         json!({"tiers": tiers, "period": "contract_year", "starts": "2024-10"}),
-        &["clauses[0].starts: clause c counts years from 2024-10, but is effective from 2024-09 on; let the clause"],
+        &["clauses[0].starts: the first contract year of clause c starts in 2024-10, after the clause takes effect \
+           in 2024-09; set 'starts'"],
     );
     one(
         json!({"tiers": tiers, "starts": "2024-01"}),
-        &["clauses[0].starts: clause c says where its years start, but its ladder is of the cycle; state period"],
+        &["clauses[0].starts: clause c sets 'starts' for contract years, but its period is the billing cycle; set \
+           period"],
     );
     one(
         json!({"tiers": tiers, "period": "contract_year", "until": "2045-01"}),
-        &["clauses[0].until: clause c has more than 20 contract years: the last ends before 2044-09, not 2045-01; end"],
+        &["clauses[0].until: clause c exceeds the limit of 20 contract years: 'until' is 2045-01, but can be 2044-09 \
+           at the latest; end"],
     );
     one(
         json!({"rate": "1", "period": "contract_year"}),
-        &["clauses[0].period: clause c has one rate, which has no period; drop period, or list tiers"],
+        &["clauses[0].period: clause c has a single rate, but 'period' applies only to tiers; remove 'period', or \
+           replace"],
     );
     let bands = json!([{"id": "c", "mechanism": "volume", "bands": [{"percent": "1"}], "starts": "2024-01"}]);
-    check(bands, &["clauses[0].starts: clause c says where its years start, but its ladder is of the cycle"]);
+    check(
+        bands,
+        &["clauses[0].starts: clause c sets 'starts' for contract years, but its period is the billing cycle"],
+    );
     // After the last year it is over, whatever the document says.
     let open =
         document(json!([{"id": "c", "mechanism": "volume", "bands": [{"percent": "1"}], "period": "contract_year"}]));

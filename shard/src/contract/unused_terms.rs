@@ -51,16 +51,19 @@ impl Compiler<'_> {
             scope.reach(catalogue, self.work).next().is_some() || self.document.clauses.iter().any(is_charged);
         if matches || self.work.is_over() {
             for own in unknown {
-                let message = format!("{whose} names {}, which catalogue {} does not have", own.what, catalogue.name);
+                let message = format!(
+                    "{whose} refers to {}, which does not match anything in catalogue {}",
+                    own.what, catalogue.name
+                );
                 self.problems.warning(&own.path, message, own.help);
             }
             return scope;
         }
         let message =
-            format!("{whose} can never match: catalogue {} has no sku and meter in this scope", catalogue.name);
+            format!("{whose} can never match: catalogue {} has no priced usage in this scope", catalogue.name);
         match unknown.into_iter().next() {
             Some(name) => self.problems.error(&name.path, message, name.help),
-            None => self.problems.error(path, message, "correct the names, or use * where a part varies"),
+            None => self.problems.error(path, message, "correct the names, or use * as a wildcard"),
         }
         scope
     }
@@ -75,8 +78,9 @@ impl Compiler<'_> {
         for (index, clause) in document.clauses.iter().enumerate() {
             let path = top.key("clauses").index(index);
             if let Some(from) = clause.heading().effective.filter(|from| ended(from.first())) {
-                let message = format!("clause {} begins with {from}, when the contract has ended", clause.id());
-                self.problems.warning(&path.key("effective"), message, "let it begin earlier, or drop it");
+                let message =
+                    format!("clause {} never applies, because it starts ({from}) after the contract ends", clause.id());
+                self.problems.warning(&path.key("effective"), message, "start it earlier, or remove it");
             }
             if let Some(group) = exclusive_group(clause) {
                 groups.entry(group).or_default().push(index);
@@ -86,35 +90,47 @@ impl Compiler<'_> {
                 && let Some(unused) = own.rates.get(all + 1)
             {
                 let message = format!(
-                    "rate {} of clause {} never counts: the first that matches does, and {} before it matches all",
+                    "tax rate {} of clause {} never applies, because the first matching rate wins and the earlier rate \
+                     {} matches every charge",
                     unused.name,
                     clause.id(),
                     own.rates[all].name
                 );
-                self.problems.warning(&path.key("rates").index(all + 1), message, "put the rate without a scope last");
+                self.problems.warning(
+                    &path.key("rates").index(all + 1),
+                    message,
+                    "move the rate without a scope to the end of the list",
+                );
             }
         }
 
         // A group of one may be a misspelling of another group.
         for (group, members) in groups.iter().filter(|(_, members)| members.len() == 1) {
             let id = document.clauses[members[0]].id();
-            let message = format!("clause {id} is alone in exclusive group {group}, which then excludes nothing");
+            let message =
+                format!("clause {id} is the only clause in exclusive group {group}, so the group has no effect");
             let others = groups.keys().copied().filter(|other| other != group);
-            let help =
-                self.spelling.help(group, others, "name the group in the clauses that exclude each other, or drop it");
+            let help = self.spelling.help(
+                group,
+                others,
+                "set the same exclusive_group on all mutually exclusive clauses, or remove it",
+            );
             self.problems.warning(&top.key("clauses").index(members[0]).key("exclusive_group"), message, help);
         }
 
         for (index, own) in document.subscriptions.iter().enumerate().filter(|(_, own)| ended(own.from.cycle())) {
-            let message = format!("subscription {} begins at {}, when the contract has ended", own.id, own.from);
+            let message = format!(
+                "subscription {} never applies, because it starts ({}) after the contract ends",
+                own.id, own.from
+            );
             let path = top.key("subscriptions").index(index).key("from");
-            self.problems.warning(&path, message, "let it begin earlier, or drop it");
+            self.problems.warning(&path, message, "start it earlier, or remove it");
         }
     }
 
     /// Names in a scope that the catalogue, or a clause's charge, does not have.
     fn unknown_usage(&self, document: &ScopeDocument, path: &DocumentPath) -> Vec<UnknownName> {
-        let otherwise = "correct it, or use * where a part varies";
+        let otherwise = "correct the name, or use * as a wildcard";
         let ScopeDocument { sku, service, usage_type, operation, region, .. } = document;
         let lists = [
             ("sku", sku),
@@ -131,7 +147,11 @@ impl Compiler<'_> {
         for (name, texts) in &document.attributes {
             let path = path.key("attributes").key(name);
             let Some(values) = all.get(name.as_str()) else {
-                let help = self.spelling.help(name, all.keys().copied(), "name one that the meters of the scope keep");
+                let help = self.spelling.help(
+                    name,
+                    all.keys().copied(),
+                    "use an attribute that the meters in the scope declare",
+                );
                 unknown.push(UnknownName { path, what: format!("attribute {name}"), help });
                 continue;
             };
@@ -178,13 +198,20 @@ impl Compiler<'_> {
     fn warn_of_members(&mut self, whose: &str, document: &ScopeDocument, scope: &Scope, path: &DocumentPath) {
         let Some((hierarchy, known)) = self.hierarchy.zip(self.known.as_ref()) else { return };
         let lists = [("account", &document.account), ("group", &document.group), ("payer", &document.payer)];
-        let unknown = self.unknown_in(lists, path, "correct it; until there is one, nothing comes of it");
+        let unknown =
+            self.unknown_in(lists, path, "correct the name; it has no effect until the hierarchy has a match");
         if unknown.is_empty() && !has_members(scope, hierarchy, self.document, &known.work) {
-            let message = format!("{whose} asks for accounts that no account of hierarchy '{}' is", hierarchy.root);
-            self.problems.warning(path, message, "look who is in which group and who pays for whom");
+            let message = format!(
+                "{whose} selects a combination of account, group and payer that no account in hierarchy '{}' has",
+                hierarchy.root
+            );
+            self.problems.warning(path, message, "check each account's billing group and payer");
         }
         for own in unknown {
-            let message = format!("{whose} names {}, which hierarchy '{}' does not have", own.what, hierarchy.root);
+            let message = format!(
+                "{whose} refers to {}, which does not match anything in hierarchy '{}'",
+                own.what, hierarchy.root
+            );
             self.problems.warning(&own.path, message, own.help);
         }
     }

@@ -64,22 +64,22 @@ fn names_in_scopes_that_nothing_has_are_told() {
     check_scope(
         json!({"service": ["AmazonS3", "AmazonCE2"], "region": ["eu-west-1", "eu-west-*", "mars"]}),
         &[
-            "clauses[0].scope.service[1]: clause c names service 'AmazonCE2', which catalogue public does not have; \
-             did you mean 'AmazonEC2'?",
-            "clauses[0].scope.region[2]: clause c names region 'mars', which catalogue public does not have; correct \
-             it, or use * where a part varies",
+            "clauses[0].scope.service[1]: clause c refers to service 'AmazonCE2', which does not match anything in \
+             catalogue public; did you mean 'AmazonEC2'?",
+            "clauses[0].scope.region[2]: clause c refers to region 'mars', which does not match anything in \
+             catalogue public; correct the name, or use * as a wildcard",
         ],
     );
     check_scope(
         json!({"attributes": {"clas": "cold"}}),
-        &["error: clauses[0].scope.attributes.clas: clause c can never match: catalogue public has no sku and meter \
+        &["error: clauses[0].scope.attributes.clas: clause c can never match: catalogue public has no priced usage \
            in this scope; did you mean 'class'?"],
     );
     // A meter without a price brings no lines.
     check_scope(
         json!({"service": "AmazonSQS"}),
-        &["error: clauses[0].scope.service: clause c can never match: catalogue public has no sku and meter in this \
-           scope; correct it, or use * where a part varies"],
+        &["error: clauses[0].scope.service: clause c can never match: catalogue public has no priced usage in this \
+           scope; correct the name, or use * as a wildcard"],
     );
 }
 
@@ -90,7 +90,7 @@ fn exclusions_that_exclude_nothing_are_told_as_such() {
     check_contract(
         json!({"clauses": [clause]}),
         &["error: clauses[0].exclude[1].service: an exclusion of clause c can never match: catalogue public has no \
-           sku and meter in this scope; correct it, or use * where a part varies"],
+           priced usage in this scope; correct the name, or use * as a wildcard"],
     );
 }
 
@@ -99,23 +99,23 @@ fn members_that_nobody_is_are_told_and_may_join_later() {
     check_scope(
         json!({"account": ["a", "team-*"], "payer": ["globx"]}),
         &[
-            "clauses[0].scope.account[1]: clause c names account 'team-*', which hierarchy 'acme' does not have; \
-             correct it; until there is one, nothing comes of it",
-            "clauses[0].scope.payer: clause c names payer 'globx', which hierarchy 'acme' does not have; did you mean \
-             'globex'?",
+            "clauses[0].scope.account[1]: clause c refers to account 'team-*', which does not match anything in \
+             hierarchy 'acme'; correct the name; it has no effect until the hierarchy has a match",
+            "clauses[0].scope.payer: clause c refers to payer 'globx', which does not match anything in hierarchy \
+             'acme'; did you mean 'globex'?",
         ],
     );
     // Declared, and nobody is in it.
     check_scope(
         json!({"group": "spare"}),
-        &["clauses[0].scope.group: clause c names group 'spare', which hierarchy 'acme' does not have; correct it; \
-           until there is one, nothing comes of it"],
+        &["clauses[0].scope.group: clause c refers to group 'spare', which does not match anything in hierarchy \
+           'acme'; correct the name; it has no effect until the hierarchy has a match"],
     );
     check_scope(json!({"group": "research", "payer": "globex"}), &[]);
     check_scope(
         json!({"account": "b", "payer": "globex"}),
-        &["clauses[0].scope: clause c asks for accounts that no account of hierarchy 'acme' is; look who is in \
-           which group and who pays for whom"],
+        &["clauses[0].scope: clause c selects a combination of account, group and payer that no account in hierarchy \
+           'acme' has; check each account's billing group and payer"],
     );
 }
 
@@ -130,23 +130,24 @@ fn owners_and_subscribers_have_to_be_there() {
             {"id": "t", "payer": "acme", "group": "reserach", "fee": "seat", "from": "2026-01-01"},
         ]}),
         &[
-            "clauses[0].payer: clause euro: account 'c' has no bill of its own, 'globex' pays for it; name 'globex'",
-            "error: clauses[1].account: clause fee: account 'nobody' does not belong to hierarchy 'acme'; add it to \
-             the hierarchy first, or name one that belongs to it",
-            "error: subscriptions[0].account: subscription s: account 'd' does not belong to hierarchy 'acme'; add it \
-             to the hierarchy first, or name one that belongs to it",
-            "subscriptions[1].group: subscription t is of group 'reserach', which hierarchy 'acme' does not have; did \
-             you mean 'research'?",
-            "error: subscriptions[0].fee: subscription s takes fee 'saet', which catalogue public does not have; did \
-             you mean 'seat'?",
+            "clauses[0].payer: clause euro: account 'c' is not a payer, because its charges are billed to 'globex'; \
+             use 'globex' as the payer",
+            "error: clauses[1].account: clause fee: account 'nobody' does not belong to hierarchy 'acme'; add the \
+             account to the hierarchy first, or use one of the hierarchy's accounts",
+            "error: subscriptions[0].account: subscription s: account 'd' does not belong to hierarchy 'acme'; add \
+             the account to the hierarchy first, or use one of the hierarchy's accounts",
+            "subscriptions[1].group: subscription t refers to billing group 'reserach', which does not exist in \
+             hierarchy 'acme'; did you mean 'research'?",
+            "error: subscriptions[0].fee: subscription s refers to fee 'saet', which does not exist in catalogue \
+             public; did you mean 'seat'?",
         ],
     );
     check_contract(
         json!({"pro_forma": [{"group": "researhc", "account": "e"}]}),
         &[
             "error: pro_forma[0].group: hierarchy 'acme' has no billing group 'researhc'; did you mean 'research'?",
-            "error: pro_forma[0].account: group researhc: account 'e' does not belong to hierarchy 'acme'; add it to \
-             the hierarchy first, or name one that belongs to it",
+            "error: pro_forma[0].account: group researhc: account 'e' does not belong to hierarchy 'acme'; add the \
+             account to the hierarchy first, or use one of the hierarchy's accounts",
         ],
     );
 }
@@ -164,16 +165,16 @@ fn clauses_whose_turn_never_comes_are_told() {
         json!({"until": "2027-01", "clauses": [rate("one", "storage", "rates"), rate("two", "box", "raets"), late, vat],
             "subscriptions": [{"id": "s", "account": "a", "fee": "seat", "from": "2027-01-01"}]}),
         &[
-            "clauses[2].effective: clause late begins with 2027-01, when the contract has ended; let it begin \
-             earlier, or drop it",
-            "clauses[3].rates[1]: rate reduced of clause vat never counts: the first that matches does, and VAT \
-             before it matches all; put the rate without a scope last",
-            "clauses[1].exclusive_group: clause two is alone in exclusive group raets, which then excludes nothing; \
-             did you mean 'rates'?",
-            "clauses[0].exclusive_group: clause one is alone in exclusive group rates, which then excludes nothing; \
-             did you mean 'raets'?",
-            "subscriptions[0].from: subscription s begins at 2027-01-01T00:00:00Z, when the contract has ended; let \
-             it begin earlier, or drop it",
+            "clauses[2].effective: clause late never applies, because it starts (2027-01) after the contract ends; \
+             start it earlier, or remove it",
+            "clauses[3].rates[1]: tax rate reduced of clause vat never applies, because the first matching rate wins \
+             and the earlier rate VAT matches every charge; move the rate without a scope to the end of the list",
+            "clauses[1].exclusive_group: clause two is the only clause in exclusive group raets, so the group has no \
+             effect; did you mean 'rates'?",
+            "clauses[0].exclusive_group: clause one is the only clause in exclusive group rates, so the group has no \
+             effect; did you mean 'raets'?",
+            "subscriptions[0].from: subscription s never applies, because it starts (2027-01-01T00:00:00Z) after the \
+             contract ends; start it earlier, or remove it",
         ],
     );
 }

@@ -84,8 +84,9 @@ impl Check {
 }
 
 async fn check_all(config: &Config) -> Vec<Check> {
-    let mut checks = vec![Check::new("settings", Grade::Ok, "they fit each other".to_owned()), port(config)];
-    let unwritable = |error| format!("{} cannot be written: {error}", config.data_dir.display());
+    let mut checks =
+        vec![Check::new("settings", Grade::Ok, "the settings are valid and consistent".to_owned()), port(config)];
+    let unwritable = |error| format!("cannot write to {}: {error}", config.data_dir.display());
     let disk = DataDir::check_release(&config.data_dir).map_err(|error| error.to_string());
     let disk = disk.and_then(|()| self::disk(config).map_err(unwritable));
     let disk = disk.unwrap_or_else(|why| vec![Check::new("disk", Grade::Failure, why)]);
@@ -96,10 +97,15 @@ async fn check_all(config: &Config) -> Vec<Check> {
     match secret {
         Err(bad) => checks.push(Check::new("secret", Grade::Failure, bad.to_string())),
         Ok(secret) => {
-            checks.push(Check::new("secret", Grade::Ok, format!("its authority is {}", secret.fingerprint())));
+            checks.push(Check::new(
+                "secret",
+                Grade::Ok,
+                format!("the fingerprint of the cluster's certificate authority is {}", secret.fingerprint()),
+            ));
             let others = config.join.iter().chain(config.members.iter().map(|member| &member.address));
             if others.clone().next().is_none() {
-                let detail = "none was asked, since --join names none; 'reckoner cluster status' tells of a cluster";
+                let detail = "not checked, because --join lists no nodes; run 'reckoner cluster status' to check a \
+                    running cluster";
                 checks.push(Check::new("other nodes", Grade::Ok, detail.to_owned()));
             }
             for address in others {
@@ -114,10 +120,16 @@ fn port(config: &Config) -> Check {
     let address = &config.listen;
     match std::net::TcpListener::bind(address) {
         Ok(_) => Check::new("port", Grade::Ok, format!("{address} is free")),
-        Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
-            Check::new("port", Grade::Ok, format!("{address} is in use, which is right if the node runs"))
-        }
-        Err(error) => Check::new("port", Grade::Failure, format!("{address}: {error}; choose another --listen")),
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => Check::new(
+            "port",
+            Grade::Ok,
+            format!("{address} is in use, which is expected if the node is already running"),
+        ),
+        Err(error) => Check::new(
+            "port",
+            Grade::Failure,
+            format!("cannot listen on {address}: {error}; choose another address with --listen"),
+        ),
     }
 }
 
@@ -138,22 +150,32 @@ fn disk(config: &Config) -> io::Result<Vec<Check>> {
         Check::unless(
             median <= FLUSH_MAX,
             "flush",
-            format!("{median:.1?} as a rule, {worst:.1?} at worst"),
+            format!("median latency {median:.1?}, maximum {worst:.1?}"),
             "use a faster disk",
         ),
-        Check::unless(space.free > space.total / 10, "disk", free, "make room"),
+        Check::unless(space.free > space.total / 10, "disk", free, "free up disk space"),
     ])
 }
 
 fn limits(config: &Config) -> impl Iterator<Item = Check> {
     let memory = memory::limit(config.memory_max_bytes).map(|bytes| {
         let found = format!("the node may use {:.1} GiB", bytes as f64 / GIB);
-        Check::unless(bytes > config.ids_bytes_max, "memory", found, "that is less than ids_bytes_max alone")
+        Check::unless(
+            bytes > config.ids_bytes_max,
+            "memory",
+            found,
+            "event ids alone (ids_bytes_max) could fill that much; add memory, or lower ids_bytes_max",
+        )
     });
     let files =
         process::metrics().into_iter().flatten().find(|(name, ..)| *name == "process_max_fds").map(|(.., most)| {
-            let remedy = format!("raise it to {} (ulimit -n, LimitNOFILE)", 2 * CONNECTIONS_MAX);
-            Check::unless(most >= 2.0 * CONNECTIONS_MAX as f64, "files", format!("{most} may be open"), &remedy)
+            let remedy = format!("raise the limit to {} (ulimit -n, LimitNOFILE)", 2 * CONNECTIONS_MAX);
+            Check::unless(
+                most >= 2.0 * CONNECTIONS_MAX as f64,
+                "files",
+                format!("the limit on open files is {most}"),
+                &remedy,
+            )
         });
     memory.into_iter().chain(files)
 }
@@ -168,17 +190,19 @@ async fn peer(address: &str, secret: &Secret) -> Vec<Check> {
     };
     let greet = async || {
         let answer = tokio::time::timeout(ANSWER_TIMEOUT, stub.unary(internal::HELLO, HelloRequest {})).await;
-        answer.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("no answer")))
+        answer.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("the node did not respond")))
     };
     if let Err(status) = greet().await {
         return vec![match status.get_details_error_info() {
-            Some(info) if info.reason == NO_CLUSTER => Check::new(&name, Grade::Ok, "it waits for its cluster".into()),
+            Some(info) if info.reason == NO_CLUSTER => {
+                Check::new(&name, Grade::Ok, "the node is waiting to join or initialise a cluster".into())
+            }
             _ => Check::new(&name, Grade::Warning, Error::from_status(&status).to_string()),
         }];
     }
     let (before, begun) = (SystemClock.now().0, Instant::now());
     let Ok(reply) = greet().await else {
-        return vec![Check::new(&name, Grade::Warning, "it stopped answering".into())];
+        return vec![Check::new(&name, Grade::Warning, "the node stopped responding".into())];
     };
     let way = begun.elapsed();
     let apart = Duration::from_nanos(reply.now_ns.abs_diff(before + way.as_nanos() as i64 / 2));
@@ -186,14 +210,14 @@ async fn peer(address: &str, secret: &Secret) -> Vec<Check> {
         Check::unless(
             way <= ROUND_TRIP_MAX,
             &name,
-            format!("version {} answers in {way:.1?}", reply.version),
-            "bring them closer",
+            format!("runs version {}, round-trip time {way:.1?}", reply.version),
+            "reduce the network latency between the nodes",
         ),
         Check::unless(
             apart <= APART_MAX / 5,
             "clock",
-            format!("{apart:.1?} from that of {address}"),
-            "run NTP on both",
+            format!("differs by {apart:.1?} from the clock of {address}"),
+            "run NTP on both machines",
         ),
     ]
 }

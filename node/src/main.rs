@@ -39,7 +39,7 @@ const READY_INTERVAL: Duration = Duration::from_secs(5);
 /// damage is looked for before it opens (`raft/src/store/tail.rs`).
 const LOG_DEFAULT: &str = "warn,reckoner_node=info,reckoner_raft=info,openraft=error,raft_engine=error";
 
-/// Counts usage, computes bills.
+/// Meter usage, issue bills and collect payments with Reckoner, a usage-based billing engine.
 #[derive(Parser)]
 #[command(name = "reckoner", version, propagate_version = true)]
 struct Arguments {
@@ -51,36 +51,36 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Verb {
-    /// See it work: three nodes in this process, real usage, a killed leader, an exact bill.
+    /// Run a demo that bills real usage on three in-process nodes, kills a leader and verifies the bills.
     Demo {
-        /// Open a town of customers with months of history and live usage in the console, and stay until Ctrl-C
+        /// Serve the web console with sample customers, months of history and live usage until you press Ctrl-C
         #[arg(long)]
         stay: bool,
-        /// Customers of the town
+        /// Number of sample customers to create with --stay, from 10 to 1000
         #[arg(long, requires = "stay", default_value_t = 300, value_parser = clap::value_parser!(u32).range(10..=1_000))]
         customers: u32,
-        /// Address of the console, such as 127.0.0.1:7400; by default a free port on 127.0.0.1
+        /// Address of the web console, such as 127.0.0.1:7400. Defaults to a free port on 127.0.0.1
         #[arg(long, requires = "stay", value_name = "ADDR")]
         listen: Option<SocketAddr>,
     },
-    /// Run a node.
+    /// Run a Reckoner server (node), either alone or as a member of a cluster.
     Serve(Serve),
-    /// The settings of a node.
+    /// Inspect the settings of a node.
     #[command(subcommand)]
     Config(ConfigVerb),
-    /// Work on the data directory of a node that does not run: restore a backup, recover from a lost majority
+    /// Restore a backup, or recover a cluster that has lost its majority, in a stopped node's data directory
     #[command(subcommand)]
     Node(NodeCommand),
-    /// Check this machine before it serves: settings, secret, disk, limits, other nodes and their clocks
+    /// Check that this machine is ready to run a node: settings, secret, disk, limits, other nodes and their clocks
     Doctor(Serve),
-    /// Run a stand-in payment provider with a book of its own, and with faults on request
+    /// Run a mock payment provider for testing, with its own transaction log and optional fault injection
     Sandbox(SandboxArguments),
-    /// Print what a shell needs to complete commands: source <(reckoner completions bash)
+    /// Print a shell completion script. For example: source <(reckoner completions bash)
     Completions {
-        /// The shell
+        /// Shell to generate the script for
         shell: clap_complete::Shell,
     },
-    /// Print the version of this program
+    /// Print the Reckoner version
     Version,
     #[command(flatten)]
     Client(cli::Command),
@@ -88,11 +88,11 @@ enum Verb {
 
 #[derive(Subcommand)]
 enum ConfigVerb {
-    /// Every setting as `serve` would use it, given the same flags, file and environment
+    /// Show the settings that `serve` would use with the same flags, settings file and environment
     Show {
         #[command(flatten)]
         serve: Serve,
-        /// Say where each value comes from: flag, environment (RECKONER_NODE_...), file or default
+        /// Show the source of each value: flag, environment (RECKONER_NODE_...), file or default
         #[arg(long)]
         origin: bool,
     },
@@ -100,22 +100,23 @@ enum ConfigVerb {
 
 #[derive(Args)]
 struct Serve {
-    /// Directory for everything durable; made where it is missing.
+    /// Directory that stores all of the node's data. Created if it does not exist.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Address to listen on; port 0 takes a free one. Default 127.0.0.1:7400.
+    /// Address to listen on. Port 0 picks a free port. Defaults to 127.0.0.1:7400.
     #[arg(long, value_name = "ADDR")]
     listen: Option<String>,
-    /// Address that other nodes and clients are told; by default the one listened on.
+    /// Address that other nodes and clients use to reach this node. Defaults to the listen address.
     #[arg(long, value_name = "ADDR")]
     advertise: Option<String>,
-    /// Shards of a new cluster, 1 to 256; 'cluster shards scale' changes them later. Default 8.
+    /// Number of shards in a new cluster, from 1 to 256. Defaults to 8. Change it later with 'cluster shards scale'.
     #[arg(long, value_name = "N")]
     shards: Option<u32>,
-    /// Settings, as TOML.
+    /// Settings file in TOML format.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Nodes of the cluster to join, or that wait for `cluster init` like this one; asked at the first start only.
+    /// Addresses of nodes in the cluster to join. For a new cluster, list the nodes that are also waiting for
+    /// `cluster init`. Used for joining only at the node's first start.
     #[arg(long, value_name = "SEED,...", value_delimiter = ',')]
     join: Vec<String>,
 }
@@ -136,7 +137,7 @@ fn main() -> ExitCode {
     let runtime = match reckoner_node::base::workers::runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
-            eprintln!("reckoner: no runtime: {error}");
+            eprintln!("reckoner: cannot start the async runtime: {error}");
             return ExitCode::from(EXIT_FAILED);
         }
     };
@@ -167,7 +168,7 @@ async fn run_sandbox(arguments: SandboxArguments, out: &Out) -> ExitCode {
     match sandbox::start(arguments, Arc::new(|| SystemClock.now().0 / SECOND)).await {
         Ok(sandbox) => {
             let address = format!("http://{}", sandbox.address());
-            out.say(&format!("the sandbox listens at {address}, which also tells what it can do"));
+            out.say(&format!("the sandbox listens at {address}, where it also serves its instructions"));
             out.next(&format!("RECKONER_NODE_PAYMENT_PROVIDER={address} reckoner serve"));
             // Its book is on disk after each answer, so it may end in any way.
             std::future::pending().await
@@ -200,7 +201,7 @@ async fn demo(town: Option<u32>, listen: Option<SocketAddr>) -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(EXIT_FAILED),
         Err(error) => {
-            eprintln!("reckoner: the demo could not go on: {error:#}");
+            eprintln!("reckoner: the demo failed: {error:#}");
             ExitCode::from(EXIT_FAILED)
         }
     }
@@ -265,7 +266,7 @@ async fn run(file: Option<PathBuf>, flags: Flags) -> anyhow::Result<()> {
     let config = Config::load(file.as_deref(), flags)?;
     let secret = config.secret()?;
     // A node may wait for others for as long as they take; systemd must not end it meanwhile.
-    let _ = sd_notify::notify(&[NotifyState::Ready, NotifyState::Status("waits for its cluster")]);
+    let _ = sd_notify::notify(&[NotifyState::Ready, NotifyState::Status("waiting to join or initialise a cluster")]);
     let mut signals = Signals::new()?;
     let node = tokio::select! {
         node = Node::open(config, secret) => node?,
@@ -278,7 +279,8 @@ async fn run(file: Option<PathBuf>, flags: Flags) -> anyhow::Result<()> {
     say(&format!("listening on {}", node.address()));
     if context.config.secret_file.is_none() {
         tracing::info!(
-            "commands of this user are its administrator; for curl: eval \"$(reckoner env)\"; for a browser: reckoner console"
+            "commands run by this operating system user have administrator access; to use curl, run: eval \
+             \"$(reckoner env)\"; to open the web console, run: reckoner console"
         );
     }
     tokio::select! {

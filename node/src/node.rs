@@ -73,11 +73,11 @@ pub enum StartError {
     Setting(#[from] BadSetting),
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    #[error("--listen: {address}: {source}; choose another address or stop who uses it")]
+    #[error("--listen: cannot listen on {address}: {source}; choose another address, or stop the process that uses it")]
     Listen { address: String, source: std::io::Error },
     #[error("--data-dir: {0}")]
     Storage(#[from] Error),
-    #[error("the node's actors do not start: {0}")]
+    #[error("cannot start the node's background tasks: {0}")]
     Actors(String),
     #[error(transparent)]
     Join(#[from] JoinError),
@@ -227,11 +227,11 @@ impl Node {
             self.server.shut_down().await;
             self.context.host.stop().await;
             if let Err(error) = self.context.bills.flush() {
-                tracing::error!(%error, "bills were not flushed, they are folded again at the next start");
+                tracing::error!(%error, "could not flush bills to disk; they will be recomputed at the next start");
             }
         };
         if timeout(patience, steps).await.is_err() {
-            tracing::warn!(?patience, "the stop took too long and was cut short");
+            tracing::warn!(?patience, "graceful shutdown timed out; the remaining steps were skipped");
         }
         self.let_go();
     }
@@ -276,7 +276,10 @@ async fn become_original(context: Arc<Context>, data: Weak<DataDir>) {
         () = context.host.until_groups_known() => (),
     }
     if let Some(Err(error)) = data.upgrade().map(|data| data.write_fingerprint()) {
-        tracing::warn!(%error, "the directory is still taken for an older copy, and is so at the next start");
+        tracing::warn!(
+            %error,
+            "could not mark the data directory as up to date; the next start will treat it as an older copy again"
+        );
     }
 }
 
@@ -285,8 +288,10 @@ fn check_disk(config: &Config, data: &DataDir) -> Result<(), BadSetting> {
     let free_min = config.disk_free_min_bytes;
     match Room::of(data.path(), free_min).space() {
         Ok(Space { total, .. }) if free_min >= total => {
-            let message =
-                format!("it is {free_min}, the disk of --data-dir has {total} bytes in all; give it less, or 0");
+            let message = format!(
+                "the value {free_min} is too large, because the disk of --data-dir has only {total} bytes in total; \
+                 lower it, or set it to 0 for the default"
+            );
             Err(BadSetting { setting: "disk_free_min_bytes", message })
         }
         // A disk that does not say what it has hinders nobody.
@@ -317,21 +322,23 @@ fn identity(known: Option<Identity>, config: &Config, data: &DataDir, address: &
     };
     if let Some(shards) = config.shards.filter(|shards| *shards != known.shards) {
         let message = format!(
-            "{shards} shards are asked for, this cluster was founded with {}; leave the setting out, or start a new \
+            "{shards} shards were requested, but this cluster was created with {}; remove the setting, or start a new \
              cluster in an empty --data-dir",
             known.shards
         );
         return Err(bad("--shards", message));
     }
     if let Some(id) = config.node_id.filter(|id| *id != known.node_id) {
-        let message = format!("it is {id}, the data directory is of node {}", known.node_id);
+        let message = format!("the value is {id}, but the data directory belongs to node {}", known.node_id);
         return Err(bad("node_id", message));
     }
     if !config.members.is_empty() {
         let mut asked = config.members.clone();
         asked.sort_by_key(|member| member.id);
         if asked != known.members {
-            let message = "they differ from those that founded this cluster; restore them".to_owned();
+            let message =
+                "the list differs from the members that this cluster was created with; restore the original list"
+                    .to_owned();
             return Err(bad("members", message));
         }
     }
@@ -375,7 +382,7 @@ async fn open_meta(host: &Host, identity: &Identity, address: &str, has_others: 
         Err(damage @ (Error::LogDamaged { .. } | Error::StateLost { .. })) if has_others => damage,
         opened => return Ok(opened?),
     };
-    tracing::error!(%damage, "the cluster's tables are damaged here and come again from the other nodes");
+    tracing::error!(%damage, "the cluster metadata is damaged on this node; fetching it again from the other nodes");
     if let Error::StateLost { .. } = damage {
         host.forget_state(meta_group::GROUP).await?;
     }

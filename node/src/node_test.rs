@@ -389,7 +389,7 @@ async fn what_is_fixed_at_the_first_start_stays() {
     assert_eq!(address.trim(), node.address());
     node.stop().await;
     let other = Node::open(config(Some(4)), secret()).await.err().unwrap();
-    assert!(other.to_string().starts_with("--shards: 4 shards are asked for"), "{other}");
+    assert!(other.to_string().starts_with("--shards: 4 shards were requested"), "{other}");
     let node = Node::open(config(None), secret()).await.unwrap();
     node.ready(PATIENCE).await.unwrap();
     assert_eq!(node.context().shards.all().len(), 3);

@@ -91,16 +91,22 @@ impl Full {
     /// What a caller is told.
     pub fn message(&self) -> String {
         match self.scarce {
-            Scarce::Room => "the node has as much on its way as it may".to_owned(),
-            Scarce::Share(slot) => format!("slot {slot} has a {SLOT_SHARE}th of what the node may have on its way"),
-            Scarce::Memory => "the node has as much memory as it may; raise memory_max_bytes or add nodes".to_owned(),
+            Scarce::Room => "the node has reached its limit of in-flight records or bytes".to_owned(),
+            Scarce::Share(slot) => {
+                format!("slot {slot} has reached its share (1/{SLOT_SHARE}) of the node's limit of in-flight records")
+            }
+            Scarce::Memory => "the node has reached its memory limit; raise memory_max_bytes or add nodes".to_owned(),
             Scarce::Disk { free, free_min } => {
                 let (free, free_min) = (Bytes(free), Bytes(free_min));
-                format!("the node's disk has {free} free and takes nothing new below {free_min}; make room on it")
+                format!(
+                    "the node's disk has only {free} free, and the node accepts no new data below {free_min}; free up \
+                     disk space"
+                )
             }
             Scarce::Disks { have_room, voters } => {
                 format!(
-                    "{have_room} of the {voters} nodes that keep this have room on their disks; make room on theirs"
+                    "only {have_room} of the {voters} nodes that store this data have enough disk space; free up disk \
+                     space on the others"
                 )
             }
         }

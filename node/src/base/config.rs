@@ -190,7 +190,7 @@ fn environment() -> config::Environment {
 }
 
 fn unreadable(error: config::ConfigError) -> BadSetting {
-    bad("--config", format!("{error}; 'reckoner config show' lists the settings"))
+    bad("--config", format!("{error}; run 'reckoner config show' to list the settings"))
 }
 
 fn bad(setting: &'static str, message: impl Into<String>) -> BadSetting {
@@ -253,7 +253,9 @@ impl Config {
 
     /// What `webhook_networks` names.
     pub fn networks_of_webhooks(&self) -> Result<Vec<ipnet::IpNet>, BadSetting> {
-        let wrong = |text: &str| bad("webhook_networks", format!("'{text}' is no network; write it like 10.1.0.0/16"));
+        let wrong = |text: &str| {
+            bad("webhook_networks", format!("'{text}' is not a valid network; use CIDR notation, such as 10.1.0.0/16"))
+        };
         self.webhook_networks.iter().map(|text| text.parse().map_err(|_| wrong(text))).collect()
     }
 
@@ -268,11 +270,14 @@ impl Config {
             return Err(bad("--shards", format!("{shards} is not between 1 and {SHARDS_MAX}")));
         }
         if self.data_dir.as_os_str().is_empty() {
-            return Err(bad("--data-dir", "it is empty; name a directory"));
+            return Err(bad("--data-dir", "the path is empty; specify a directory"));
         }
         let is_colour = |digits: &str| digits.len() == 6 && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
         if !self.console_colour.strip_prefix('#').is_some_and(is_colour) {
-            return Err(bad("console_colour", "write it as # and six hexadecimal digits, like #b3261e"));
+            return Err(bad(
+                "console_colour",
+                "the value is not a valid colour; use # and six hexadecimal digits, such as #b3261e",
+            ));
         }
         self.networks_of_webhooks()?;
         let positive = [
@@ -285,7 +290,7 @@ impl Config {
         ];
         for (setting, value) in positive {
             if value == 0 {
-                return Err(bad(setting, "it is 0; give it a positive number"));
+                return Err(bad(setting, "the value is 0; set it to a positive number"));
             }
         }
         if let Some(election_ms) = self.election_timeout_ms
@@ -305,20 +310,27 @@ impl Config {
         // Each machine would make a secret of its own, and the nodes would never trust each other.
         let has_peers = !self.join.is_empty() || self.members.len() > 1;
         if has_peers && !address.ip().is_loopback() && self.secret_file.is_none() {
-            let message = "nodes on several machines need the same secret; make one with 'reckoner secret > FILE'";
+            let message =
+                "nodes on different machines must share the same secret; create one with 'reckoner secret > FILE'";
             return Err(bad("--secret", message));
         }
         if self.tls_cert_file.is_some() != self.tls_key_file.is_some() {
-            return Err(bad("tls_cert_file", "it goes together with tls_key_file; set both or neither"));
+            return Err(bad(
+                "tls_cert_file",
+                "this setting must be used together with tls_key_file; set both or neither",
+            ));
         }
         let jwt = [&self.jwt_issuer, &self.jwt_audience, &self.jwt_keys].map(Option::is_some);
         if jwt.contains(&true) && jwt.contains(&false) {
-            return Err(bad("jwt_issuer", "it goes together with jwt_audience and jwt_keys; set all or none"));
+            return Err(bad(
+                "jwt_issuer",
+                "this setting must be used together with jwt_audience and jwt_keys; set all three or none",
+            ));
         }
         if self.jwt_keys.as_ref().is_some_and(|keys| keys.starts_with("http://")) {
             return Err(bad(
                 "jwt_keys",
-                "whoever is on the way could change keys that come by http; use https or a file",
+                "keys fetched over plain http could be altered in transit; use https or a file",
             ));
         }
         Ok(())
@@ -335,15 +347,18 @@ impl Config {
             return Ok(());
         }
         if !self.members.is_empty() || self.node_id.is_some() {
-            let message = "a node that joins gets its id from the cluster; leave members and node_id out, or --join";
+            let message =
+                "a joining node gets its id from the cluster; remove either --join, or both members and node_id";
             return Err(bad("--join", message));
         }
         if let Some(seed) = self.join.iter().find(|seed| !seed.contains(':')) {
-            return Err(bad("--join", format!("'{seed}' is no address; write it like {LISTEN}")));
+            return Err(bad("--join", format!("'{seed}' is not a valid address; use host:port, such as {LISTEN}")));
         }
         if address.ip().is_unspecified() && self.advertise.is_none() {
-            let message =
-                format!("other nodes cannot reach {address}; say how they reach this one, like 10.0.0.3:7400");
+            let message = format!(
+                "other nodes cannot connect to {address}; specify an address at which they can reach this node, such \
+                 as 10.0.0.3:7400"
+            );
             return Err(bad("--advertise", message));
         }
         Ok(())
@@ -353,16 +368,21 @@ impl Config {
         if self.members.is_empty() {
             return match self.node_id {
                 None | Some(1) => Ok(()),
-                Some(id) => Err(bad("node_id", format!("it is {id} and members is empty; list the founding members"))),
+                Some(id) => Err(bad(
+                    "node_id",
+                    format!("the value is {id}, but members is empty; list the cluster's initial nodes in members"),
+                )),
             };
         }
-        let id = self.node_id.ok_or_else(|| bad("node_id", "members are listed; say which of them this node is"))?;
+        let id = self.node_id.ok_or_else(|| {
+            bad("node_id", "this setting is required when members is set; set it to this node's id in members")
+        })?;
         if !self.members.iter().any(|member| member.id == id) {
-            return Err(bad("node_id", format!("{id} is not among the members; use one of their ids")));
+            return Err(bad("node_id", format!("{id} is not listed in members; use one of the ids listed there")));
         }
         for (at, member) in self.members.iter().enumerate() {
             if member.id == 0 {
-                return Err(bad("members", "0 is not a node id; count from 1"));
+                return Err(bad("members", "0 is not a valid node id; ids start at 1"));
             }
             if member.address.is_empty() {
                 return Err(bad("members", format!("member {} has no address", member.id)));
@@ -370,7 +390,7 @@ impl Config {
             let duplicate = self.members[..at].iter().find(|m| m.id == member.id || m.address == member.address);
             if let Some(duplicate) = duplicate {
                 let message = format!(
-                    "members {} at {} and {} at {} share an id or an address; make them differ",
+                    "members {} at {} and {} at {} share an id or an address; give each member a unique id and address",
                     duplicate.id, duplicate.address, member.id, member.address
                 );
                 return Err(bad("members", message));
@@ -381,9 +401,10 @@ impl Config {
 
     /// The address to bind.
     pub fn listen_address(&self) -> Result<SocketAddr, BadSetting> {
-        let words = |why: String| bad("--listen", format!("'{}' {why}; write it like {LISTEN}", self.listen));
-        let mut found = self.listen.to_socket_addrs().map_err(|error| words(format!("is no address ({error})")))?;
-        found.next().ok_or_else(|| words("names no address".to_owned()))
+        let words = |why: String| bad("--listen", format!("'{}' {why}; use host:port, such as {LISTEN}", self.listen));
+        let mut found =
+            self.listen.to_socket_addrs().map_err(|error| words(format!("is not a valid address ({error})")))?;
+        found.next().ok_or_else(|| words("does not resolve to an address".to_owned()))
     }
 
     /// The founding members with their addresses, given the address that this node really has.

@@ -34,31 +34,46 @@ impl Default for Counts {
         let histogram = |name, help| register(&registry, Histogram::with_opts(durations(name, help)));
         let labelled =
             |name: &str, help: &str, labels| register(&registry, IntCounterVec::new(Opts::new(name, help), labels));
-        let calls =
-            HistogramVec::new(durations("reckoner_call_seconds", "until a call begins to be answered"), &["call"]);
+        let calls = HistogramVec::new(
+            durations("reckoner_call_seconds", "time until the response to a call starts"),
+            &["call"],
+        );
         Counts {
             verdicts: labelled(
                 "reckoner_usage_verdicts_total",
-                "records by what became of them",
+                "usage records, by ingest result",
                 &["verdict", "reason"],
             ),
-            calls: labelled("reckoner_calls_total", "public calls, by gRPC and HTTP", &["call", "status", "who"]),
+            calls: labelled("reckoner_calls_total", "public API calls over gRPC and HTTP", &["call", "status", "who"]),
             call_seconds: register(&registry, calls),
-            bills: counter("reckoner_bills_issued_total", "bills that were issued while this node led their shard"),
-            provider_calls: labelled("reckoner_provider_calls_total", "calls to the provider", &["call", "answer"]),
-            webhooks: labelled("reckoner_webhooks_total", "webhooks that were sent", &["answer"]),
-            double_folds: counter("reckoner_plain_bills_compared_total", "plain bills that were made in both ways"),
-            writer_differences: counter("reckoner_plain_bills_different_total", "those that differed: a defect"),
-            batches: counter("reckoner_usage_batches_total", "batches answered with verdicts"),
-            records: counter("reckoner_usage_records_total", "records in those batches, whatever their verdicts"),
+            bills: counter("reckoner_bills_issued_total", "bills issued while this node was their shard's leader"),
+            provider_calls: labelled(
+                "reckoner_provider_calls_total",
+                "calls to the payment provider",
+                &["call", "answer"],
+            ),
+            webhooks: labelled("reckoner_webhooks_total", "webhook delivery attempts", &["answer"]),
+            double_folds: counter("reckoner_plain_bills_compared_total", "cross-checked bills of plain customers"),
+            writer_differences: counter(
+                "reckoner_plain_bills_different_total",
+                "cross-checked bills that differed, which is a bug",
+            ),
+            batches: counter("reckoner_usage_batches_total", "usage batches that received ingest results"),
+            records: counter(
+                "reckoner_usage_records_total",
+                "records in processed usage batches, whatever their result",
+            ),
             answered: histogram(
                 "reckoner_usage_batch_seconds",
-                "on the leader: from a batch's admission to its verdicts",
+                "time on the leader from admitting a usage batch to its ingest results",
             ),
-            flushes: histogram("reckoner_log_flush_seconds", "from a change of the log to the end of its flush"),
-            full: counter("reckoner_usage_batches_without_room_total", "batches refused since there was no room"),
-            differences: counter("reckoner_check_differences_total", "checks that found this node's replica different"),
-            mended: counter("reckoner_bills_mended_total", "bills and archives that were damaged or missing here"),
+            flushes: histogram("reckoner_log_flush_seconds", "time from a log write until it is flushed to disk"),
+            full: counter("reckoner_usage_batches_without_room_total", "usage batches rejected for lack of capacity"),
+            differences: counter(
+                "reckoner_check_differences_total",
+                "consistency checks that this node's replica failed",
+            ),
+            mended: counter("reckoner_bills_mended_total", "bills and archives found damaged or missing on this node"),
             registry,
         }
     }

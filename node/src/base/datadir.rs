@@ -92,48 +92,54 @@ fn mark(metadata: &std::fs::Metadata, only_copies_change_it: bool) -> String {
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
-    #[error("--data-dir: {path} is in use by another process; stop it or name another directory")]
+    #[error("--data-dir: {path} is in use by another process; stop that process, or specify another directory")]
     InUse { path: PathBuf },
-    #[error("--data-dir: {path} is on a full disk; make room on it and start again ({source})")]
+    #[error("--data-dir: {path} is on a full disk; free up disk space and start the node again ({source})")]
     Full { path: PathBuf, source: io::Error },
     #[error("--data-dir: {path}: {source}")]
     Io { path: PathBuf, source: io::Error },
     #[error(
-        "--data-dir: identity.json is damaged: {what}; put back a copy of that file, which never changes, or remove the node \
-         from the cluster (reckoner cluster nodes remove) and start it in an empty directory with --join"
+        "--data-dir: identity.json is damaged: {what}; restore any copy of that file (it never changes), or remove \
+         the node from the cluster (reckoner cluster nodes remove) and start it in an empty directory with --join"
     )]
     Damaged { what: String },
     #[error(
-        "--data-dir: a node has served from {path}, and identity.json is gone, which says who it was; put back a copy of that \
-         file, which never changes, or restore a backup; where others of its cluster run, remove the node from it (reckoner \
-         cluster nodes remove) and start it in an empty directory with --join"
+        "--data-dir: {path} contains a node's data, but identity.json, which identifies the node, is missing; restore \
+         any copy of that file (it never changes), or restore a backup; if other nodes of the cluster are running, \
+         you can instead remove this node (reckoner cluster nodes remove) and start it in an empty directory with \
+         --join"
     )]
     IdentityLost { path: PathBuf },
-    #[error("--data-dir: {path} was left by {what} that did not end; {next}")]
+    #[error("--data-dir: {path} is incomplete, because {what} was interrupted; {next}")]
     Unfinished { path: PathBuf, what: String, next: &'static str },
     #[error(
-        "--data-dir: {path}: {source}; no other node has what is in it: restore a backup, or move that folder away and run \
-         `reckoner node recover`, which goes on from the last snapshots, if there are any"
+        "--data-dir: {path}: {source}; no other node has a copy of this log; restore a backup, or move that folder \
+         away and run `reckoner node recover` to continue from the latest snapshots, if there are any"
     )]
     Log { path: PathBuf, source: io::Error },
     #[error(
-        "--data-dir: {path}: {lost}, and no other node is known here that has what is missing. A node alone: put the newest copy \
-         back, restore a backup, or run `reckoner node recover`, which goes on from what is left. Where others of its cluster \
-         run: remove this one from it (reckoner cluster nodes remove) and start it in an empty directory with --join"
+        "--data-dir: {path}: {lost}, and this node knows of no other node that has the missing entries; in a \
+         single-node cluster, put back the newest copy of the directory, restore a backup, or run `reckoner node \
+         recover` to continue from the remaining data; if other nodes of the cluster are running, remove this node \
+         (reckoner cluster nodes remove) and start it in an empty directory with --join"
     )]
     LogCut { path: PathBuf, lost: String },
     #[error(
-        "--data-dir: {path}: {lost}, and peers.json is damaged, which says what other nodes there are. Where others of the \
-         cluster run, remove this one from it (reckoner cluster nodes remove) and start it in an empty directory with \
-         --join; a node alone goes on after `reckoner node recover`"
+        "--data-dir: {path}: {lost}, and peers.json, which lists the other nodes, is damaged; if other nodes of the \
+         cluster are running, remove this node (reckoner cluster nodes remove) and start it in an empty directory \
+         with --join; in a single-node cluster, run `reckoner node recover`"
     )]
     LogAndPeers { path: PathBuf, lost: String },
     #[error(
-        "--data-dir: neither log nor snapshots are left in {path}, so nobody knows what this node acknowledged; remove the \
-         node from the cluster (reckoner cluster nodes remove) and start it in an empty directory with --join"
+        "--data-dir: the log and the snapshots are both missing from {path}, so the writes that this node \
+         acknowledged are unknown; remove the node from the cluster (reckoner cluster nodes remove) and start it in \
+         an empty directory with --join"
     )]
     Emptied { path: PathBuf },
-    #[error("--data-dir: it has format {found}, this program reads up to {newest}; use the version that wrote it")]
+    #[error(
+        "--data-dir: the directory cannot be opened, because it has format {found} and this version reads formats up \
+         to {newest}; use the version that wrote it"
+    )]
     Format { found: u32, newest: u32 },
     #[error("--data-dir: {path} was written by release db8d293, which this version cannot open; {SEE_UPGRADE_PAGE}")]
     OldRelease { path: PathBuf },
@@ -207,8 +213,8 @@ impl DataDir {
     pub fn identity(&self) -> Result<Option<Identity>, DataDirError> {
         if let Some(what) = self.unfinished() {
             let next = match what.as_str() {
-                RECOVERY => "run it again with the same --data-dir",
-                _ => "remove the directory and begin again",
+                RECOVERY => "run `reckoner node recover` again with the same --data-dir",
+                _ => "delete the directory and start over",
             };
             return Err(DataDirError::Unfinished { path: self.path.clone(), what, next });
         }

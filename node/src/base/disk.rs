@@ -60,9 +60,9 @@ impl Disks {
         let (free_min, was_short) = (self.free_min(total), self.is_short());
         let is_short = free < if was_short { free_min / 100 * EASES_AT_PERCENT } else { free_min };
         if is_short && !was_short {
-            tracing::warn!(free, free_min, "the disk is short: usage and documents are refused until there is room");
+            tracing::warn!(free, free_min, "disk space is low; rejecting usage and documents until space is freed");
         } else if was_short && !is_short {
-            tracing::info!(free, free_min, "the disk has room again");
+            tracing::info!(free, free_min, "disk space has recovered; accepting usage and documents again");
         }
         self.is_short.store(is_short, Ordering::Relaxed);
     }
@@ -124,7 +124,7 @@ impl Disks {
         let mut is_told = false;
         while let Err(error) = self.room_to_fold(what) {
             if !std::mem::replace(&mut is_told, true) {
-                tracing::warn!(%error, "bills wait for room on the disk");
+                tracing::warn!(%error, "bill computation is waiting for free disk space");
             }
             sleep(INTERVAL).await;
         }
@@ -140,8 +140,8 @@ impl Disks {
             return None;
         }
         Some(match own {
-            Some(error) => format!("there is no room on the disk: {error}; make room"),
-            None => format!("the disks of nodes {short:?} are nearly full; make room"),
+            Some(error) => format!("there is not enough disk space: {error}; free up disk space"),
+            None => format!("the disks of nodes {short:?} are nearly full; free up disk space"),
         })
     }
 

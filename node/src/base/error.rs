@@ -51,7 +51,7 @@ impl From<Full> for ApiError {
     fn from(full: Full) -> Self {
         ApiError::Unavailable {
             reason: "RESOURCE_EXHAUSTED",
-            message: format!("{}; send again after {:?}", full.message(), full.retry_after),
+            message: format!("{}; retry after {:?}", full.message(), full.retry_after),
             retry_after: full.retry_after,
         }
     }
@@ -123,7 +123,9 @@ impl ApiError {
             Error::Unknown { .. } => ApiError::Unknown { message: error_words(&error) },
             Error::TooLarge { bytes, bytes_max } => ApiError::Refused(Refusal::new(
                 Reason::BatchTooLarge,
-                format!("{bytes} bytes in one entry, at most {bytes_max} are taken; split it"),
+                format!(
+                    "the request needs a log entry of {bytes} bytes, but the limit is {bytes_max}; split the request"
+                ),
             )),
             Error::Stopped { .. }
             | Error::Storage { .. }

@@ -36,7 +36,7 @@ impl FatalError {
         self.0.send_if_modified(|fatal_error| {
             let first = fatal_error.is_none();
             if first {
-                tracing::error!(reason, "the node stops");
+                tracing::error!(reason, "the node is stopping because of a fatal error");
                 *fatal_error = Some(StopReason { reason: reason.to_owned(), is_fenced });
             }
             first

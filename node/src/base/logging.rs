@@ -54,7 +54,7 @@ fn exporter() -> Option<SdkTracerProvider> {
         return None;
     }
     let exporter = opentelemetry_otlp::SpanExporter::builder().with_tonic().build();
-    let exporter = exporter.inspect_err(|error| eprintln!("reckoner: no traces are sent: {error}")).ok()?;
+    let exporter = exporter.inspect_err(|error| eprintln!("reckoner: cannot export traces: {error}")).ok()?;
     let resource = Resource::builder();
     let resource = if is_set("OTEL_SERVICE_NAME") { resource } else { resource.with_service_name("reckoner") };
     Some(SdkTracerProvider::builder().with_resource(resource.build()).with_batch_exporter(exporter).build())

@@ -38,10 +38,10 @@ pub async fn watch(admission: Admission, max: u64, end: CancellationToken) {
         let is_short = shortage.look(resident, max, || Some(Allocator::now()?.allocated));
         match (admission.memory_is_short(), is_short) {
             (false, true) => {
-                tracing::warn!(resident, max, "memory is short: usage is refused until there is room again");
+                tracing::warn!(resident, max, "memory limit reached; rejecting usage until memory use drops");
                 give_up_huge_pages();
             }
-            (true, false) => tracing::info!(resident, max, "memory has room again: usage is taken"),
+            (true, false) => tracing::info!(resident, max, "memory use has dropped; accepting usage again"),
             _ => (),
         }
         admission.note_memory(is_short);

@@ -23,17 +23,21 @@ pub fn metrics() -> Option<[(&'static str, &'static str, f64); 7]> {
     let field = |number: usize| fields.get(number - 3)?.parse::<f64>().ok();
     let first = |path, name| number_in(&read_to_string(path).ok()?, name).map(|number| number as f64);
     Some([
-        ("process_cpu_seconds_total", "user and system processor time", (field(14)? + field(15)?) / TICKS),
-        ("process_threads", "threads", field(20)?),
+        ("process_cpu_seconds_total", "user and system CPU time, in seconds", (field(14)? + field(15)?) / TICKS),
+        ("process_threads", "number of threads", field(20)?),
         (
             "process_start_time_seconds",
-            "start, in seconds since 1970",
+            "process start time, in seconds since the Unix epoch",
             first("/proc/stat", "btime")? + field(22)? / TICKS,
         ),
-        ("process_virtual_memory_bytes", "address space", field(23)?),
-        ("process_resident_memory_bytes", "memory", resident_bytes()? as f64),
-        ("process_open_fds", "open files and connections", read_dir("/proc/self/fd").ok()?.count() as f64),
-        ("process_max_fds", "how many may be open", first("/proc/self/limits", "Max open files")?),
+        ("process_virtual_memory_bytes", "virtual memory size, in bytes", field(23)?),
+        ("process_resident_memory_bytes", "resident memory size, in bytes", resident_bytes()? as f64),
+        ("process_open_fds", "number of open files and connections", read_dir("/proc/self/fd").ok()?.count() as f64),
+        (
+            "process_max_fds",
+            "maximum number of open files and connections",
+            first("/proc/self/limits", "Max open files")?,
+        ),
     ])
 }
 

@@ -128,7 +128,9 @@ impl OwnCertificate {
             current.0 = Instant::now();
             match read(&self.chain, &self.key) {
                 Ok(new) => current.1 = new,
-                Err(why) => tracing::warn!(why, "the certificate of before stays in use"),
+                Err(why) => {
+                    tracing::warn!(why, "cannot reload the TLS certificate; the previous certificate stays in use")
+                }
             }
         }
         current.1.clone()
@@ -141,7 +143,9 @@ fn read(chain: &Path, key: &Path) -> Result<Arc<CertifiedKey>, String> {
     let certificates = certificates.map_err(|error| failed(chain, error))?;
     let private = PrivateKeyDer::from_pem_file(key).map_err(|error| failed(key, error))?;
     let both = CertifiedKey::from_der(certificates, private, &provider());
-    both.map(Arc::new).map_err(|error| format!("{} and {} do not fit: {error}", chain.display(), key.display()))
+    both.map(Arc::new).map_err(|error| {
+        format!("the certificate {} and the key {} cannot be used together: {error}", chain.display(), key.display())
+    })
 }
 
 #[cfg(test)]

@@ -152,9 +152,9 @@ impl EntryTurns {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JobLost {
     /// It panicked, which is an error of the program; these are its last words.
-    #[error("an error of the program ended the work: {0}")]
+    #[error("an internal error aborted the task: {0}")]
     Panicked(String),
-    #[error("the node stops")]
+    #[error("the node is stopping")]
     Stopped,
 }
 

@@ -35,7 +35,7 @@ fn rates(placed: &[SourceDocument]) -> Result<BTreeMap<String, Rate>> {
     for placed in placed {
         if let Document::Catalogue(catalogue) = &placed.document {
             for sku in &catalogue.skus {
-                let rate = sku.rate.as_deref().context("a price of this example is a plain rate")?;
+                let rate = sku.rate.as_deref().context("every SKU in this example must have a flat rate")?;
                 rates.insert(sku.matches.usage_type.clone(), rate.parse()?);
             }
         }

@@ -25,7 +25,7 @@ pub struct Example {
 /// A real AWS bill: one payer, 66 accounts, 239 prices, September 2024.
 pub const FOCUS: Example = Example {
     name: "focus-aws",
-    title: "a real AWS month: 941 usage rows, 66 accounts, 239 prices",
+    title: "a real month of AWS usage (941 usage rows, 66 accounts, 239 prices)",
     source: "FOCUS sample data, FinOps Foundation, CC BY 4.0",
     root: "1234567890123",
     cycle: "2024-09",
@@ -45,8 +45,8 @@ pub const FOCUS_EXPECTED: &str = include_str!("../../demo/focus-aws/expected.csv
 /// A real metering trace: each request of a language model, two meters, one family of six accounts.
 pub const TOKENS: Example = Example {
     name: "llm-tokens",
-    title: "a real metering trace: 8,819 model requests, two meters, 6 accounts",
-    source: "Azure LLM inference trace, Azure Public Dataset, CC BY 4.0; accounts and prices are ours",
+    title: "a real LLM usage trace (8,819 model requests, two meters, 6 accounts)",
+    source: "Azure LLM inference trace, Azure Public Dataset, CC BY 4.0; the accounts and prices are made up",
     root: "lumen",
     cycle: "2023-11",
     documents: &[

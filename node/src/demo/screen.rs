@@ -87,7 +87,7 @@ impl Screen {
             let sum = checked_sum(rest.iter().map(|row| row.1)).unwrap_or_default();
             self.say(&format!("  {:<44} {sum:>20} {}", format!("and {} more", rest.len()), body.priced_in()));
         }
-        self.say(&format!("  {BOLD}{:<44} {:>20} {}{BOLD:#}", "to pay", body.payable, body.currency));
+        self.say(&format!("  {BOLD}{:<44} {:>20} {}{BOLD:#}", "amount due", body.payable, body.currency));
     }
 
     /// The last word; whether all checks passed.
@@ -110,8 +110,8 @@ fn title(source: &Source) -> String {
             format!("clause {clause}")
         }
         Source::Clause { clause, text, .. } => format!("clause {clause}: {text}"),
-        Source::Rounding => "rounding to what can be paid".to_owned(),
-        Source::Refund { number } => format!("refund of bill {number}"),
+        Source::Rounding => "rounding to a payable amount".to_owned(),
+        Source::Refund { number } => format!("credit note for bill {number}"),
         Source::FreeUnits { price } | Source::Price { price, .. } => format!("price {price}"),
         Source::PricePart { price, part } => format!("price {price}, {}", part.name()),
         Source::Fee { fee, .. } => format!("fee {fee}"),

@@ -90,14 +90,16 @@ pub async fn stay_at(listen: Option<SocketAddr>, customers: u32, end: impl Futur
 
     let address = cluster.endpoints().remove(0);
     let life = async {
-        screen.step(&format!("Sign {customers} customers up"));
+        screen.step(&format!("Sign up {customers} sample customers"));
         sign_up(&client, &town, first).await?;
         history(&screen, &client, &clock, &town, (first, today)).await?;
         let token = repeat(|| visitor(&client)).await?;
-        anstream::println!("\nThe town is open until you press Ctrl-C:\n\n  http://{address}/#token={token}\n");
-        anstream::println!("For the command line:\n\n  export RECKONER_ENDPOINT={address} RECKONER_TOKEN={token}\n");
+        anstream::println!(
+            "\nThe demo runs until you press Ctrl-C. Open the console:\n\n  http://{address}/#token={token}\n"
+        );
+        anstream::println!("To use the command line:\n\n  export RECKONER_ENDPOINT={address} RECKONER_TOKEN={token}\n");
         if listen.is_some_and(|address| !address.ip().is_loopback()) {
-            anstream::println!("From other machines, use https and accept the demo's self-made certificate.\n");
+            anstream::println!("From other machines, use https and accept the demo's self-signed certificate.\n");
         }
         live(&client, &town).await
     };
@@ -116,7 +118,7 @@ async fn repeat<T, F: Future<Output = Result<Option<T>>>>(step: impl Fn() -> F) 
     loop {
         match step().await {
             Ok(Some(value)) => return Ok(value),
-            Ok(None) => ensure!(Instant::now() < deadline, "a step took longer than {STEP_TIMEOUT:?}"),
+            Ok(None) => ensure!(Instant::now() < deadline, "a setup step did not finish within {STEP_TIMEOUT:?}"),
             Err(error) if Instant::now() < deadline && error.downcast_ref().is_some_and(Error::retryable) => (),
             Err(error) => return Err(error),
         }
@@ -132,7 +134,7 @@ async fn sign_up(client: &Client, town: &[Customer], first: CycleId) -> Result<(
     for (index, text) in texts.enumerate() {
         let job = if index == 0 { "prices".to_owned() } else { format!("customers-{index}") };
         let (mut documents, findings) = read_source(&Arc::new(Source { name: job.clone(), text }));
-        ensure!(findings.is_empty(), "the {job} are wrong: {findings:?}");
+        ensure!(findings.is_empty(), "the documents of job {job} are invalid: {findings:?}");
         join_plans(&mut documents);
         repeat(|| apply(client, &job, &documents)).await?;
     }
@@ -155,9 +157,9 @@ async fn history(
         let rows: Vec<UsageRow> =
             days.flat_map(|day| town.iter().flat_map(move |own| own.usage(day, 1, today))).collect();
         screen.step(&format!(
-            "{cycle}: {} usage records{}",
+            "{cycle}: push {} usage records{}",
             rows.len(),
-            if index < CLOSED_MONTHS { ", and its bills" } else { "" }
+            if index < CLOSED_MONTHS { ", then close the billing cycle" } else { "" }
         ));
         for rows in rows.chunks(BATCH_RECORDS_MAX) {
             repeat(|| push(client, rows.to_vec())).await?;
@@ -233,10 +235,10 @@ async fn switch_node(screen: &Screen, cluster: &mut LocalCluster, mut runs: watc
         runs.changed().await.context("the nodes have stopped")?;
         if *runs.borrow_and_update() {
             cluster.restart(NODES).await?;
-            screen.event(&format!("node {NODES} runs again"));
+            screen.event(&format!("restarted node {NODES}"));
         } else {
             cluster.kill(NODES).await;
-            screen.event(&format!("node {NODES} is killed"));
+            screen.event(&format!("killed node {NODES}"));
         }
     }
 }

@@ -40,7 +40,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 pub async fn run() -> Result<bool> {
     let mut screen = Screen::new();
     let folder = tempfile::tempdir()?;
-    screen.step(&format!("Start {NODES} nodes in this process, {SHARDS} shards with a replica on each"));
+    screen.step(&format!("Start {NODES} nodes in this process, with {SHARDS} shards replicated on every node"));
     let config = LocalConfig {
         nodes: NODES,
         shards: SHARDS,
@@ -52,7 +52,8 @@ pub async fn run() -> Result<bool> {
     let client = cluster.client();
 
     tell(&mut screen, &mut cluster, &client, folder.path(), &FOCUS, true).await?;
-    screen.say("The one credit row of the file is left out: credits come from contracts here, not from usage.");
+    screen
+        .say("The source file's one credit row is omitted: in Reckoner, credits come from contracts, not from usage.");
     tell(&mut screen, &mut cluster, &client, folder.path(), &TOKENS, false).await?;
 
     screen.step("Stop");
@@ -66,10 +67,10 @@ pub async fn run() -> Result<bool> {
 
 fn next() {
     anstream::println!(
-        "\nTry next, with this binary as `reckoner` in a checkout:\n\
-         \x20 reckoner demo --stay                                   a town of customers in your browser\n\
-         \x20 reckoner serve --data-dir ./data                       a node of your own; in a second terminal:\n\
-         \x20 reckoner apply -f examples/quickstart                  prices, accounts, a contract\n\
+        "\nNext, try these commands in a checkout of the repository, with this binary installed as `reckoner`:\n\
+         \x20 reckoner demo --stay                                   explore sample customers in your browser\n\
+         \x20 reckoner serve --data-dir ./data                       start your own node; then, in a second terminal:\n\
+         \x20 reckoner apply -f examples/quickstart                  load prices, accounts and a contract\n\
          \x20 reckoner usage push -f examples/quickstart/usage.jsonl\n\
          \x20 reckoner bills estimate --customer acme --cycle 2026-09\n\
          \x20 reckoner --help"
@@ -90,7 +91,12 @@ async fn tell(
     let shard = client.shard_of(slot_of(root.as_str())).await?;
     let placed = apply(screen, client, example).await?;
     let records = read_usage(&example.write_usage(folder)?)?;
-    ensure!(records.len() as u64 == example.records, "{} has {} records", example.usage.0, records.len());
+    ensure!(
+        records.len() as u64 == example.records,
+        "{} has an unexpected number of records: {}",
+        example.usage.0,
+        records.len()
+    );
 
     screen.step(&format!("Push {} usage records", records.len()));
     let producer = ProducerId::new(&format!("demo/{}", example.name))?;
@@ -110,14 +116,19 @@ async fn tell(
         bar.set_position(totals.accepted + totals.duplicate);
         let body = estimate(client, &root, cycle).await?;
         bar.suspend(|| {
-            screen.say(&format!("{:>6} counted, estimate {} {}", totals.accepted, body.total, body.priced_in()))
+            screen.say(&format!(
+                "{:>6} records counted, estimated bill {} {}",
+                totals.accepted,
+                body.total,
+                body.priced_in()
+            ))
         });
     }
     bar.finish_and_clear();
     let first = batcher.totals();
     let whole = Totals { accepted: example.records, ..Totals::default() };
     let again_counted = first.accepted + first.duplicate == example.records && first.refused + first.late == 0;
-    screen.check(again_counted, &format!("every record acknowledged: {}", words(&first)));
+    screen.check(again_counted, &format!("every record was acknowledged: {}", words(&first)));
 
     screen.step("Push the same records again");
     let again = open(client, &producer).await?;
@@ -127,36 +138,44 @@ async fn tell(
     again.flush().await?;
     let second = again.totals();
     let all_duplicate = second == Totals { duplicate: whole.accepted, ..Totals::default() };
-    screen.check(all_duplicate, &format!("nothing counts twice: {}", words(&second)));
+    screen.check(all_duplicate, &format!("no record was counted twice: {}", words(&second)));
     let counted = counted_records(client, &root, cycle).await?;
     screen.check(
         counted == example.records,
-        &format!("the counters hold {counted} records, {} were sent", example.records),
+        &format!("the usage counters hold {counted} records, and {} were sent", example.records),
     );
 
-    screen.step(&format!("Close {cycle}"));
+    screen.step(&format!("Close the billing cycle {cycle}"));
     let before = estimate_bytes(client, &root, cycle).await?;
-    client.close(&root, cycle).await.context("the cycle cannot be closed")?;
+    client.close(&root, cycle).await.context("the billing cycle cannot be closed")?;
     let bill = shown(client, &root, cycle).await?;
     let body = codec::decode(&bill.body).context("a stored bill cannot be read")?;
     screen.bill(&body, &bill.number, 8);
-    screen.check(before == bill.body, &format!("the last estimate is the bill: {} equal bytes", bill.body.len()));
+    screen.check(
+        before == bill.body,
+        &format!("the issued bill is identical to the last estimate ({} bytes)", bill.body.len()),
+    );
     if example.name == FOCUS.name {
         let (equal, rows) = check::rows_rated_alone(&records, &placed, FOCUS_EXPECTED)?;
-        screen.check(equal == rows, &format!("{equal} of {rows} rows, rated alone, equal the file's ListCost exactly"));
+        screen.check(
+            equal == rows,
+            &format!("{equal} of {rows} rows, each rated separately, exactly match ListCost in the source file"),
+        );
         let (within, accounts, largest) = check::accounts_against_file(&body, FOCUS_EXPECTED)?;
         let text = format!(
-            "{within} of {accounts} accounts match the file's sums (largest difference {largest}, the file rounds each row)"
+            "{within} of {accounts} account totals match the source file (largest difference {largest}, because the \
+             file rounds each row)"
         );
         screen.check(within == accounts, &text);
     }
     let expected = (example.exact_total, example.payable);
     let found = (body.total.to_string(), body.payable.to_string());
-    let text = format!("an independent calculation says {} to pay, {} exact", expected.1, expected.0);
+    let text =
+        format!("the bill matches an independent calculation: {} due, {} before rounding", expected.1, expected.0);
     screen.check((found.0.as_str(), found.1.as_str()) == expected, &text);
 
     if let Some(node) = killed {
-        screen.step(&format!("Start node {node} again"));
+        screen.step(&format!("Restart node {node}"));
         cluster.restart(node).await?;
         cluster.ready(PATIENCE).await?;
     }
@@ -171,13 +190,13 @@ async fn tell(
 }
 
 async fn apply(screen: &Screen, client: &Client, example: &Example) -> Result<Vec<SourceDocument>> {
-    screen.step(&format!("Apply prices and accounts of {}", example.title));
+    screen.step(&format!("Apply the prices and accounts for {}", example.title));
     screen.say(example.source);
     let mut placed = Vec::new();
     for (name, text) in example.documents {
         let source = Arc::new(Source { name: format!("{}/{name}", example.name), text: (*text).to_owned() });
         let (documents, findings) = read_source(&source);
-        ensure!(findings.iter().all(|finding| !finding.is_error()), "{name} is wrong: {findings:?}");
+        ensure!(findings.iter().all(|finding| !finding.is_error()), "{name} is invalid: {findings:?}");
         placed.extend(documents);
     }
     let job = format!("demo-{}", example.name);
@@ -185,7 +204,7 @@ async fn apply(screen: &Screen, client: &Client, example: &Example) -> Result<Ve
     client.apply(&job, documents).await?;
     let reply = client.job(&job, PATIENCE).await?;
     if reply.state != "done" {
-        bail!("the job did not end: {reply:?}");
+        bail!("the job did not complete: {reply:?}");
     }
     screen.say(&format!("job {job}: {} steps done", reply.steps.len()));
     Ok(placed)
@@ -211,9 +230,12 @@ async fn kill_leader(screen: &Screen, cluster: &mut LocalCluster, shard: ShardId
     let leader = cluster.wait_leader(shard, PATIENCE).await.context("the shard has no leader")?;
     let started = Instant::now();
     cluster.kill(leader).await;
-    screen.event(&format!("node {leader}, leader of shard {shard}, is killed with records on their way"));
+    screen.event(&format!("killed node {leader}, the leader of shard {shard}, while records were in flight"));
     let next = cluster.wait_leader(shard, PATIENCE).await.context("no new leader was elected")?;
-    screen.event(&format!("node {next} leads after {} ms; pushing goes on", started.elapsed().as_millis()));
+    screen.event(&format!(
+        "node {next} became the leader after {} ms; the push continues",
+        started.elapsed().as_millis()
+    ));
     Ok(leader)
 }
 

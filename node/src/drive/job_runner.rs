@@ -68,7 +68,7 @@ impl JobRunner {
         let nodes = context.members.iter().map(node).collect();
         let command = founding(context.cluster, nodes, context.shards_founded);
         if let Err(error) = context.meta.propose(command).await {
-            tracing::debug!(%error, "the cluster is not founded yet");
+            tracing::debug!(%error, "the cluster is not initialised yet");
         }
     }
 
@@ -92,7 +92,7 @@ impl JobRunner {
         };
         let address = &context.address;
         if is_known && !self.is_known {
-            tracing::info!(%recorded, %address, "the cluster knows this node under its new address");
+            tracing::info!(%recorded, %address, "the cluster has recorded this node's new address");
         }
         self.is_known |= is_known;
     }
@@ -130,7 +130,12 @@ impl JobRunner {
                         (StepState::Refused, refusal.detail, u32::from(refusal.reason.number()))
                     }
                     StepResult::Later(what) => {
-                        tracing::info!(job = id, step = job.steps[at].name, what, "a step of a job waits");
+                        tracing::info!(
+                            job = id,
+                            step = job.steps[at].name,
+                            what,
+                            "a job step cannot complete yet; retrying"
+                        );
                         waits.get_or_insert(what);
                         continue;
                     }
@@ -140,7 +145,7 @@ impl JobRunner {
             if !ends.is_empty() {
                 let ended = EndSteps { job: id.to_owned(), ends };
                 if let Err(error) = context.meta.propose(Command::EndSteps(ended)).await {
-                    tracing::info!(job = id, %error, "steps were done and not recorded, they will be repeated");
+                    tracing::info!(job = id, %error, "could not record completed job steps; they will run again");
                     return;
                 }
             }

@@ -134,17 +134,18 @@ impl Children {
         self.failures.retain(|at| now.duration_since(*at) < RESTART_WINDOW);
         self.failures.push(now);
         if self.failures.len() > RESTARTS_MAX {
-            let reason = format!("an actor failed {} times within {RESTART_WINDOW:?}: {error}", self.failures.len());
+            let reason =
+                format!("background tasks failed {} times within {RESTART_WINDOW:?}: {error}", self.failures.len());
             self.context.fatal_error.raise(&reason);
             return Ok(());
         }
         let context = self.context.clone();
         if who == self.replica_manager.get_id() {
-            tracing::error!(error, "the replica manager failed and is started again");
+            tracing::error!(error, "the replica manager failed; restarting it");
             (self.replica_manager, _) = Actor::spawn_linked(None, ReplicaManager, context, myself.get_cell()).await?;
         }
         for (actor, (name, start)) in self.loops.iter_mut().zip(LOOPS).filter(|(actor, _)| actor.get_id() == who) {
-            tracing::error!(error, "the {name} failed and is started again");
+            tracing::error!(error, "the {name} failed; restarting it");
             *actor = start(self.context.clone(), myself.get_cell()).await?;
         }
         Ok(())

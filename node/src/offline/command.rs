@@ -16,28 +16,29 @@ use crate::base::config::LISTEN;
 /// `node ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum NodeCommand {
-    /// Make a new cluster of a backup: fill the directory of its first node, which is then started as ever
+    /// Restore a backup into the data directory of a new cluster's first node. Start that node with 'serve' afterwards
     Restore {
-        /// Directory of a backup, as 'cluster backup' wrote it
+        /// Backup directory written by 'cluster backup'
         #[arg(long, value_name = "DIR")]
         from: PathBuf,
-        /// Directory of the new node: absent or empty
+        /// Data directory of the new node. It must be empty or not exist yet
         #[arg(long, value_name = "DIR")]
         data_dir: PathBuf,
-        /// Address that other nodes and clients will be told; it is corrected when the node starts alone under another
+        /// Address that other nodes and clients will use to reach the new node. It is updated automatically if the
+        /// node starts alone with a different address
         #[arg(long, default_value = LISTEN, value_name = "ADDR")]
         advertise: String,
     },
-    /// Go on with this node alone after the majority was lost for good: tells what it holds and what could be lost,
-    /// exit 2
+    /// Recover a cluster from this node after a majority of nodes is permanently lost. Without --apply, only reports
+    /// the node's data and the possible data loss, and exits with 2 if recovery would change anything
     Recover {
-        /// Directory of a node that does not run
+        /// Data directory of the surviving node, which must be stopped
         #[arg(long, value_name = "DIR")]
         data_dir: PathBuf,
-        /// Do it: this node becomes the only voter of every group, under a new identity of the cluster
+        /// Perform the recovery. This node becomes the only voter of every Raft group, and the cluster gets a new id
         #[arg(long, requires = "accept_loss")]
         apply: bool,
-        /// With --apply: what only the lost nodes had may be lost, also where it was acknowledged
+        /// Accept the loss of data that only the lost nodes stored, including acknowledged writes. Required by --apply
         #[arg(long)]
         accept_loss: bool,
     },
@@ -68,7 +69,8 @@ fn restore_into(from: &Path, data_dir: &Path, address: &str, out: &Out) -> anyho
         out.json(&restored);
     } else {
         out.say(&format!(
-            "cluster {} is made of a backup of {}: {} customers in {} shards, {} bills and archives; node {} is its first",
+            "restored cluster {} from a backup of cluster {}: {} customers in {} shards, {} bills and archives; its \
+             first node has id {}",
             restored.cluster, restored.from, restored.customers, restored.shards, restored.contents, restored.node
         ));
         out.next(&format!("reckoner serve --data-dir {} --listen {address}", data_dir.display()));
@@ -84,10 +86,12 @@ fn tell(data_dir: &Path, out: &Out) -> anyhow::Result<Exit> {
         show(&report, out);
     }
     if !report.changes {
-        out.say("this node is the only voter of every group already; start it");
+        out.say(
+            "no recovery is needed, because this node is already the only voter of every Raft group; start the node",
+        );
         return Ok(Exit::Ok);
     }
-    out.say("nothing was changed; --apply --accept-loss does it");
+    out.say("nothing was changed; to recover, run the command again with --apply --accept-loss");
     Ok(Exit::Differences)
 }
 
@@ -101,24 +105,31 @@ fn show(report: &Report, out: &Out) {
     });
     let header = ["group", "last term", "last index", "committed", "uncertain", "voters"];
     out.table(&header, &[1, 2, 3, 4], rows.collect());
-    out.say(&format!("node {} of cluster {}, with nodes {:?} beside it", report.node, report.cluster, report.others));
+    out.say(&format!(
+        "this is node {} of cluster {}; the other nodes are {:?}",
+        report.node, report.cluster, report.others
+    ));
     out.say(
-        "choose the surviving node with the highest (last term, last index) in every group; what other nodes acknowledged \
-         behind that is lost, and uncertain entries count from then on",
+        "recover on the surviving node with the highest (last term, last index) in every group; later writes that \
+         only other nodes acknowledged will be lost, and uncertain log entries will become committed",
     );
     for group in report.groups.iter().filter(|group| !group.votes) {
-        out.warn(&format!("the replica of group {} has no vote here: it may be far behind", group.shard));
+        out.warn(&format!("this node's replica of group {} is not a voter, so it may be far behind", group.shard));
     }
     for damaged in report.groups.iter().flat_map(|group| &group.damaged) {
         out.warn(damaged);
     }
     if let Some(lost) = &report.lost {
         out.warn(&format!(
-            "{lost}: what this node acknowledged behind that is lost, bills that it issued among it, whose numbers are given again"
+            "{lost}; later writes that this node acknowledged are lost, including any bills that it issued, and the \
+             numbers of those bills will be reused"
         ));
     }
     if !report.missing.is_empty() {
-        out.warn(&format!("no replica of shards {:?} is here: this node cannot go on alone", report.missing));
+        out.warn(&format!(
+            "this node has no replica of shards {:?}, so the cluster cannot be recovered from it",
+            report.missing
+        ));
     }
 }
 
@@ -128,8 +139,8 @@ fn go_on(data_dir: &Path, out: &Out) -> anyhow::Result<Exit> {
         out.json(&recovered);
     } else {
         out.say(&format!(
-            "node {} is the only one of cluster {} now, which was {}; nodes {:?} are struck off, and have to join anew on \
-             empty directories",
+            "node {} is now the only node of cluster {} (previously cluster {}); nodes {:?} were removed and must \
+             rejoin with empty data directories",
             recovered.node, recovered.cluster, recovered.from, recovered.lost
         ));
         out.next(&format!("reckoner serve --data-dir {}", data_dir.display()));

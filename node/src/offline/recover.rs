@@ -81,29 +81,29 @@ pub struct RecoveryReport {
 pub enum RecoverError {
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    #[error("--data-dir: {path} is not of a node; name the directory that it served from")]
+    #[error("--data-dir: {path} is not a node's data directory; specify the directory that the node ran with")]
     Nobody { path: PathBuf },
     #[error("--data-dir: {path}: {source}")]
     Io { path: PathBuf, source: io::Error },
     #[error(
-        "--data-dir: {path}: {source}; recover on another node, or move the folder `log` away and run this again, which \
-         goes on from the last snapshots, if there are any"
+        "--data-dir: {path}: {source}; recover on another node, or move the folder `log` away and run this command \
+         again to continue from the latest snapshots, if there are any"
     )]
     Damaged { path: PathBuf, source: io::Error },
     #[error(
-        "the cluster's tables are neither in the log nor in a snapshot here: {why}; put back what was moved away, and recover \
-         on another node or restore a backup"
+        "the cluster metadata cannot be read from this node's log or snapshots: {why}; put back any files that you \
+         moved away, then recover on another node or restore a backup"
     )]
     Tables { why: String },
     #[error("node {node} was removed from its cluster; recover on another node")]
     Removed { node: u64 },
     #[error(
-        "there is no replica of shards {shards:?} here; recover on a node that has all shards, or restore a backup"
+        "this node has no replica of shards {shards:?}; recover on a node that has all shards, or restore a backup"
     )]
     Missing { shards: Vec<u32> },
     #[error(
-        "slots have moved between the last snapshots of shard {shard} and of the cluster's tables, and the log that \
-         told of it is lost; recover on another node, or restore a backup"
+        "slots moved between the latest snapshot of shard {shard} and the latest snapshot of the cluster metadata, \
+         and the log that recorded the move is lost; recover on another node, or restore a backup"
     )]
     Disagree { shard: u32 },
 }
@@ -215,7 +215,7 @@ fn tables((snapshot, entries): offline::StoredState) -> Result<MetaState, String
     let mut state = MetaState::default();
     if let Some(mut snapshot) = snapshot {
         let chunk = snapshot.next().map_err(|error| error.to_string())?;
-        let (_, bytes) = chunk.ok_or("their snapshot is empty")?;
+        let (_, bytes) = chunk.ok_or("the metadata snapshot is empty")?;
         state = MetaState::decode(&bytes)?;
     }
     for entry in entries {
@@ -223,7 +223,7 @@ fn tables((snapshot, entries): offline::StoredState) -> Result<MetaState, String
     }
     match state.is_founded() {
         true => Ok(state),
-        false => Err("the cluster was never founded".to_owned()),
+        false => Err("the cluster was never initialised".to_owned()),
     }
 }
 
@@ -266,7 +266,7 @@ impl StoppedNode {
         }
         let others: Vec<u64> = self.state.nodes().map(|row| row.id).filter(|id| *id != node).collect();
         let is_begun = self.data.unfinished().is_some();
-        let lost = self.journal.lost_end().or_else(|| (!self.had_log).then(|| "the log is gone".to_owned()));
+        let lost = self.journal.lost_end().or_else(|| (!self.had_log).then(|| "the log is missing".to_owned()));
         if lost.is_some() {
             groups[1..].iter().try_for_each(|group| self.check_slots(group.shard))?;
         }

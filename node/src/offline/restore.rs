@@ -51,7 +51,7 @@ pub enum RestoreError {
     Backup(#[from] Error),
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    #[error("--data-dir: {path} is not empty, it has {found}; a backup is restored into a new directory")]
+    #[error("--data-dir: {path} is not empty (it contains {found}); restore the backup into a new or empty directory")]
     NotEmpty { path: PathBuf, found: String },
     #[error("--data-dir: {path}: {source}")]
     Io { path: PathBuf, source: io::Error },
@@ -87,7 +87,10 @@ fn remove_all(path: &Path) {
         let path = entry.path();
         let removed = if path.is_dir() { std::fs::remove_dir_all(&path) } else { std::fs::remove_file(&path) };
         if let Err(error) = removed {
-            tracing::warn!(path = %path.display(), %error, "a part of the restore that failed is left; remove it");
+            tracing::warn!(
+                path = %path.display(), %error,
+                "could not clean up after the failed restore; delete this path manually"
+            );
         }
     }
 }

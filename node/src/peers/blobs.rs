@@ -23,7 +23,7 @@ pub async fn catalogue(resources: &Arc<Resources>, hash: &Hash) -> Result<(), St
     let loaded = workers::run(resources.workers.as_ref(), move || catalogues.load(&hash)).await;
     match loaded.map_err(|error| error.to_string())?.map_err(|error| error.to_string())? {
         Some(_) => Ok(()),
-        None => Err("its document is not here".to_owned()),
+        None => Err("the catalogue's document is not stored on this node".to_owned()),
     }
 }
 
@@ -44,7 +44,7 @@ pub async fn blob(resources: &Arc<Resources>, hash: &Hash) -> Result<Bytes, Stri
         Ok(Some(bytes)) => return Ok(bytes),
         Ok(None) => (),
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            tracing::error!(%error, "a document is damaged here and asked of other nodes");
+            tracing::error!(%error, "a document is damaged on this node; fetching it from the other nodes");
         }
         Err(error) => return Err(error.to_string()),
     }
@@ -60,7 +60,7 @@ pub async fn blob(resources: &Arc<Resources>, hash: &Hash) -> Result<Bytes, Stri
             return Ok(bytes);
         }
     }
-    Err("no node that answers has its document".to_owned())
+    Err("no reachable node has the document".to_owned())
 }
 
 /// Puts documents on this node's disk.

@@ -45,11 +45,11 @@ pub async fn latest_map(resources: &Arc<Resources>) -> Result<(), ApiError> {
         return meta.group().read_barrier(READ_PATIENCE).await.map(drop).map_err(of_group);
     }
     let Some((_, address)) = meta.leader() else {
-        return Err(ApiError::unavailable("nobody leads the meta group now; try again"));
+        return Err(ApiError::unavailable("the metadata group has no leader at the moment; try again"));
     };
     let client = channel(resources, &address)?;
     let reply = match timeout(CALL_TIMEOUT, client.unary(internal::READ_INDEX, ReadIndexRequest { shard: 0 })).await {
-        Err(_) => return Err(ApiError::unavailable(format!("{address} did not answer in {CALL_TIMEOUT:?}"))),
+        Err(_) => return Err(ApiError::unavailable(format!("{address} did not respond within {CALL_TIMEOUT:?}"))),
         Ok(Err(status)) => return Err(ApiError::unavailable(format!("{address}: {}", status.message()))),
         Ok(Ok(reply)) => reply,
     };

@@ -57,17 +57,18 @@ impl Check {
         let (locations, index) = (locations.join(", "), self.index);
         Some(match self.end {
             End::Split => format!(
-                "no majority of the replicas of shard {shard} is equal at entry {index}, they differ {locations}; each has \
-                 stopped: keep their data directories and restore the shard from a backup"
+                "no majority of the replicas of shard {shard} agrees at log entry {index} (differences {locations}), \
+                 so every replica has stopped; keep their data directories and restore the shard from a backup"
             ),
             // It is not said what may be otherwise in a moment.
             End::Running => return None,
             End::Untold => format!(
-                "replicas of shard {shard} differ at entry {index}, {locations}, and too few have answered to say which is \
-                 right; start the nodes that are missing"
+                "replicas of shard {shard} differ at log entry {index} ({locations}), and too few responded to \
+                 determine which is correct; start the nodes that are down"
             ),
             End::Equal | End::Wrong => format!(
-                "the replica of shard {shard} {locations} differed from the others at entry {index}; it is rebuilt from them"
+                "a replica of shard {shard} differed from the majority at log entry {index} ({locations}); it is \
+                 rebuilt automatically from the other replicas"
             ),
         })
     }
@@ -85,9 +86,9 @@ pub fn words(difference: &Difference) -> String {
         (_, more) => parts.push(format!("slots {} and {more} more", named.join(", "))),
     }
     if difference.rest {
-        parts.push("what belongs to the whole shard".to_owned());
+        parts.push("the shard-wide state".to_owned());
     }
-    if parts.is_empty() { "places that nobody told".to_owned() } else { parts.join(" and ") }
+    if parts.is_empty() { "an unknown part of the state".to_owned() } else { parts.join(" and ") }
 }
 
 /// What is known of the checks of one shard; it outlives the replica that made them.
@@ -157,13 +158,11 @@ mod tests {
         let one = check(End::Equal, vec![(2, difference(&[9], false))]).difference(ShardId(4)).unwrap();
         assert_eq!(
             one,
-            "the replica of shard 4 on node 2 in slot 9 differed from the others at entry 77; it is rebuilt from them"
+            "a replica of shard 4 differed from the majority at log entry 77 (on node 2 in slot 9); it is rebuilt \
+             automatically from the other replicas"
         );
         let many: Vec<u16> = (1..=10).collect();
-        assert_eq!(
-            words(&difference(&many, true)),
-            "slots 1, 2, 3, 4, 5, 6, 7, 8 and 2 more and what belongs to the whole shard"
-        );
+        assert_eq!(words(&difference(&many, true)), "slots 1, 2, 3, 4, 5, 6, 7, 8 and 2 more and the shard-wide state");
         assert!(
             check(End::Split, vec![(2, difference(&[9], false))]).difference(ShardId(4)).unwrap().contains("backup")
         );

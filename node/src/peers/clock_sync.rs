@@ -64,7 +64,7 @@ pub fn errors(resources: &Resources, voters: &BTreeSet<u64>) -> Vec<String> {
         // In whole seconds all nodes say the same.
         let seconds = (ahead + 500_000_000 * ahead.signum()) / 1_000_000_000;
         let way = if seconds < 0 { "behind" } else { "ahead of" };
-        format!("the clock of node {node} is {} s {way} the others'; set it", seconds.abs())
+        format!("the clock of node {node} is {} s {way} the other nodes' clocks; synchronise it", seconds.abs())
     });
     off.chain(reading.doubt()).collect()
 }

@@ -76,9 +76,10 @@ impl TimeReading {
         }
         let apart = APART_MAX.as_secs();
         let off: Vec<String> = self.off.iter().map(|(node, ahead)| off_words(*node, *ahead)).collect();
-        let off = if off.is_empty() { "too few nodes answer".to_owned() } else { off.join(", ") };
+        let off = if off.is_empty() { "too few nodes are responding".to_owned() } else { off.join(", ") };
         Some(format!(
-            "no majority of clocks is within {apart} s of each other ({off}); cycles wait until clocks are set"
+            "no majority of the nodes' clocks agrees to within {apart} s ({off}); billing cycles will not close until \
+             the clocks are synchronised"
         ))
     }
 }
@@ -218,7 +219,7 @@ mod tests {
     fn a_clock_that_was_not_heard_of_lately_gives_no_trust() {
         let clock = |node, now, is_fresh| PeerClock { node, now, is_fresh };
         let reading = read(vec![clock(1, 5, true), clock(2, 5, false), clock(3, 5, false)], 3).unwrap();
-        assert!(!reading.is_trusted && reading.doubt().unwrap().contains("too few nodes answer"));
+        assert!(!reading.is_trusted && reading.doubt().unwrap().contains("too few nodes are responding"));
         assert!(read(vec![clock(1, 5, true), clock(2, 5, true), clock(3, 5, false)], 3).unwrap().is_trusted);
         // One was wrong when it was last heard of, another is now: they are no majority.
         let day = 86_400_000_000_000;

@@ -85,7 +85,7 @@ pub async fn named_or_lost(
     let named = named(resources, view, cycle).await?;
     for page in &named.lost_pages {
         if read_unless_lost(resources, *page).await?.is_some() {
-            return Err(format!("a page of {cycle} has come only now; try again"));
+            return Err(format!("an archive page of {cycle} has only just become available; try again"));
         }
     }
     Ok(named)
@@ -131,7 +131,11 @@ async fn confirm_loss(resources: &Resources, ids: &[ContentId]) -> Result<(), St
     let state = resources.meta.state();
     for node in state.nodes().filter(|node| node.id != resources.node) {
         if let Some((id, _)) = ask(resources, &node.address, ids).await?.next().await? {
-            return Err(format!("the bill or archive {} has not come from node {} yet", hex(&id.hash), node.id));
+            return Err(format!(
+                "the bill or archive {} has not been fetched from node {} yet",
+                hex(&id.hash),
+                node.id
+            ));
         }
     }
     Ok(())
@@ -161,7 +165,7 @@ fn note_damage(resources: &Resources, id: &ContentId) {
 }
 
 fn nowhere(id: &ContentId) -> String {
-    format!("the bill or archive {} of {} is on no disk of a node that answers", hex(&id.hash), id.cycle)
+    format!("no reachable node has the bill or archive {} of {}", hex(&id.hash), id.cycle)
 }
 
 /// A content from this node's disk, or else from another node, and then kept here.
@@ -181,7 +185,7 @@ pub async fn read(resources: &Arc<Resources>, id: ContentId) -> Result<Bytes, St
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 mend(resources, id).await.map_err(|nowhere| format!("{error}; {nowhere}"))?;
                 resources.counts.mended.inc();
-                tracing::error!(%error, "a bill or archive was damaged and is mended");
+                tracing::error!(%error, "repaired a damaged bill or archive");
             }
             Err(error) => return Err(error.to_string()),
         }
@@ -199,7 +203,7 @@ pub async fn bring(resources: &Arc<Resources>, wanted: Vec<ContentId>) -> Vec<Co
     for node in state.nodes().filter(|node| node.id != resources.node) {
         for asked in missing.chunks(ASKED_MAX) {
             if let Err(reason) = fetch(resources, &node.address, asked).await {
-                tracing::info!(node = node.id, reason, "the node does not send bills now");
+                tracing::info!(node = node.id, reason, "could not fetch bills from this peer");
                 break;
             }
         }
@@ -222,7 +226,7 @@ pub async fn missing_of(resources: &Arc<Resources>, wanted: Vec<ContentId>) -> V
                 missing.extend(lacked);
             }
             Err(reason) => {
-                tracing::error!(reason, "the bills' store cannot be read");
+                tracing::error!(reason, "the bill store cannot be read");
                 *resources.unreadable_bills.lock() = Some(reason);
                 missing.extend(of_cycle);
             }
@@ -291,7 +295,7 @@ async fn ask(resources: &Resources, address: &str, asked: &[ContentId]) -> Resul
     let asked: BTreeMap<Bytes, ContentId> =
         asked.iter().map(|id| (Bytes::copy_from_slice(&id.to_bytes()), *id)).collect();
     let call = channel.server_streaming(internal::CONTENTS, ContentsRequest { ids: asked.keys().cloned().collect() });
-    let reply = timeout(SILENCE_MAX, call).await.map_err(|_| format!("{address} does not answer"))?;
+    let reply = timeout(SILENCE_MAX, call).await.map_err(|_| format!("{address} is not responding"))?;
     Ok(Parts { asked, stream: reply.map_err(|status| status.message().to_owned())?.into_inner() })
 }
 
@@ -300,7 +304,9 @@ impl Parts {
     async fn next(&mut self) -> Result<Option<(ContentId, Bytes)>, String> {
         let mut bytes = BytesMut::new();
         loop {
-            let part = timeout(SILENCE_MAX, self.stream.message()).await.map_err(|_| "it fell silent".to_owned())?;
+            let part = timeout(SILENCE_MAX, self.stream.message())
+                .await
+                .map_err(|_| "the node stopped responding".to_owned())?;
             let Some(part) = part.map_err(|status| status.message().to_owned())? else { return Ok(None) };
             bytes.extend_from_slice(&part.bytes);
             if !part.last {

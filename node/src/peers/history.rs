@@ -106,7 +106,7 @@ pub async fn stored(
             return Ok(stored);
         }
     }
-    Err(Refusal::new(Reason::NotFound, format!("no page of history has cycle {cycle} of '{root}'")))
+    Err(Refusal::new(Reason::NotFound, format!("no archive page contains billing cycle {cycle} of '{root}'")))
 }
 
 fn pages(view: &View, slot: Slot, cycle: CycleId) -> Vec<ContentId> {

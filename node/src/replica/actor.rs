@@ -243,7 +243,7 @@ impl ActorState {
         };
         if let took @ SLOW_APPLY_MS.. = begun.elapsed().as_millis() {
             let (index, bytes) = (entry.position.index, entry.bytes.len());
-            tracing::debug!(shard = %self.id, index, bytes, milliseconds = took, "usage waited behind an entry");
+            tracing::debug!(shard = %self.id, index, bytes, milliseconds = took, "a slow log entry delayed usage");
         }
         self.position = entry.position;
         let has_contents = applied.effects.iter().any(|effect| matches!(effect, Effect::ContentMade { .. }));
@@ -278,13 +278,13 @@ impl ActorState {
         let Ok(attempt) = attempt else {
             self.state = State::new(id).supporting(resources.machine);
             let remedy = match resources.rebuild_queue.panicked(id, index) {
-                true => "the replica begins anew from its snapshot and log",
-                false => "keep the data directory and ask for help",
+                true => "the replica restarts from its snapshot and log",
+                false => "keep the data directory and report this bug",
             };
-            return Err(Halt::new(format!("an error of the program broke entry {index} of shard {id} off; {remedy}")));
+            return Err(Halt::new(format!("an internal error interrupted log entry {index} of shard {id}; {remedy}")));
         };
         for UndonePart { roots, panic } in attempt.iter().flat_map(|(_, undone)| undone) {
-            tracing::error!(shard = %id, index, ?roots, panic, "an error of the program: these hierarchies are halted");
+            tracing::error!(shard = %id, index, ?roots, panic, "an internal error halted these hierarchies");
         }
         if is_careful || self.state.machine() != version {
             self.note_halted();
@@ -361,10 +361,10 @@ impl ActorState {
                     if told.is_none_or(|told| told.elapsed() >= TELL_INTERVAL) {
                         told = Some(Instant::now());
                         let (name, resources) = (hex(hash), &self.parts.resources);
-                        tracing::warn!(shard = %self.id, hash = name, reason, "an entry waits for a catalogue");
+                        tracing::warn!(shard = %self.id, hash = name, reason, "a log entry is waiting for a catalogue");
                         // Told as the reason while the shard is opened.
                         let next = if resources.meta.state().nodes().count() == 1 { "; restore a backup" } else { "" };
-                        self.parts.registry.report_wait(self.id, format!("it waits for a price list: {reason}{next}"));
+                        self.parts.registry.report_wait(self.id, format!("waiting for a catalogue: {reason}{next}"));
                     }
                     tokio::time::sleep(BLOB_RETRY).await;
                 }
@@ -380,7 +380,9 @@ impl ActorState {
                 Ok(true) => return,
                 // A new search counts what is lost.
                 Ok(false) => return self.parts.completeness.replaced(),
-                Err(reason) => tracing::warn!(shard = %self.id, slot_move = id, reason, "slots wait for their bills"),
+                Err(reason) => {
+                    tracing::warn!(shard = %self.id, slot_move = id, reason, "moved slots are waiting for their bills")
+                }
             }
             tokio::time::sleep(BLOB_RETRY).await;
         }
@@ -469,7 +471,7 @@ fn takes_long(commands: &[Command], bytes: usize) -> bool {
 async fn write_contents(resources: Arc<Resources>) {
     let bills = resources.bills.clone();
     if let Ok(Err(error)) = workers::run(resources.workers.as_ref(), move || bills.write_queue()).await {
-        tracing::warn!(%error, "old months stay in memory until they can be written");
+        tracing::warn!(%error, "could not write archive pages; they stay in memory until a retry succeeds");
     }
 }
 
@@ -536,7 +538,7 @@ struct ShardMachine {
 
 impl ShardMachine {
     async fn ask<T>(&self, message: impl FnOnce(oneshot::Sender<T>) -> Message) -> Result<T, Halt> {
-        let gone = || Halt::new("the shard's actor is gone");
+        let gone = || Halt::new("the shard's state machine has stopped");
         let (reply, answer) = oneshot::channel();
         self.actor.send_message(message(reply)).map_err(|_| gone())?;
         answer.await.map_err(|_| gone())

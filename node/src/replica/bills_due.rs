@@ -29,7 +29,8 @@ impl BillsWaiting {
     /// Since when and why bills wait, where that is more than a minute.
     pub fn for_long(&self) -> Option<String> {
         let waited = self.since?.elapsed();
-        (waited >= PATIENCE).then(|| format!("{} for {} s; {}", self.tasks, waited.as_secs(), self.reason))
+        (waited >= PATIENCE)
+            .then(|| format!("{} pending, the oldest for {} s; {}", self.tasks, waited.as_secs(), self.reason))
     }
 }
 
@@ -99,7 +100,7 @@ impl BillsDue {
         if since.elapsed() >= PATIENCE && self.told.elapsed() >= PATIENCE {
             self.told = Instant::now();
             let (waiting, seconds) = (self.tasks.len(), since.elapsed().as_secs());
-            tracing::warn!(%shard, waiting, seconds, reason, "bills wait");
+            tracing::warn!(%shard, waiting, seconds, reason, "bills are delayed");
         }
         self.shown.store(Arc::new(BillsWaiting { tasks: self.tasks.len(), since: Some(*since), reason }));
     }

@@ -137,7 +137,12 @@ impl ConsistencyCheck {
                     task::spawn(self.clone().compare(digest, check));
                     self.scrub(&view).await;
                 }
-                Err(reason) => tracing::warn!(shard = %self.shard, index, reason, "a state is not hashed"),
+                Err(reason) => {
+                    tracing::warn!(
+                        shard = %self.shard, index, reason,
+                        "could not hash the shard's state for a consistency check"
+                    )
+                }
             }
             let mut known = self.known.lock();
             next = known.next.take();
@@ -288,9 +293,9 @@ impl ConsistencyCheck {
             check.end = End::Untold;
         }
         match check.difference(shard) {
-            Some(error) => tracing::error!(%shard, index, error, "replicas differ"),
+            Some(error) => tracing::error!(%shard, index, error, "the consistency check found that replicas differ"),
             None if verdict == Verdict::Equal => {
-                tracing::debug!(%shard, index, nodes = ?check.equal, "replicas are equal");
+                tracing::debug!(%shard, index, nodes = ?check.equal, "the consistency check passed");
             }
             None => tracing::debug!(%shard, index, silent = ?check.silent, "too few replicas to compare"),
         }
@@ -307,7 +312,10 @@ impl ConsistencyCheck {
     ) {
         let (shard, index) = (self.shard, check.index);
         let reason = check.difference(shard).unwrap_or_default();
-        tracing::error!(%shard, index, agreed = hex(&agreed), reason, "this replica is wrong and is rebuilt");
+        tracing::error!(
+            %shard, index, agreed = hex(&agreed), reason,
+            "this replica differs from the majority; rebuilding it"
+        );
         let right = reports.iter().filter(|(_, hash)| **hash == Some(agreed)).map(|(node, _)| *node);
         let address = |node: &u64| addresses.get(&NodeId(*node)).cloned();
         let sources = right.filter_map(|node| Some((node, address(&node)?))).collect();
@@ -321,7 +329,7 @@ impl ConsistencyCheck {
     async fn stop(&self, check: Check, group: &Group) {
         let (shard, index) = (self.shard, check.index);
         let reason = check.difference(shard).unwrap_or_default();
-        tracing::error!(%shard, index, reason, "no majority of replicas is equal, this one stops");
+        tracing::error!(%shard, index, reason, "no majority of replicas agrees; stopping this replica");
         self.registry.withdraw(shard);
         self.resources.counts.differences.inc();
         self.note(check);
@@ -383,10 +391,13 @@ impl ConsistencyCheck {
         let resources = &self.resources;
         match if has_copy { contents::copy(resources, id).await } else { contents::mend(resources, id).await } {
             Ok(()) => {
-                tracing::error!(shard = %self.shard, %cycle, name, "a bill or archive was damaged or missing and is mended")
+                tracing::error!(shard = %self.shard, %cycle, name, "repaired a damaged or missing bill or archive")
             }
             Err(reason) => {
-                tracing::error!(shard = %self.shard, %cycle, name, reason, "a bill or archive is damaged or missing")
+                tracing::error!(
+                    shard = %self.shard, %cycle, name, reason,
+                    "could not repair a damaged or missing bill or archive"
+                )
             }
         }
     }

@@ -207,13 +207,14 @@ impl Folds {
             // Others were recorded before, or the machine refuses them.
             let Some(task) = task else { continue };
             let waiting = self.tasks.lock().get(&task).cloned();
-            let mut waiting = waiting.ok_or_else(|| Doubt::Failed("the fold was forgotten".to_owned()))?;
+            let mut waiting = waiting.ok_or_else(|| Doubt::Failed("the bill computation was discarded".to_owned()))?;
             let own = waiting.wait_for(Option::is_some).await.ok().and_then(|result| result.clone());
-            let own =
-                own.unwrap_or_else(|| Err("the fold ended without a result".to_owned())).map_err(Doubt::Failed)?;
+            let own = own
+                .unwrap_or_else(|| Err("the bill computation ended without a result".to_owned()))
+                .map_err(Doubt::Failed)?;
             if own.digest != digest(agreed) && !own.lacks_input {
                 return Err(Doubt::Differs(format!(
-                    "the bills of {} for {} differ: {} agreed, {} folded here",
+                    "the bills of {} for {} differ: the majority agreed on hash {}, but this node computed {}",
                     agreed.root,
                     agreed.cycle,
                     hex(&digest(agreed)),
@@ -264,7 +265,7 @@ impl Folds {
             let results = match folded {
                 Ok(Ok(results)) => results,
                 Ok(Err(error)) => {
-                    tracing::error!(shard = %self.shard, %error, "bills cannot be stored; it is tried again");
+                    tracing::error!(shard = %self.shard, %error, "could not store bills; retrying");
                     tokio::time::sleep(RETRY).await;
                     continue;
                 }
@@ -281,7 +282,10 @@ impl Folds {
                     Ok(folded) => self.end(task, &done, Ok(folded)),
                     Err(FoldUnavailable::Refused(refusal)) => {
                         let (root, cycle) = (&task.root, task.cycle);
-                        tracing::error!(shard = %self.shard, %root, %cycle, %refusal, "a cycle cannot be folded");
+                        tracing::error!(
+                            shard = %self.shard, %root, %cycle, %refusal,
+                            "cannot compute the bills of a billing cycle"
+                        );
                         self.end(task, &done, Err(refusal.to_string()));
                     }
                     Err(missing) => {
@@ -292,7 +296,10 @@ impl Folds {
                         match billing::supply(&self.resources, missing).await {
                             Ok(()) => is_helped = true,
                             Err(refusal) => {
-                                tracing::warn!(shard = %self.shard, root = %task.root, cycle = %task.cycle, %refusal, "bills wait");
+                                tracing::warn!(
+                                    shard = %self.shard, root = %task.root, cycle = %task.cycle, %refusal,
+                                    "bills are delayed"
+                                );
                             }
                         }
                         waiting.push((task, done));
@@ -361,7 +368,7 @@ fn fold(
         match computed(|| source.bills()) {
             Ok(bodies) => (bodies, source.fold.run.take()),
             Err(why) => {
-                tracing::error!(%root, %cycle, why, "bills cannot be made");
+                tracing::error!(%root, %cycle, why, "bills cannot be computed");
                 return Ok(Arc::new(failed(task, why)));
             }
         }
@@ -389,7 +396,7 @@ fn fold(
     let billed = BilledRoot { root: root.clone(), cycle, bills, payables, postings, run, archive, failure: None };
     if let Err(why) = check_size(&billed) {
         contents.truncate(from);
-        tracing::error!(%root, %cycle, why, "bills cannot be made");
+        tracing::error!(%root, %cycle, why, "bills cannot be computed");
         return Ok(Arc::new(failed(task, why)));
     }
     Ok(Arc::new(FoldOutcome { digest: digest(&billed), billed, lacks_input: false }))

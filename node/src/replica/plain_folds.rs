@@ -125,7 +125,7 @@ impl PlainFolds {
         let (cycle, cut) = cut;
         let mut agreed = agreed.iter().filter(|bill| data.is_plain_cut(bill.number));
         self.begin(view, [slot]);
-        let ended = || Doubt::Failed(format!("the fold of slot {slot} ended without a result"));
+        let ended = || Doubt::Failed(format!("the bill computation for slot {slot} ended without a result"));
         let mut result = self.watch(slot, cut).ok_or_else(ended)?;
         let own = result.wait_for(Option::is_some).await.ok().and_then(|own| own.clone()).ok_or_else(ended)?;
         let mut own = own.iter();
@@ -134,7 +134,7 @@ impl PlainFolds {
             Some(bill) => {
                 let root = data.roots[bill.number].name();
                 Err(Doubt::Differs(format!(
-                    "the bill of {root} for {cycle} that was folded here is not the agreed one"
+                    "the bill of {root} for {cycle} that this node computed differs from the majority's"
                 )))
             }
         }
@@ -185,7 +185,7 @@ impl PlainFolds {
                 Ok(Err(error)) => error.to_string(),
                 Err(lost) => lost.to_string(),
             };
-            tracing::warn!(shard = %self.shard, why, "the bills of plain customers wait");
+            tracing::warn!(shard = %self.shard, why, "the bills of plain customers are delayed; retrying");
             tokio::time::sleep(RETRY).await;
         }
         Vec::new()
@@ -213,7 +213,11 @@ fn fold_all(
         counts.writer_differences.inc_by(fold.differences.len() as u64);
         if let Some(example) = fold.differences.first() {
             let bills = fold.differences.len();
-            tracing::error!(%cycle, bills, %example, "an error of the program: the plain writer differs from the fold");
+            tracing::error!(
+                %cycle, bills, %example,
+                "internal error: the fast path for plain customers and the general bill computation produced \
+                 different bills"
+            );
         }
         let id = |hash| ContentId { cycle, slot, hash };
         contents.extend(fold.contents.into_iter().map(|(hash, bytes)| (id(hash), Bytes::from(bytes))));

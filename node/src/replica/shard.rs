@@ -238,7 +238,7 @@ impl Shard {
             let is_registered = resources.meta.state().catalogues().iter().any(|row| row.hash[..] == hash[..]);
             let known = match is_registered {
                 true => blobs::catalogue(resources, hash).await,
-                false => Err("it is not registered, as far as this node knows".to_owned()),
+                false => Err("this node has no record that the catalogue is registered".to_owned()),
             };
             known.map_err(|why| Error::Unavailable { reason: format!("catalogue {name}: {why}") })?;
         }
@@ -294,7 +294,7 @@ impl Shard {
     }
 
     async fn ask<T>(&self, message: impl FnOnce(oneshot::Sender<T>) -> Message) -> Result<T, Error> {
-        let gone = || Error::Stopped { reason: "the shard's actor is gone".to_owned() };
+        let gone = || Error::Stopped { reason: "the shard's state machine has stopped".to_owned() };
         let actor = self.parts.actor.as_ref().ok_or_else(gone)?;
         let (reply, answer) = oneshot::channel();
         actor.send_message(message(reply)).map_err(|_| gone())?;
@@ -323,7 +323,7 @@ impl Shard {
             Some(reading) => reading.now.0,
             None if !self.leads() => i64::MIN,
             None => {
-                let reason = "the clocks of a majority of the shard's nodes are not known yet".to_owned();
+                let reason = "this node has not yet read the clocks of a majority of the shard's nodes".to_owned();
                 return Err(Error::Unavailable { reason });
             }
         };
@@ -333,10 +333,10 @@ impl Shard {
 
 /// Reads the answer to commands.
 pub fn outcomes_of(outcome: &[u8]) -> Result<Vec<CommandOutcome>, Error> {
-    let unreadable = |why: String| Error::Unknown { reason: format!("the shard's answer cannot be read: {why}") };
+    let unreadable = |why: String| Error::Unknown { reason: format!("the shard's response cannot be read: {why}") };
     match codec::decode_outcome(outcome).map_err(|error| unreadable(error.to_string()))? {
         Outcome::Commands(outcomes) => Ok(outcomes),
-        Outcome::Usage(_) => Err(unreadable("it answers usage".to_owned())),
+        Outcome::Usage(_) => Err(unreadable("expected command results, but got ingest results".to_owned())),
     }
 }
 

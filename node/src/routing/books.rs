@@ -40,7 +40,8 @@ pub async fn change_all(
     context: &Arc<Context>,
     changes: Vec<BooksChange>,
 ) -> Result<Vec<Result<Done, Refusal>>, ApiError> {
-    let map = context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is being founded; try again"))?;
+    let map =
+        context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is still being initialised; try again"))?;
     let mut by_shard: BTreeMap<ShardId, (Vec<usize>, Vec<Command>)> = BTreeMap::new();
     for (at, change) in changes.into_iter().enumerate() {
         let (positions, commands) = by_shard.entry(map.shard_of(change.0)).or_default();
@@ -54,7 +55,7 @@ pub async fn change_all(
             let entry = first_entry(&commands[results.len()..]);
             let outcomes = shard_client::execute(context, shard, entry).await?.0;
             if outcomes.len() != entry.len() {
-                return Err(ApiError::unavailable("the shard has not answered; try again"));
+                return Err(ApiError::unavailable("the shard did not respond; try again"));
             }
             for outcome in outcomes {
                 results.push(match outcome {
@@ -98,6 +99,6 @@ pub fn done_of(outcomes: Vec<CommandOutcome>) -> Result<Done, ApiError> {
     match outcomes.into_iter().next() {
         Some(CommandOutcome::Done(done)) => Ok(done),
         Some(CommandOutcome::Refused(refusal)) => Err(refusal.into()),
-        None => Err(ApiError::unavailable("the shard has not answered; try again")),
+        None => Err(ApiError::unavailable("the shard did not respond; try again")),
     }
 }

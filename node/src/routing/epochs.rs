@@ -66,7 +66,7 @@ pub async fn check_verdict(
     writers.dedup();
     match tell_of(context, shard, &writers).await? {
         0 => Ok(()),
-        _ => Err(ApiError::unavailable("the shard had to be reminded of a producer; send the batch again")),
+        _ => Err(ApiError::unavailable("the shard had to reload a producer's epoch; send the batch again")),
     }
 }
 
@@ -92,7 +92,7 @@ pub async fn check(context: &Arc<Context>, commands: &[Command]) -> Result<(), A
     if confirmed(context, &told).await?.len() == told.len() {
         return Ok(());
     }
-    let detail = "its home did not open this epoch of a producer last; open the producer";
+    let detail = "this epoch is not the latest one opened for the producer; open the producer again";
     Err(Refusal::new(Reason::UnknownEpoch, detail).into())
 }
 
@@ -142,18 +142,22 @@ fn by_home(writers: &[(ProducerId, u64)]) -> Vec<(Slot, Vec<(ProducerId, u64)>)>
 pub async fn fence(context: &Arc<Context>, producer: &ProducerId, epoch: u64) -> Result<(), ApiError> {
     // A shard that was just made is told too.
     calls::latest_map(context).await?;
-    let map = context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is being founded; try again"))?;
+    let map =
+        context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is still being initialised; try again"))?;
     let command = [Command::FenceProducer { producer: producer.clone(), epoch }];
     let shards = map.shards();
     let told = shards.iter().map(|shard| shard_client::execute(context, *shard, &command));
     try_join_all(told).await.map(drop).map_err(|error| {
         if matches!(&error, ApiError::Refused(refusal) if refusal.reason == Reason::UnknownEpoch) {
-            let detail = format!("producer '{producer}' was opened again before every shard knew epoch {epoch}; open it anew, or leave it");
+            let detail = format!(
+                "producer '{producer}' was reopened before epoch {epoch} reached every shard; open it again, or leave \
+                 it to the client that reopened it"
+            );
             return Refusal::new(Reason::StaleEpoch, detail).into();
         }
         let why = error.failure().message;
         ApiError::unavailable(format!(
-            "not every shard could be told epoch {epoch} of producer '{producer}': {why}; open it again"
+            "epoch {epoch} of producer '{producer}' did not reach every shard: {why}; open the producer again"
         ))
     })
 }

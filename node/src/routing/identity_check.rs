@@ -98,9 +98,9 @@ pub async fn at_start(
     match ask(&client, &others, cluster, node).await {
         MembershipAnswer::Removed(why) | MembershipAnswer::Outlived(why) => Err(Fenced(why)),
         MembershipAnswer::Member { seen: true, .. } if known.is_none() => Err(Fenced(format!(
-            "node {node} of cluster {cluster:032x} was at work before, and its --data-dir is empty: what it acknowledged is lost \
-             with the directory, so it must not come back under its id; remove it (reckoner cluster nodes remove {node} \
-             --apply) and start this one with --join"
+            "node {node} of cluster {cluster:032x} has run before, but its --data-dir is empty; the writes that it \
+             acknowledged were lost with the directory, so it cannot rejoin with the same id; remove it (reckoner \
+             cluster nodes remove {node} --apply) and start this node with --join"
         ))),
         MembershipAnswer::Member { address: recorded, .. } if known.is_some() && recorded != address => {
             refuse_duplicate(&client, &recorded, cluster, node, None).await
@@ -143,7 +143,7 @@ fn remember(context: &Context, data: &DataDir, written: &mut Vec<Member>) {
     }
     match data.write_others(&others) {
         Ok(()) => *written = others,
-        Err(error) => tracing::warn!(%error, "who the other nodes are is not kept"),
+        Err(error) => tracing::warn!(%error, "could not save the list of other nodes to peers.json"),
     }
 }
 
@@ -186,8 +186,8 @@ pub async fn refuse_duplicate(
         return Ok(());
     }
     Err(Fenced(format!(
-        "another process serves as node {node} of cluster {cluster:032x} at {address}: this --data-dir is a copy of its, or it \
-         moved; two may not go on under one identity, so remove the copy"
+        "another process is running as node {node} of cluster {cluster:032x} at {address}, so this --data-dir was \
+         copied or moved; two processes cannot share one node identity; delete the copy"
     )))
 }
 
@@ -206,18 +206,20 @@ async fn ask_one(client: &Client, address: &str, cluster: u128, node: u64) -> Me
 }
 
 fn word(reply: CheckIdentityReply, at: &str, cluster: u128, node: u64) -> MembershipAnswer {
-    let anew = "remove its --data-dir, and start it with --join to join anew";
+    let anew = "delete this node's --data-dir, then start it with --join to join as a new node";
     match reply.standing {
         MEMBER => MembershipAnswer::Member { address: reply.address, seen: reply.seen },
-        REMOVED => {
-            MembershipAnswer::Removed(format!("node {node} was removed from cluster {cluster:032x}, says {at}; {anew}"))
-        }
+        REMOVED => MembershipAnswer::Removed(format!(
+            "{at} reports that node {node} was removed from cluster {cluster:032x}; {anew}"
+        )),
         RECOVERED => MembershipAnswer::Outlived(format!(
-            "cluster {cluster:032x} lost its majority and went on without node {node} as {}, says {at}; {anew}",
+            "{at} reports that cluster {cluster:032x} lost its majority and was recovered without node {node} as \
+             cluster {}; {anew}",
             reply.cluster
         )),
         RESTORED => MembershipAnswer::Outlived(format!(
-            "cluster {cluster:032x} was restored from a backup, as {}, says {at}; node {node} is not of it; {anew}",
+            "{at} reports that cluster {cluster:032x} was restored from a backup as cluster {}, which does not \
+             include node {node}; {anew}",
             reply.cluster
         )),
         _ => MembershipAnswer::Nothing,

@@ -104,7 +104,7 @@ pub async fn all(
 ) -> Result<Vec<Part>, ApiError> {
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let founding = || ApiError::unavailable("the cluster is being founded; try again");
+        let founding = || ApiError::unavailable("the cluster is still being initialised; try again");
         let map = context.meta.map().ok_or_else(founding)?;
         let mut parts = Vec::new();
         for shard in map.shards() {
@@ -114,7 +114,7 @@ pub async fn all(
             return Ok(parts);
         }
         if Instant::now() + RETRY >= deadline {
-            return Err(ApiError::unavailable("slots are on their way between shards; try again"));
+            return Err(ApiError::unavailable("slots are moving between shards; try again"));
         }
         sleep(RETRY).await;
     }
@@ -356,7 +356,7 @@ pub fn part_out(part: Part) -> RootsPart {
 }
 
 fn part_in(shard: ShardId, part: RootsPart, asked: &RosterQuery) -> Result<Part, ApiError> {
-    let unreadable = |why: String| ApiError::unavailable(format!("another node's answer cannot be read: {why}"));
+    let unreadable = |why: String| ApiError::unavailable(format!("another node's response cannot be read: {why}"));
     let slot = |slot: u32| {
         u16::try_from(slot)
             .ok()

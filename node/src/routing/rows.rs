@@ -47,7 +47,7 @@ enum Dispatch<'r> {
 
 /// A call has few enough rows.
 pub fn check_count(rows: usize) -> Result<(), Refusal> {
-    let detail = || format!("more than {BATCH_RECORDS_MAX} rows in one call; split it");
+    let detail = || format!("the request has more than {BATCH_RECORDS_MAX} rows; split it into smaller requests");
     (rows <= BATCH_RECORDS_MAX).then_some(()).ok_or_else(|| Refusal::new(Reason::BatchTooLarge, detail()))
 }
 
@@ -88,7 +88,9 @@ pub async fn push(
 
     let answers = answers.lock();
     if answers.records != dispatches.iter().filter(|own| matches!(own, Dispatch::Pushed)).count() {
-        return Err(ApiError::Unknown { message: "not every row got a verdict; send them again".to_owned() });
+        return Err(ApiError::Unknown {
+            message: "some rows did not get an ingest result; send the rows again".to_owned(),
+        });
     }
     let verdicts = rows.iter().zip(dispatches).map(|(row, dispatch)| {
         // Shards count the verdicts that they give; these two kinds are given here.
@@ -133,11 +135,14 @@ impl Answers {
 /// Numbers must rise before any row is sent.
 fn check_numbers(rows: &[Row]) -> Result<(), ApiError> {
     if rows.first().is_some_and(|row| row.sequence == 0) {
-        return Err(ApiError::invalid("row 0 has sequence 0; a sequenced producer counts from 1"));
+        return Err(ApiError::invalid("row 0 has sequence 0; sequence numbers start at 1"));
     }
     let Some(at) = rows.windows(2).position(|pair| pair[1].sequence <= pair[0].sequence) else { return Ok(()) };
     let (one, next) = (rows[at].sequence, rows[at + 1].sequence);
-    Err(ApiError::invalid(format!("row {} has sequence {next} after {one}; numbers must rise within a call", at + 1)))
+    Err(ApiError::invalid(format!(
+        "row {} has sequence {next} after {one}; sequence numbers must increase within a request",
+        at + 1
+    )))
 }
 
 /// Hands every row to the batcher that can be told from the others.
@@ -149,8 +154,8 @@ async fn send<'r>(batcher: &Batcher, is_sequenced: bool, rows: &'r [Row]) -> Res
             Err(refusal) => Dispatch::Refused(refusal.clone()),
             Ok(_) if is_sequenced => Dispatch::Pushed,
             Ok(record) if record.id.is_empty() => {
-                let detail =
-                    "the row has no id and its producer no epoch; give it an id, or open an epoch and number the rows";
+                let detail = "the row has no id, and its producer has no epoch; give the row an id, or open an epoch \
+                    and give each row a sequence number";
                 Dispatch::Refused(Refusal::new(Reason::InvalidValue, detail))
             }
             // The same id twice in one call: one verdict could not serve two bodies.
@@ -158,7 +163,7 @@ async fn send<'r>(batcher: &Batcher, is_sequenced: bool, rows: &'r [Row]) -> Res
                 Entry::Occupied(first) if *first.get() == record => Dispatch::Repeat(&record.id),
                 Entry::Occupied(_) => {
                     let detail = format!(
-                        "id '{}' stands twice in this call with different records; give each its own",
+                        "id '{}' is used for two different records in this request; give each record a unique id",
                         record.id
                     );
                     Dispatch::Refused(Refusal::new(Reason::IdReused, detail))

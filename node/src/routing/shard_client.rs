@@ -50,7 +50,8 @@ pub enum Freshness {
 
 /// The shard that owns `slot`.
 pub fn shard_of(context: &Context, slot: Slot) -> Result<ShardId, ApiError> {
-    let map = context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is being founded; try again"))?;
+    let map =
+        context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is still being initialised; try again"))?;
     Ok(map.shard_of(slot))
 }
 
@@ -67,9 +68,12 @@ pub fn replica(context: &Context, shard: ShardId) -> Result<Shard, ApiError> {
                 let epoch = state.epoch();
                 let redirect =
                     Redirect { shard: shard.0, leader_node: 0, leader_address: String::new(), map_epoch: epoch };
-                ApiError::wrong_shard(format!("node {} knows no shard {shard}", context.node), redirect)
+                ApiError::wrong_shard(
+                    format!("shard {shard} is not in the shard map of node {}", context.node),
+                    redirect,
+                )
             }
-            false => ApiError::unavailable("the cluster is being founded; try again"),
+            false => ApiError::unavailable("the cluster is still being initialised; try again"),
         });
     };
     if row.nodes.contains(&context.node) {
@@ -163,13 +167,15 @@ async fn execute_once(
         }
     };
     let Some(address) = leader else {
-        return Err(ApiError::unavailable(format!("nobody leads shard {id} now; try again")));
+        return Err(ApiError::unavailable(format!("shard {id} has no leader at the moment; try again")));
     };
     let client = channel(context, &address)?;
     let commands = codec::encode_commands(Timestamp(0), 0, commands).into();
     let request = ExecuteRequest { shard: id.0, commands };
     let reply = match timeout(CALL_TIMEOUT, client.unary(internal::EXECUTE, request)).await {
-        Err(_) => return Err(ApiError::Unknown { message: format!("{address} did not answer in {CALL_TIMEOUT:?}") }),
+        Err(_) => {
+            return Err(ApiError::Unknown { message: format!("{address} did not respond within {CALL_TIMEOUT:?}") });
+        }
         Ok(Err(status)) => return Err(refused_by(&address, &status)),
         Ok(Ok(reply)) => reply,
     };
@@ -232,7 +238,7 @@ pub async fn ask_holder<M: Message + Clone, T: Message + Default>(
         last = match timeout(READ_PATIENCE, client.unary(call, request.clone())).await {
             Ok(Ok(reply)) => return Ok(reply),
             Ok(Err(status)) => ApiError::unavailable(format!("{address}: {}", status.message())),
-            Err(_) => ApiError::unavailable(format!("{address} did not answer in {READ_PATIENCE:?}")),
+            Err(_) => ApiError::unavailable(format!("{address} did not respond within {READ_PATIENCE:?}")),
         };
     }
     Err(last)
@@ -274,12 +280,12 @@ pub async fn read_index(context: &Arc<Context>, shard: &Shard) -> Result<Positio
 async fn ask_read_index(context: &Arc<Context>, shard: &Shard) -> Result<Position, ApiError> {
     let id = shard.id();
     let Some((_, address)) = shard.leader() else {
-        return Err(ApiError::unavailable(format!("nobody leads shard {id} now; try again")));
+        return Err(ApiError::unavailable(format!("shard {id} has no leader at the moment; try again")));
     };
     let client = channel(context, &address)?;
     let call = client.unary(internal::READ_INDEX, ReadIndexRequest { shard: id.0 });
     let reply = match timeout(CALL_TIMEOUT, call).await {
-        Err(_) => return Err(ApiError::unavailable(format!("{address} did not answer in {CALL_TIMEOUT:?}"))),
+        Err(_) => return Err(ApiError::unavailable(format!("{address} did not respond within {CALL_TIMEOUT:?}"))),
         Ok(Err(status)) => return Err(ApiError::unavailable(format!("{address}: {}", status.message()))),
         Ok(Ok(reply)) => reply,
     };

@@ -108,9 +108,9 @@ impl Environment {
         // Each store gets a probe that reads its folder, to detect a failing or hanging disk.
         let stores = [
             ("the log", "log"),
-            ("the store of snapshots", SNAPSHOTS),
-            ("the store of bills", "bills"),
-            ("the store of documents", "blobs"),
+            ("the snapshot store", SNAPSHOTS),
+            ("the bill store", "bills"),
+            ("the document store", "blobs"),
         ];
         let small_reads = stores.map(|(name, location)| {
             let location = open(location);
@@ -157,7 +157,7 @@ fn open_log(data: &DataDir, formats: &Formats, fatal: Fatal, has_others: bool) -
     let path = data.folder("log");
     let is_gone = data.has_served() && !path.exists();
     let opened = match is_gone {
-        true => Err(io::Error::new(io::ErrorKind::InvalidData, "the log is gone")),
+        true => Err(io::Error::new(io::ErrorKind::InvalidData, "the log is missing")),
         false => EngineJournal::open_watched(&path, formats.clone(), fatal.clone()),
     };
 
@@ -167,7 +167,10 @@ fn open_log(data: &DataDir, formats: &Formats, fatal: Fatal, has_others: bool) -
             None => return Ok(journal),
             // The rest is sound: the groups ask the other nodes for what is missing.
             Some(lost) if has_others => {
-                tracing::error!(lost, "the log lacks what this node acknowledged; the other nodes are asked for it");
+                tracing::error!(
+                    lost,
+                    "the log is missing entries that this node acknowledged; fetching them from the other nodes"
+                );
                 data.doubt()?;
                 return Ok(journal);
             }
@@ -197,10 +200,13 @@ fn open_log(data: &DataDir, formats: &Formats, fatal: Fatal, has_others: bool) -
 
     // The doubt is recorded first, so that a crash cannot leave an empty log that looks complete.
     data.doubt()?;
-    tracing::error!(%damage, "a new log takes the place of this one; what was in it comes from the other nodes");
+    tracing::error!(
+        %damage,
+        "replacing the damaged or missing log with an empty one; its entries will be fetched from the other nodes"
+    );
     if !is_gone {
         let aside = files::set_aside(&path).map_err(|source| DataDirError::of_disk(path.clone(), source))?;
-        tracing::info!(aside = %aside.display(), "the damaged log is kept here");
+        tracing::info!(aside = %aside.display(), "moved the damaged log aside");
     }
     EngineJournal::open_watched(&path, formats.clone(), fatal).map_err(|source| DataDirError::of_disk(path, source))
 }

@@ -78,7 +78,10 @@ pub async fn identity(
 ) -> Result<Identity, JoinError> {
     let ticket = Bytes::copy_from_slice(&data.ticket()?);
     let seeds: Vec<String> = config.join.iter().filter(|seed| *seed != address).cloned().collect();
-    tracing::info!(%address, ?seeds, "waiting for `cluster init` here, or for one of these nodes to answer");
+    tracing::info!(
+        %address, ?seeds,
+        "waiting for `cluster init` on this node, or for a seed node to accept the join request"
+    );
 
     // A temporary server answers `cluster init`. It gets connections by a channel, so the listener outlives it.
     let (mut arrive, incoming) = connections::channel(16);
@@ -145,12 +148,14 @@ async fn founded(
     let shards = match request.shards {
         0 => config.shards.unwrap_or(SHARDS),
         asked if asked <= SHARDS_MAX => asked,
-        asked => return Err(ApiError::invalid(format!("{asked} shards are not between 1 and {SHARDS_MAX}"))),
+        asked => {
+            return Err(ApiError::invalid(format!("the number of shards, {asked}, is not between 1 and {SHARDS_MAX}")));
+        }
     };
     if let Some(member) = member_of_a_cluster(seeds, connector).await {
         let message = format!(
-            "{member} belongs to a cluster already, which this node joins by itself; where most of its nodes are lost, stop \
-             {member} and run `reckoner node recover` on its directory"
+            "{member} already belongs to a cluster, which this node will join automatically; if that cluster has lost \
+             the majority of its nodes, stop {member} and run `reckoner node recover` on its data directory"
         );
         return Err(Refusal::new(Reason::VersionConflict, message).into());
     }
@@ -186,21 +191,23 @@ async fn ask(seeds: &[String], request: JoinRequest, connector: Connector) -> Re
                 Ok(Ok(reply)) => {
                     let cluster: Result<[u8; 16], _> = reply.cluster.as_ref().try_into();
                     let cluster =
-                        cluster.map_err(|_| JoinError::Refused(format!("{seed} does not name its cluster")))?;
+                        cluster.map_err(|_| JoinError::Refused(format!("{seed} did not return a valid cluster id")))?;
                     return Ok(Identity::new(u128::from_be_bytes(cluster), reply.node, reply.shards, Vec::new()));
                 }
                 Ok(Err(status)) if REFUSED.contains(&status.code()) => {
-                    let why = format!("{seed} refuses: {}", status.message());
+                    let why = format!("{seed} rejected the join request: {}", status.message());
                     let is_full = status.code() == tonic::Code::ResourceExhausted;
                     return Err(if is_full { JoinError::Refused(why) } else { JoinError::Fenced(why) });
                 }
                 // It is asked on: the other side may be the one that is started again with the right secret.
                 Ok(Err(status)) if !is_told && Error::from_status(&status).to_string().contains(OTHER_AUTHORITY) => {
-                    tracing::error!("{seed} is not joined: {OTHER_AUTHORITY}; give all nodes the same --secret");
+                    tracing::error!("cannot join {seed}: {OTHER_AUTHORITY}; start all nodes with the same --secret");
                     is_told = true;
                 }
-                Ok(Err(status)) => tracing::debug!(seed, message = status.message(), "no id yet"),
-                Err(_) => tracing::debug!(seed, "no answer yet"),
+                Ok(Err(status)) => {
+                    tracing::debug!(seed, message = status.message(), "the seed node has not assigned a node id yet")
+                }
+                Err(_) => tracing::debug!(seed, "the seed node has not responded yet"),
             }
         }
         sleep(ASK_INTERVAL).await;
@@ -215,7 +222,8 @@ struct JoiningService {
 
 fn waiting(address: &str) -> Status {
     let message = format!(
-        "{address} waits for its cluster: run `reckoner cluster init --endpoint {address}` on one of the nodes, once"
+        "{address} is not part of a cluster yet; to create the cluster, run `reckoner cluster init --endpoint \
+         {address}` once, for one node only"
     );
     ApiError::Unavailable { reason: NO_CLUSTER, message, retry_after: UNAVAILABLE_RETRY }.into()
 }
@@ -223,7 +231,10 @@ fn waiting(address: &str) -> Status {
 impl Founding for JoiningService {
     async fn init(&self, request: Request<InitRequest>) -> Result<Response<InitReply>, Status> {
         if request.extensions().get::<Peer>().is_none_or(|peer| peer.proof == Proof::None) {
-            return Err(ApiError::unauthenticated("a cluster is founded with its secret; give it by --secret").into());
+            return Err(ApiError::unauthenticated(
+                "initialising a cluster requires the cluster secret; pass it with --secret",
+            )
+            .into());
         }
         let (answer, answered) = oneshot::channel();
         if self.found.send((request.into_inner(), answer)).await.is_err() {

@@ -39,7 +39,10 @@ fn check(hash: &Hash, bytes: &[u8]) -> io::Result<()> {
         return Ok(());
     }
     let named = blake3::Hash::from_bytes(*hash);
-    Err(io::Error::new(io::ErrorKind::InvalidData, format!("blob has hash {found}, it was announced as {named}")))
+    Err(io::Error::new(
+        io::ErrorKind::InvalidData,
+        format!("the document has hash {found}, but the expected hash is {named}"),
+    ))
 }
 
 /// In sled.

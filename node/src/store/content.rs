@@ -64,17 +64,17 @@ impl ContentStore {
         let Some(first) = self.database.get(&key(hash, 0))? else { return Ok(None) };
         let damaged = |what: &str| {
             let name = blake3::Hash::from_bytes(*hash).to_hex();
-            self.database.damaged(format!("content {name} {what}"))
+            self.database.damaged(format!("document {name} {what}"))
         };
         if first.len() < 9 {
-            return Err(damaged("lacks its head"));
+            return Err(damaged("has no header"));
         }
         self.database.formats().check(first[0].into(), "a document")?;
         let length = u64::from_be_bytes(first[1..9].try_into().expect("eight bytes"));
         let mut bytes = BytesMut::from(&first[9..]);
         let mut page = 1;
         while (bytes.len() as u64) < length {
-            let next = self.database.get(&key(hash, page))?.ok_or_else(|| damaged("lacks a page"))?;
+            let next = self.database.get(&key(hash, page))?.ok_or_else(|| damaged("is missing a page"))?;
             bytes.extend_from_slice(&next);
             page += 1;
         }

@@ -66,7 +66,10 @@ impl Database {
             opened => return opened,
         };
         let aside = files::set_aside(path)?;
-        tracing::error!(%damaged, aside = %aside.display(), "a database is set aside; what it held is asked of other nodes");
+        tracing::error!(
+            %damaged, aside = %aside.display(),
+            "moved a damaged database aside; its contents will be fetched from the other nodes"
+        );
         Self::open(path, disk)
     }
 
@@ -138,7 +141,7 @@ impl Database {
         written.inspect_err(|_| {
             if let Some(failure) = self.inner.failure() {
                 (self.disk.fatal)(&format!(
-                    "a database takes nothing more: {failure}; make room and start the node again"
+                    "a database no longer accepts writes: {failure}; free up disk space and restart the node"
                 ));
             }
         })

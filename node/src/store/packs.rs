@@ -133,7 +133,10 @@ impl PackStore {
         // Damage that was mended stays in the file. What it hides is missed by the shards that name it.
         if !lost.is_empty() {
             let (file, from, lost) = (self.path.display(), damage.unwrap_or(flushed), lost.len());
-            tracing::warn!(%file, from, lost, "a month's bills are damaged, or were being written when the node ended");
+            tracing::warn!(
+                %file, from, lost,
+                "a billing cycle's bills are damaged, or were being written when the node stopped"
+            );
         }
         *self.lost.write() = lost;
         Ok(())

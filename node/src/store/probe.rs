@@ -78,7 +78,7 @@ impl Probe {
         let answer = self.answer.lock();
         let late = answer.asked.map(|asked| asked.elapsed()).filter(|late| *late > PATIENCE);
         match (late, &answer.failure) {
-            (Some(late), _) => Some(format!("{} has not answered a small read for {} s", self.name, late.as_secs())),
+            (Some(late), _) => Some(format!("{} has not responded to a test read for {} s", self.name, late.as_secs())),
             (None, Some(failure)) => Some(format!("{} cannot be read ({failure})", self.name)),
             (None, None) => None,
         }
@@ -125,8 +125,8 @@ mod tests {
         let hang = Mutex::new(hang);
         let probes = Probes::new(vec![
             ("the log", Arc::new(move || read_folder(&log))),
-            ("the store of bills", Arc::new(move || read_folder(&bills))),
-            ("the store of documents", Arc::new(move || drop_error(hang.lock().recv()))),
+            ("the bill store", Arc::new(move || read_folder(&bills))),
+            ("the document store", Arc::new(move || drop_error(hang.lock().recv()))),
         ]);
         assert_eq!(probes.errors(), Vec::<String>::new());
 
@@ -134,8 +134,8 @@ mod tests {
         probes.watch(&workers, &end);
         tokio::time::sleep(PATIENCE + Duration::from_millis(200)).await;
         let errors = probes.errors();
-        assert!(errors[0].starts_with("the store of bills cannot be read (No such file"), "{errors:?}");
-        assert_eq!(errors[1..], ["the store of documents has not answered a small read for 1 s"]);
+        assert!(errors[0].starts_with("the bill store cannot be read (No such file"), "{errors:?}");
+        assert_eq!(errors[1..], ["the document store has not responded to a test read for 1 s"]);
 
         fs::create_dir(folder.path().join("bills")).unwrap();
         go.send(()).unwrap();

@@ -96,22 +96,25 @@ impl AccessState {
         }
         let is_taken = self.tokens().any(|own| own.token.name == *name && is_live(own));
         if known.is_some() || (is_taken && others_end_ns.is_none()) {
-            let detail = format!("there is a token '{name}' already; choose another name, or rotate that one");
+            let detail =
+                format!("a token named '{name}' already exists; choose another name, or rotate the existing token");
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
         if others_end_ns.is_some() && !is_taken {
-            return Err(Refusal::new(Reason::NotFound, format!("there is no token '{name}' any more; create one")));
+            return Err(Refusal::new(Reason::NotFound, format!("token '{name}' no longer exists; create a new token")));
         }
         if self.tokens().filter(|own| is_live(own)).count() >= TOKENS_MAX {
-            let detail =
-                format!("the cluster has {TOKENS_MAX} tokens, the most that it keeps; revoke some, or use JWTs");
+            let detail = format!("the cluster has reached its limit of {TOKENS_MAX} tokens; revoke some, or use JWTs");
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         // Customers that make their own tokens must not lock administrators out.
         let is_confined = |own: &TokenRow| own.token.grant.as_ref().is_some_and(|grant| !grant.customers.is_empty());
         let confined = || self.tokens().filter(|own| is_live(own) && is_confined(own)).count();
         if is_confined(&row) && confined() >= CONFINED_MAX {
-            let detail = format!("{CONFINED_MAX} tokens are held to customers already; revoke some, or use JWTs");
+            let detail = format!(
+                "the cluster has reached its limit of {CONFINED_MAX} tokens restricted to customers; revoke some, or \
+                 use JWTs"
+            );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
 

@@ -117,7 +117,8 @@ pub enum CommerceChange {
 impl CommerceState {
     /// No bytes are the state of a cluster that has nothing of this.
     pub fn decode(bytes: &[u8]) -> Result<CommerceState, String> {
-        let read = || serde_json::from_slice(bytes).map_err(|error| format!("the tables of payments: {error}"));
+        let read =
+            || serde_json::from_slice(bytes).map_err(|error| format!("the payment metadata cannot be read: {error}"));
         if bytes.is_empty() { Ok(CommerceState::default()) } else { read() }
     }
 
@@ -158,8 +159,9 @@ impl CommerceState {
         let (Some(other), Some(own)) = (spans.iter().find(|span| !ours.contains(span.iban())), ours.first()) else {
             return Ok(());
         };
-        let next = "if that is ours too, import it with --new-account";
-        let detail = format!("the statement is of account {}, and ours is {own}; {next}", other.iban());
+        let next = "if both accounts are yours, import the statement with --new-account";
+        let detail =
+            format!("the statement is for account {}, but the known bank account is {own}; {next}", other.iban());
         Err(Refusal::new(Reason::InvalidValue, detail))
     }
 
@@ -209,7 +211,10 @@ impl CommerceState {
                 continue;
             }
             if of_day.len() != new.rank && !new.is_recorded {
-                let detail = format!("another statement of {} was imported meanwhile; repeat this one", new.span.day);
+                let detail = format!(
+                    "another statement for {} was imported at the same time; import this statement again",
+                    new.span.day
+                );
                 return Err(Refusal::new(Reason::VersionConflict, detail));
             }
             all.insert(at, new);
@@ -221,7 +226,8 @@ impl CommerceState {
     fn put_endpoint(&mut self, name: String, row: EndpointRow) -> Result<bool, Refusal> {
         let Some(known) = self.endpoints.get_mut(&name) else {
             if self.endpoints.len() >= ENDPOINTS_MAX {
-                let detail = format!("the cluster has {ENDPOINTS_MAX} endpoints, the most that it keeps; remove one");
+                let detail =
+                    format!("the cluster has reached its limit of {ENDPOINTS_MAX} webhook endpoints; remove one first");
                 return Err(Refusal::new(Reason::LimitReached, detail));
             }
             self.last_endpoint += 1;
@@ -229,7 +235,10 @@ impl CommerceState {
             return Ok(true);
         };
         if (1..known.round).contains(&row.round) {
-            let detail = format!("endpoint '{name}' is at round {}, and rounds only rise", known.round);
+            let detail = format!(
+                "the secret of endpoint '{name}' is already at round {}, and the round cannot be lowered",
+                known.round
+            );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
         if row.round > known.round {
@@ -246,7 +255,10 @@ impl CommerceState {
         }
         self.files.retain(|_, own| row.made_at.0.saturating_sub(own.made_at.0) < FILE_DAYS * DAY);
         if self.files.len() >= FILES_MAX {
-            let detail = format!("{FILES_MAX} bank files were made in {FILE_DAYS} days, the most; make fewer a day");
+            let detail = format!(
+                "the cluster has reached its limit of {FILES_MAX} bank files in {FILE_DAYS} days; create fewer files \
+                 per day"
+            );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         self.files.insert(name, row);

@@ -58,8 +58,9 @@ impl Machine for MetaMachine {
 
     fn restore(&mut self, mut source: Box<dyn ChunkSource>) -> BoxFuture<'_, Result<(), Halt>> {
         Box::pin(async move {
-            let chunk = source.next().map_err(|error| Halt::new(format!("meta snapshot: {error}")))?;
-            let (_, bytes) = chunk.ok_or_else(|| Halt::new("meta snapshot is empty"))?;
+            let chunk =
+                source.next().map_err(|error| Halt::new(format!("the metadata snapshot cannot be read: {error}")))?;
+            let (_, bytes) = chunk.ok_or_else(|| Halt::new("the metadata snapshot is empty"))?;
             self.state = MetaState::decode(&bytes).map_err(Halt::new)?;
             self.published.send_replace(Arc::new(self.state.clone()));
             Ok(())
@@ -118,8 +119,9 @@ impl Meta {
     /// Proposes a command; only the leader can.
     pub async fn propose(&self, command: Command) -> Result<Outcome, Error> {
         let applied = self.group.propose(command::encode(command), PROPOSE_TIMEOUT).await?;
-        Outcome::decode(applied.outcome)
-            .map_err(|error| Error::Unknown { reason: format!("the meta group's answer cannot be read: {error}") })
+        Outcome::decode(applied.outcome).map_err(|error| Error::Unknown {
+            reason: format!("the metadata group's response cannot be read: {error}"),
+        })
     }
 }
 

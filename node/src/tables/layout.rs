@@ -85,11 +85,14 @@ impl MetaState {
         let last = self.last_shard();
         let follow = layout.shards.iter().zip(last + 1..).all(|(row, id)| row.shard == id);
         if !follow || layout.shards.iter().any(|row| row.nodes.is_empty()) {
-            return Err(invalid(format!("new shards begin with {} and have nodes; plan again", last + 1)));
+            return Err(invalid(format!(
+                "new shards must have consecutive ids from {} and at least one node each; plan the change again",
+                last + 1
+            )));
         }
         if self.replicas().len() + layout.shards.len() > SHARDS_MAX {
             let (now, new) = (self.replicas().len(), layout.shards.len());
-            let detail = format!("{now} shards and {new} new ones, at most {SHARDS_MAX} are kept");
+            let detail = format!("the cluster has {now} shards, and {new} more would exceed the limit of {SHARDS_MAX}");
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
 
@@ -98,12 +101,17 @@ impl MetaState {
         for range in &layout.ranges {
             let is_known = self.has_shard(range.shard) || layout.shards.iter().any(|row| row.shard == range.shard);
             if range.first != next || range.last < range.first || !is_known {
-                return Err(invalid(format!("slots {} to {} have no shard; plan again", range.first, range.last)));
+                return Err(invalid(format!(
+                    "slots {} to {} are not assigned to a valid shard; plan the change again",
+                    range.first, range.last
+                )));
             }
             next = range.last + 1;
         }
         if !layout.ranges.is_empty() && next != SLOTS {
-            return Err(invalid(format!("slots from {next} on have no shard; plan again")));
+            return Err(invalid(format!(
+                "slots from {next} onwards are not assigned to a shard; plan the change again"
+            )));
         }
 
         // The request's id is remembered, so that a retry changes nothing.
@@ -131,21 +139,24 @@ impl MetaState {
         let conflict = |detail: String| Refusal::new(Reason::VersionConflict, detail);
         let StartMove { first, last, from, to } = *start;
         if let Some(job) = self.jobs().iter().find(|job| !job.ended()) {
-            return Err(conflict(format!("job {} is being applied; slots move after it", job.id)));
+            return Err(conflict(format!("job {} is being applied; slots can move after it finishes", job.id)));
         }
         let busy = |row: &MoveRow| [row.from, row.to].iter().any(|shard| [from, to].contains(shard));
         if let Some(row) = self.moves().iter().find(|row| busy(row)) {
-            return Err(conflict(format!("move {} takes shards {} and {}", row.id, row.from, row.to)));
+            return Err(conflict(format!(
+                "slot move {} is already in progress between shards {} and {}",
+                row.id, row.from, row.to
+            )));
         }
         let now = owners(self.ranges());
         let is_from = first <= last && last < SLOTS && (first..=last).all(|slot| now[slot as usize] == from);
         if !is_from || from == to || !self.has_shard(to) {
-            return Err(conflict(format!("slots {first} to {last} do not go from shard {from} to shard {to}")));
+            return Err(conflict(format!("slots {first} to {last} cannot move from shard {from} to shard {to}")));
         }
         // Planned for a request that another one has taken the place of since.
         let then = owners(self.desired());
         if !(first..=last).all(|slot| then[slot as usize] == to) {
-            return Err(conflict(format!("slots {first} to {last} are not desired in shard {to} any more")));
+            return Err(conflict(format!("slots {first} to {last} are no longer planned to move to shard {to}")));
         }
         self.tables.last_move += 1;
         let (id, state) = (self.tables.last_move, MoveState::Carrying as i32);
@@ -244,7 +255,10 @@ pub fn layout(state: &MetaState, change: LayoutChange) -> Result<SetLayout, Refu
     let invalid = |detail: String| Refusal::new(Reason::InvalidValue, detail);
     let known = |shard: u32| match state.has_shard(shard) {
         true => Ok(()),
-        false => Err(Refusal::new(Reason::NotFound, format!("there is no shard {shard}; see cluster shards list"))),
+        false => Err(Refusal::new(
+            Reason::NotFound,
+            format!("there is no shard {shard}; run 'cluster shards list' to see the shards"),
+        )),
     };
 
     // The request edits the desired owner of each slot, so it builds on changes that are still under way.
@@ -254,7 +268,9 @@ pub fn layout(state: &MetaState, change: LayoutChange) -> Result<SetLayout, Refu
     match change {
         LayoutChange::Scale(count) => {
             if count == 0 || count as usize > SHARDS_MAX {
-                return Err(invalid(format!("{count} shards; a cluster has 1 to {SHARDS_MAX}")));
+                return Err(invalid(format!(
+                    "cannot scale to {count} shards; a cluster must have 1 to {SHARDS_MAX} shards"
+                )));
             }
             // Those that have slots, or should have.
             let all: BTreeSet<u32> = then.iter().copied().collect();
@@ -267,7 +283,10 @@ pub fn layout(state: &MetaState, change: LayoutChange) -> Result<SetLayout, Refu
             known(shard)?;
             let own: Vec<usize> = (0..then.len()).filter(|slot| then[*slot] == shard).collect();
             if own.len() < 2 {
-                return Err(invalid(format!("shard {shard} has {} slots, which cannot be split", own.len())));
+                return Err(invalid(format!(
+                    "shard {shard} cannot be split, because it has {} slots and a split requires at least 2",
+                    own.len()
+                )));
             }
             new = next..next + 1;
             own[own.len().div_ceil(2)..].iter().for_each(|slot| then[*slot] = next);
@@ -286,7 +305,10 @@ pub fn layout(state: &MetaState, change: LayoutChange) -> Result<SetLayout, Refu
         LayoutChange::Move { first, last, to } => {
             known(to)?;
             if first > last || last >= SLOTS {
-                return Err(invalid(format!("there are no slots {first} to {last}; they go from 0 to {}", SLOTS - 1)));
+                return Err(invalid(format!(
+                    "slots {first} to {last} are not a valid range; slots are numbered from 0 to {}",
+                    SLOTS - 1
+                )));
             }
             then[first as usize..=last as usize].fill(to);
         }
@@ -296,7 +318,10 @@ pub fn layout(state: &MetaState, change: LayoutChange) -> Result<SetLayout, Refu
     // Shards that will be retired still count against the limit.
     let shards = state.replicas().len() + new.len();
     if shards > SHARDS_MAX {
-        return Err(Refusal::new(Reason::LimitReached, format!("{shards} shards; at most {SHARDS_MAX} are kept")));
+        return Err(Refusal::new(
+            Reason::LimitReached,
+            format!("the change requires {shards} shards, but the limit is {SHARDS_MAX}"),
+        ));
     }
     Ok(SetLayout { ranges: ranges(&then), shards: founded(state, new), change: String::new() })
 }

@@ -47,7 +47,8 @@ pub struct MetaState {
 impl MetaState {
     /// Reads the tables as [`MetaState::encode`] wrote them.
     pub fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let mut tables = Tables::decode(bytes).map_err(|error| format!("meta tables: {error}"))?;
+        let mut tables =
+            Tables::decode(bytes).map_err(|error| format!("the cluster metadata cannot be read: {error}"))?;
         let jobs = tables.jobs.drain(..).map(Arc::new).collect();
         let access = AccessState::of_tables(tables.access.take().unwrap_or_default());
         let commerce = Arc::new(CommerceState::decode(&std::mem::take(&mut tables.commerce))?);
@@ -69,8 +70,8 @@ impl MetaState {
     /// # Errors
     /// An entry that cannot be read: the group must stop.
     pub fn apply(&mut self, entry: &[u8]) -> Result<Outcome, String> {
-        let entry = Entry::decode(entry).map_err(|error| format!("meta entry: {error}"))?;
-        let result = match entry.command.ok_or("meta entry without a command")? {
+        let entry = Entry::decode(entry).map_err(|error| format!("a metadata log entry cannot be read: {error}"))?;
+        let result = match entry.command.ok_or("a metadata log entry has no command")? {
             Command::Found(found) => self.found(found),
             Command::PutNode(put) => self.put_node(put.node.unwrap_or_default()),
             Command::OpenJob(OpenJob { job }) => self.open_job(job.unwrap_or_default()),
@@ -88,12 +89,13 @@ impl MetaState {
             Command::Recover(recover) => self.recover(recover),
             Command::Seen(seen) => self.see(seen),
             Command::Commerce(change) => {
-                let change = serde_json::from_slice(&change).map_err(|error| format!("meta entry: {error}"))?;
+                let change = serde_json::from_slice(&change)
+                    .map_err(|error| format!("a metadata log entry cannot be read: {error}"))?;
                 let applied = Arc::make_mut(&mut self.commerce).apply(change);
                 applied.map(|is_changed| Outcome { unchanged: !is_changed, ..Outcome::default() })
             }
             Command::Access(AccessChange { change }) => {
-                let applied = self.access.apply(change.ok_or("meta entry without a change of access")?);
+                let applied = self.access.apply(change.ok_or("a metadata log entry has an empty access change")?);
                 applied.map(|()| Outcome { audit_entry: self.access.entries(), ..Outcome::default() })
             }
         };
@@ -207,8 +209,7 @@ impl MetaState {
             }
             None => {
                 let known: Vec<_> = self.tables.nodes.iter().map(|row| row.id).collect();
-                let detail =
-                    format!("node {} is not of this cluster, which has {known:?}; use one of these ids", node.id);
+                let detail = format!("node {} is not a member of this cluster; use one of the ids {known:?}", node.id);
                 Err(Refusal::new(Reason::NotFound, detail))
             }
         }
@@ -219,7 +220,7 @@ impl MetaState {
         if let Some(known) = self.tables.nodes.iter_mut().find(|node| node.ticket == join.ticket) {
             if known.state() == NodeState::Removed {
                 let detail =
-                    format!("node {} was removed; start it on an empty --data-dir to join as a new one", known.id);
+                    format!("node {} was removed; start it with an empty --data-dir to join as a new node", known.id);
                 return Err(Refusal::new(Reason::NotFound, detail));
             }
             let unchanged = known.address == join.address;
@@ -230,14 +231,14 @@ impl MetaState {
         }
         if let Some(duplicate) = self.nodes().find(|node| node.address == join.address) {
             let detail = format!(
-                "{} is the address of node {}; remove that node first, or choose another",
+                "{} is already the address of node {}; remove that node first, or choose another address",
                 join.address, duplicate.id
             );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
         let count = self.nodes().count();
         if count >= NODES_MAX {
-            let detail = format!("the cluster has {count} nodes, at most {NODES_MAX} are allowed; remove one first");
+            let detail = format!("the cluster has {count} nodes, and the limit is {NODES_MAX}; remove a node first");
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         let id = self.tables.last_node + 1;
@@ -260,18 +261,22 @@ impl MetaState {
 
     fn set_node(&mut self, set: &SetNode) -> Result<Outcome, Refusal> {
         let active = self.nodes().filter(|node| node.state() == NodeState::Active && node.id != set.node).count();
-        let not_found =
-            || Refusal::new(Reason::NotFound, format!("there is no node {}; see cluster nodes list", set.node));
+        let not_found = || {
+            Refusal::new(
+                Reason::NotFound,
+                format!("there is no node {}; run 'cluster nodes list' to see the nodes", set.node),
+            )
+        };
         let row = self.tables.nodes.iter_mut().find(|node| node.id == set.node).ok_or_else(not_found)?;
         if row.state == set.state {
             return Ok(Outcome { node: row.id, ..unchanged() });
         }
         if row.state() == NodeState::Removed {
-            let detail = format!("node {} was removed and never comes back under its id; start a new one", row.id);
+            let detail = format!("node {} was removed, and its id cannot be used again; start a new node", row.id);
             return Err(Refusal::new(Reason::NotFound, detail));
         }
         if active == 0 {
-            let detail = format!("node {} is the last active one; add another first", row.id);
+            let detail = format!("node {} is the last active node; add another node first", row.id);
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         row.state = set.state;
@@ -320,12 +325,12 @@ impl MetaState {
     fn open_job(&mut self, job: JobRow) -> Result<Outcome, Refusal> {
         if let (None, Some(moving)) = (self.job(&job.id), self.tables.moves.first()) {
             let (first, last) = (moving.first, moving.last);
-            let detail = format!("slots {first} to {last} are on their way to shard {}; try again", moving.to);
+            let detail = format!("slots {first} to {last} are moving to shard {}; try again", moving.to);
             return Err(Refusal::new(Reason::SlotMoving, detail));
         }
         if let Some(known) = self.job(&job.id) {
             if known.documents != job.documents {
-                let detail = format!("job {} was opened with other documents; choose another id", job.id);
+                let detail = format!("job {} already exists with different documents; choose another job id", job.id);
                 return Err(Refusal::new(Reason::VersionConflict, detail));
             }
             return Ok(unchanged());
@@ -368,7 +373,8 @@ impl MetaState {
         }
         if count >= CATALOGUE_VERSIONS_MAX {
             let detail = format!(
-                "catalogue {} has {count} versions, at most {CATALOGUE_VERSIONS_MAX} are kept; begin one under another name",
+                "catalogue {} has {count} versions, and the limit is {CATALOGUE_VERSIONS_MAX}; create a catalogue \
+                 with a new name",
                 register.name
             );
             return Err(Refusal::new(Reason::LimitReached, detail));

@@ -84,7 +84,7 @@ impl MetaState {
         }
         let tables = &mut self.tables;
         let Some(own) = tables.nodes.iter_mut().find(|row| row.id == recover.node) else {
-            let detail = format!("node {} is not of this cluster", recover.node);
+            let detail = format!("node {} is not a member of this cluster", recover.node);
             return Err(Refusal::new(Reason::NotFound, detail));
         };
         own.state = NodeState::Active as i32;

@@ -38,7 +38,7 @@ pub async fn complete(context: Weak<Context>, shard: ShardId, completeness: Arc<
             match look(&context, &own, search).await {
                 Ok(missing) => missing,
                 // The shard closed.
-                Err(reason) => return tracing::debug!(%shard, reason, "bills are not looked for any more"),
+                Err(reason) => return tracing::debug!(%shard, reason, "stopped checking for missing bills"),
             }
         };
         completeness.finish(search, &missing);
@@ -81,12 +81,18 @@ async fn look(context: &Arc<Context>, shard: &Shard, search: Search) -> Result<B
         // A state that was replaced meanwhile names bills that never were here.
         if was_whole && shard.completeness().missing().is_some() {
             context.counts.mended.inc_by(missing.len() as u64);
-            tracing::error!(shard = %shard.id(), %cycle, missing = missing.len(), "this disk has lost bills or archives");
+            tracing::error!(
+                shard = %shard.id(), %cycle, missing = missing.len(),
+                "bills or archives are missing from this node's disk"
+            );
         }
         let left = bring(context, missing).await;
         if let Some(first) = left.first() {
             let (shard, missing, example) = (shard.id(), left.len(), hex(&first.hash));
-            tracing::warn!(%shard, %cycle, missing, example, "bills or archives are on no disk of a node that answers");
+            tracing::warn!(
+                %shard, %cycle, missing, example,
+                "no reachable node has a copy of the missing bills or archives"
+            );
         }
         *lost.entry(cycle).or_default() += left.len() as u64;
     }

@@ -39,7 +39,11 @@ async fn give_way(context: &Context, group: &Group) {
     let has_room = |node: &&NodeId| node.0 != context.node && !context.disks.is_short_at(node.0);
     let Some(next) = status.voters.iter().filter(has_room).find(follows) else { return };
     match group.transfer_leader(*next, LEADER_TRANSFER_TIMEOUT).await {
-        Ok(()) => tracing::info!(group = %group.id(), %next, "the disk is short here: another node leads"),
-        Err(error) => tracing::info!(group = %group.id(), %error, "the disk is short here, and nobody else leads yet"),
+        Ok(()) => {
+            tracing::info!(group = %group.id(), %next, "disk space is low; transferred leadership to another node")
+        }
+        Err(error) => {
+            tracing::info!(group = %group.id(), %error, "disk space is low, and the leadership transfer failed")
+        }
     }
 }

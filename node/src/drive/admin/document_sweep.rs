@@ -41,8 +41,8 @@ pub async fn keep_tidy(context: Weak<Context>) {
         pause = SWEEP_INTERVAL;
         match sweep(&context).await {
             Ok(0) => (),
-            Ok(gone) => tracing::info!(gone, "documents that nobody needs any more left the disk"),
-            Err(why) => tracing::warn!(why, "documents that nobody needs any more stay on the disk"),
+            Ok(gone) => tracing::info!(gone, "deleted unused documents from disk"),
+            Err(why) => tracing::warn!(why, "could not delete unused documents from disk"),
         }
     }
 }
@@ -53,7 +53,12 @@ async fn lost(context: &Arc<Context>) -> Vec<String> {
     for row in context.meta.state().catalogues() {
         let Ok(hash) = row.hash.as_ref().try_into() else { continue };
         if let Err(reason) = blob(context, &hash).await {
-            tracing::warn!(name = row.name, version = row.version, reason, "the document of a price list is lost");
+            tracing::warn!(
+                name = row.name,
+                version = row.version,
+                reason,
+                "the document of a catalogue version is missing"
+            );
             lost.push(format!("{} (version {})", row.name, row.version));
         }
     }

@@ -29,7 +29,7 @@ pub async fn run(context: Arc<Context>, corrupt: CorruptReplica) {
         for (node, address) in sources(&context, &corrupt) {
             match context.host.fetch_state(group, NodeId(node), &address, &context.address).await {
                 Ok(()) => {
-                    tracing::info!(%shard, from = node, "the replica has its state from a peer");
+                    tracing::info!(%shard, from = node, "fetched the replica's state from a peer");
                     if corrupt.wrong == Corruption::Log && !forget(&context, shard, corrupt.wrong).await {
                         return;
                     }
@@ -37,7 +37,9 @@ pub async fn run(context: Arc<Context>, corrupt: CorruptReplica) {
                 }
                 // The node stops; its next start finds no state and goes on from there.
                 Err(Error::Stopped { .. }) => return,
-                Err(error) => tracing::warn!(%shard, from = node, %error, "no state from this peer"),
+                Err(error) => {
+                    tracing::warn!(%shard, from = node, %error, "could not fetch the replica's state from this peer")
+                }
             }
         }
         sleep(RETRY).await;
@@ -57,7 +59,7 @@ async fn forget(context: &Context, shard: ShardId, wrong: Corruption) -> bool {
         if matches!(error, Error::Stopped { .. }) || context.fatal_error.reason().is_some() {
             return false;
         }
-        tracing::warn!(%shard, %error, "what is wrong is not removed yet");
+        tracing::warn!(%shard, %error, "could not remove the replica's corrupt data; retrying");
         sleep(RETRY).await;
     }
 }
@@ -65,7 +67,10 @@ async fn forget(context: &Context, shard: ShardId, wrong: Corruption) -> bool {
 /// Asks for a check once a rebuilt replica serves again: until then it is only believed to be right.
 pub async fn check_again(context: Arc<Context>, shard: ShardId) {
     if let Err(error) = shard_client::execute(&context, shard, &[Command::Digest]).await {
-        tracing::debug!(%shard, error = %error.status(), "a rebuilt replica is compared at the next check");
+        tracing::debug!(
+            %shard, error = %error.status(),
+            "could not start a consistency check of the rebuilt replica; the next check will cover it"
+        );
     }
 }
 

@@ -44,8 +44,8 @@ const OPENING_MAX: usize = 8;
 const MAP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What to do where the only replica of a shard is damaged.
-const NO_OTHER: &str = "no other node has it: restore a backup, or move the folder `log` away and run `reckoner node recover`, \
-                        which goes on from the last snapshots, if there are any";
+const NO_OTHER: &str = "no other node has a replica of this shard; restore a backup, or move the folder `log` away \
+    and run `reckoner node recover` to continue from the latest snapshots, if there are any";
 
 pub enum Message {
     /// Compare what is open with the map.
@@ -212,7 +212,7 @@ impl OpenReplicas {
         // Replicas that the map no longer gives this node are closed and marked for removal.
         let surplus: Vec<ShardId> = self.open.keys().filter(|shard| !desired.contains_key(shard)).copied().collect();
         for shard in surplus {
-            tracing::info!(%shard, "the shard's replicas are elsewhere, this one is dropped");
+            tracing::info!(%shard, "the shard's replicas have moved to other nodes; removing the local replica");
             self.close(shard).await;
             self.leaving.insert(shard);
         }
@@ -297,7 +297,8 @@ impl OpenReplicas {
                 };
                 // With nobody to rebuild it from, all that is left stays for whoever recovers it.
                 if let Some(wrong) = wrong.filter(|_| !is_alone) {
-                    let reason = format!("shard {id} cannot be opened: {error}; it is rebuilt from its peers");
+                    let reason =
+                        format!("shard {id} cannot be opened: {error}; the replica is being rebuilt from its peers");
                     self.context.rebuild_queue.add(CorruptReplica { shard: id, wrong, reason, sources: Vec::new() });
                 }
             }
@@ -333,8 +334,14 @@ impl OpenReplicas {
         }
         match timeout(MAP_TIMEOUT, calls::latest_map(&self.context)).await {
             Ok(Ok(())) => (),
-            Ok(Err(error)) => return tracing::debug!(error = %error.status(), "files of replicas elsewhere stay"),
-            Err(_) => return tracing::debug!("files of replicas elsewhere stay: no answer"),
+            Ok(Err(error)) => {
+                return tracing::debug!(error = %error.status(), "postponed deleting the files of moved replicas");
+            }
+            Err(_) => {
+                return tracing::debug!(
+                    "postponed deleting the files of moved replicas: the shard map request timed out"
+                );
+            }
         }
         let state = self.context.meta.state();
         let here: BTreeSet<ShardId> =
@@ -348,8 +355,10 @@ impl OpenReplicas {
     /// no peers stops its node with the reason.
     fn give_up_failed(&self, state: &MetaState) {
         if let Some(reason) = self.context.meta.group().status().failure {
-            let next = "the next start gets them from the other nodes, where there are any";
-            self.context.fatal_error.raise(&format!("the cluster's tables cannot be read here: {reason}; {next}"));
+            let next = "restart the node to fetch the metadata from the other nodes, if there are any";
+            self.context
+                .fatal_error
+                .raise(&format!("the cluster metadata cannot be read on this node: {reason}; {next}"));
         }
         for id in self.open.keys() {
             let Some(shard) = self.context.shards.get(*id) else { continue };
@@ -361,7 +370,8 @@ impl OpenReplicas {
                 continue;
             }
             if let Some(damage) = shard.group().log_damage() {
-                let reason = format!("the log of shard {id} is damaged: {damage}; it is rebuilt from its peers");
+                let reason =
+                    format!("the log of shard {id} is damaged: {damage}; the replica is being rebuilt from its peers");
                 self.context.rebuild_queue.add(CorruptReplica {
                     shard: *id,
                     wrong: Corruption::Log,
@@ -387,7 +397,7 @@ impl OpenReplicas {
         if let Some(id) = clock
             && let Some(shard) = self.context.shards.get(id)
         {
-            tracing::error!(shard = %id, error, "a cycle clock failed and is started again");
+            tracing::error!(shard = %id, error, "the shard's billing cycle scheduler failed; restarting it");
             let clock = self.start_clock(shard, myself).await?;
             if let Some(open) = self.open.get_mut(&id) {
                 open.clock = clock;
@@ -396,7 +406,7 @@ impl OpenReplicas {
         }
         if let Some((id, _)) = self.open.iter().find(|(_, open)| open.machine.get_id() == who) {
             // The group notices at its next entry; it stays closed here, and health says so.
-            tracing::error!(shard = %id, error, "a shard's actor failed, its replica stops");
+            tracing::error!(shard = %id, error, "the shard's state machine task failed; stopping the replica");
         }
         Ok(())
     }
@@ -415,7 +425,7 @@ impl OpenReplicas {
     /// Removes what a replica that moved away left on disk. A failure leaves it there, which only costs room.
     async fn forget(&self, shard: ShardId) {
         if let Err(error) = self.context.host.forget(GroupId(shard.0)).await {
-            tracing::warn!(%shard, %error, "the replica's files stay");
+            tracing::warn!(%shard, %error, "could not delete the files of the removed replica");
         }
     }
 
@@ -442,7 +452,10 @@ pub async fn transfer_leadership(context: &Context) {
     });
     join_all(led.map(|(group, to)| async move {
         if let Err(error) = group.transfer_leader(to, LEADER_TRANSFER_TIMEOUT).await {
-            tracing::info!(group = %group.id(), %to, %error, "leadership is not transferred, an election will");
+            tracing::info!(
+                group = %group.id(), %to, %error,
+                "leadership transfer failed; an election will choose the next leader"
+            );
         }
     }))
     .await;

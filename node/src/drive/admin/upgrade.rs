@@ -29,9 +29,11 @@ pub async fn watch(context: Weak<Context>, data: Weak<DataDir>) {
                 match data.write_format(format) {
                     Ok(()) => {
                         formats.raise(format);
-                        tracing::info!(format, "every node reads this format; it is written from now on");
+                        tracing::info!(format, "every node supports this storage format; switching to it");
                     }
-                    Err(error) => tracing::warn!(%error, format, "a newer format is not written yet"),
+                    Err(error) => {
+                        tracing::warn!(%error, format, "could not switch to the newer storage format; retrying")
+                    }
                 }
             }
         }

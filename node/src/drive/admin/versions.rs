@@ -41,7 +41,10 @@ impl Versions {
             return None;
         }
         let version = supported_by_all(context).await.filter(|version| *version > now)?;
-        tracing::info!(shard = %shard.id(), version, "every node supports this machine version; the shard switches to it");
+        tracing::info!(
+            shard = %shard.id(), version,
+            "every node supports this state machine version; upgrading the shard"
+        );
         Some(Command::UpgradeStateMachine { version })
     }
 }

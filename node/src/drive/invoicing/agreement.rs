@@ -86,7 +86,7 @@ impl Agreement {
     pub fn is_reached(&self, task: &DueBills) -> bool {
         let [without, different] = self.doubters(task);
         if !different.is_empty() {
-            tracing::error!(%task, nodes = ?different, "a replica folded different bills");
+            tracing::error!(%task, nodes = ?different, "a replica computed different bills from the leader's");
         }
         (self.others.len() + 1 - without.len() - different.len()) * 2 > self.voters
     }
@@ -94,7 +94,10 @@ impl Agreement {
     /// Why the bills of a task wait; `None` where the leader had not folded them when it asked.
     pub fn doubt(&self, task: &DueBills) -> Option<String> {
         let [without, different] = self.own.contains_key(task).then(|| self.doubters(task))?;
-        Some(format!("no majority has the same; nodes without a result: {without:?}, with another one: {different:?}"))
+        Some(format!(
+            "a majority of replicas has not computed the same bills; nodes without a result: {without:?}, nodes with \
+             a different result: {different:?}"
+        ))
     }
 
     /// The nodes without a result, and those with another one.

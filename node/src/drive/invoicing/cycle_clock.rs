@@ -98,8 +98,13 @@ impl Reconcile for CycleClock {
             Err(error) => {
                 // Without a leader nothing is proposed; anything else is told.
                 match &error {
-                    Error::NotLeader { .. } => tracing::debug!(shard = %self.shard.id(), %error, "a step waits"),
-                    _ => tracing::warn!(shard = %self.shard.id(), %error, "a step of the cycle clock waits"),
+                    Error::NotLeader { .. } => {
+                        tracing::debug!(
+                            shard = %self.shard.id(), %error,
+                            "a billing cycle step is waiting for a leader"
+                        )
+                    }
+                    _ => tracing::warn!(shard = %self.shard.id(), %error, "a billing cycle step failed; retrying"),
                 }
                 FOLD_INTERVAL.min(interval)
             }
@@ -212,7 +217,10 @@ impl CycleClock {
                 CommandOutcome::Done(_) => is_done = true,
                 CommandOutcome::Refused(refusal) => {
                     let name = format!("{command:?}").chars().take(COMMAND_WORDS).collect::<String>();
-                    tracing::warn!(shard = %self.shard.id(), command = name, %refusal, "a cycle's step is refused");
+                    tracing::warn!(
+                        shard = %self.shard.id(), command = name, %refusal,
+                        "a billing cycle step was rejected"
+                    );
                 }
             }
         }
@@ -263,7 +271,7 @@ impl CycleClock {
         self.due.show(self.shard.id(), |task| {
             let failure = if let DueBills::Hierarchy(task) = task { folds.result(task).flatten() } else { None };
             let why = agreement.doubt(task).or(failure.and_then(Result::err)).or(hindered.clone());
-            why.unwrap_or_else(|| "they are being computed here".to_owned())
+            why.unwrap_or_else(|| "this node is still computing the bills".to_owned())
         });
         Ok(if is_done { LookResult::Done } else { otherwise })
     }
@@ -324,7 +332,10 @@ async fn recall_all(context: Arc<Context>, shard: Shard, cycles: Vec<(AccountId,
     let results = join_all(cycles.iter().map(|(root, cycle)| recall::recall(&context, root, *cycle))).await;
     shard.wake().notify_one();
     if let Some(((root, cycle), Err(error))) = cycles.iter().zip(results).find(|(_, result)| result.is_err()) {
-        tracing::warn!(%root, %cycle, reason = error.status().message(), "a correction waits for its month");
+        tracing::warn!(
+            %root, %cycle, reason = error.status().message(),
+            "a correction is delayed: its billing cycle could not be loaded from the archive"
+        );
         drop((context, shard));
         tokio::time::sleep(RECALL_RETRY).await;
     }

@@ -23,12 +23,15 @@ pub async fn start_run(context: Arc<Context>, shard: Shard, thresholds: Vec<Thre
                 let run = Command::StartBillingRun { root, cycle, cause: Cause::Spend(spend) };
                 if let Err(error) = shard.command(&[run]).await {
                     // The next leader looks, too.
-                    return tracing::info!(shard = %shard.id(), %error, "bills at a threshold wait");
+                    return tracing::info!(
+                        shard = %shard.id(), %error,
+                        "could not start a billing run for a billing threshold; retrying later"
+                    );
                 }
             }
             Err(why) => {
                 let Threshold { root, cycle, .. } = &threshold;
-                tracing::warn!(%root, %cycle, why, "a threshold cannot be looked at");
+                tracing::warn!(%root, %cycle, why, "could not evaluate a billing threshold");
             }
         }
     }

@@ -26,8 +26,15 @@ pub async fn carry(context: Arc<Context>, shard: Shard, records: Vec<LevelRecord
     let rows: Vec<Row> = records.iter().map(|own| Row { sequence: 0, record: Ok((*own.record).clone()) }).collect();
     let verdicts = match timeout(CARRY_TIMEOUT, rows::push(&context, PRODUCER, None, &rows)).await {
         Ok(Ok((verdicts, _))) => verdicts,
-        Ok(Err(error)) => return tracing::info!(shard = %shard.id(), ?error, "levels of moved accounts wait"),
-        Err(_) => return tracing::info!(shard = %shard.id(), "levels of moved accounts wait: no answer in time"),
+        Ok(Err(error)) => {
+            return tracing::info!(
+                shard = %shard.id(), ?error,
+                "could not transfer the gauges of moved accounts; retrying"
+            );
+        }
+        Err(_) => {
+            return tracing::info!(shard = %shard.id(), "transferring the gauges of moved accounts timed out; retrying");
+        }
     };
 
     let mut settled: BTreeMap<Slot, Vec<u64>> = BTreeMap::new();
@@ -39,7 +46,8 @@ pub async fn carry(context: Arc<Context>, shard: Shard, records: Vec<LevelRecord
             let (record, reason) = (&own.record, refusal.reason.code());
             tracing::warn!(
                 account = %record.account, usage_type = record.usage_type, at = %record.start, reason,
-                detail = refusal.detail, "a level ends with its account's move"
+                detail = refusal.detail,
+                "the new customer of a moved account rejected its gauge, so the gauge ends at the move"
             );
         }
         settled.entry(own.slot).or_default().push(own.number);
@@ -49,6 +57,6 @@ pub async fn carry(context: Arc<Context>, shard: Shard, records: Vec<LevelRecord
     if !forget.is_empty()
         && let Err(error) = shard.command(&forget).await
     {
-        tracing::info!(shard = %shard.id(), %error, "levels that have come are carried again");
+        tracing::info!(shard = %shard.id(), %error, "could not mark gauges as transferred; they will be sent again");
     }
 }

@@ -88,10 +88,10 @@ impl Rebalancer {
             return;
         }
         for row in &rows {
-            tracing::info!(shard = row.shard, nodes = ?row.nodes, "the shard's replicas should be there");
+            tracing::info!(shard = row.shard, nodes = ?row.nodes, "assigning the shard's replicas to these nodes");
         }
         if let Err(error) = self.context.meta.propose(Command::Place(PlaceReplicas { rows })).await {
-            tracing::debug!(%error, "a placement is not recorded yet");
+            tracing::debug!(%error, "could not record a replica placement; retrying");
         }
     }
 
@@ -103,7 +103,7 @@ impl Rebalancer {
         let voters = plan::meta_voters(state, &voting).into_iter().map(NodeId).collect();
         let members = state.nodes().map(|node| NodeId(node.id)).collect();
         if let Err(error) = self.drive(state, group, &status, &voters, &members).await {
-            tracing::info!(%error, "the members of the meta group change later");
+            tracing::info!(%error, "could not change the members of the metadata group; retrying");
         }
     }
 
@@ -113,7 +113,10 @@ impl Rebalancer {
         let follows = |id: u64| matched.get(&NodeId(id)).is_some_and(Option::is_some) || id == self.context.node;
         for node in state.nodes().filter(|node| !node.seen && follows(node.id)) {
             if let Err(error) = self.context.meta.propose(Command::Seen(NodeSeen { node: node.id })).await {
-                return tracing::debug!(%error, node = node.id, "it is not recorded yet that the node follows");
+                return tracing::debug!(
+                    %error, node = node.id,
+                    "could not record that the node has joined the metadata group"
+                );
             }
         }
     }
@@ -135,12 +138,17 @@ impl Rebalancer {
                     changes: row.changes,
                 });
                 if let Err(error) = propose(&self.context, confirm).await {
-                    tracing::debug!(shard = row.shard, error = %error.status(), "where replicas are is not recorded yet");
+                    tracing::debug!(
+                        shard = row.shard, error = %error.status(),
+                        "could not record the shard's current voters; retrying"
+                    );
                 }
             }
             Ok(true) if row.is_stable() => self.balance(row, shard.group(), &status).await,
             Ok(_) => (),
-            Err(error) => tracing::info!(shard = row.shard, %error, "the members of a shard change later"),
+            Err(error) => {
+                tracing::info!(shard = row.shard, %error, "could not change the members of a shard; retrying")
+            }
         }
     }
 
@@ -169,7 +177,7 @@ impl Rebalancer {
             is_time
         };
         if is_time && let Err(error) = group.transfer_leader(preferred, LEADER_TRANSFER_TIMEOUT).await {
-            tracing::info!(shard = row.shard, %error, "leadership is not transferred");
+            tracing::info!(shard = row.shard, %error, "leadership transfer failed");
         }
     }
 
@@ -275,15 +283,18 @@ pub async fn propose(context: &Arc<Context>, command: Command) -> Result<Outcome
         context.meta.propose(command).await.map_err(|error| ApiError::of_group(error, 0, epoch))?
     } else {
         let leader = context.meta.leader().filter(|(node, _)| *node != context.node);
-        let (_, address) = leader.ok_or_else(|| ApiError::unavailable("nobody leads the meta group now; try again"))?;
+        let (_, address) =
+            leader.ok_or_else(|| ApiError::unavailable("the metadata group has no leader at the moment; try again"))?;
         let client = calls::channel(context, &address)?;
         let call = client.unary(internal::PROPOSE, ProposeRequest { entry: command::encode(command) });
         let reply = match timeout(CHANGE_TIMEOUT, call).await {
-            Err(_) => return Err(ApiError::unavailable(format!("{address} did not answer in {CHANGE_TIMEOUT:?}"))),
+            Err(_) => {
+                return Err(ApiError::unavailable(format!("{address} did not respond within {CHANGE_TIMEOUT:?}")));
+            }
             Ok(Err(status)) => return Err(ApiError::unavailable(format!("{address}: {}", status.message()))),
             Ok(Ok(reply)) => reply,
         };
-        let unreadable = |error| ApiError::unavailable(format!("the answer of {address} cannot be read: {error}"));
+        let unreadable = |error| ApiError::unavailable(format!("the response from {address} cannot be read: {error}"));
         Outcome::decode(reply.outcome).map_err(unreadable)?
     };
     match Reason::from_number(outcome.refusal as u8) {

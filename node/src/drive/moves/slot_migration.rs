@@ -90,7 +90,7 @@ impl SlotMigrator {
         let retired = layout::next_retired(state).into_iter().map(|shard| meta::Command::Retire(Retire { shard }));
         for command in starts.chain(retired) {
             if let Err(error) = self.context.meta.propose(command).await {
-                tracing::debug!(%error, "a step towards the desired layout is not recorded yet");
+                tracing::debug!(%error, "could not record a step towards the desired shard layout; retrying");
                 return;
             }
         }
@@ -146,7 +146,12 @@ impl SlotMigrator {
                 // The next look tries again.
                 Err(error) => {
                     let why = error.status();
-                    tracing::info!(slot_move = id, shard, why = why.message(), "a step of a slot move waits");
+                    tracing::info!(
+                        slot_move = id,
+                        shard,
+                        why = why.message(),
+                        "a step of a slot move failed; retrying"
+                    );
                 }
             }
         });
@@ -187,7 +192,10 @@ async fn carry(context: &Arc<Context>, shard: &Shard, row: &MoveRow) -> Result<(
         refused(shard_client::execute(context, to, &[stage]).await?.0)?;
     }
     refused(shard_client::execute(context, to, &[Command::VerifySlots { id, slots, manifest }]).await?.0)?;
-    tracing::info!(slot_move = id, %slots, %from, %to, bytes, "slots are carried over and wait for the decision");
+    tracing::info!(
+        slot_move = id, %slots, %from, %to, bytes,
+        "copied the slots to the target shard; waiting for the move to be committed"
+    );
     Ok(())
 }
 

@@ -95,7 +95,7 @@ impl Job {
                 Ok(true) => wake.notify_one(),
                 Ok(false) => sleep(IDLE_PAUSE).await,
                 Err(error) => {
-                    tracing::info!(%error, "{what} wait");
+                    tracing::info!(%error, "{what} failed; retrying");
                     sleep(Duration::from_secs(1)).await;
                 }
             }
@@ -125,7 +125,11 @@ impl Reconcile for Bookkeeper {
             return interval;
         }
         if context.provider.is_some() && context.meta.leads() && !state.commerce().is_held && self.book.is_idle() {
-            self.book.start(context, "the provider's notices", provider_book::follow(context.clone(), interval));
+            self.book.start(
+                context,
+                "reading provider notifications",
+                provider_book::follow(context.clone(), interval),
+            );
         }
 
         let led: Vec<Shard> = context.shards.all().into_iter().filter(|own| own.leads() && own.has_begun()).collect();
@@ -173,28 +177,37 @@ impl ShardWork {
         if !due.looks.is_empty() && self.looks.is_idle() {
             self.looks.start(
                 context,
-                "collections",
+                "scheduling collections",
                 looks(context.clone(), shard.clone(), due.looks, self.broken.clone()),
             );
         }
         if !due.errands.is_empty() {
             let (mut job, open) = (Job::default(), OpenErrands::default());
             open.lock().extend(due.errands.iter().map(|own| own.payment.id));
-            job.start(context, "payments", errands::run(context.clone(), shard.clone(), due.errands, open.clone()));
+            job.start(
+                context,
+                "running payment attempts",
+                errands::run(context.clone(), shard.clone(), due.errands, open.clone()),
+            );
             self.errands.push((job, open));
         }
         if let Some(at) = restored_at.filter(|_| !due.restores.is_empty() && self.restores.is_idle()) {
-            self.restores.start(context, "feeds", tell_restore(context.clone(), shard.clone(), due.restores, at));
+            self.restores.start(
+                context,
+                "publishing restore events",
+                tell_restore(context.clone(), shard.clone(), due.restores, at),
+            );
         }
         if !due.recalls.is_empty() && self.recalls.is_idle() {
             let (own, shard) = (context.clone(), shard.clone());
-            self.recalls
-                .start(context, "paybacks", async move { payment_recall::of_payers(&own, &shard, due.recalls).await });
+            self.recalls.start(context, "loading archived payments", async move {
+                payment_recall::of_payers(&own, &shard, due.recalls).await
+            });
         }
         for (slot, endpoint, feed) in due.lanes {
             let streak = self.streaks.entry(endpoint).or_default().clone();
             let turn = webhooks::turn(context.clone(), shard.clone(), (slot, feed), (endpoint, streak));
-            self.lanes.entry((slot, endpoint)).or_default().start(context, "webhooks", turn);
+            self.lanes.entry((slot, endpoint)).or_default().start(context, "delivering webhooks", turn);
         }
 
         self.watch(context, shard, &due.watched);
@@ -204,14 +217,18 @@ impl ShardWork {
         let (job, memory) = &mut self.limits;
         memory.lock().slots = watched.iter().filter(|own| own.has_limits).copied().collect();
         if job.is_idle() && watched.iter().any(|own| own.has_limits) {
-            job.start(context, "limits", watcher::follow_limits(context.clone(), shard.clone(), memory.clone()));
+            job.start(
+                context,
+                "checking usage limits",
+                watcher::follow_limits(context.clone(), shard.clone(), memory.clone()),
+            );
         }
 
         let ((job, memory), turn) = (&mut self.budgets, Duration::from_millis(context.config.cycle_interval_ms));
         let slots = if job.is_idle() { memory.lock().due(watched, turn) } else { Vec::new() };
         if !slots.is_empty() {
             let look = watcher::look_at_money(context.clone(), shard.clone(), memory.clone(), slots);
-            job.start(context, "watches", look);
+            job.start(context, "evaluating alert rules", look);
         }
     }
 }

@@ -86,10 +86,19 @@ async fn ask(provider: &dyn Provider, errand: &Errand, deadline: Option<i64>) ->
 
     // These calls end a payment's way or leave it pending. Whatever follows that comes by the book.
     let is_first = |own: &Answer| matches!(own.outcome, Outcome::Accepted | Outcome::Received | Outcome::Refused);
-    let answer =
-        answer.and_then(|own| if is_first(&own) { Ok(own) } else { Err(format!("it says {:?}", own.outcome)) });
+    let answer = answer.and_then(|own| {
+        if is_first(&own) {
+            Ok(own)
+        } else {
+            Err(format!("the provider returned the unexpected outcome {:?}", own.outcome))
+        }
+    });
     answer.map(|own| notice_of(&own)).unwrap_or_else(|why| {
-        tracing::warn!(payment = id, why, "the provider has not answered, and will be asked about it");
+        tracing::warn!(
+            payment = id,
+            why,
+            "no valid response from the payment provider; the payment's outcome will be checked later"
+        );
         Notice::of(NoticeKind::Silent)
     })
 }

@@ -52,7 +52,9 @@ pub async fn read_page(context: &Arc<Context>, after: u64) -> Result<BookProgres
     let Some(provider) = &context.provider else { return Ok(BookProgress::default()) };
     let page = provider.book(after).await;
     context.counts.provider_calls.with_label_values(&["book", if page.is_ok() { "taken" } else { "none" }]).inc();
-    let page = page.map_err(|why| ApiError::unavailable(format!("the provider's book cannot be read: {why}")))?;
+    let page = page.map_err(|why| {
+        ApiError::unavailable(format!("the payment provider's transaction log (book) cannot be read: {why}"))
+    })?;
     let Some(until) = page.last else {
         if context.meta.state().commerce().book_awaited.is_some_and(|least| least <= after) {
             change_tables(context, &CommerceChange::BookEnded(after)).await?;

@@ -118,7 +118,7 @@ pub async fn look_at_money(
                     actions.extend(readings);
                     records.insert(root, count);
                 }
-                Err(why) => tracing::warn!(%root, why, "a watch cannot be looked at"),
+                Err(why) => tracing::warn!(%root, why, "could not evaluate an alert rule"),
             }
         }
         propose(&context, &shard, own.slot, actions).await?;
@@ -197,7 +197,7 @@ fn limits_passed(view: &View, slot: Slot, now: Timestamp) -> Vec<SlotAction> {
         for watch in watches {
             match passed(&root, watch) {
                 Ok(action) => actions.extend(action),
-                Err(why) => tracing::warn!(%root, why, "a watch cannot be looked at"),
+                Err(why) => tracing::warn!(%root, why, "could not evaluate an alert rule"),
             }
         }
     }

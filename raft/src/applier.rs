@@ -139,7 +139,7 @@ impl Applier {
     }
 
     fn halt(&self, halt: Halt) -> io::Error {
-        tracing::error!(group = %self.group, reason = %halt.reason, "machine halted, group stops on this replica");
+        tracing::error!(group = %self.group, reason = %halt.reason, "the state machine halted; stopping this replica");
         *self.shared.halted.lock() = Some(halt.reason.clone());
         io::Error::other(halt)
     }
@@ -162,7 +162,10 @@ impl Applier {
         let outcomes = match applied {
             Ok(outcomes) if outcomes.len() == count => outcomes,
             Ok(outcomes) => {
-                return Err(self.halt(Halt::new(format!("{} outcomes for {count} entries", outcomes.len()))));
+                return Err(self.halt(Halt::new(format!(
+                    "the state machine returned {} results for {count} log entries",
+                    outcomes.len()
+                ))));
             }
             Err(halt) => return Err(self.halt(halt)),
         };
@@ -305,7 +308,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
         }
         match self.current.take() {
             Some(stored) => snapshot_of(stored),
-            None => Err(io::Error::other("there is nothing to take a snapshot of")),
+            None => Err(io::Error::other("there is no state to take a snapshot of")),
         }
     }
 }

@@ -138,18 +138,18 @@ impl Host {
             let mut call = VoteRequest::new(Vote { committed: false, ..vote }, Some(LOST_END));
             call.leadership_transfer = true;
             if let Err(error) = group.inner.raft.vote(call).await {
-                tracing::debug!(group = %group.id(), %error, "the newest vote is not taken over");
+                tracing::debug!(group = %group.id(), %error, "could not adopt the latest vote");
                 return false;
             }
         }
         let end = ends.iter().filter_map(|end| end.last.as_ref()).map(wire::position_in).max();
         match group.end_doubt(end).await {
             Ok(()) => {
-                tracing::info!(group = %group.id(), ?end, "the replica takes part again");
+                tracing::info!(group = %group.id(), ?end, "the replica has rejoined its Raft group");
                 true
             }
             Err(error) => {
-                tracing::warn!(group = %group.id(), %error, "the end of the log is not noted yet");
+                tracing::warn!(group = %group.id(), %error, "could not record the end of the log; retrying");
                 false
             }
         }
@@ -167,7 +167,7 @@ impl Host {
             Ok(Answer::LogEnd(end)) => Some(end),
             Ok(_) => None,
             Err(error) => {
-                tracing::debug!(%group, %node, %error, "where its log ends is not known yet");
+                tracing::debug!(%group, %node, %error, "could not get the end of the peer's log");
                 None
             }
         }

@@ -11,25 +11,25 @@ use crate::types::NodeId;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// Another node leads. Nothing was appended: asking the leader is safe.
-    #[error("this node does not lead the group; {}", leader_words(.leader))]
+    #[error("this node is not the leader of the Raft group; {}", leader_words(.leader))]
     NotLeader {
         /// The leader and its address, where known.
         leader: Option<(NodeId, String)>,
     },
     /// No majority can be reached now, or the group is just starting. Nothing was appended: ask again later.
-    #[error("the group is unavailable: {reason}; try again")]
+    #[error("the Raft group is unavailable: {reason}; try again")]
     Unavailable {
         /// What was missing.
         reason: String,
     },
     /// The proposal may or may not have happened, or still happen. Only a repeat that the machine recognises is safe.
-    #[error("the outcome is unknown: {reason}; repeat under the same number")]
+    #[error("the outcome is unknown: {reason}; retry with the same id or sequence number")]
     Unknown {
         /// Why the outcome is not known.
         reason: String,
     },
     /// The group was stopped on this node, or its machine halted.
-    #[error("the group is stopped on this node: {reason}")]
+    #[error("the Raft group is stopped on this node: {reason}")]
     Stopped {
         /// Who stopped it, or why it halted.
         reason: String,
@@ -42,7 +42,7 @@ pub enum Error {
     },
     /// The log is sound, and no snapshot is left that it goes on from: the replica's state has to come from a peer, see
     /// [`crate::host::Host::fetch_state`].
-    #[error("the state is lost: {reason}")]
+    #[error("the replica's state is lost: {reason}")]
     StateLost {
         /// What is left.
         reason: String,
@@ -54,7 +54,7 @@ pub enum Error {
         reason: String,
     },
     /// The proposal exceeds the limit. Nothing was appended.
-    #[error("an entry of {bytes} bytes exceeds the limit of {bytes_max}; split it")]
+    #[error("a log entry of {bytes} bytes exceeds the limit of {bytes_max}; split the request")]
     TooLarge {
         /// Size asked for.
         bytes: usize,
@@ -62,7 +62,7 @@ pub enum Error {
         bytes_max: usize,
     },
     /// A change of membership that cannot be made, such as an unknown node or a change under way.
-    #[error("membership not changed: {reason}")]
+    #[error("the membership of the Raft group was not changed: {reason}")]
     Membership {
         /// What stands against it.
         reason: String,
@@ -99,7 +99,7 @@ impl Error {
         match files::kind_of(&error) {
             io::ErrorKind::StorageFull => Error::unavailable(error.to_string()),
             io::ErrorKind::PermissionDenied | io::ErrorKind::ResourceBusy => {
-                Error::unavailable(format!("{error}; nothing is lost: it is tried again until it can be read"))
+                Error::unavailable(format!("{error}; no data is lost, and the node retries until the file can be read"))
             }
             _ => Error::storage(error),
         }
@@ -112,7 +112,7 @@ impl Error {
 
 fn leader_words(leader: &Option<(NodeId, String)>) -> String {
     match leader {
-        Some((node, address)) => format!("ask node {node} at {address}"),
+        Some((node, address)) => format!("send the request to node {node} at {address}"),
         None => "no leader is known yet, try again".to_owned(),
     }
 }

@@ -45,7 +45,10 @@ impl Host {
             && self.has_ended(&address).await
         {
             let groups = led.len();
-            tracing::info!(node = %peer, groups, "the process of a node has ended, others take over its groups");
+            tracing::info!(
+                node = %peer, groups,
+                "a node's process has exited; electing new leaders for its Raft groups"
+            );
             let elections = led.iter().map(|(group, status)| group.succeed(peer, status));
             self.inner.seeds.scope(join_all(elections)).await;
         }

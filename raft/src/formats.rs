@@ -73,7 +73,9 @@ impl Formats {
         let newest = self.newest;
         match (FIRST..=newest).contains(&format) {
             true => Ok(()),
-            false => Err(Malformed(format!("{what} has format {format}, this program reads up to {newest}"))),
+            false => {
+                Err(Malformed(format!("{what} has format {format}, but this version reads formats up to {newest}")))
+            }
         }
     }
 }

@@ -240,9 +240,9 @@ impl Group {
             biased;
             reached = within(timeout, reached) => match reached {
                 Ok(Ok(_)) => Ok(()),
-                Ok(Err(_)) => Err(Error::stopped("the group is closed")),
+                Ok(Err(_)) => Err(Error::stopped("the replica is closed")),
                 Err(_) => Err(Error::unavailable(format!(
-                    "entry {index} was not applied within {timeout:?}"
+                    "log entry {index} was not applied within {timeout:?}"
                 ))),
             },
             failed = self.until_stopped() => Err(failed),
@@ -327,7 +327,7 @@ impl Group {
     pub async fn image(&self) -> Result<Image, Error> {
         self.snapshot_now().await?;
         let current = self.inner.shared.current.lock().clone();
-        current.map(Image::new).ok_or_else(|| Error::unavailable("nothing was applied yet"))
+        current.map(Image::new).ok_or_else(|| Error::unavailable("no log entry has been applied yet"))
     }
 
     /// Bytes of the current snapshot, which a new replica is sent; `None` before there is one.
@@ -352,11 +352,11 @@ impl Group {
     /// Stops this replica after writing what can be written. The group goes on elsewhere. Safe to repeat.
     pub async fn stop(&self) {
         if let Err(error) = self.inner.log.flush_committed().await {
-            tracing::debug!(group = %self.inner.id, %error, "the commit mark was not written");
+            tracing::debug!(group = %self.inner.id, %error, "could not write the commit index");
         }
         let stopped = self.inner.seeds.scope(self.inner.raft.shutdown()).await;
         if let Err(error) = stopped {
-            tracing::warn!(group = %self.inner.id, ?error, "the group did not stop cleanly");
+            tracing::warn!(group = %self.inner.id, ?error, "the Raft group did not stop cleanly");
         }
         self.inner.status.send_modify(|status| {
             status.role = Role::Stopped;
@@ -386,8 +386,8 @@ impl Group {
             .wait_for(|status| status.role == Role::Stopped || status.snapshot.is_some_and(|at| at.index >= index));
         match within(NOTE_TIMEOUT, noted).await {
             Ok(Ok(status)) if status.role != Role::Stopped => Ok(()),
-            Ok(_) => Err(Error::stopped("the group stopped during a snapshot")),
-            Err(_) => Err(Error::unavailable("the snapshot was not noted in time")),
+            Ok(_) => Err(Error::stopped("the replica stopped during a snapshot")),
+            Err(_) => Err(Error::unavailable("timed out while registering the snapshot")),
         }
     }
 
@@ -407,12 +407,12 @@ impl Group {
         timeout: Duration,
     ) -> Result<ClientWriteResponse<Types>, Error> {
         match result {
-            Err(_) => Err(Error::Unknown { reason: format!("not applied within {timeout:?}") }),
+            Err(_) => Err(Error::Unknown { reason: format!("the write was not applied within {timeout:?}") }),
             Ok(Ok(response)) => Ok(response),
             Ok(Err(RaftError::APIError(error))) => Err(match error {
                 ClientWriteError::ForwardToLeader(forward) => forwarded(forward),
                 ClientWriteError::LogEntryDiscarded(_) => {
-                    Error::Unknown { reason: "another leader took over before the entry was committed".to_owned() }
+                    Error::Unknown { reason: "another leader took over before the log entry was committed".to_owned() }
                 }
                 ClientWriteError::ChangeMembershipError(error) => Error::Membership { reason: error.to_string() },
                 ClientWriteError::PreconditionFailed(error) => Error::Membership { reason: error.to_string() },
@@ -439,7 +439,7 @@ impl Group {
         let stopped = status.wait_for(|status| status.role == Role::Stopped);
         // Either way it is over.
         let _ = stopped.await.map(|_| ());
-        self.stopped().unwrap_or_else(|| Error::stopped("the group is closed"))
+        self.stopped().unwrap_or_else(|| Error::stopped("the replica is closed"))
     }
 
     pub(crate) fn fatal(&self, fatal: &Fatal<Types>) -> Error {
@@ -448,8 +448,8 @@ impl Group {
         }
         match fatal {
             Fatal::StorageError(error) => Error::storage(error),
-            Fatal::Panicked => Error::stopped("its task panicked"),
-            Fatal::Stopped => Error::stopped("it was stopped"),
+            Fatal::Panicked => Error::stopped("the Raft task panicked"),
+            Fatal::Stopped => Error::stopped("the replica was shut down"),
         }
     }
 }
@@ -458,7 +458,9 @@ fn forwarded(forward: ForwardToLeader<Types>) -> Error {
     use openraft::errors::ForwardReason;
     let leader = forward.leader_id.zip(forward.leader_node).map(|(node, peer)| (node, peer.address));
     match (&leader, forward.reason) {
-        (None, ForwardReason::LeaseExpired) => Error::unavailable("the leader has not heard from a majority lately"),
+        (None, ForwardReason::LeaseExpired) => {
+            Error::unavailable("the leader has not heard from a majority of replicas recently")
+        }
         // It names who is to lead, and that one does not yet.
         (_, ForwardReason::LeadershipTransfer) => Error::NotLeader { leader: None },
         _ => Error::NotLeader { leader },

@@ -275,7 +275,7 @@ impl Host {
             Ok(())
         });
         if let Err(error) = closed.await {
-            tracing::warn!(%error, "the journal did not close");
+            tracing::warn!(%error, "could not close the log");
         }
     }
 
@@ -291,7 +291,7 @@ impl Host {
         }
         let mut groups = self.inner.groups.lock();
         if !closing && groups.open.contains_key(&group) {
-            return Err(Error::unavailable(format!("group {group} is open already")));
+            return Err(Error::unavailable(format!("group {group} is already open")));
         }
         if !groups.busy.insert(group) {
             return Err(Error::unavailable(format!("group {group} is being opened or closed")));
@@ -322,7 +322,10 @@ impl Host {
 
         // The replica starts from a usable snapshot, and its log must agree with that snapshot.
         for reason in &found.bad {
-            tracing::error!(group = %id, %reason, "a snapshot is damaged, falling back");
+            tracing::error!(
+                group = %id, %reason,
+                "a snapshot is damaged; falling back to an older snapshot or the log"
+            );
         }
         let current = usable(id, &log, found.good, &found.bad)?;
         if let Some(position) = current.as_ref().and_then(|current| current.manifest().position.as_ref()) {
@@ -366,7 +369,10 @@ impl Host {
         // Only a new replica founds the group; a replica in doubt asks the other voters first.
         let founders = bootstrap.filter(|_| is_new);
         if group.is_in_doubt() {
-            tracing::warn!(group = %id, "the replica may lack a part of its log: it asks all other voters first");
+            tracing::warn!(
+                group = %id,
+                "the replica's log may be incomplete; checking with all other voters before it rejoins"
+            );
             self.end_doubt(&group, founders);
         } else if let Some(members) = founders {
             self.found(&group, members);
@@ -392,7 +398,7 @@ impl Host {
                 return;
             }
             if let Err(error) = group.inner.raft.initialize(peers).await {
-                tracing::info!(group = %group.id(), %error, "not founded from here");
+                tracing::info!(group = %group.id(), %error, "this node did not initialise the Raft group");
                 return;
             }
             group.stand_until_led().await;
@@ -422,7 +428,8 @@ fn usable(
     if purged > reach {
         return Err(Error::StateLost {
             reason: format!(
-                "the log of group {id} begins behind entry {}, the newest good snapshot is {}{}",
+                "the log of group {id} starts after entry {}, and no snapshot covers the earlier entries; newest \
+                 valid snapshot: {}{}",
                 purged.unwrap_or_default(),
                 reach.map_or("none".to_owned(), |index| format!("at entry {index}")),
                 if bad.is_empty() { String::new() } else { format!(" (damaged: {})", bad.join("; ")) }
@@ -483,12 +490,12 @@ async fn keep(host: std::sync::Weak<Inner>) {
                     replay_work.take_off((bytes, work));
                     (record.since, record.took) = (Instant::now(), begin.elapsed());
                     if record.told.take().is_some() {
-                        tracing::info!(group = %group.id(), "the snapshot is taken now");
+                        tracing::info!(group = %group.id(), "the delayed snapshot succeeded");
                     }
                 }
                 Err(error) if record.told.is_none_or(|told| told.elapsed() >= TELL_INTERVAL) => {
                     record.told = Some(Instant::now());
-                    tracing::warn!(group = %group.id(), %error, "snapshot not taken, trying again");
+                    tracing::warn!(group = %group.id(), %error, "could not take a snapshot; retrying");
                 }
                 Err(_) => (),
             }

@@ -42,7 +42,7 @@ impl Transfers {
             }
             _ => Err(RefusedCall(
                 RefusalCode::NoTransfer,
-                format!("no transfer {number} of group {group} is under way; begin again"),
+                format!("snapshot transfer {number} of group {group} is not in progress; restart the transfer"),
             )),
         }
     }

@@ -28,7 +28,7 @@ pub struct CommittedEntry {
 
 /// The machine doubts its state. The group stops on this replica rather than diverge; other groups go on.
 #[derive(Debug, Clone, thiserror::Error)]
-#[error("machine halted: {reason}")]
+#[error("the state machine halted: {reason}")]
 pub struct Halt {
     /// What was found, with values.
     pub reason: String,
@@ -112,5 +112,5 @@ pub async fn on_worker<T: Send + 'static>(
         // The asker may have given up; its answer is then nobody's.
         let _ = sender.send(job());
     }));
-    receiver.await.unwrap_or_else(|_| Err(io::Error::other("a worker ended without a result")))
+    receiver.await.unwrap_or_else(|_| Err(io::Error::other("a worker thread ended without a result")))
 }

@@ -32,7 +32,7 @@ impl Group {
             return Err(Error::NotLeader { leader: begun.leader });
         }
 
-        let (begun_at, closed) = (Instant::now(), || Error::stopped("the group is closed"));
+        let (begun_at, closed) = (Instant::now(), || Error::stopped("the replica is closed"));
         let deadline = begun_at + timeout;
         let (own, raft) = (begun.leader.map(|(node, _)| node), &self.inner.raft);
 
@@ -52,21 +52,23 @@ impl Group {
             Ok(Ok(status)) => return Err(Error::NotLeader { leader: status.leader.clone() }),
             Ok(Err(_)) => return Err(closed()),
             Err(_) => {
-                return Err(Error::unavailable(format!("node {to} was too far behind to take over in {timeout:?}")));
+                return Err(Error::unavailable(format!(
+                    "node {to} did not catch up within {timeout:?}, so it cannot become the leader"
+                )));
             }
         }
 
         // One that died since is as close as it was: only an answer from now on shows that it could lead.
         while !self.answered_within(begun_at.elapsed()).contains(&to) {
             if Instant::now() >= deadline {
-                return Err(Error::unavailable(format!("node {to} does not answer, so it cannot take over")));
+                return Err(Error::unavailable(format!("node {to} is not responding, so it cannot become the leader")));
             }
             sleep(ANSWER_INTERVAL).await;
         }
 
         let current = self.status();
         if !current.voters.contains(&to) {
-            return Err(Error::unavailable(format!("node {to} has no vote, so it cannot take over")));
+            return Err(Error::unavailable(format!("node {to} is not a voter, so it cannot become the leader")));
         }
 
         // The transfer ends when any other node leads, and succeeds only if that node is `to`.
@@ -77,12 +79,12 @@ impl Group {
         match timeout_at(deadline, status.wait_for(is_over)).await {
             Ok(Ok(status)) => match &status.leader {
                 Some((next, _)) if *next != to => {
-                    Err(Error::unavailable(format!("node {next} took over instead of node {to}")))
+                    Err(Error::unavailable(format!("node {next} became the leader instead of node {to}")))
                 }
                 _ => Ok(()),
             },
             Ok(Err(_)) => Err(closed()),
-            Err(_) => Err(Error::unavailable(format!("node {to} did not take over within {timeout:?}"))),
+            Err(_) => Err(Error::unavailable(format!("node {to} did not become the leader within {timeout:?}"))),
         }
     }
 
@@ -173,7 +175,10 @@ async fn abandon_transfer(group: Weak<Inner>, term: u64) {
     }
 
     // A leader steps down only for a later term, so it gives the vote of the next one to nobody.
-    tracing::warn!(group = %group.id(), term, "nobody has taken the leadership over, so this node stands again");
+    tracing::warn!(
+        group = %group.id(), term,
+        "the leadership transfer timed out; this node is standing for election again"
+    );
     let (raft, last_log_id) = (&group.inner.raft, group.inner.log.last());
     let request = VoteRequest { vote: Vote::new(term + 1, NodeId(0)), last_log_id, leadership_transfer: true };
     let stand = async move {

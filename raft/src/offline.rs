@@ -78,8 +78,9 @@ pub fn standing(group: GroupId, journal: &dyn Journal, snapshots: &dyn SnapshotS
     if purged.map(|at| at.index) > snapshot.map(|at| at.index) {
         let begins = purged.map_or(0, |at| at.index);
         let damaged = found.bad.join("; ");
-        let why =
-            format!("group {group}: the log begins behind entry {begins} and no snapshot reaches there: {damaged}");
+        let why = format!(
+            "group {group}: the log starts after entry {begins}, and no snapshot covers the earlier entries: {damaged}"
+        );
         return Err(io::Error::new(io::ErrorKind::InvalidData, why));
     }
 
@@ -160,7 +161,7 @@ pub fn make_only_voter(
 ) -> io::Result<Position> {
     let standing = standing(group, journal, snapshots)?;
     let Some(last) = standing.last else {
-        return Err(io::Error::new(io::ErrorKind::NotFound, format!("nothing is here of group {group}")));
+        return Err(io::Error::new(io::ErrorKind::NotFound, format!("this node has no data for group {group}")));
     };
     let stored = journal.load(group)?;
     let mut changes = Vec::new();
@@ -209,7 +210,7 @@ pub fn found_from(
     image: Image<'_>,
 ) -> io::Result<()> {
     if standing(group, journal, snapshots)?.is_there() {
-        return Err(io::Error::new(io::ErrorKind::AlreadyExists, format!("group {group} is here already")));
+        return Err(io::Error::new(io::ErrorKind::AlreadyExists, format!("group {group} already exists on this node")));
     }
 
     // The image becomes the pages of a snapshot.
@@ -265,7 +266,7 @@ fn submit(group: GroupId, journal: &dyn Journal, changes: Vec<Change>) -> io::Re
             let _ = told.send(result);
         }),
     );
-    done.recv().unwrap_or_else(|_| Err(io::Error::other("the journal closed before its flush")))
+    done.recv().unwrap_or_else(|_| Err(io::Error::other("the log was closed before the write was flushed")))
 }
 
 /// The last of the `entries` that a log has.
@@ -284,7 +285,7 @@ pub(crate) fn last_entry(
 }
 
 fn gap(group: GroupId, index: u64) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("entry {index} of group {group} is missing"))
+    io::Error::new(io::ErrorKind::InvalidData, format!("log entry {index} of group {group} is missing"))
 }
 
 /// The last membership in the log, looked for from its end.
@@ -307,7 +308,7 @@ fn last_membership(
         }
         if let Some(record) = found {
             let membership: Membership = prost::Message::decode(record.payload)
-                .map_err(|error| Malformed(format!("membership of entry {}: {error}", record.index)))?;
+                .map_err(|error| Malformed(format!("the membership in log entry {}: {error}", record.index)))?;
             return Ok(Some(membership));
         }
         end = start;

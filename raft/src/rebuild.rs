@@ -74,11 +74,11 @@ impl Host {
         loop {
             let left = SILENCE_MAX.saturating_sub(self.inner.pending_snapshots.silence(group));
             if left.is_zero() {
-                return Err(Error::unavailable(format!("node {from} sent nothing for {SILENCE_MAX:?}")));
+                return Err(Error::unavailable(format!("node {from} sent no snapshot data for {SILENCE_MAX:?}")));
             }
             match tokio::time::timeout(left, &mut *came).await {
                 Ok(Ok(())) => return Ok(()),
-                Ok(Err(_)) => return Err(Error::unavailable("the state is fetched by somebody else")),
+                Ok(Err(_)) => return Err(Error::unavailable("another task is already fetching the replica's state")),
                 Err(_) => (),
             }
         }
@@ -90,7 +90,7 @@ impl Host {
         let sending = async move {
             let sent = host.ship_state(&group, to, address).await;
             if let Err(reason) = sent {
-                tracing::warn!(group = %group.id(), %to, reason, "the state is not sent");
+                tracing::warn!(group = %group.id(), %to, reason, "could not send the replica's state to a peer");
             }
         };
         tokio::spawn(self.inner.seeds.scope(sending));
@@ -100,7 +100,8 @@ impl Host {
     async fn ship_state(&self, group: &Group, to: NodeId, address: String) -> Result<(), String> {
         // The current one may end before what the asker's log begins with.
         group.snapshot_now().await.map_err(|error| error.to_string())?;
-        let current = group.inner.shared.current.lock().clone().ok_or("nothing is applied here")?;
+        let current =
+            group.inner.shared.current.lock().clone().ok_or("this replica has not applied any log entries")?;
         let vote = group.inner.raft.metrics().borrow_watched().vote;
         let snapshot = snapshot_of(current).map_err(|error| error.to_string())?;
         let network = Network { group: group.id(), caller: self.inner.caller.clone() };

@@ -37,8 +37,10 @@ impl Host {
             Ok(answer) => answer,
             Err(RefusedCall(code, message)) => {
                 match code {
-                    RefusalCode::Storage => tracing::warn!(group, from, %message, "what a peer sent is not stored"),
-                    _ => tracing::debug!(group, from, ?code, %message, "peer call refused"),
+                    RefusalCode::Storage => {
+                        tracing::warn!(group, from, %message, "could not store data sent by a peer")
+                    }
+                    _ => tracing::debug!(group, from, ?code, %message, "rejected a peer's request"),
                 }
                 Answer::Refusal(proto::Refusal { code: code.into(), message })
             }
@@ -49,7 +51,7 @@ impl Host {
     async fn answer(&self, request: PeerRequest) -> Result<Answer, RefusedCall> {
         // The call must have a known format and be meant for this cluster and this node.
         let config = &self.inner.config;
-        self.inner.caller.formats.check(request.format, "the call")?;
+        self.inner.caller.formats.check(request.format, "the request")?;
         if request.cluster[..] != config.cluster.0.to_be_bytes() {
             return Err(RefusedCall(
                 RefusalCode::WrongPeer,
@@ -59,18 +61,18 @@ impl Host {
         if request.to != config.node.0 {
             return Err(RefusedCall(
                 RefusalCode::WrongPeer,
-                format!("this is node {}, node {} was meant", config.node, request.to),
+                format!("this is node {}, but the request was for node {}", config.node, request.to),
             ));
         }
 
         // A group that is not open can still report the end of its log, or receive a pending snapshot.
         let id = GroupId(request.group);
-        let call = request.call.ok_or_else(|| Malformed("the call is missing".to_owned()))?;
+        let call = request.call.ok_or_else(|| Malformed("the request is empty".to_owned()))?;
         let group = self.find(id);
         if let (None, Call::LogEndWanted(_)) = (&group, &call) {
             let journal = self.inner.config.journal.clone();
             let end = on_worker(self.inner.config.workers.as_ref(), move || stored_end(id, journal.as_ref())).await?;
-            let none = || RefusedCall(RefusalCode::NoGroup, format!("group {id} has no log here"));
+            let none = || RefusedCall(RefusalCode::NoGroup, format!("group {id} has no log on this node"));
             return end.map(Answer::LogEnd).ok_or_else(none);
         }
         if group.is_none() && self.inner.pending_snapshots.heard(id) {
@@ -78,22 +80,31 @@ impl Host {
                 Call::SnapshotBegin(begin) => self.begin_snapshot(id, begin).await,
                 Call::SnapshotPages(pages) => self.take_pages(id, pages).await,
                 Call::SnapshotEnd(end) => self.end_awaited(id, end.transfer).await,
-                _ => Err(RefusedCall(RefusalCode::NoGroup, format!("group {id} waits for its state here"))),
+                _ => Err(RefusedCall(
+                    RefusalCode::NoGroup,
+                    format!("the replica of group {id} on this node is waiting for a snapshot"),
+                )),
             };
         }
 
         // An open group refuses an implausible term. While it is in doubt, it only reports the end of its log.
-        let group = group.ok_or_else(|| RefusedCall(RefusalCode::NoGroup, format!("group {id} is not open here")))?;
+        let group =
+            group.ok_or_else(|| RefusedCall(RefusalCode::NoGroup, format!("group {id} is not open on this node")))?;
         let (known, asked) = (group.status().term, term_of(&call));
         if asked.is_some_and(|asked| asked > known.saturating_add(TERMS_AHEAD_MAX)) {
-            let message = format!("the call is of term {}, group {id} is in {known}", asked.unwrap_or_default());
+            let message = format!(
+                "the request's term {} is too far ahead; group {id} is in term {known}",
+                asked.unwrap_or_default()
+            );
             return Err(RefusedCall(RefusalCode::Malformed, message));
         }
         if let Call::LogEndWanted(_) = call {
             return Ok(self.tell_end(&group, NodeId(request.from)).await);
         }
         if group.is_in_doubt() {
-            let message = format!("the replica of group {id} may lack a part of its log and asks the others first");
+            let message = format!(
+                "the log of group {id} may be incomplete on this node, which is still checking with the other voters"
+            );
             return Err(RefusedCall(RefusalCode::NoGroup, message));
         }
 
@@ -127,7 +138,13 @@ impl Host {
             }
 
             Call::Transfer(_) if group.is_pledged() => {
-                return Err(RefusedCall(RefusalCode::NoGroup, format!("group {id} has less here than it once had")));
+                return Err(RefusedCall(
+                    RefusalCode::NoGroup,
+                    format!(
+                        "the replica of group {id} on this node has not caught up with the log entries that it \
+                         acknowledged earlier"
+                    ),
+                ));
             }
             Call::Transfer(call) => {
                 let answer = raft.handle_transfer_leader(wire::transfer_in(call)?).await?;
@@ -143,7 +160,7 @@ impl Host {
 
     async fn begin_snapshot(&self, group: GroupId, begin: proto::SnapshotBegin) -> Result<Answer, RefusedCall> {
         let config = &self.inner.config;
-        let missing = |what: &str| Malformed(format!("{what} of the snapshot is missing"));
+        let missing = |what: &str| Malformed(format!("the {what} of the snapshot is missing"));
         let vote = wire::vote_in(&begin.vote.ok_or_else(|| missing("vote"))?);
         let manifest = begin.manifest.ok_or_else(|| missing("manifest"))?;
         let (snapshots, bytes) = (config.snapshots.clone(), manifest.byte_count);
@@ -161,7 +178,8 @@ impl Host {
             return Err(RefusedCall(
                 RefusalCode::Malformed,
                 format!(
-                    "{} pages from {} with {} checksums, page {} comes next",
+                    "received {} pages starting at page {} with {} checksums, but expected page {} and one checksum \
+                     per page",
                     part.pages.len(),
                     part.first,
                     part.checksums.len(),

@@ -88,10 +88,10 @@ pub(crate) fn entry_in(term: u64, index: u64, kind: i32, payload: Bytes) -> Resu
         Ok(proto::EntryKind::Normal) => EntryPayload::Normal(Data(payload)),
         Ok(proto::EntryKind::Membership) => {
             let membership = proto::Membership::decode(payload)
-                .map_err(|error| Malformed(format!("membership of entry {index}: {error}")))?;
+                .map_err(|error| Malformed(format!("the membership in log entry {index}: {error}")))?;
             EntryPayload::Membership(members_in(&membership)?)
         }
-        Err(_) => return Err(Malformed(format!("entry {index} has unknown kind {kind}"))),
+        Err(_) => return Err(Malformed(format!("log entry {index} has unknown kind {kind}"))),
     };
     Ok(Entry { log_id: LogId { leader_id: LeaderTerm { term }, index }, payload })
 }
@@ -121,7 +121,7 @@ pub(crate) fn append_in(call: proto::AppendCall) -> Result<AppendEntriesRequest<
     let mut next = call.previous.as_ref().map_or(0, |previous| previous.index.saturating_add(1));
     for entry in call.entries {
         if entry.index != next {
-            return Err(Malformed(format!("entry {} comes where {next} is next", entry.index)));
+            return Err(Malformed(format!("received log entry {}, but expected entry {next}", entry.index)));
         }
         next = next.saturating_add(1);
         entries.push(entry_in(entry.term, entry.index, entry.kind, entry.payload)?);
@@ -181,7 +181,7 @@ pub(crate) fn vote_answer_out(answer: &VoteResponse<Types>) -> proto::VoteAnswer
 
 pub(crate) fn vote_answer_in(answer: proto::VoteAnswer) -> Result<VoteResponse<Types>, Malformed> {
     Ok(VoteResponse {
-        vote: vote_in(&part(answer.vote, "vote of an answer")?),
+        vote: vote_in(&part(answer.vote, "the vote in a response")?),
         vote_granted: answer.granted,
         last_log_id: position_maybe(&answer.last),
     })
@@ -257,13 +257,13 @@ pub(crate) fn record_out(formats: &Formats, message: &impl Message) -> Bytes {
 
 pub(crate) fn record_in<M: Message + Default>(formats: &Formats, bytes: &[u8], name: &str) -> Result<M, Malformed> {
     let Some(split) = bytes.len().checked_sub(4) else {
-        return Err(Malformed(format!("{name} has {} bytes, too few for a record", bytes.len())));
+        return Err(Malformed(format!("{name} has only {} bytes, too few for a record", bytes.len())));
     };
     let (body, checksum) = bytes.split_at(split);
     let stored = u32::from_le_bytes(checksum.try_into().expect("split at four bytes"));
     let found = crc32c::crc32c(body);
     if stored != found {
-        return Err(Malformed(format!("{name} has checksum {found:08x}, {stored:08x} was stored")));
+        return Err(Malformed(format!("{name} has checksum {found:08x}, but the stored checksum is {stored:08x}")));
     }
     let Some((format, message)) = body.split_first() else {
         return Err(Malformed(format!("{name} is empty")));

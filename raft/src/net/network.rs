@@ -57,9 +57,9 @@ pub(crate) struct Caller {
 pub(crate) enum CallError {
     #[error(transparent)]
     Transport(#[from] TransportError),
-    #[error("node {node} refused: {message}")]
+    #[error("node {node} rejected the request: {message}")]
     Refused { node: NodeId, message: String },
-    #[error("node {node} gave an answer that does not fit: {message}")]
+    #[error("node {node} sent an unexpected response: {message}")]
     Misfit { node: NodeId, message: String },
     #[error("local storage: {0}")]
     Local(#[from] io::Error),
@@ -101,11 +101,11 @@ impl Caller {
         let reply = self.transport.call(to, address, lane, request, timeout).await?;
         match reply.answer {
             Some(Answer::Refusal(refusal)) => Err(CallError::Refused { node: to, message: refusal.message }),
-            Some(answer) => match self.formats.check(reply.format, "the answer") {
+            Some(answer) => match self.formats.check(reply.format, "the response") {
                 Ok(()) => Ok(answer),
                 Err(unknown) => Err(CallError::Misfit { node: to, message: unknown.to_string() }),
             },
-            None => Err(CallError::Misfit { node: to, message: "it is empty".to_owned() }),
+            None => Err(CallError::Misfit { node: to, message: "the response is empty".to_owned() }),
         }
     }
 }
@@ -145,7 +145,7 @@ pub(crate) struct Link {
 }
 
 fn misfit(node: NodeId, what: &str) -> CallError {
-    CallError::Misfit { node, message: format!("not an answer to {what}") }
+    CallError::Misfit { node, message: format!("expected a response to {what}") }
 }
 
 impl Link {
@@ -181,7 +181,7 @@ impl Link {
         });
         let ready = match self.call(Lane::Bulk, begin, SNAPSHOT_MESSAGE_TIMEOUT).await? {
             Answer::SnapshotReady(ready) => ready,
-            _ => return Err(misfit(self.target, "the beginning of a snapshot")),
+            _ => return Err(misfit(self.target, "the start of a snapshot")),
         };
         let transfer = ready.transfer;
 
@@ -307,7 +307,7 @@ impl RaftNetworkV2<Types> for Link {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),
             shipped = self.ship(vote, snapshot) => shipped.map_err(|error| {
-                tracing::warn!(group = %self.group, to = %self.target, %error, "snapshot not shipped");
+                tracing::warn!(group = %self.group, to = %self.target, %error, "could not send a snapshot");
                 match error {
                     CallError::Transport(TransportError::TimedOut { .. }) => {
                         StreamingError::Network(NetworkError::new(&error))

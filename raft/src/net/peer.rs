@@ -129,7 +129,7 @@ impl Transport for GrpcTransport {
             let asked = async {
                 let waiting = PendingCalls { request, answer };
                 if stream.calls.send(waiting).await.is_err() {
-                    return Err("its stream ended".to_owned());
+                    return Err("the stream to the node ended".to_owned());
                 }
                 answered.await.unwrap_or_else(|_| Err("the connection was dropped".to_owned()))
             };
@@ -190,7 +190,7 @@ async fn exchange(
     let opened = match tokio::time::timeout(CONNECT_TIMEOUT, opened).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
         Ok(Err(reason)) => Err(reason),
-        Err(_) => Err(format!("not connected within {CONNECT_TIMEOUT:?}")),
+        Err(_) => Err(format!("could not connect within {CONNECT_TIMEOUT:?}")),
     };
     let mut replies = match opened {
         Ok(replies) => replies,
@@ -224,11 +224,11 @@ async fn exchange(
                 Err(status) => return Err(status.to_string()),
             },
             () = health.stuck.notified() => {
-                return Err("a call timed out and nothing was answered for a while".to_owned());
+                return Err("a request timed out, and the connection has stopped responding".to_owned());
             }
             room = frames.reserve(), if next.is_some() => {
                 let Ok(room) = room else {
-                    return Err("the stream takes nothing more".to_owned());
+                    return Err("the stream no longer accepts requests".to_owned());
                 };
                 if let Some(call) = next.take() {
                     number += 1;
@@ -248,7 +248,7 @@ async fn exchange(
 /// Where a peer is reached, for `host:port`.
 fn endpoint(address: &str) -> Result<Endpoint, String> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"));
-    let endpoint = endpoint.map_err(|error| format!("{address} is no address: {error}"))?;
+    let endpoint = endpoint.map_err(|error| format!("{address} is not a valid address: {error}"))?;
     Ok(endpoint.initial_stream_window_size(STREAM_WINDOW).initial_connection_window_size(CONNECTION_WINDOW))
 }
 

@@ -29,7 +29,7 @@ pub enum TransportError {
         reason: String,
     },
     /// No answer came in time; the call may have arrived.
-    #[error("node {to} did not answer within {after:?}")]
+    #[error("node {to} did not respond within {after:?}")]
     TimedOut {
         /// Who was called.
         to: NodeId,

@@ -160,7 +160,10 @@ impl Drop for Database {
     fn drop(&mut self) {
         let open = self.open.take();
         if let Some(failure) = self.failure() {
-            tracing::warn!(failure, "a database is left open, since it could not be closed; its memory stays taken");
+            tracing::warn!(
+                failure,
+                "a database cannot be closed after a failed write; it stays open and its memory is not released"
+            );
             return std::mem::forget(open);
         }
         let closed = guarded(&self.path, || {
@@ -168,7 +171,7 @@ impl Drop for Database {
             Ok(())
         });
         if let Err(error) = closed {
-            tracing::warn!(%error, "a database did not close in order");
+            tracing::warn!(%error, "a database did not close cleanly");
         }
     }
 }

@@ -67,8 +67,9 @@ impl Ends {
     /// that beside one (`has_log`) it is never missing by itself.
     pub fn read(path: Option<PathBuf>, formats: Formats, has_log: bool) -> Self {
         let bytes = path.as_ref().and_then(|path| fs::read(path).ok());
-        let read =
-            bytes.map(|bytes| wire::record_in::<LogEnds>(&formats, unframe(&bytes)?.0, "the ends of the log").ok());
+        let read = bytes.map(|bytes| {
+            wire::record_in::<LogEnds>(&formats, unframe(&bytes)?.0, "the record of log end positions").ok()
+        });
         let is_damaged = matches!(read, Some(None)) || path.is_some() && has_log && read.is_none();
         let is_new = !has_log && read.is_none() || !is_damaged && path.as_ref().is_some_and(|path| !is_original(path));
         let read = read.flatten();
@@ -110,7 +111,10 @@ impl Ends {
             if end < *reached {
                 lost.get_or_insert_with(|| {
                     let (from, to) = (end.1, reached.1);
-                    format!("the log was cut short or is an older one: of group {group} it had entry {to}, and ends at {from}")
+                    format!(
+                        "the log is truncated or is an older copy: group {group} had reached entry {to}, but its log \
+                         ends at entry {from}"
+                    )
                 });
                 *reached = end;
             }

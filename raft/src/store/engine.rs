@@ -239,11 +239,11 @@ impl<F: FileSystem + 'static> Journal for EngineJournal<F> {
                 continue;
             }
             if thread.join().is_err() {
-                tracing::error!("a journal thread panicked");
+                tracing::error!("a log writer thread panicked");
             }
         }
         if let Err(error) = self.shared.ends.write() {
-            tracing::warn!(%error, "how far the log reached is not written");
+            tracing::warn!(%error, "could not record the log's end positions");
         }
         drop(self.shared.engine.write().take());
     }

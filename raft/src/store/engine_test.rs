@@ -126,7 +126,7 @@ fn a_log_that_was_cut_short_is_noticed_until_somebody_goes_on() {
     for _ in 0..2 {
         let journal = open();
         let lost = journal.lost_end().expect("it is noticed");
-        assert!(lost.contains("it had entry 15, and ends at 9"), "{lost}");
+        assert!(lost.contains("had reached entry 15, but its log ends at entry 9"), "{lost}");
         journal.close();
     }
     let journal = open();
@@ -190,7 +190,7 @@ fn a_damaged_entry_of_the_last_write_is_noticed_without_the_file_beside_the_log(
 
     let journal = EngineJournal::open_watched(&log, Formats::default(), quiet()).expect("opened");
     let lost = journal.lost_end().expect("it is noticed");
-    assert!(lost.contains("the last entries in"), "{lost}");
+    assert!(lost.contains("the last log entries in"), "{lost}");
 }
 
 #[test]

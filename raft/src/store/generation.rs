@@ -181,7 +181,7 @@ impl SnapshotStore for SledSnapshots {
             .iter()
             .filter_map(Weak::upgrade)
             .find(|generation| generation.name == snapshot.name())
-            .ok_or_else(|| io::Error::other(format!("{} was not made by this store", snapshot.name())))?;
+            .ok_or_else(|| io::Error::other(format!("snapshot {} was not created by this store", snapshot.name())))?;
         current.insert(0, generation);
         older.extend(current.split_off(current.len().min(GENERATIONS)));
         write_current(&self.inner.group_dir(group), &self.inner.formats, &current)?;
@@ -281,7 +281,7 @@ impl SnapshotWriter for Writer {
 }
 
 fn finished() -> io::Error {
-    io::Error::other("the snapshot is finished")
+    io::Error::other("the snapshot is already finished")
 }
 
 impl Inner {
@@ -315,7 +315,10 @@ impl Drop for Writer {
         if let Some(path) = self.path.take()
             && let Err(error) = remove_gently(&path, &self.store.room)
         {
-            tracing::warn!(path = %path.display(), %error, "a half-written snapshot stays until the next start");
+            tracing::warn!(
+                path = %path.display(), %error,
+                "could not delete a partial snapshot; it stays on disk until the next start"
+            );
         }
     }
 }
@@ -328,7 +331,9 @@ impl Generation {
             return Err(missing("the folder is missing"));
         }
         let record = match fs::read(path.join(MANIFEST)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(missing("it has no manifest")),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(missing("the snapshot has no manifest"));
+            }
             read => read.map_err(|error| io::Error::new(files::kind_of(&error), error))?,
         };
         let manifest: Manifest = wire::record_in(&store.formats, &record, "the manifest")?;
@@ -343,7 +348,10 @@ impl Generation {
 
     fn note(&self, error: &io::Error) {
         if error.kind() == io::ErrorKind::InvalidData && !self.is_damaged.swap(true, Ordering::SeqCst) {
-            tracing::error!(path = %self.path.display(), %error, "a snapshot is damaged; its group writes another");
+            tracing::error!(
+                path = %self.path.display(), %error,
+                "a snapshot is damaged; the replica will write a new one"
+            );
         }
     }
 }
@@ -375,7 +383,10 @@ impl Drop for Generation {
         if !self.generations.load(Ordering::SeqCst)
             && let Err(error) = remove_gently(&self.path, &self.room)
         {
-            tracing::warn!(path = %self.path.display(), %error, "an old snapshot stays until the next start");
+            tracing::warn!(
+                path = %self.path.display(), %error,
+                "could not delete an old snapshot; it stays on disk until the next start"
+            );
         }
     }
 }

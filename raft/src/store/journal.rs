@@ -132,5 +132,5 @@ pub(crate) async fn write(journal: &dyn Journal, group: GroupId, changes: Vec<Ch
             let _ = sender.send(result);
         }),
     );
-    receiver.await.unwrap_or_else(|_| Err(io::Error::other("the journal closed before its flush")))
+    receiver.await.unwrap_or_else(|_| Err(io::Error::other("the log was closed before the write was flushed")))
 }

@@ -149,7 +149,7 @@ impl GroupLog {
             let index = stored.entries.end - 1;
             let records = journal.read(group, index..index + 1, 0)?;
             let record = records.first().ok_or_else(|| {
-                io::Error::new(io::ErrorKind::InvalidData, format!("entry {index} of group {group} is missing"))
+                io::Error::new(io::ErrorKind::InvalidData, format!("log entry {index} of group {group} is missing"))
             })?;
             Some(entry_of(record)?.log_id)
         };

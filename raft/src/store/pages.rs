@@ -67,7 +67,10 @@ impl PageWriter {
 impl ChunkSink for PageWriter {
     fn put(&mut self, section: u32, chunk: &[u8]) -> io::Result<()> {
         if chunk.len() > CHUNK_BYTES_MAX {
-            return Err(io::Error::other(format!("a chunk of {} bytes exceeds {CHUNK_BYTES_MAX}", chunk.len())));
+            return Err(io::Error::other(format!(
+                "a snapshot chunk of {} bytes exceeds the limit of {CHUNK_BYTES_MAX}",
+                chunk.len()
+            )));
         }
         self.put_bytes(&section.to_le_bytes())?;
         self.put_bytes(&(chunk.len() as u32).to_le_bytes())?;
@@ -101,14 +104,17 @@ impl ChunkReader {
 
 impl ChunkSource for ChunkReader {
     fn next(&mut self) -> io::Result<Option<(u32, Bytes)>> {
-        let cut = || io::Error::new(io::ErrorKind::InvalidData, "the last chunk is cut short");
+        let cut = || io::Error::new(io::ErrorKind::InvalidData, "the last snapshot chunk is truncated");
         if !self.fill(FRAME_BYTES)? {
             return if self.rest.is_empty() { Ok(None) } else { Err(cut()) };
         }
         let section = self.rest.get_u32_le();
         let length = self.rest.get_u32_le() as usize;
         if length > CHUNK_BYTES_MAX {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a chunk claims {length} bytes")));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!("a snapshot chunk has an invalid length of {length} bytes"),
+            ));
         }
         if !self.fill(length)? {
             return Err(cut());
@@ -154,12 +160,12 @@ impl Tally {
         let wrong = |what: String| Err(io::Error::new(io::ErrorKind::InvalidData, what));
         if (self.pages, self.bytes) != (manifest.page_count, manifest.byte_count) {
             return wrong(format!(
-                "snapshot has {} pages of {} bytes, its manifest names {} of {}",
+                "the snapshot has {} pages and {} bytes, but its manifest lists {} pages and {} bytes",
                 self.pages, self.bytes, manifest.page_count, manifest.byte_count
             ));
         }
         if self.digest.finalize().as_bytes()[..] != manifest.digest[..] {
-            return wrong("snapshot's digest is not the one in its manifest".to_owned());
+            return wrong("the snapshot's digest does not match its manifest".to_owned());
         }
         Ok(())
     }

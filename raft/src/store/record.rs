@@ -42,9 +42,9 @@ impl StoredRecord {
         let damaged = |what: String| Err(io::Error::new(io::ErrorKind::InvalidData, what));
         let mut bytes = self.bytes;
         if bytes.len() < HEADER_BYTES {
-            return damaged(format!("{} bytes are too few for an entry", bytes.len()));
+            return damaged(format!("{} bytes are too few for a log entry", bytes.len()));
         }
-        formats.check(bytes[0].into(), "an entry")?;
+        formats.check(bytes[0].into(), "a log entry")?;
         let kind = bytes[1];
         let covered = checksum(kind, &bytes[COVERED_AT..]);
         bytes.advance(CHECKSUM_AT);
@@ -52,7 +52,9 @@ impl StoredRecord {
         let term = bytes.get_u64_le();
         let index = bytes.get_u64_le();
         if stored != covered {
-            return damaged(format!("entry {index} has checksum {covered:08x}, {stored:08x} was stored"));
+            return damaged(format!(
+                "log entry {index} has checksum {covered:08x}, but the stored checksum is {stored:08x}"
+            ));
         }
         Ok(Record { index, term, kind, payload: bytes })
     }

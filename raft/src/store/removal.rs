@@ -35,7 +35,10 @@ pub(crate) fn remove_gently(dir: &Path, room: &Room) -> io::Result<()> {
         // Whatever stops the steps, the rest goes at once.
         let _ = empty_in_steps(&leaving, || std::thread::sleep(if room.is_short() { Duration::ZERO } else { PAUSE }));
         if let Err(error) = files::remove_dir(&leaving) {
-            tracing::warn!(path = %leaving.display(), %error, "an old snapshot stays until the next start");
+            tracing::warn!(
+                path = %leaving.display(), %error,
+                "could not delete an old snapshot; it stays on disk until the next start"
+            );
         }
     };
     std::thread::Builder::new().name("removal".to_owned()).spawn(remove).map(drop)

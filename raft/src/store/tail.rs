@@ -43,14 +43,14 @@ enum Rest {
 pub(crate) fn check(dir: &Path, ends_are_damaged: bool) -> io::Result<Option<String>> {
     let mut lost = None;
     if ends_are_damaged && by_age(dir, ".raftlog")?.is_empty() {
-        lost = Some(format!("there are no entries in {}", dir.display()));
+        lost = Some(format!("there are no log entries in {}", dir.display()));
     }
     for suffix in [".raftlog", ".rewrite"] {
         let mut files = by_age(dir, suffix)?;
         while let Some((sequence, path)) = files.pop() {
             let (holds_any, rest) = check_file(&path, sequence)?;
             if rest == Rest::Lost || rest == Rest::Unacknowledged && ends_are_damaged {
-                lost = Some(format!("the last entries in {} are damaged", path.display()));
+                lost = Some(format!("the last log entries in {} are damaged", path.display()));
             }
             if holds_any || rest == Rest::Lost || files.is_empty() {
                 break;
@@ -97,7 +97,7 @@ fn check_file(path: &Path, sequence: u64) -> io::Result<(bool, Rest)> {
         if batch_at(&bytes, later, sequence).is_some() {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                format!("{} is damaged at byte {broken}, with sound entries behind it at byte {later}", path.display()),
+                format!("{} is damaged at byte {broken}, and valid log entries follow at byte {later}", path.display()),
             ));
         }
     }

@@ -99,7 +99,7 @@ impl Volumes {
         let database = match open.get(&path).and_then(Weak::upgrade) {
             Some(database) => database,
             // sled would make a new one.
-            None if !path.try_exists()? => return damaged(format!("the volume of page {page} is missing")),
+            None if !path.try_exists()? => return damaged(format!("the volume that holds page {page} is missing")),
             None => Arc::new(Database::open(&path, CACHE_BYTES, self.room.clone())?),
         };
         open.insert(path, Arc::downgrade(&database));

@@ -99,7 +99,7 @@ pub(super) struct Extent {
 impl<F: FileSystem> WriterShared<F> {
     pub fn refusal(&self) -> io::Error {
         let refused = self.refused.lock().clone();
-        io::Error::other(refused.unwrap_or_else(|| "the journal is closed".to_owned()))
+        io::Error::other(refused.unwrap_or_else(|| "the log is closed".to_owned()))
     }
 
     pub fn engine(&self) -> io::Result<Arc<Log<F>>> {
@@ -130,7 +130,11 @@ impl<F: FileSystem> WriterShared<F> {
         if purged.is_some() && first > purged_next && next > first {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                format!("group {group} in {}: entries {purged_next} to {} are missing", self.dir.display(), first - 1),
+                format!(
+                    "group {group} in {}: log entries {purged_next} to {} are missing",
+                    self.dir.display(),
+                    first - 1
+                ),
             ));
         }
         let first = first.max(purged_next).min(next);
@@ -165,7 +169,7 @@ impl<F: FileSystem> WriterShared<F> {
                 Err(RecvTimeoutError::Disconnected) => return,
             };
             if let Err(error) = self.ends.write() {
-                tracing::debug!(%error, "how far the log reaches is written later");
+                tracing::debug!(%error, "could not record the log's end positions; retrying");
             }
             self.leave_cache();
             if !is_told {
@@ -179,8 +183,8 @@ impl<F: FileSystem> WriterShared<F> {
                     let groups = regions.into_iter().filter_map(|r| u32::try_from(r).ok());
                     self.pinned.lock().extend(groups.map(GroupId));
                 }
-                Ok(Err(error)) => tracing::warn!(%error, "old journal files stay"),
-                Err(_) => self.latch("dropping old journal files panicked"),
+                Ok(Err(error)) => tracing::warn!(%error, "could not delete old log files"),
+                Err(_) => self.latch("deleting old log files panicked"),
             }
         }
     }
@@ -199,9 +203,9 @@ impl<F: FileSystem> WriterShared<F> {
     /// The journal is closed: nobody waits any longer.
     fn wait_for_room(&self, bytes: u64, refusal: &io::Error) -> io::Result<()> {
         let needed = bytes + ROOM_BESIDE;
-        let reason = format!("the disk is full: the log waits until {} are free", Size(needed));
+        let reason = format!("the disk is full, so log writes are paused until {} are free", Size(needed));
         if self.full.lock().replace(reason.clone()).is_none() {
-            tracing::error!(reason, %refusal, "nothing is acknowledged until there is room");
+            tracing::error!(reason, %refusal, "no writes will be acknowledged until disk space is freed");
         }
         loop {
             std::thread::sleep(ROOM_INTERVAL);
@@ -223,7 +227,7 @@ impl<F: FileSystem> WriterShared<F> {
             first
         };
         if first {
-            tracing::error!(reason, dir = %self.dir.display(), "the journal refuses everything from now on");
+            tracing::error!(reason, dir = %self.dir.display(), "the log has failed and rejects all further writes");
             (self.fatal)(reason);
         }
     }
@@ -283,7 +287,10 @@ impl<F: FileSystem> Writer<F> {
                 Ok(Ok(())) => {
                     self.note_ends(submissions);
                     if self.shared.full.lock().take().is_some() {
-                        tracing::info!(dir = %self.shared.dir.display(), "there is room again, the log goes on");
+                        tracing::info!(
+                            dir = %self.shared.dir.display(),
+                            "disk space is available again; resuming log writes"
+                        );
                     }
                     return Ok(());
                 }
@@ -368,7 +375,7 @@ impl<F: FileSystem> Writer<F> {
                     }
                     if first.index != extent.next {
                         return Err(io::Error::other(format!(
-                            "entry {} of group {group} does not follow entry {}",
+                            "log entry {} of group {group} does not follow entry {}",
                             first.index,
                             extent.next.wrapping_sub(1)
                         )));
@@ -445,5 +452,5 @@ pub(super) fn name_error(dir: &Path, error: raft_engine::Error) -> io::Error {
         raft_engine::Error::TryAgain(_) => io::ErrorKind::StorageFull,
         _ => io::ErrorKind::Other,
     };
-    io::Error::new(kind, format!("journal in {}: {error}", dir.display()))
+    io::Error::new(kind, format!("log in {}: {error}", dir.display()))
 }

@@ -146,7 +146,7 @@ async fn nothing_is_handed_to_a_peer_that_is_behind() {
     };
     let handing = groups[at].transfer_leader(nodes[to].id, Duration::from_millis(300));
     let (handed, ()) = tokio::join!(handing, writing);
-    assert!(matches!(&handed, Err(Error::Unavailable { reason }) if reason.contains("behind")), "{handed:?}");
+    assert!(matches!(&handed, Err(Error::Unavailable { reason }) if reason.contains("did not catch up")), "{handed:?}");
     assert_eq!((groups[at].status().role, groups[at].status().term), (Role::Leader, term));
     // Back, it is waited for: what it missed comes to it at once, whatever pause it had been given.
     wires.heal(nodes[to].id);
@@ -189,7 +189,7 @@ async fn a_leader_whose_transfer_nobody_takes_up_leads_again() {
 
     groups[at].change_membership(BTreeSet::from([own]), true, SOON).await.expect("it is the only voter");
     let refused = groups[at].transfer_leader(to, SOON).await;
-    assert!(matches!(&refused, Err(Error::Unavailable { reason }) if reason.contains("no vote")), "{refused:?}");
+    assert!(matches!(&refused, Err(Error::Unavailable { reason }) if reason.contains("not a voter")), "{refused:?}");
     groups[at].propose(Bytes::from_static(b"goes on"), SOON).await.expect("it leads as before");
 }
 
@@ -340,7 +340,7 @@ async fn a_damaged_snapshot_falls_back_to_the_one_before() {
     let Err(Error::StateLost { reason }) = refused else {
         panic!("{refused:?}");
     };
-    assert!(reason.contains("begins behind entry"), "{reason}");
+    assert!(reason.contains("starts after entry"), "{reason}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -123,8 +123,10 @@ pub async fn http_timeout(State(limit): State<Duration>, request: Request, next:
         return next.run(request).await;
     }
     tokio::time::timeout(limit, next.run(request)).await.unwrap_or_else(|_| {
-        let message =
-            format!("the request took over {} s and may or may not have been done; send it again", limit.as_secs());
+        let message = format!(
+            "the request timed out after {} s and may or may not have taken effect; send it again",
+            limit.as_secs()
+        );
         Problem::from(ApiError::Unknown { message }).into_response()
     })
 }
@@ -139,14 +141,15 @@ async fn of_no_stranger(State(guard): State<Guard>, request: Request, next: Next
     let nodes = || state.iter().flat_map(|state| state.nodes()).map(|node| node.address.as_str());
     let is_own = |named: &&str| host_of(named).is_some_and(|host| guard.hosts.is_own(&host, nodes()));
     if let Some(foreign) = named.iter().find(|named| !is_own(named)) {
-        let message =
-            format!("'{foreign}' is no name of this node; if it is, add it to `hosts` in the settings of the node");
+        let message = format!(
+            "'{foreign}' is not a recognised host name for this node; to allow it, add it to the node's `hosts` setting"
+        );
         return refusal(headers, Code::PermissionDenied, Problem::unknown_host(message));
     }
 
     let changes = !matches!(*request.method(), Method::GET | Method::HEAD);
     if let Some(page) = foreign_page(headers, &named).filter(|_| changes) {
-        let message = format!("{page} may not change anything here, and nothing was stored");
+        let message = format!("cross-origin requests from {page} are not allowed to make changes; nothing was stored");
         return refusal(headers, Code::PermissionDenied, ApiError::forbidden(message).into());
     }
     next.run(request).await
@@ -159,10 +162,10 @@ fn foreign_page(headers: &HeaderMap, named: &[&str]) -> Option<String> {
     let origin = value("origin");
     let is_own = |origin: &String| origin.split_once("://").is_some_and(|(_, host)| named.contains(&host));
     if let Some(origin) = origin.filter(|origin| !is_own(origin)) {
-        return Some(format!("a page of '{origin}'"));
+        return Some(format!("'{origin}'"));
     }
     let site = value("sec-fetch-site").filter(|site| site != "same-origin" && site != "none");
-    site.map(|site| format!("a page of another site ({site})"))
+    site.map(|site| format!("another site ({site})"))
 }
 
 /// A browser asks before it sends this content type for a page of another host, and is told no; what it sends without
@@ -170,13 +173,13 @@ fn foreign_page(headers: &HeaderMap, named: &[&str]) -> Option<String> {
 async fn only_grpc(request: Request, next: Next) -> Response {
     let headers = request.headers();
     if request.method() != Method::POST {
-        let message = "a call is a POST of content type application/grpc; nothing was stored";
+        let message = "a gRPC call must be a POST with content type application/grpc; nothing was stored";
         let mut response = refusal(headers, Code::Unimplemented, Problem::method_not_allowed(message));
         response.headers_mut().insert(header::ALLOW, HeaderValue::from_static("POST"));
         return response;
     }
     if !is_grpc(headers) {
-        let message = "services here speak gRPC: content type application/grpc; nothing was stored";
+        let message = "this path is a gRPC service and requires content type application/grpc; nothing was stored";
         return refusal(headers, Code::InvalidArgument, Problem::unknown_type(message));
     }
     let mut response = next.run(request).await;
@@ -223,7 +226,8 @@ fn check_cluster(context: &Context, path: &str, headers: &HeaderMap) -> Result<(
     let is_former = |meant| context.meta.state().former(meant) == Some(Former::Recovered);
     let Some(other) = meant.filter(|meant| *meant != context.cluster && !is_former(*meant)) else { return Ok(()) };
     let message = format!(
-        "this is cluster {:032x}, the caller began with {other:032x}; connect anew and send again what that one did not keep",
+        "this is cluster {:032x}, but the client first connected to cluster {other:032x}; \
+         reconnect, and resend any data that is missing from this cluster",
         context.cluster
     );
     Err(Status::failed_precondition(message))
@@ -235,7 +239,8 @@ fn check_cluster(context: &Context, path: &str, headers: &HeaderMap) -> Result<(
 fn check_member(context: &Context, cluster: Option<u128>, node: Option<&str>) -> Result<(), ApiError> {
     let node = node.and_then(|node| node.parse::<u64>().ok());
     let (Some(node), true) = (node, cluster == Some(context.cluster)) else {
-        let message = "nodes of one cluster call this among themselves; clients have the services of reckoner.v1";
+        let message = "this service is only for calls between nodes of the same cluster; \
+             clients must use the reckoner.v1 services";
         return Err(ApiError::invalid(message));
     };
     let state = context.meta.state();
@@ -244,7 +249,7 @@ fn check_member(context: &Context, cluster: Option<u128>, node: Option<&str>) ->
         Some(NodeState::Removed) => Err(ApiError::invalid(format!("node {node} was removed from this cluster"))),
         Some(_) => Ok(()),
         None if is_founder() => Ok(()),
-        None => Err(ApiError::unavailable(format!("node {node} is not known here yet; try again"))),
+        None => Err(ApiError::unavailable(format!("this node does not recognise node {node} yet; try again"))),
     }
 }
 

@@ -52,7 +52,7 @@ pub fn cycle_in(value: &str) -> Result<Option<CycleId>, ApiError> {
 
 /// A cycle that has to be named.
 pub fn cycle_named(value: &str) -> Result<CycleId, ApiError> {
-    cycle_in(value)?.ok_or_else(|| ApiError::invalid("no cycle is named; write it like 2024-09"))
+    cycle_in(value)?.ok_or_else(|| ApiError::invalid("a cycle is required; use a value such as 2024-09"))
 }
 
 /// A read of the shard that owns `root`, as fresh as asked.
@@ -74,7 +74,7 @@ pub fn page_rows(size: u32) -> usize {
 
 /// The page token was not made here.
 pub fn no_token(token: &str) -> ApiError {
-    ApiError::invalid(format!("'{token}' is not a page token of this service"))
+    ApiError::invalid(format!("'{token}' is not a valid page token for this request"))
 }
 
 /// The open start or end of a membership is left out.
@@ -89,5 +89,5 @@ pub fn until_out(at: Timestamp) -> Option<i64> {
 
 /// A bill's or archive's id.
 pub fn content_in(bytes: &[u8]) -> Result<ContentId, ApiError> {
-    ContentId::from_bytes(bytes).ok_or_else(|| ApiError::invalid("the id of a bill or an archive has 38 bytes"))
+    ContentId::from_bytes(bytes).ok_or_else(|| ApiError::invalid("the ID of a bill or archive must be 38 bytes long"))
 }

@@ -103,14 +103,14 @@ pub fn content_of(kind: &str, json: &[u8]) -> Result<Content, String> {
         "Hierarchy" => HierarchyDocument::from_json(json).map(Content::Hierarchy).map_err(words),
         "Contract" => ContractDocument::from_json(json).map(Content::Contract).map_err(words),
         ACCOUNT_MOVE => serde_json::from_slice(json).map(Content::Transfer).map_err(words),
-        other => Err(format!("kind '{other}' is none of Catalogue, Hierarchy, Contract, {ACCOUNT_MOVE}")),
+        other => Err(format!("unknown document kind '{other}'; use Catalogue, Hierarchy, Contract or {ACCOUNT_MOVE}")),
     }
 }
 
 /// Reads the documents of a request and sorts them into the order in which they are applied.
 pub fn parse(documents: Vec<proto::Document>) -> Result<Vec<ParsedDocument>, Refusal> {
     if documents.is_empty() || documents.len() > JOB_DOCUMENTS_MAX {
-        let detail = format!("{} documents in one job; send 1 to {JOB_DOCUMENTS_MAX}", documents.len());
+        let detail = format!("the job has {} documents; a job must have 1 to {JOB_DOCUMENTS_MAX}", documents.len());
         return Err(Refusal::new(Reason::LimitReached, detail));
     }
     let mut parsed = Vec::with_capacity(documents.len());
@@ -127,7 +127,10 @@ pub fn parse(documents: Vec<proto::Document>) -> Result<Vec<ParsedDocument>, Ref
         };
         let bytes = Bytes::from(canonical.map_err(|error| invalid(error.to_string()))?);
         if bytes.len() > DOCUMENT_BYTES_MAX {
-            let detail = format!("{source}: {} bytes, at most {DOCUMENT_BYTES_MAX} are taken; split it", bytes.len());
+            let detail = format!(
+                "{source}: the document has {} bytes, but the limit is {DOCUMENT_BYTES_MAX}; split it",
+                bytes.len()
+            );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         let hash = *blake3::hash(&bytes).as_bytes();
@@ -153,8 +156,8 @@ pub async fn check(context: &Arc<Context>, documents: &[ParsedDocument]) -> Resu
                 if known(context, &mut catalogues, hierarchy.catalogue.as_str()).await?.is_none() {
                     problems.push(unknown(
                         "catalogue",
-                        format!("catalogue '{}' is not known", hierarchy.catalogue),
-                        "apply it before, or in the same job",
+                        format!("catalogue '{}' does not exist", hierarchy.catalogue),
+                        "apply it first, or include it in the same job",
                     ));
                 }
                 problems
@@ -210,7 +213,7 @@ async fn known(
     let state = context.meta.state();
     let Some(row) = state.catalogue(name) else { return Ok(None) };
     let hash: Hash =
-        row.hash.as_ref().try_into().map_err(|_| ApiError::unavailable("a catalogue's hash is damaged"))?;
+        row.hash.as_ref().try_into().map_err(|_| ApiError::unavailable("the stored hash of a catalogue is corrupt"))?;
     blobs::catalogue(context, &hash).await.map_err(|why| ApiError::unavailable(format!("catalogue {name}: {why}")))?;
     let compiled = context.catalogues.catalogue(&hash);
     if let Some(compiled) = &compiled {
@@ -254,8 +257,8 @@ async fn check_left_behind(context: &Arc<Context>, document: &CatalogueDocument)
     let customers: BTreeSet<AccountId> = of_list.map(|row| row.root).collect();
     let missing = document.not_for.iter().filter(|root| !customers.contains(*root));
     let problem = |root: &AccountId| {
-        let message = format!("'{root}' is no customer of catalogue '{}'", document.name);
-        unknown("not_for", message, "name customers that use it, as 'accounts list' shows them")
+        let message = format!("'{root}' is not a customer of catalogue '{}'", document.name);
+        unknown("not_for", message, "list only customers that use this catalogue, as shown by 'accounts list'")
     };
     Ok(missing.take(PROBLEMS_MAX).map(problem).collect())
 }
@@ -285,8 +288,11 @@ async fn check_members(
             let Some(other) = other else { continue };
             problems.push(unknown(
                 "accounts",
-                format!("account '{account}' {} at a time at which this hierarchy names it", belongs_to(&other.root)),
-                "end its membership there first, or give from and until",
+                format!(
+                    "account '{account}' {} during a period in which this hierarchy also lists it",
+                    belongs_to(&other.root)
+                ),
+                "end the account's membership in the other hierarchy first, or set from and until",
             ));
         }
         if problems.is_empty() {
@@ -316,7 +322,10 @@ async fn check_payers(context: &Arc<Context>, hierarchy: &HierarchyDocument) -> 
                 Err(error) => return Err(ApiError::unavailable(error.to_string())),
                 Ok(_) => (),
             }
-            let message = format!("payer '{payer}' {} as a payer, and its bills have its name", belongs_to(other));
+            let message = format!(
+                "payer '{payer}' {} as a payer, and bill numbers are based on the payer's name",
+                belongs_to(other)
+            );
             problems.push(unknown("payers", message, "give this payer another name"));
             break;
         }
@@ -327,7 +336,7 @@ async fn check_payers(context: &Arc<Context>, hierarchy: &HierarchyDocument) -> 
 /// A hierarchy as its document tells it.
 fn tree_of(json: &[u8]) -> Result<Hierarchy, ApiError> {
     let document = HierarchyDocument::from_json(json)
-        .map_err(|error| ApiError::unavailable(format!("a hierarchy's document cannot be read: {error}")))?;
+        .map_err(|error| ApiError::unavailable(format!("a stored hierarchy document cannot be read: {error}")))?;
     Ok(Hierarchy::create(&document))
 }
 
@@ -353,8 +362,8 @@ async fn check_contract(
         }
     };
     let Some(catalogue) = catalogue else {
-        let message = format!("there is no hierarchy of customer '{root}'");
-        return Ok(vec![unknown("customer", message, "apply it before, or in the same job")]);
+        let message = format!("customer '{root}' has no hierarchy");
+        return Ok(vec![unknown("customer", message, "apply it first, or include it in the same job")]);
     };
     let compiled = known(context, catalogues, &catalogue).await?;
     let own = contract.clone();
@@ -377,10 +386,11 @@ async fn check_transfer(context: &Arc<Context>, transfer: &AccountTransferDocume
                 transfer.from
             )
         }
-        None => format!("account '{}' belongs to no hierarchy at {}", transfer.account, transfer.at),
+        None => format!("account '{}' does not belong to any customer at {}", transfer.account, transfer.at),
     };
     let help = format!(
-        "see 'reckoner accounts show {}'; move it from where it is, at a date at which it is there",
+        "run 'reckoner accounts show {}' to see which customer has the account on that date, and move it from that \
+         customer",
         transfer.account
     );
     Ok(vec![unknown("from", message, &help)])

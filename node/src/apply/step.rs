@@ -62,7 +62,7 @@ pub async fn run(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> StepRe
         StepKind::Directory => directory(context, job, step).await,
         StepKind::TransferAccount => transfer_account(context, job, step).await,
         StepKind::Unspecified => {
-            Err(Refusal::new(Reason::Malformed, "this version does not know the step; upgrade this node").into())
+            Err(Refusal::new(Reason::Malformed, "this version does not support the job step; upgrade this node").into())
         }
     };
     done.map_or_else(StepResult::from, StepResult::Done)
@@ -71,7 +71,7 @@ pub async fn run(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> StepRe
 fn hash_of(job: &JobRow, step: &StepRow) -> Result<Hash, ApiError> {
     let row = job.documents.get(step.document as usize);
     row.and_then(|row| row.hash.as_ref().try_into().ok()).ok_or_else(|| {
-        Refusal::new(Reason::Malformed, format!("job {} lacks document {}", job.id, step.document)).into()
+        Refusal::new(Reason::Malformed, format!("job {} is missing document {}", job.id, step.document)).into()
     })
 }
 
@@ -107,7 +107,10 @@ async fn stage(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Result<S
     let missing: Vec<String> =
         results.into_iter().filter_map(Result::err).map(|error| error.status().message().to_owned()).collect();
     if held * 2 <= nodes {
-        return Err(ApiError::unavailable(format!("on disk at {held} of {nodes} nodes; {}", missing.join("; "))));
+        return Err(ApiError::unavailable(format!(
+            "the document is stored on only {held} of {nodes} nodes, and a majority is required; {}",
+            missing.join("; ")
+        )));
     }
     if missing.is_empty() {
         return Ok(format!("on disk at {held} of {nodes} nodes"));
@@ -200,7 +203,7 @@ async fn release(context: &Arc<Context>, job: &JobRow) -> Result<(), ApiError> {
 async fn register(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Result<String, ApiError> {
     let hash = hash_of(job, step)?;
     let (Content::Catalogue(document), _) = content(context, job, step).await? else {
-        return Err(Refusal::new(Reason::Malformed, "the step's document is no catalogue").into());
+        return Err(Refusal::new(Reason::Malformed, "the job step's document is not a catalogue").into());
     };
     let register = meta::Register {
         name: document.name.to_string(),
@@ -221,11 +224,11 @@ async fn register(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Resul
 async fn activate(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Result<String, ApiError> {
     let hash = hash_of(job, step)?;
     let (Content::Catalogue(document), _) = content(context, job, step).await? else {
-        return Err(Refusal::new(Reason::Malformed, "the step's document is no catalogue").into());
+        return Err(Refusal::new(Reason::Malformed, "the job step's document is not a catalogue").into());
     };
     let state = context.meta.state();
     let row = state.catalogues().iter().rfind(|row| row.name == document.name.as_str() && row.hash.as_ref() == hash);
-    let row = row.ok_or_else(|| ApiError::unavailable("the catalogue's version is not known here yet"))?;
+    let row = row.ok_or_else(|| ApiError::unavailable("the catalogue version has not reached this node yet"))?;
     let command = Command::ActivateCatalogue {
         name: document.name.clone(),
         version: u64::from(row.version),
@@ -242,9 +245,11 @@ async fn put(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Result<Str
         Content::Hierarchy(_) => Command::PutHierarchy { document, job: name },
         Content::Contract(_) => Command::PutContract { document, job: name },
         Content::Catalogue(_) | Content::Transfer(_) => {
-            return Err(
-                Refusal::new(Reason::Malformed, "the step's document is nothing that a root's shard takes").into()
-            );
+            return Err(Refusal::new(
+                Reason::Malformed,
+                "the job step's document is neither a hierarchy nor a contract",
+            )
+            .into());
         }
     };
     execute(context, step, command).await
@@ -257,15 +262,15 @@ async fn execute(context: &Arc<Context>, step: &StepRow, command: Command) -> Re
         Some(CommandOutcome::Done(Done::Unchanged)) => Ok("unchanged".to_owned()),
         Some(CommandOutcome::Done(_)) => Ok("done".to_owned()),
         Some(CommandOutcome::Refused(refusal)) => Err(refusal.into()),
-        None => Err(ApiError::unavailable("the shard answered nothing")),
+        None => Err(ApiError::unavailable("the shard returned no result")),
     }
 }
 
 async fn directory(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Result<String, ApiError> {
     let shard = ShardId(step.shard.unwrap_or_default());
-    let map = context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is being founded"))?;
+    let map = context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is still being initialised"))?;
     let (Content::Hierarchy(hierarchy), _) = content(context, job, step).await? else {
-        return Err(Refusal::new(Reason::Malformed, "the step's document is no hierarchy").into());
+        return Err(Refusal::new(Reason::Malformed, "the job step's document is not a hierarchy").into());
     };
     let root = hierarchy.root.clone();
     let rows = workers::run(context.workers.as_ref(), move || {
@@ -299,7 +304,7 @@ async fn directory(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Resu
 /// that does not take it in leaves all as it was.
 async fn transfer_account(context: &Arc<Context>, job: &JobRow, step: &StepRow) -> Result<String, ApiError> {
     let (Content::Transfer(transfer), _) = content(context, job, step).await? else {
-        return Err(Refusal::new(Reason::Malformed, "the step's document moves no account").into());
+        return Err(Refusal::new(Reason::Malformed, "the job step's document is not an account move").into());
     };
     let transfer = AccountTransfer {
         account: transfer.account,
@@ -335,7 +340,7 @@ async fn go(context: &Arc<Context>, step: TransferStep, transfer: &AccountTransf
     match outcomes.into_iter().next() {
         Some(CommandOutcome::Done(_)) => Ok(()),
         Some(CommandOutcome::Refused(refusal)) => Err(refusal.into()),
-        None => Err(ApiError::unavailable("the shard answered nothing")),
+        None => Err(ApiError::unavailable("the shard returned no result")),
     }
 }
 

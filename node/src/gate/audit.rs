@@ -59,7 +59,7 @@ pub async fn begin(
     let entry = json!({ "who": caller.name(), "from": caller.from, "call": call, "about": about, "request": hash });
     let written = write(context, entry).await.map_err(|error| {
         ApiError::unavailable(format!(
-            "this call did nothing, since the audit log cannot be written: {}",
+            "the request was not executed because the audit log cannot be written: {}",
             error.words().1
         ))
     });

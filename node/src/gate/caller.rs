@@ -85,7 +85,10 @@ impl CallerAccount {
 /// The caller and the message of a request that has passed the gate.
 pub fn split<T>(request: Request<T>) -> Result<(Caller, T), ApiError> {
     let (_, mut extensions, message) = request.into_parts();
-    Ok((extensions.remove().ok_or_else(|| ApiError::unauthenticated("the call did not pass the gate"))?, message))
+    Ok((
+        extensions.remove().ok_or_else(|| ApiError::unauthenticated("the request has not been authenticated"))?,
+        message,
+    ))
 }
 
 /// The time by which tokens end: one wrong clock must not end them all on its node.
@@ -131,14 +134,25 @@ impl Caller {
 
     pub fn check_producer(&self, producer: &str) -> Result<(), ApiError> {
         let (name, own) = (|| self.name(), &self.grant().producers);
-        let other = || ApiError::forbidden(format!("{} may send as {}, not as '{producer}'", name(), own.join(", ")));
+        let other = || {
+            ApiError::forbidden(format!(
+                "{} may send usage only as producer {}, not as '{producer}'",
+                name(),
+                own.join(", ")
+            ))
+        };
         allows(own, producer).then_some(()).ok_or_else(other)
     }
 
     /// A producer's epochs and numbers are shared by all customers, so a caller that is held to some needs its own.
     pub fn check_numbering(&self) -> Result<(), ApiError> {
-        let next = "send ids, or use a token that is held to producers of its own";
-        let shared = || ApiError::forbidden(format!("a producer's numbers concern all customers; {next}"));
+        let next = "send record IDs instead, or use a token that is also restricted to its own producers";
+        let shared = || {
+            ApiError::forbidden(format!(
+                "a token restricted to specific customers cannot use a producer's sequence numbers, which all \
+                 customers share; {next}"
+            ))
+        };
         (!self.is_confined() || !self.grant().producers.is_empty()).then_some(()).ok_or_else(shared)
     }
 
@@ -156,19 +170,22 @@ impl Caller {
     pub fn take_records(&self, records: u32) -> Result<(), ApiError> {
         self.account.records.take(records).map_err(|wait| {
             let (name, rate) = (self.name(), self.account.records.most);
-            ApiError::rate_limited(format!("{name} may send {rate} records a second; send these again later"), wait)
+            ApiError::rate_limited(
+                format!("{name} is limited to {rate} records per second; send these records again later"),
+                wait,
+            )
         })
     }
 
     /// Counts a call that goes into the audit log.
     pub(super) fn take_change(&self) -> Result<(), ApiError> {
-        let why = || format!("a customer may ask for {CUSTOMER_CHANGES_MAX} changes an hour; ask for this one later");
+        let why = || format!("a customer link is limited to {CUSTOMER_CHANGES_MAX} changes per hour; try again later");
         self.account.changes.take(1).map_err(|wait| ApiError::rate_limited(why(), wait))
     }
 
     /// Whether its token has not ended and is not revoked, as far as this node knows.
     pub fn check_valid(&self, context: &Context) -> Result<(), ApiError> {
-        let ended = |how: &str| Err(ApiError::unauthenticated(format!("{} {how}; get a new one", self.name())));
+        let ended = |how: &str| Err(ApiError::unauthenticated(format!("{} {how}; get a new token", self.name())));
         let end = match self.kind {
             CallerKind::Node | CallerKind::Secret => None,
             CallerKind::Jwt => self.token().expires_at_ns,
@@ -178,7 +195,7 @@ impl Caller {
             },
         };
         match end.filter(|end| now(context).0 >= *end) {
-            Some(end) => ended(&format!("ended at {}", Timestamp(end))),
+            Some(end) => ended(&format!("expired at {}", Timestamp(end))),
             None => Ok(()),
         }
     }

@@ -73,7 +73,7 @@ impl Gate {
 
         caller.account.calls.take(1).map_err(|wait| {
             let (name, rate) = (caller.name(), caller.account.calls.most);
-            ApiError::rate_limited(format!("{name} may make {rate} calls a second; make this one again later"), wait)
+            ApiError::rate_limited(format!("{name} is limited to {rate} requests per second; try again later"), wait)
         })?;
         Ok(caller)
     }
@@ -163,8 +163,9 @@ impl Gate {
             }
             (Proof::Secret, None) => (CallerKind::Secret, self.of_secret.clone()),
             (Proof::None, None) => {
-                let next = "send the header 'authorization: Bearer TOKEN'; 'reckoner env' or 'reckoner token create' makes one";
-                return Err(ApiError::unauthenticated(format!("the call has no token; {next}")));
+                let next = "send the header 'authorization: Bearer TOKEN'; \
+                     get a token with 'reckoner env' or 'reckoner token create'";
+                return Err(ApiError::unauthenticated(format!("the request has no token; {next}")));
             }
         };
         Ok(Caller { kind, from: peer.address, account })
@@ -182,7 +183,8 @@ impl Gate {
             self.guess(from)?;
             self.learn_latest().await?;
         }
-        let unknown = || format!("token {} is not known: it was revoked, has ended, or is of another cluster", text.id);
+        let unknown =
+            || format!("token {} is not recognised: it was revoked, has expired, or is from another cluster", text.id);
         let row = find().ok_or_else(|| ApiError::unauthenticated(unknown()))?;
 
         let mut accounts = self.accounts.lock();
@@ -203,16 +205,16 @@ impl Gate {
             guesses.clear();
         }
         let taken = guesses.entry(from).or_insert_with(|| Rate::new(GUESSES_PER_SECOND)).take(1);
-        taken.map_err(|wait| ApiError::rate_limited(format!("too many unknown tokens came from {from}"), wait))
+        taken.map_err(|wait| {
+            ApiError::rate_limited(format!("too many requests with unrecognised tokens from {from}"), wait)
+        })
     }
 
     async fn learn_latest(&self) -> Result<(), ApiError> {
         let is_current =
             timeout(LATEST_TIMEOUT, calls::latest_map(&self.context)).await.is_ok_and(|latest| latest.is_ok());
         let node = self.context.node;
-        let unsure = || {
-            format!("node {node} does not hear its cluster, so it cannot tell whether the token is valid; try again")
-        };
+        let unsure = || format!("node {node} cannot reach its cluster to check whether the token is valid; try again");
         is_current.then_some(()).ok_or_else(|| ApiError::access_unsure(unsure()))
     }
 }
@@ -220,7 +222,7 @@ impl Gate {
 fn check_rule(caller: &Caller, call: &Call) -> Result<(), ApiError> {
     let forbidden =
         |why: String| Err(ApiError::forbidden(format!("{} may not call {}: {why}", caller.name(), call.name)));
-    let Some(rule) = &call.rule else { return forbidden("the contract has no rule for it".to_owned()) };
+    let Some(rule) = &call.rule else { return forbidden("the API defines no access rule for this call".to_owned()) };
     if matches!(caller.kind, CallerKind::Node | CallerKind::Secret) {
         return Ok(());
     }
@@ -228,24 +230,33 @@ fn check_rule(caller: &Caller, call: &Call) -> Result<(), ApiError> {
         let roles: Vec<String> = rule.roles().filter(|role| ROLES.contains(role)).map(role_name).collect();
         let needed =
             if roles.is_empty() { "the cluster's secret".into() } else { format!("the role {}", roles.join(" or ")) };
-        return forbidden(format!("that needs {needed}"));
+        return forbidden(format!("the call requires {needed}"));
     }
     let kinds = &caller.grant().documents;
     if !kinds.is_empty() && rule.issues_bills {
-        return forbidden(format!("the token is held to documents of kind {}, and issues no bill", kinds.join(", ")));
+        return forbidden(format!(
+            "the token is restricted to documents of kind {}, so it cannot issue bills",
+            kinds.join(", ")
+        ));
     }
     if !kinds.is_empty() && rule.moves_money {
-        return forbidden(format!("the token is held to documents of kind {}, and moves no money", kinds.join(", ")));
+        return forbidden(format!(
+            "the token is restricted to documents of kind {}, so it cannot move money",
+            kinds.join(", ")
+        ));
     }
     if caller.is_confined() && rule.reach() == Reach::AllCustomers {
         let next = if call.name.starts_with("Usage.") { "; send usage to /v1/events or /v1/usage" } else { "" };
-        return forbidden(format!("that concerns all customers, and the token is held to some{next}"));
+        return forbidden(format!(
+            "the call covers all customers, but the token is restricted to specific customers{next}"
+        ));
     }
     Ok(())
 }
 
 fn check_network(caller: &Caller) -> Result<(), ApiError> {
-    let elsewhere = || ApiError::forbidden(format!("{} may not be used from {}", caller.name(), caller.from));
+    let elsewhere =
+        || ApiError::forbidden(format!("{} may not be used from the IP address {}", caller.name(), caller.from));
     allows_address(caller.grant(), caller.from).then_some(()).ok_or_else(elsewhere)
 }
 
@@ -264,5 +275,7 @@ fn on_behalf(headers: &HeaderMap) -> Result<Option<Arc<CallerAccount>>, ApiError
     }
     let bytes = MetadataMap::from_headers(headers.clone()).get_bin(ON_BEHALF_KEY).and_then(|own| own.to_bytes().ok());
     let token = bytes.and_then(|bytes| Token::decode(bytes).ok());
-    Ok(Some(CallerAccount::new(token.ok_or_else(|| ApiError::invalid("a node names a caller that cannot be read"))?)))
+    Ok(Some(CallerAccount::new(
+        token.ok_or_else(|| ApiError::invalid("the caller identity forwarded by another node cannot be decoded"))?,
+    )))
 }

@@ -48,17 +48,18 @@ pub fn excess(own: &Grant, other: &Grant) -> Option<&'static str> {
 /// What is wrong with a grant that somebody asks for.
 pub fn check(grant: &Grant) -> Result<(), String> {
     if grant.roles.is_empty() || !grant.roles.iter().all(|role| ROLES.iter().any(|known| *known as i32 == *role)) {
-        return Err("a token needs one of the roles producer, reader, billing, operator, auditor, grant".to_owned());
+        return Err("a token requires one or more of the roles producer, reader, billing, operator, auditor and grant"
+            .to_owned());
     }
     let is_bad = |name: &&String| name.is_empty() || name.strip_suffix('*').unwrap_or(name).contains('*');
     if let Some(bad) = grant.customers.iter().chain(&grant.producers).find(is_bad) {
-        return Err(format!("'{bad}' is no name or pattern; a * may only stand at the end"));
+        return Err(format!("'{bad}' is not a valid name or pattern; * is allowed only at the end"));
     }
     if let Some(bad) = grant.documents.iter().find(|kind| !KINDS.contains(&kind.as_str())) {
-        return Err(format!("'{bad}' is no kind of document; there are {}", KINDS.join(", ")));
+        return Err(format!("'{bad}' is not a document kind; the kinds are {}", KINDS.join(", ")));
     }
     if let Some(bad) = grant.networks.iter().find(|network| network.parse::<IpNet>().is_err()) {
-        return Err(format!("'{bad}' is no network; write it like 10.0.0.0/8"));
+        return Err(format!("'{bad}' is not a valid network; use CIDR notation, such as 10.0.0.0/8"));
     }
     check_size(grant)
 }
@@ -67,7 +68,9 @@ pub fn check(grant: &Grant) -> Result<(), String> {
 pub fn check_size(grant: &Grant) -> Result<(), String> {
     match prost::Message::encoded_len(grant) {
         ..=BYTES_MAX => Ok(()),
-        bytes => Err(format!("the grant has {bytes} bytes, at most {BYTES_MAX} are kept; use patterns such as acme-*")),
+        bytes => Err(format!(
+            "the token's grant has {bytes} bytes, but the limit is {BYTES_MAX}; use patterns such as acme-*"
+        )),
     }
 }
 

@@ -32,16 +32,18 @@ const FRAME_BYTES: usize = 5;
 pub async fn layer(State(gate): State<Arc<Gate>>, request: Request, next: Next) -> Response {
     let path = request.uri().path();
     let Some(peer) = request.extensions().get::<Peer>().cloned() else {
-        return Status::internal("the connection has no peer").into_http();
+        return Status::internal("the connection has no peer information").into_http();
     };
     let Some(call) = CALLS.iter().find(|call| call.path == path) else {
         if peer.proof == Proof::Node || OPEN.iter().any(|service| path.starts_with(service)) {
             return next.run(request).await;
         }
         if path.starts_with("/reckoner.v1.") {
-            return Status::unimplemented(format!("there is no call {path}")).into_http();
+            return Status::unimplemented(format!("the gRPC method {path} does not exist")).into_http();
         }
-        let error = ApiError::forbidden("nodes of one cluster call this among themselves, with their certificates");
+        let error = ApiError::forbidden(
+            "this service is only for calls between nodes of the same cluster, and requires a node certificate",
+        );
         gate.refuse_stranger(peer.address, path, &error);
         return error.status().into_http();
     };
@@ -71,7 +73,11 @@ async fn pass(
 
     // The service gets exactly the one message that the gate has seen.
     let (parts, body) = request.into_parts();
-    let unreadable = || ApiError::invalid(format!("a call is one plain message of at most {MESSAGE_BYTES_MAX} bytes"));
+    let unreadable = || {
+        ApiError::invalid(format!(
+            "the request must be one valid, uncompressed message of at most {MESSAGE_BYTES_MAX} bytes"
+        ))
+    };
     let frame = to_bytes(body, FRAME_BYTES + MESSAGE_BYTES_MAX).await.map_err(|_| unreadable())?;
     let length = frame.len().checked_sub(FRAME_BYTES).ok_or_else(unreadable)?;
     if frame[0] != 0 || frame[1..FRAME_BYTES] != (length as u32).to_be_bytes() {

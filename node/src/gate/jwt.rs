@@ -45,17 +45,20 @@ pub struct Provider {
 impl Provider {
     /// What a JWT stands for.
     pub async fn verify(&self, config: &Config, jwt: &str, now: Timestamp) -> Result<Token, ApiError> {
-        let refused = |why: String| ApiError::unauthenticated(format!("the JWT is not taken: {why}"));
+        let refused = |why: String| ApiError::unauthenticated(format!("the JWT was rejected: {why}"));
         let (Some(issuer), Some(audience), Some(source)) = (&config.jwt_issuer, &config.jwt_audience, &config.jwt_keys)
         else {
-            return Err(ApiError::unauthenticated("this is no token of ours; they begin with rk_"));
+            return Err(ApiError::unauthenticated("this is not a Reckoner token; Reckoner tokens start with rk_"));
         };
         let header = jsonwebtoken::decode_header(jwt).map_err(|error| refused(error.to_string()))?;
         if !ALGORITHMS.contains(&header.alg) {
-            return Err(refused(format!("it is signed by {:?}; use RS256, ES256 or EdDSA", header.alg)));
+            return Err(refused(format!(
+                "its signature algorithm {:?} is not supported; use RS256, ES256 or EdDSA",
+                header.alg
+            )));
         }
         let key = self.key(source, header.kid.as_deref()).await;
-        let key = key.ok_or_else(|| refused("the provider's keys do not hold the one that it names".to_owned()))?;
+        let key = key.ok_or_else(|| refused("its signing key is not in the identity provider's key set".to_owned()))?;
 
         // Times are checked below, by the cluster's clock.
         let mut validation = Validation::new(header.alg);
@@ -85,7 +88,7 @@ impl Provider {
             *asked = Some(Instant::now());
             match timeout(FETCH_TIMEOUT, read_keys(source)).await.unwrap_or_else(|late| Err(late.into())) {
                 Ok(keys) => *self.keys.lock() = Arc::new(keys),
-                Err(error) => tracing::warn!(source, %error, "the keys of the identity provider cannot be read"),
+                Err(error) => tracing::warn!(source, %error, "cannot read the identity provider's signing keys"),
             }
         }
         find()
@@ -94,15 +97,15 @@ impl Provider {
 
 fn token_of(config: &Config, claims: &Value, now: Timestamp) -> Result<Token, String> {
     let (now, seconds) = (now.0 / 1_000_000_000, |name: &str| claims[name].as_f64().map(|seconds| seconds as i64));
-    let end = seconds("exp").ok_or("it has no end")?;
+    let end = seconds("exp").ok_or("it has no expiry time (exp)")?;
     if end <= now {
-        return Err(format!("it expired at {end}, and it is {now}; get a new one"));
+        return Err(format!("it expired at {end}, and the current time is {now}; get a new JWT"));
     }
     let minutes = config.jwt_lifetime_max_minutes;
     if end > now + i64::from(minutes) * 60 + LEEWAY {
         return Err(format!(
-            "it expires in {} minutes, and at most {minutes} are accepted; issue shorter ones, or raise the node's setting \
-             jwt_lifetime_max_minutes",
+            "it expires in {} minutes, but the maximum is {minutes}; \
+             issue JWTs with a shorter lifetime, or raise the node setting jwt_lifetime_max_minutes",
             (end - now) / 60
         ));
     }
@@ -122,15 +125,17 @@ fn token_of(config: &Config, claims: &Value, now: Timestamp) -> Result<Token, St
         None => Vec::new(),
         Some([all]) if all == "*" => Vec::new(),
         Some(own) if own.is_empty() || own.iter().any(|name| name.contains('*')) => {
-            return Err("its claim of customers must hold their ids, or * alone".to_owned());
+            return Err("its customers claim must contain customer IDs, or a single *".to_owned());
         }
         Some(own) => own.to_vec(),
     };
     let grant = Grant { roles, customers, ..Grant::default() };
     check_size(&grant)?;
 
-    let subject =
-        claims["sub"].as_str().filter(|subject| subject.len() <= 255).ok_or("its subject is no short text")?;
+    let subject = claims["sub"]
+        .as_str()
+        .filter(|subject| subject.len() <= 255)
+        .ok_or("its subject (sub) must be a string of at most 255 bytes")?;
     let (id, expires_at_ns) = (format!("jwt:{subject}"), Some(end.saturating_mul(1_000_000_000)));
     Ok(Token { id, name: subject.to_owned(), grant: Some(grant), expires_at_ns, ..Token::default() })
 }
@@ -139,19 +144,19 @@ fn token_of(config: &Config, claims: &Value, now: Timestamp) -> Result<Token, St
 async fn read_keys(source: &str) -> anyhow::Result<Vec<Jwk>> {
     let bytes = if source.starts_with("https://") { fetch(source).await? } else { std::fs::read(source)?.into() };
     let set: Value = serde_json::from_slice(&bytes)?;
-    let keys = set["keys"].as_array().ok_or_else(|| anyhow::anyhow!("it is no JWK set"))?;
+    let keys = set["keys"].as_array().ok_or_else(|| anyhow::anyhow!("the content is not a JWK set"))?;
     Ok(keys.iter().filter_map(|key| serde_json::from_value(key.clone()).ok()).collect())
 }
 
 async fn fetch(address: &str) -> anyhow::Result<Bytes> {
     let uri: http::Uri = address.parse()?;
-    let (host, authority) = uri.host().zip(uri.authority()).ok_or_else(|| anyhow::anyhow!("it names no host"))?;
+    let (host, authority) = uri.host().zip(uri.authority()).ok_or_else(|| anyhow::anyhow!("the URL has no host"))?;
     let stream = Tls::public()?.connect(&format!("{host}:{}", uri.port_u16().unwrap_or(443))).await?;
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     task::spawn(async move { drop(timeout(FETCH_TIMEOUT, connection).await) });
     let request = http::Request::get(uri.path_and_query().map_or("/", |path| path.as_str()));
     let response = sender.send_request(request.header("host", authority.as_str()).body(Empty::<Bytes>::new())?).await?;
-    anyhow::ensure!(response.status().is_success(), "it answers {}", response.status());
+    anyhow::ensure!(response.status().is_success(), "the server returned {}", response.status());
     let body = Limited::new(response.into_body(), KEYS_BYTES_MAX).collect().await;
     Ok(body.map_err(anyhow::Error::from_boxed)?.to_bytes())
 }

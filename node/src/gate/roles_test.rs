@@ -161,7 +161,7 @@ async fn gate_says(client: &Client, call: &'static Call, customer: &str) -> &'st
         Err(Error::Refused { code, .. }) if code == "UNAUTHENTICATED" => "UNAUTHENTICATED",
         Err(Error::Refused { code, .. }) if code == "FORBIDDEN" => "FORBIDDEN",
         Err(Error::Refused { detail, .. }) if detail.ends_with("for this token") => "not its customer",
-        Err(error) if error.to_string().contains("changes an hour") => "too many changes",
+        Err(error) if error.to_string().contains("changes per hour") => "too many changes",
         _ => "passes",
     }
 }

@@ -45,7 +45,7 @@ pub async fn push(
 pub fn unknown_account(account: &str, at: Timestamp) -> Refusal {
     Refusal::new(
         Reason::UnknownAccount,
-        format!("account '{account}' belongs to no known customer at {at}; sign it up first"),
+        format!("account '{account}' does not belong to any known customer at {at}; create the account first"),
     )
 }
 

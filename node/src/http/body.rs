@@ -37,13 +37,18 @@ pub fn parameters(parts: &Parts) -> Vec<(String, String)> {
 pub fn media_type(parts: &Parts, types: &[&'static str]) -> Result<&'static str, Problem> {
     let own = header_of(&parts.headers, "content-type").split(';').next().unwrap_or_default().trim();
     let found = types.iter().find(|known| known.eq_ignore_ascii_case(own)).copied();
-    found.ok_or_else(|| Problem::unknown_type(format!("the content-type is '{own}'; send {}", types.join(" or "))))
+    found.ok_or_else(|| {
+        Problem::unknown_type(format!("content-type '{own}' is not supported; send {}", types.join(" or ")))
+    })
 }
 
 /// The body as text, of at most so many bytes once it is unpacked.
 pub async fn read(parts: &Parts, body: Body, bytes_max: usize) -> Result<String, Problem> {
     let too_large = || {
-        Refusal::new(Reason::BatchTooLarge, format!("the body has more than {bytes_max} bytes, or broke off; split it"))
+        Refusal::new(
+            Reason::BatchTooLarge,
+            format!("the request body is larger than {bytes_max} bytes or was cut off; split it into smaller requests"),
+        )
     };
     let packed = to_bytes(body, bytes_max).await.map_err(|_| too_large())?;
     let bytes: Vec<u8> = match header_of(&parts.headers, "content-encoding") {
@@ -51,16 +56,20 @@ pub async fn read(parts: &Parts, body: Body, bytes_max: usize) -> Result<String,
         "gzip" => {
             let mut bytes = Vec::new();
             let read = MultiGzDecoder::new(&packed[..]).take(bytes_max as u64 + 1).read_to_end(&mut bytes);
-            read.map_err(|error| ApiError::invalid(format!("the body is no gzip: {error}")))?;
+            read.map_err(|error| ApiError::invalid(format!("the request body is not valid gzip: {error}")))?;
             bytes
         }
-        other => return Err(Problem::unknown_type(format!("the content-encoding is '{other}'; send gzip or none"))),
+        other => {
+            return Err(Problem::unknown_type(format!(
+                "content-encoding '{other}' is not supported; use gzip or no encoding"
+            )));
+        }
     };
     if bytes.len() > bytes_max {
         return Err(too_large().into());
     }
-    let mut text =
-        String::from_utf8(bytes).map_err(|error| ApiError::invalid(format!("the body is no UTF-8: {error}")))?;
+    let mut text = String::from_utf8(bytes)
+        .map_err(|error| ApiError::invalid(format!("the request body is not valid UTF-8: {error}")))?;
     if text.starts_with('\u{feff}') {
         text.remove(0);
     }

@@ -63,10 +63,17 @@ pub async fn open(
     for topic in &topics {
         gate.admit(&caller, topic.call, &topic.request, None).await?;
     }
-    let full =
-        || ApiError::rate_limited(format!("this node watches {WATCHES_MAX} topics already; ask another"), INTERVAL);
+    let full = || {
+        ApiError::rate_limited(
+            format!("this node has reached its limit of {WATCHES_MAX} streamed topics; try another node"),
+            INTERVAL,
+        )
+    };
     let spent = || {
-        let message = format!("{} watches {CALLER_WATCHES_MAX} topics here already; close a stream", caller.name());
+        let message = format!(
+            "{} has reached its limit of {CALLER_WATCHES_MAX} streamed topics on this node; close a stream",
+            caller.name()
+        );
         ApiError::rate_limited(message, INTERVAL)
     };
     let share = caller.watches().clone().try_acquire_many_owned(topics.len() as u32).map_err(|_| spent())?;
@@ -133,7 +140,7 @@ fn topics_of(parts: &Parts) -> Result<Vec<Topic>, Problem> {
         }
     }
     if faults.0.is_empty() && !(1..=TOPICS_MAX).contains(&topics.len()) {
-        faults.add("of", format!("name 1 to {TOPICS_MAX} topics"));
+        faults.add("of", format!("specify 1 to {TOPICS_MAX} topics"));
     }
     Problem::check(faults).map(|()| topics)
 }

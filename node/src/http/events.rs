@@ -121,7 +121,10 @@ pub async fn push(context: &Arc<Context>, caller: &Caller, parts: &Parts, body: 
         }
     }
     if by_source.len() > SOURCES_MAX {
-        let detail = format!("the batch has {} sources, at most {SOURCES_MAX} are taken; split it", by_source.len());
+        let detail = format!(
+            "the batch has {} different sources, but the limit is {SOURCES_MAX}; split it into smaller batches",
+            by_source.len()
+        );
         return Err(Refusal::new(Reason::BatchTooLarge, detail).into());
     }
     by_source.keys().try_for_each(|source| caller.check_producer(source))?;
@@ -163,8 +166,8 @@ fn note_refusals(
 /// The events of a request in any of the three modes.
 fn read<'t>(parts: &'t Parts, text: &'t str) -> Result<Vec<Result<Event<'t>, String>>, Problem> {
     let event = |json: &'t str| match json.starts_with('{') {
-        true => serde_json::from_str(json).map_err(|error| format!("it is no CloudEvent: {error}")),
-        false => Err("it is no CloudEvent: expected an object".to_owned()),
+        true => serde_json::from_str(json).map_err(|error| format!("the event is not a valid CloudEvent: {error}")),
+        false => Err("the event is not a valid CloudEvent: expected an object".to_owned()),
     };
     // Some SDKs send binary events without a content type; the headers are what no foreign page can send.
     let is_binary = parts.headers.contains_key("ce-specversion");
@@ -172,7 +175,8 @@ fn read<'t>(parts: &'t Parts, text: &'t str) -> Result<Vec<Result<Event<'t>, Str
     if is_binary {
         let header = |name| percent_decode_str(header_of(&parts.headers, name)).decode_utf8_lossy();
         let data = serde_json::from_str(if text.trim().is_empty() { "null" } else { text });
-        let data = data.map_err(|error| ApiError::invalid(format!("the body is no JSON object: {error}")))?;
+        let data =
+            data.map_err(|error| ApiError::invalid(format!("the request body is not a valid JSON object: {error}")))?;
         let (specversion, id, source) = (header("ce-specversion"), header("ce-id"), header("ce-source"));
         let (meter, subject, time) = (header("ce-type"), header("ce-subject"), header("ce-time"));
         return Ok(vec![Ok(Event { specversion, id, source, meter, subject, time, data, data_base64: None })]);
@@ -180,8 +184,8 @@ fn read<'t>(parts: &'t Parts, text: &'t str) -> Result<Vec<Result<Event<'t>, Str
     if kind == STRUCTURED || (kind == JSON && !text.trim_start().starts_with('[')) {
         return Ok(vec![Ok(event(text.trim_start()).map_err(ApiError::invalid)?)]);
     }
-    let all: Vec<&RawValue> =
-        serde_json::from_str(text).map_err(|error| ApiError::invalid(format!("the body is no JSON list: {error}")))?;
+    let all: Vec<&RawValue> = serde_json::from_str(text)
+        .map_err(|error| ApiError::invalid(format!("the request body is not a valid JSON array: {error}")))?;
     rows::check_count(all.len())?;
     Ok(all.into_iter().map(|raw| event(raw.get())).collect())
 }
@@ -222,15 +226,15 @@ fn record_of(
     let mut data = BTreeMap::new();
     for (name, raw) in event.data.iter().flat_map(|data| &data.0) {
         if FIELDS.contains(&name.as_str()) || meter.takes(name) {
-            let value: Value =
-                serde_json::from_str(raw.get()).map_err(|_| invalid(format!("{name}: expected a text or a number")))?;
+            let value: Value = serde_json::from_str(raw.get())
+                .map_err(|_| invalid(format!("{name}: expected a string or a number")))?;
             if data.insert(name.as_str(), value.0).is_some() {
-                return Err(invalid(format!("{name} stands twice in the data; give it once")));
+                return Err(invalid(format!("{name} appears twice in the event's data; include it only once")));
             }
         } else if is_strict {
             return Err(Refusal::new(
                 Reason::UnknownAttribute,
-                format!("meter {} does not keep '{name}'; leave it out", meter.id),
+                format!("meter {} has no attribute '{name}'; remove it from the event's data", meter.id),
             ));
         } else {
             ignored.push(name.clone());
@@ -262,8 +266,11 @@ fn record_of(
     let counted = catalogue.meter_of(&record.service, &record.usage_type, &record.operation, &record.region, none);
     if counted.ok().is_none_or(|index| catalogue.meter(index).id != meter.id) {
         let (operation, region) = (meter.operation.as_str(), meter.region.as_str());
-        let detail =
-            format!("meter {} counts operation '{operation}' in region '{region}'; name such in data", meter.id);
+        let detail = format!(
+            "meter {} counts only operation '{operation}' in region '{region}'; \
+             set a matching operation and region in the event's data",
+            meter.id
+        );
         return Err(Refusal::new(Reason::UnknownMeter, detail));
     }
     Ok(record)
@@ -282,24 +289,33 @@ fn meter_of<'c>(event: &Event<'_>, catalogues: &'c Catalogues) -> Result<(&'c Ca
     if !missing.is_empty() || event.specversion != "1.0" {
         let missing = missing.into_iter().chain((event.specversion != "1.0").then_some("specversion 1.0"));
         let missing = missing.collect::<Vec<_>>().join(", ");
-        return Err(invalid(format!("the event lacks {missing}; `type` is the meter, `subject` the account")));
+        return Err(invalid(format!(
+            "the event is missing {missing}; set `type` to the meter and `subject` to the account"
+        )));
     }
     if event.data_base64.is_some() {
-        return Err(invalid("data_base64 is not read; send `data` as a JSON object".to_owned()));
+        return Err(invalid("data_base64 is not supported; send `data` as a JSON object".to_owned()));
     }
     ProducerId::new(&event.source).map_err(|why| invalid(format!("source: {why}")))?;
     let time = Timestamp::parse(&event.time).map_err(|why| invalid(why.to_string()))?;
 
     let own = catalogues.get(&*event.subject).into_iter().flatten().find(|(period, _)| period.contains(time));
     let (_, catalogue) = own.ok_or_else(|| unknown_account(&event.subject, time))?;
-    let not_yet =
-        || Refusal::new(Reason::CatalogueChanging, "the customer's catalogue is not known here yet; send it again");
+    let not_yet = || {
+        Refusal::new(
+            Reason::CatalogueChanging,
+            "the customer's catalogue has not reached this node yet; send the event again",
+        )
+    };
     let catalogue = catalogue.as_deref().ok_or_else(not_yet)?;
     let meter = catalogue.meter_by_id(&event.meter).filter(|index| (index.0 as usize) < catalogue.meters().len());
     let meter = meter.ok_or_else(|| {
         let known: Vec<&str> = catalogue.meters().iter().take(METERS_NAMED).map(|meter| meter.id.as_str()).collect();
         let more = if catalogue.meters().len() > METERS_NAMED { " and others" } else { "" };
-        Refusal::new(Reason::UnknownMeter, format!("no meter '{}'; there are {}{more}", event.meter, known.join(", ")))
+        Refusal::new(
+            Reason::UnknownMeter,
+            format!("unknown meter '{}'; the catalogue's meters are {}{more}", event.meter, known.join(", ")),
+        )
     })?;
     Ok((catalogue, catalogue.meter(meter)))
 }

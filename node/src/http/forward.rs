@@ -32,7 +32,7 @@ pub async fn unary(
     request: &DynamicMessage,
 ) -> Result<DynamicMessage, Status> {
     let mut answers = streaming(context, caller, call, request).await?;
-    let answer = answers.next().await.unwrap_or_else(|| Err(Status::unknown("the call ended without an answer")))?;
+    let answer = answers.next().await.unwrap_or_else(|| Err(Status::unknown("the call ended without a response")))?;
     // A stream that is dropped before its end is reset, which costs its connection goodwill.
     answers.next().await;
     Ok(answer)

@@ -35,8 +35,10 @@ impl Problem {
     }
 
     pub fn unknown_path(method: &str, path: &str) -> Problem {
-        let detail =
-            format!("nothing answers {method} {path}, and nothing was stored; /v1/openapi.json lists what there is");
+        let detail = format!(
+            "there is no route for {method} {path}, and nothing was stored; \
+             see /v1/openapi.json for the available routes"
+        );
         Problem::new(StatusCode::NOT_FOUND, "UNKNOWN_PATH", detail)
     }
 

@@ -68,7 +68,7 @@ pub async fn answer(State(door): State<Door>, request: Request) -> Response {
             return Problem::unknown_path(parts.method.as_str(), parts.uri.path()).into_response();
         }
         let problem =
-            Problem::method_not_allowed(format!("this path takes {}; nothing was stored", verbs.join(" or ")));
+            Problem::method_not_allowed(format!("this path supports only {}; nothing was stored", verbs.join(" or ")));
         return ([(header::ALLOW, verbs.join(", "))], problem).into_response();
     };
     let public = |kind, text: String| body::respond(&parts, StatusCode::OK, kind, text.into(), &[]);
@@ -85,7 +85,7 @@ pub async fn answer(State(door): State<Door>, request: Request) -> Response {
 
     let (gate, begun, span) = (&door.gate, Instant::now(), logging::span_of(name, &parts.headers));
     let caller = match (parts.extensions.get::<Peer>(), call) {
-        (None, _) => Err(ApiError::unauthenticated("the connection has no peer")),
+        (None, _) => Err(ApiError::unauthenticated("the connection has no peer information")),
         (Some(peer), Some(call)) => gate.enter(peer, &parts.headers, call).await,
         (Some(peer), None) => gate.identify(peer, &parts.headers, name).await,
     };

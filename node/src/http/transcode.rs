@@ -116,7 +116,7 @@ async fn request_of(
         let field = all.iter().find(|field| field.descriptor.name() == name).expect("paths name fields");
         match percent_decode_str(value).decode_utf8() {
             Ok(text) => json_in::set_text(&mut request, field, &text, &mut faults),
-            Err(_) => faults.add(name, "it is no UTF-8"),
+            Err(_) => faults.add(name, "the value is not valid UTF-8"),
         }
     }
 
@@ -157,7 +157,7 @@ async fn request_of(
     }
     all.iter().for_each(|field| set_from_headers(context, &mut request, field, parts, &mut faults));
     if parts.headers.contains_key(header::IF_MATCH) {
-        faults.add("if-match", "changes are not guarded by versions; leave it out");
+        faults.add("if-match", "conditional requests are not supported; omit this header");
     }
     Problem::check(faults).map(|()| (request, wants_csv))
 }
@@ -166,13 +166,15 @@ fn set_parameters(request: &mut DynamicMessage, allowed: &[&Field], given: &[(St
     let count = |name: &str| given.iter().filter(|(own, _)| own == name).count();
     for (name, value) in given {
         match allowed.iter().find(|field| field.name == *name) {
-            Some(field) if !field.descriptor.is_list() && count(name) > 1 => faults.add(name, "it is given twice"),
+            Some(field) if !field.descriptor.is_list() && count(name) > 1 => {
+                faults.add(name, "this parameter is specified more than once")
+            }
             Some(field) => json_in::set_text(request, field, value, faults),
             None => faults.add_unknown(name, allowed.iter().map(|field| field.name.as_str())),
         }
     }
     for field in allowed.iter().filter(|field| field.has(Form::Needed) && count(&field.name) == 0) {
-        faults.add(&field.name, "it is missing");
+        faults.add(&field.name, "this field is required");
     }
 }
 
@@ -187,7 +189,13 @@ fn set_from_headers(
     let key = header_of(&parts.headers, "idempotency-key");
     if field.has(Form::Key) && !key.is_empty() {
         if request.has_field(&field.descriptor) && request.get_field(&field.descriptor).as_str() != Some(key) {
-            faults.add("idempotency-key", format!("it differs from `{}`, which means the same; give one", field.name));
+            faults.add(
+                "idempotency-key",
+                format!(
+                    "the header differs from `{}`, which has the same purpose; set only one of the two",
+                    field.name
+                ),
+            );
         }
         request.set_field(&field.descriptor, Value::String(key.to_owned()));
     }
@@ -207,7 +215,10 @@ fn set_from_headers(
     // Only a position in the customer's own shard says something; without one the read is linearizable.
     if field.shape == Shape::Freshness {
         let Some(positions) = body::at_least(parts) else {
-            return faults.add("reckoner-at-least", "expected positions as answers name them, like 5.1.10.1");
+            return faults.add(
+                "reckoner-at-least",
+                "expected log positions from the reckoner-position response header, such as 5.1.10.1",
+            );
         };
         let slot = request.get_field_by_name("customer").and_then(|customer| Some(slot_of(customer.as_str()?)));
         let shard = slot.filter(|_| !positions.is_empty()).and_then(|slot| Some(context.meta.map()?.shard_of(slot).0));

@@ -68,10 +68,12 @@ fn read<'t>(kind: &str, text: &'t str) -> Result<(Envelope<'t>, Vec<RecordOrRefu
             Ok((Envelope::default(), lines.take(most).map(json_record).collect()))
         }
         _ => {
-            let like = r#"the body is not like {"producer": "web", "rows": [...]}"#;
+            let like = r#"the request body must have the form {"producer": "web", "rows": [...]}"#;
             let envelope: Envelope = serde_json::from_str(text).map_err(|error| format!("{like}: {error}"))?;
             if envelope.epoch.is_some() != envelope.sequence.is_some() || !text.trim_start().starts_with('{') {
-                return Err(format!("{like}; `epoch` and `sequence`, the number of the first row, go together"));
+                return Err(format!(
+                    "{like}; `epoch` and `sequence` (the number of the first row) must be set together"
+                ));
             }
             let readings = envelope.rows.iter().take(most).map(|row| json_record(row.get())).collect();
             Ok((envelope, readings))

@@ -64,7 +64,7 @@ impl AccessService {
     async fn links(&self, caller: &Caller) -> Result<Vec<Token>, ApiError> {
         if !caller.grant().documents.is_empty() {
             return Err(ApiError::forbidden(format!(
-                "{} is held to kinds of documents, and has no links",
+                "{} is restricted to certain document kinds, so it cannot manage customer links",
                 caller.name()
             )));
         }
@@ -112,10 +112,17 @@ impl Access for AccessService {
     async fn create_link(&self, request: Request<CreateLinkRequest>) -> Result<Response<Link>, Status> {
         let (caller, CreateLinkRequest { customer, days, seed }) = caller::split(request)?;
         if days > LINK_DAYS.1 {
-            return Err(ApiError::invalid(format!("a link works for {} days at most, not {days}", LINK_DAYS.1)).into());
+            return Err(ApiError::invalid(format!(
+                "a customer link can be valid for at most {} days, but {days} were requested",
+                LINK_DAYS.1
+            ))
+            .into());
         }
         if customer.contains('*') {
-            return Err(ApiError::invalid("a token reads * as any text, so this customer can have no link").into());
+            return Err(ApiError::invalid(
+                "cannot create a link for a customer whose name contains *, because tokens treat * as a wildcard",
+            )
+            .into());
         }
         let known = ListAccountsRequest {
             customer: wire::account_in(&customer)?.to_string(),
@@ -126,8 +133,10 @@ impl Access for AccessService {
         let links = self.links(&caller).await?;
         let own = links.iter().filter(|link| is_for(link, &customer)).count();
         if links.len() >= LINKS_MAX || own >= CUSTOMER_LINKS_MAX {
-            let most = format!("{LINKS_MAX} in all and {CUSTOMER_LINKS_MAX} of one customer");
-            let detail = format!("'{customer}' has {own} links, and at most {most} work at once; revoke some");
+            let most = format!("{LINKS_MAX} in total and {CUSTOMER_LINKS_MAX} per customer");
+            let detail = format!(
+                "customer '{customer}' has {own} active links, and the limit is {most}; revoke some links first"
+            );
             return Err(ApiError::from(Refusal::new(Reason::LimitReached, detail)).into());
         }
 
@@ -155,16 +164,20 @@ impl Access for AccessService {
         let (caller, CreateTokenRequest { name, grant, lifetime, seed }) = caller::split(request)?;
         let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.@".contains(&byte));
         if !is_plain || !(1..=NAME_BYTES_MAX).contains(&name.len()) || name.starts_with('.') {
-            let message =
-                format!("a token's name has 1 to {NAME_BYTES_MAX} letters, digits and -_.@, and no dot first");
+            let message = format!(
+                "a token name must have 1 to {NAME_BYTES_MAX} characters (letters, digits and -_.@) and must not start \
+                 with a dot"
+            );
             return Err(ApiError::invalid(message).into());
         }
         let grant = grant.unwrap_or_default();
         grant::check(&grant).map_err(ApiError::invalid)?;
         if let Some(what) = grant::excess(caller.grant(), &grant) {
-            return Err(
-                ApiError::forbidden(format!("{} cannot give more than it has itself: {what}", caller.name())).into()
-            );
+            return Err(ApiError::forbidden(format!(
+                "{} cannot grant more access than it has: the requested {what} would exceed its own",
+                caller.name()
+            ))
+            .into());
         }
         let lifetime = match lifetime.as_str() {
             "never" => None,
@@ -180,7 +193,9 @@ impl Access for AccessService {
         let newest = self.visible(&caller).await?.into_iter().rfind(|token| token.name == name);
         let old = newest.ok_or_else(|| unknown_token(&name))?;
         if old.grant.as_ref().is_some_and(is_link) {
-            return Err(ApiError::invalid("a link is not rotated; make another, and revoke this one").into());
+            return Err(
+                ApiError::invalid("a customer link cannot be rotated; create a new link and revoke this one").into()
+            );
         }
         let lifetime = old.expires_at_ns.zip(old.created_at_ns).map(|(end, begin)| end - begin);
         self.add(&caller, (name, old.grant.unwrap_or_default()), &seed, lifetime, Some(overlap)).await
@@ -221,7 +236,11 @@ fn is_link(grant: &Grant) -> bool {
 }
 
 fn unknown_token(name: &str) -> ApiError {
-    Refusal::new(Reason::NotFound, format!("there is no token '{name:.NAME_BYTES_MAX$}' now; list the tokens")).into()
+    Refusal::new(
+        Reason::NotFound,
+        format!("there is no active token '{name:.NAME_BYTES_MAX$}'; list the tokens to find the name"),
+    )
+    .into()
 }
 
 /// `90d`, `12h`, `15m` or `30s` in nanoseconds; a hundred years at most.
@@ -230,5 +249,7 @@ fn duration_in(text: &str) -> Result<i64, ApiError> {
     let read =
         |(letter, unit): (char, i64)| i64::from(text.strip_suffix(letter)?.parse::<u32>().ok()?).checked_mul(unit);
     let duration = units.into_iter().find_map(read).filter(|duration| *duration <= 36_500 * DAY);
-    duration.ok_or_else(|| ApiError::invalid(format!("'{text}' is no time; write it like 90d, 12h or 15m")))
+    duration.ok_or_else(|| {
+        ApiError::invalid(format!("'{text}' is not a valid duration; use a value such as 90d, 12h or 15m"))
+    })
 }

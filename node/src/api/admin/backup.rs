@@ -51,7 +51,7 @@ pub async fn tables(context: &Arc<Context>, completed: bool) -> Result<BackupRep
     calls::latest_map(context).await?;
     let state = context.meta.state();
     let Some(cluster) = state.cluster() else {
-        return Err(ApiError::unavailable("the cluster is being founded; try again"));
+        return Err(ApiError::unavailable("the cluster is still being initialised; try again"));
     };
     let mut shards: Vec<u32> = state.replicas().iter().map(|row| row.shard).collect();
     shards.sort_unstable();
@@ -85,13 +85,13 @@ pub async fn tables(context: &Arc<Context>, completed: bool) -> Result<BackupRep
 fn busy(state: &MetaState) -> Option<String> {
     if let Some(moving) = state.moves().first() {
         let (first, last) = (moving.first, moving.last);
-        return Some(format!("slots {first} to {last} are on their way to shard {}", moving.to));
+        return Some(format!("slots {first} to {last} are being moved to shard {}", moving.to));
     }
     if state.slots_to_move() > 0 && state.halted().is_empty() {
-        return Some(format!("{} slots are to go to other shards", state.slots_to_move()));
+        return Some(format!("{} slots are waiting to be moved to other shards", state.slots_to_move()));
     }
     let open = state.jobs().iter().find(|job| !job.ended())?;
-    Some(format!("job {} is under way", open.id))
+    Some(format!("job {} is still running", open.id))
 }
 
 /// A shard's state, from the replica here once that has seen all that was acknowledged before the call.
@@ -155,7 +155,7 @@ async fn send_image(
 }
 
 fn lost(error: &dyn std::fmt::Display) -> Status {
-    ApiError::unavailable(format!("the image cannot be read: {error}")).into()
+    ApiError::unavailable(format!("cannot read the shard's snapshot for the backup: {error}")).into()
 }
 
 fn gather(mut pages: Box<dyn PageSource>) -> std::io::Result<(Vec<u8>, Box<dyn PageSource>)> {
@@ -202,7 +202,9 @@ async fn send_named(context: &Arc<Context>, shard: &Shard, give: &mpsc::Sender<R
 pub async fn contents(context: &Arc<Context>, request: ContentsRequest) -> Result<Parts<ContentsPart>, ApiError> {
     let (asked, max) = (request.ids.len(), contents::ASKED_MAX);
     if asked > max {
-        return Err(ApiError::invalid(format!("{asked} bills and archives are asked for, at most {max}")));
+        return Err(ApiError::invalid(format!(
+            "the request asks for {asked} bills and archives, but the limit is {max}"
+        )));
     }
     let ids = request.ids.iter().map(|id| wire::content_in(id)).collect::<Result<Vec<ContentId>, ApiError>>()?;
     let (give, parts) = mpsc::channel(PARTS_WAITING);

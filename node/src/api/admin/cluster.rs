@@ -145,7 +145,12 @@ impl Founding for ClusterService {
 
 impl Cluster for ClusterService {
     async fn switch_demo_node(&self, request: Request<DemoNode>) -> Result<Response<DemoNode>, Status> {
-        let no_demo = || ApiError::from(Refusal::new(Reason::NotFound, "only 'reckoner demo --stay' kills its nodes"));
+        let no_demo = || {
+            ApiError::from(Refusal::new(
+                Reason::NotFound,
+                "nodes can be stopped and started this way only in a cluster run by 'reckoner demo --stay'",
+            ))
+        };
         self.0.demo_node.get().ok_or_else(no_demo)?.1.send_replace(request.get_ref().runs);
         Ok(Response::new(request.into_inner()))
     }
@@ -207,7 +212,7 @@ impl Cluster for ClusterService {
     async fn routes(&self, _request: Request<RoutesRequest>) -> Result<Response<RoutesReply>, Status> {
         let state = self.0.meta.state();
         if !state.is_founded() {
-            return Err(ApiError::unavailable("the cluster is being founded; try again").into());
+            return Err(ApiError::unavailable("the cluster is still being initialised; try again").into());
         }
         let shards = state.replicas().iter().map(|row| {
             let status = self.0.shards.get(ShardId(row.shard)).map(|shard| shard.group().status()).unwrap_or_default();

@@ -23,7 +23,7 @@ const ENTRIES_BEHIND_MAX: u64 = 1_000;
 /// A shard that waits for its bills for longer is told of.
 const HOLD_UP_MAX: Duration = Duration::from_secs(1);
 
-const NOT_FOUNDED: &str = "the cluster is not founded; are a majority of its members running?";
+const NOT_FOUNDED: &str = "the cluster is not initialised; check that a majority of its members are running";
 
 /// How much a finding matters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -198,29 +198,25 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
         findings.add_text(Severity::NotReady, NOT_FOUNDED);
     }
     for store in &facts.stores {
-        findings.add_text(Severity::NotReady, format!("{store} on node {node}; look at its disk"));
+        findings.add_text(Severity::NotReady, format!("{store} on node {node}; check the node's disk"));
     }
     for name in &facts.lost_documents {
         let next = "apply the same files again, or restore a backup";
-        findings.add_text(
-            Severity::NotReady,
-            format!("no node that answers has the document of price list {name}; {next}"),
-        );
+        findings
+            .add_text(Severity::NotReady, format!("no reachable node has the document of catalogue {name}; {next}"));
     }
     if facts.is_short_of_memory {
-        let why =
-            "refuses usage with a delay, since its process has passed memory_max_bytes; give it more, or move shards";
+        let why = "is throttling usage because it exceeds memory_max_bytes; give it more memory, or move shards away";
         findings.add_text(Severity::Warning, format!("node {node} {why}"));
     }
 
     facts.clocks.iter().for_each(|clock| findings.add_text(Severity::Warning, clock));
     for node in &facts.outdated_nodes {
-        let text =
-            format!("node {node} runs a version that cannot read the cluster's format; start it with the newer one");
+        let text = format!("node {node} runs a version too old for the cluster's storage format; upgrade the node");
         findings.add_text(Severity::Unprotected, text);
     }
     if facts.is_short_of_disk {
-        let why = "refuses usage and documents with a delay, since its disk is nearly full; make room";
+        let why = "is throttling usage and documents because its disk is nearly full; free up disk space";
         findings.add_text(Severity::Warning, format!("node {node} {why}"));
     }
     if let Some(why) = &facts.log_waits {
@@ -246,12 +242,12 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
                 ReplicaState::HasNoMajority => Severity::Stopped,
                 _ => Severity::NotReady,
             };
-            findings.add_of_shard(severity, format!("{words} on node {node}"), *shard);
+            findings.add_of_shard(severity, format!("the replica on node {node} {words}"), *shard);
         }
         for (member, lack) in lacking {
             let words = match lack {
-                Lack::Silent => "does not answer the leaders of",
-                Lack::Behind => "is being filled, and still far behind in",
+                Lack::Silent => "is not responding to the leaders of",
+                Lack::Behind => "is still catching up and is far behind the leaders of",
             };
             findings.add_of_shard(Severity::Unprotected, format!("node {member} {words}"), *shard);
         }
@@ -259,25 +255,26 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
         // Findings about a shard's contents each get a sentence of their own.
         if *missing_bills > 0 {
             let cycles = if lost_cycles.is_empty() { String::new() } else { format!(" ({})", lost_cycles.join(", ")) };
-            let text = format!("{missing_bills} bills or archives of shard {shard}{cycles} are not on node {node}");
+            let text = format!("{missing_bills} bills or archives of shard {shard}{cycles} are missing on node {node}");
             let next = match (&facts.unreadable_bills, facts.is_alone) {
-                (Some(why), _) => &format!("they cannot be read now: {why}"),
-                (None, true) => "no other node has them: restore a backup",
-                (None, false) if lost_cycles.is_empty() => "they are fetched from the other nodes",
-                (None, false) => "no node that answers has them: start those that are down, or restore a backup",
+                (Some(why), _) => &format!("they cannot be read at the moment: {why}"),
+                (None, true) => "no other node has a copy, so restore a backup",
+                (None, false) if lost_cycles.is_empty() => "they are being fetched from the other nodes",
+                (None, false) => "no reachable node has a copy, so start the stopped nodes or restore a backup",
             };
             findings.add_text(Severity::Unprotected, format!("{text}; {next}"));
         }
         if let Some(why) = waiting_bills {
-            findings.add_text(Severity::Warning, format!("bills of shard {shard} wait: {why}"));
+            findings.add_text(Severity::Warning, format!("bill computations on shard {shard} are delayed: {why}"));
         }
         for (root, index) in halted {
-            let text = format!("an error of the program halted hierarchy '{root}' at entry {index} of shard {shard}");
-            findings.add_text(Severity::Warning, format!("{text}; start a newer program"));
+            let text = format!("a software bug halted customer '{root}' at log entry {index} of shard {shard}");
+            findings.add_text(Severity::Warning, format!("{text}; upgrade to a newer version"));
         }
         for (root, cycle, why) in unbillable {
-            let text = format!("the bills of '{root}' for {cycle} cannot be made: {why}");
-            findings.add_text(Severity::Warning, format!("{text}; apply what mends it, and close the cycle again"));
+            let text = format!("the bills of customer '{root}' for {cycle} cannot be computed: {why}");
+            findings
+                .add_text(Severity::Warning, format!("{text}; apply corrected documents, then close the cycle again"));
         }
         if let Some(difference) = difference {
             findings.add_text(Severity::Unprotected, difference);
@@ -300,17 +297,19 @@ pub fn in_words(findings: &[Finding]) -> String {
 fn words_of(state: &ReplicaState) -> Option<String> {
     let words = match state {
         ReplicaState::Serves => return None,
-        ReplicaState::Opens => "not open yet",
+        ReplicaState::Opens => "is not open yet",
         ReplicaState::Fails(why) => return Some(format!("cannot be opened ({why})")),
-        ReplicaState::IsRebuilt(why) => return Some(format!("being rebuilt ({why})")),
-        ReplicaState::Stopped(why) => return Some(format!("stopped ({why})")),
-        ReplicaState::HasNoMajority => "serving nobody, since no majority of voters takes part, and led",
+        ReplicaState::IsRebuilt(why) => return Some(format!("is being rebuilt ({why})")),
+        ReplicaState::Stopped(why) => return Some(format!("has stopped ({why})")),
+        ReplicaState::HasNoMajority => "is the leader, but cannot serve requests without a majority of voters",
         ReplicaState::IsInDoubt => {
-            "maybe old, since the --data-dir is a copy or was damaged, and waiting until all other voters run,"
+            "may be stale (its --data-dir is a copy or was damaged) and is waiting for all other voters to start"
         }
-        ReplicaState::HasNoLeader => "without a leader",
-        ReplicaState::HasNoSlots => "not told its slots yet",
-        ReplicaState::LacksBills(why) => return Some(format!("serving nobody until its bills are here ({why})")),
+        ReplicaState::HasNoLeader => "has no leader",
+        ReplicaState::HasNoSlots => "has not been assigned its slots yet",
+        ReplicaState::LacksBills(why) => {
+            return Some(format!("cannot serve requests until its bills are available ({why})"));
+        }
     };
     Some(words.to_owned())
 }
@@ -329,7 +328,7 @@ fn listed(shards: &BTreeSet<u32>) -> String {
         false => format!("{first}-{last}"),
     };
     let ids = spans.iter().map(span).collect::<Vec<_>>().join(", ");
-    let meta = shards.contains(&0).then(|| "the meta group".to_owned());
+    let meta = shards.contains(&0).then(|| "the metadata group".to_owned());
     let shards = match spans[..] {
         [] => None,
         [(first, last)] if first == last => Some(format!("shard {ids}")),
@@ -411,7 +410,7 @@ pub fn of_cluster(facts: &ClusterFacts) -> Health {
         match own {
             Some(own) => own.iter().cloned().for_each(|finding| findings.add(finding)),
             None => {
-                findings.add_text(Severity::Unprotected, format!("node {node} at {address} does not answer"));
+                findings.add_text(Severity::Unprotected, format!("node {node} at {address} is not responding"));
             }
         }
     }
@@ -431,10 +430,10 @@ pub fn of_cluster(facts: &ClusterFacts) -> Health {
     for Votes { shard, voters, leader } in shards {
         let lost: Vec<u64> = voters.iter().copied().filter(|node| !answers(node)).collect();
         let text = if lost.len() * 2 >= voters.len().max(1) {
-            format!("shard {shard} has no majority: nodes {lost:?} do not answer")
+            format!("shard {shard} has no majority: nodes {lost:?} are not responding")
         } else if !voters.iter().any(|node| serves(node, shard)) {
             let is_led = *leader != 0 && answers(leader);
-            format!("{} shard {shard}", if is_led { "no node serves" } else { "nobody leads" })
+            format!("{} shard {shard}", if is_led { "no node is serving" } else { "no node is the leader of" })
         } else {
             // A leader that only this node cannot reach leads all the same: others follow it.
             continue;
@@ -447,7 +446,7 @@ pub fn of_cluster(facts: &ClusterFacts) -> Health {
         findings.add_text(Severity::NotReady, NOT_FOUNDED);
     }
     if !slots_halted.is_empty() {
-        findings.add_text(Severity::Warning, format!("slots stay where they should not be: {slots_halted}"));
+        findings.add_text(Severity::Warning, format!("slot migration is halted: {slots_halted}"));
     }
 
     let findings = findings.list();
@@ -536,7 +535,7 @@ impl Context {
         let status = status.borrow();
         match status.role {
             Role::Stopped => {
-                ReplicaState::Stopped(status.failure.clone().unwrap_or_else(|| "it was closed".to_owned()))
+                ReplicaState::Stopped(status.failure.clone().unwrap_or_else(|| "the replica was shut down".to_owned()))
             }
             _ if group.is_in_doubt() => ReplicaState::IsInDoubt,
             _ if !group.has_leader(&status) => ReplicaState::HasNoLeader,

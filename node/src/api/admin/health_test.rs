@@ -22,26 +22,34 @@ fn a_node_tells_what_is_wrong_with_it() {
 
     // The node as a whole can be not ready.
     check(|node| node.is_stopping = true, &[(NotReady, "node 1 is stopping")]);
-    let lost =
-        "no node that answers has the document of price list aws; apply the same files again, or restore a backup";
+    let lost = "no reachable node has the document of catalogue aws; apply the same files again, or restore a backup";
     check(|node| node.lost_documents.push("aws".into()), &[(NotReady, lost)]);
     check(
         |node| node.stores.push("the log has not answered a small read for 3 s".into()),
-        &[(NotReady, "the log has not answered a small read for 3 s on node 1; look at its disk")],
+        &[(NotReady, "the log has not answered a small read for 3 s on node 1; check the node's disk")],
     );
 
     // Findings about replicas name their shards, and equal findings are merged.
     check(
-        |node| node.replicas[2].state = ReplicaState::LacksBills("there is no room on the disk".into()),
-        &[(NotReady, "serving nobody until its bills are here (there is no room on the disk) on node 1: shard 2")],
+        |node| node.replicas[2].state = ReplicaState::LacksBills("the disk is full".into()),
+        &[(
+            NotReady,
+            "the replica on node 1 cannot serve requests until its bills are available (the disk is full): shard 2",
+        )],
     );
-    check(|node| node.replicas[2].state = ReplicaState::Opens, &[(NotReady, "not open yet on node 1: shard 2")]);
+    check(
+        |node| node.replicas[2].state = ReplicaState::Opens,
+        &[(NotReady, "the replica on node 1 is not open yet: shard 2")],
+    );
     check(
         |node| {
             node.replicas[1..].iter_mut().for_each(|replica| replica.state = ReplicaState::Opens);
             node.replicas[0].state = ReplicaState::HasNoLeader;
         },
-        &[(NotReady, "not open yet on node 1: shards 1-3"), (NotReady, "without a leader on node 1: the meta group")],
+        &[
+            (NotReady, "the replica on node 1 has no leader: the metadata group"),
+            (NotReady, "the replica on node 1 is not open yet: shards 1-3"),
+        ],
     );
     check(
         |node| {
@@ -49,22 +57,25 @@ fn a_node_tells_what_is_wrong_with_it() {
             node.replicas[..2].iter_mut().for_each(|replica| replica.lacking = lacking.into());
         },
         &[
-            (Unprotected, "node 3 does not answer the leaders of: the meta group and shard 1"),
-            (Unprotected, "node 4 is being filled, and still far behind in: the meta group and shard 1"),
+            (Unprotected, "node 3 is not responding to the leaders of: the metadata group and shard 1"),
+            (
+                Unprotected,
+                "node 4 is still catching up and is far behind the leaders of: the metadata group and shard 1",
+            ),
         ],
     );
 
     // A problem of one hierarchy is only a warning.
     check(
         |node| node.replicas[3].halted.push(("acme".into(), 7)),
-        &[(Warning, "an error of the program halted hierarchy 'acme' at entry 7 of shard 3; start a newer program")],
+        &[(Warning, "a software bug halted customer 'acme' at log entry 7 of shard 3; upgrade to a newer version")],
     );
     check(
         |node| node.replicas[3].unbillable.push(("acme".into(), "2024-09".into(), "too many lines".into())),
         &[(
             Warning,
-            "the bills of 'acme' for 2024-09 cannot be made: too many lines; apply what mends it, and close the cycle \
-             again",
+            "the bills of customer 'acme' for 2024-09 cannot be computed: too many lines; apply corrected documents, \
+             then close the cycle again",
         )],
     );
 }
@@ -124,60 +135,60 @@ fn a_cluster_is_as_well_as_its_nodes_say() {
     );
     check(
         &|facts| {
-            let own = Finding::new(NotReady, "not open yet on node 2: shard 1");
+            let own = Finding::new(NotReady, "the replica on node 2 is not open yet: shard 1");
             facts.nodes[1].findings = Some(vec![own]);
         },
         "degraded",
         false,
-        &["not open yet on node 2: shard 1"],
+        &["the replica on node 2 is not open yet: shard 1"],
     );
     check(
         &|facts| {
             for (shard, node) in facts.nodes[..2].iter_mut().enumerate() {
-                let text = "node 3 does not answer the leaders of".to_owned();
+                let text = "node 3 is not responding to the leaders of".to_owned();
                 let shards = BTreeSet::from([shard as u32 + 1]);
                 node.findings = Some(vec![Finding { severity: Unprotected, text, shards }]);
             }
         },
         "degraded",
         false,
-        &["node 3 does not answer the leaders of: shards 1-2"],
+        &["node 3 is not responding to the leaders of: shards 1-2"],
     );
 
     // A silent minority degrades the cluster; a silent majority makes it unavailable.
-    check(&|facts| facts.nodes[2].findings = None, "degraded", false, &["node 3 at n3 does not answer"]);
+    check(&|facts| facts.nodes[2].findings = None, "degraded", false, &["node 3 at n3 is not responding"]);
     check(
         &|facts| facts.nodes[1..].iter_mut().for_each(|node| node.findings = None),
         "unavailable",
         false,
         &[
-            "shard 1 has no majority: nodes [2, 3] do not answer",
-            "shard 2 has no majority: nodes [2, 3] do not answer",
-            "node 2 at n2 does not answer",
-            "node 3 at n3 does not answer",
+            "shard 1 has no majority: nodes [2, 3] are not responding",
+            "shard 2 has no majority: nodes [2, 3] are not responding",
+            "node 2 at n2 is not responding",
+            "node 3 at n3 is not responding",
         ],
     );
 
     // One that the node asked cannot reach, or does not know, leads as long as others follow.
     check(&|facts| facts.shards[0].leader = 0, "healthy", true, &[]);
-    check(&|facts| facts.nodes[0].findings = None, "degraded", false, &["node 1 at n1 does not answer"]);
+    check(&|facts| facts.nodes[0].findings = None, "degraded", false, &["node 1 at n1 is not responding"]);
     check(
         &|facts| {
-            let text = "without a leader".to_owned();
+            let text = "has no leader".to_owned();
             let own = Finding { severity: NotReady, text, shards: BTreeSet::from([1]) };
             facts.nodes.iter_mut().for_each(|node| node.findings = Some(vec![own.clone()]));
             facts.shards[0].leader = 0;
         },
         "degraded",
         false,
-        &["nobody leads shard 1", "without a leader: shard 1"],
+        &["no node is the leader of shard 1", "has no leader: shard 1"],
     );
 
     // Each node still names another one as the leader that there was.
     check(
         &|facts| {
             facts.nodes[2].findings = None;
-            for (node, text) in facts.nodes[..2].iter_mut().zip(["maybe old", "without a leader"]) {
+            for (node, text) in facts.nodes[..2].iter_mut().zip(["may be stale", "has no leader"]) {
                 node.findings =
                     Some(vec![Finding { severity: NotReady, text: text.into(), shards: BTreeSet::from([1, 2]) }]);
             }
@@ -185,11 +196,11 @@ fn a_cluster_is_as_well_as_its_nodes_say() {
         "unavailable",
         false,
         &[
-            "no node serves shard 1",
-            "no node serves shard 2",
-            "maybe old: shards 1-2",
-            "without a leader: shards 1-2",
-            "node 3 at n3 does not answer",
+            "no node is serving shard 1",
+            "no node is serving shard 2",
+            "has no leader: shards 1-2",
+            "may be stale: shards 1-2",
+            "node 3 at n3 is not responding",
         ],
     );
 
@@ -197,6 +208,6 @@ fn a_cluster_is_as_well_as_its_nodes_say() {
         &|facts| *facts = ClusterFacts::default(),
         "unavailable",
         false,
-        &["the cluster is not founded; are a majority of its members running?"],
+        &["the cluster is not initialised; check that a majority of its members are running"],
     );
 }

@@ -188,7 +188,7 @@ impl Internal for InternalService {
     ) -> Result<Response<CheckIdentityReply>, Status> {
         let CheckIdentityRequest { cluster, node } = request.into_inner();
         let asked = cluster.as_ref().try_into().map(u128::from_be_bytes);
-        let asked = asked.map_err(|_| ApiError::invalid("a cluster's id has 16 bytes"))?;
+        let asked = asked.map_err(|_| ApiError::invalid("a cluster ID must be 16 bytes long"))?;
         let state = self.0.meta.state();
         let own = state.cluster().map(|own| format!("{own:032x}")).unwrap_or_default();
         let mut reply = CheckIdentityReply { cluster: own, ..CheckIdentityReply::default() };
@@ -211,18 +211,22 @@ impl Internal for InternalService {
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinReply>, Status> {
         let JoinRequest { address, ticket, format } = request.into_inner();
         if ticket.len() != 16 || address.is_empty() || address.len() > ADDRESS_BYTES_MAX {
-            let message = format!("a node joins with 16 random bytes and an address of 1 to {ADDRESS_BYTES_MAX} bytes");
+            let message = format!(
+                "a join request needs a 16-byte random ticket and an address of 1 to {ADDRESS_BYTES_MAX} bytes"
+            );
             return Err(ApiError::invalid(message).into());
         }
         let written = self.0.host.formats().written();
         if format < written {
-            let message =
-                format!("the cluster writes format {written}, this node reads up to {format}; start a newer version");
+            let message = format!(
+                "the cluster writes storage format {written}, but this node reads only formats up to {format}; \
+                 upgrade this node"
+            );
             return Err(ApiError::invalid(message).into());
         }
         let state = self.0.meta.state();
         let Some(cluster) = state.cluster() else {
-            return Err(ApiError::unavailable("the cluster is being founded; try again").into());
+            return Err(ApiError::unavailable("the cluster is still being initialised; try again").into());
         };
         let outcome = rebalancer::propose(&self.0, MetaCommand::Join(meta::Join { address, ticket })).await?;
         let cluster = cluster.to_be_bytes().to_vec().into();
@@ -232,9 +236,9 @@ impl Internal for InternalService {
     async fn propose(&self, request: Request<ProposeRequest>) -> Result<Response<ProposeReply>, Status> {
         let entry = request.into_inner().entry;
         let entry = meta::Entry::decode(entry).map_err(|error| ApiError::invalid(error.to_string()))?;
-        let command = entry.command.ok_or_else(|| ApiError::invalid("an entry without a command"))?;
+        let command = entry.command.ok_or_else(|| ApiError::invalid("the proposed log entry contains no command"))?;
         if !is_for_any_node(&command) {
-            let message = "only the leader of the meta group proposes such a command, by itself";
+            let message = "this command cannot be forwarded; only the leader of the metadata group may propose it";
             return Err(ApiError::invalid(message).into());
         }
         let outcome = self.0.meta.propose(command).await.map_err(|error| ApiError::of_group(error, 0, 0))?;
@@ -264,7 +268,8 @@ impl Internal for InternalService {
     async fn describe(&self, request: Request<DescribeRequest>) -> Result<Response<DescribeReply>, Status> {
         let shard = request.into_inner().shard;
         shard_client::replica(&self.0, ShardId(shard))?;
-        let busy = || ApiError::unavailable(format!("shard {shard} is busy here; ask another node"));
+        let busy =
+            || ApiError::unavailable(format!("the replica of shard {shard} on this node is busy; try another node"));
         let status = cluster::shard_here(&self.0, shard).await.ok_or_else(busy)?;
         Ok(Response::new(DescribeReply { status: status.encode_to_vec().into() }))
     }
@@ -273,7 +278,10 @@ impl Internal for InternalService {
         let ids = request.into_inner().ids;
         if ids.len() > contents::ASKED_MAX {
             let (asked, max) = (ids.len(), contents::ASKED_MAX);
-            return Err(ApiError::invalid(format!("{asked} bills and archives are asked for, at most {max}")).into());
+            return Err(ApiError::invalid(format!(
+                "the request asks for {asked} bills and archives, but the limit is {max}"
+            ))
+            .into());
         }
         let ids = ids.iter().map(|id| wire::content_in(id)).collect::<Result<Vec<_>, ApiError>>()?;
         let found = contents::stream_from_here(self.0.resources.clone(), ids);
@@ -295,7 +303,9 @@ impl Internal for InternalService {
         let ExecuteRequest { shard: id, commands } = request.into_inner();
         let commands = match codec::decode_entry(&commands).map_err(ApiError::invalid)? {
             Entry::Commands { commands, .. } => commands,
-            Entry::Usage { .. } => return Err(ApiError::invalid("usage is pushed, not executed").into()),
+            Entry::Usage { .. } => {
+                return Err(ApiError::invalid("this call does not accept usage; send usage with a push call").into());
+            }
         };
         epochs::check(&self.0, &commands).await?;
         let shard = shard_client::replica(&self.0, ShardId(id))?;
@@ -311,9 +321,9 @@ impl Internal for InternalService {
 
     async fn stage_blob(&self, request: Request<StageBlobRequest>) -> Result<Response<StageBlobReply>, Status> {
         let StageBlobRequest { hash, json } = request.into_inner();
-        let hash: Hash = hash.as_ref().try_into().map_err(|_| ApiError::invalid("a hash has 32 bytes"))?;
+        let hash: Hash = hash.as_ref().try_into().map_err(|_| ApiError::invalid("a hash must be 32 bytes long"))?;
         if json.len() > DOCUMENT_BYTES_MAX {
-            let message = format!("{} bytes, a document has at most {DOCUMENT_BYTES_MAX}", json.len());
+            let message = format!("the document has {} bytes, but the limit is {DOCUMENT_BYTES_MAX}", json.len());
             return Err(ApiError::invalid(message).into());
         }
         blobs::keep(&self.0, vec![(hash, json)]).await?;

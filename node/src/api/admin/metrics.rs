@@ -70,53 +70,85 @@ impl Page {
 
 fn node(page: &mut Page, context: &Context) {
     let version = [("version", env!("CARGO_PKG_VERSION"))];
-    page.set("reckoner_build_info", "1, with the version of the program", &version, 1.0);
+    page.set("reckoner_build_info", "Always 1; the label shows the version of the binary", &version, 1.0);
 
     let mut set = |name, help, value| page.set(name, help, &[], value);
     let findings = context.findings();
-    set("reckoner_storage_format", "storage format that this node writes", context.host.formats().written().into());
-    set("reckoner_ready", "1 while the node serves all that it should", number(health::is_ready(&findings)));
-    set("reckoner_findings", "problems of this node and of the groups that it leads", findings.len() as f64);
-    set("reckoner_groups_open", "open replicas, with the meta group's", context.host.groups().len() as f64);
-    set("reckoner_replicas_rebuilding", "replicas being rebuilt", context.rebuild_queue.running().len() as f64);
-    set("reckoner_usage_records_in_flight", "records that wait for verdicts", context.admission.records().into());
+    set(
+        "reckoner_storage_format",
+        "Storage format version that this node writes",
+        context.host.formats().written().into(),
+    );
+    set("reckoner_ready", "1 if the node is ready to serve all its shards", number(health::is_ready(&findings)));
+    set("reckoner_findings", "Health findings for this node and the Raft groups that it leads", findings.len() as f64);
+    set(
+        "reckoner_groups_open",
+        "Open replicas on this node, including the metadata group",
+        context.host.groups().len() as f64,
+    );
+    set(
+        "reckoner_replicas_rebuilding",
+        "Replicas being rebuilt from peers",
+        context.rebuild_queue.running().len() as f64,
+    );
+    set(
+        "reckoner_usage_records_in_flight",
+        "Usage records awaiting an ingest result",
+        context.admission.records().into(),
+    );
 
     let Space { free, total } = context.disks.space();
-    set("reckoner_memory_short", "1 while usage is refused for memory", number(context.admission.memory_is_short()));
+    set("reckoner_memory_short", "1 if low memory is throttling usage", number(context.admission.memory_is_short()));
     let memory = memory::limit(context.config.memory_max_bytes).unwrap_or(0);
-    set("reckoner_memory_limit_bytes", "memory beyond which usage is refused", memory as f64);
-    set("reckoner_memory_log_cache_bytes", "memory that the newest entries take", context.host.cache_bytes() as f64);
-    set("reckoner_disk_short", "1 while usage and documents are refused for disk", number(context.disks.is_short()));
-    set("reckoner_disk_free_bytes", "free on the disk of the data directory", free as f64);
-    set("reckoner_disk_total_bytes", "size of that disk", total as f64);
+    set("reckoner_memory_limit_bytes", "Memory use above which the node throttles usage", memory as f64);
+    set(
+        "reckoner_memory_log_cache_bytes",
+        "Memory used to cache recent log entries",
+        context.host.cache_bytes() as f64,
+    );
+    set(
+        "reckoner_disk_short",
+        "1 if low disk space is throttling usage and documents",
+        number(context.disks.is_short()),
+    );
+    set("reckoner_disk_free_bytes", "Free space on the disk of the data directory", free as f64);
+    set("reckoner_disk_total_bytes", "Total size of the disk of the data directory", total as f64);
 }
 
 fn cluster(page: &mut Page, context: &Context) {
     let state = context.meta.state();
     let moving = state.replicas().iter().filter(|row| !row.current.is_empty() && !row.is_stable());
     let mut set = |name, help, value| page.set(name, help, &[], value);
-    set("reckoner_map_epoch", "epoch of the map of slots, replicas and nodes", state.epoch() as f64);
-    set("reckoner_nodes", "nodes of the cluster", state.nodes().count() as f64);
-    set("reckoner_shards_moving", "shards whose replicas are on their way", moving.count() as f64);
-    set("reckoner_slots_to_move", "slots that are not in the shard where they should be", state.slots_to_move().into());
-    set("reckoner_moves_halted", "1 while moves of slots wait for an operator", number(!state.halted().is_empty()));
+    set(
+        "reckoner_map_epoch",
+        "Version of the cluster map; increases when slots, replicas or nodes change",
+        state.epoch() as f64,
+    );
+    set("reckoner_nodes", "Nodes in the cluster", state.nodes().count() as f64);
+    set("reckoner_shards_moving", "Shards whose replicas are moving between nodes", moving.count() as f64);
+    set("reckoner_slots_to_move", "Slots waiting to move to another shard", state.slots_to_move().into());
+    set(
+        "reckoner_moves_halted",
+        "1 if slot migration is halted and needs an operator",
+        number(!state.halted().is_empty()),
+    );
 
     let commerce = state.commerce();
-    set("reckoner_payments_held", "1 while no money leaves after a restore", number(commerce.is_held));
+    set("reckoner_payments_held", "1 if payments are paused after a restore", number(commerce.is_held));
     set(
         "reckoner_provider_problems",
-        "entries of the provider's book that need a person",
+        "Payment provider records that need manual action",
         commerce.book_problems.len() as f64,
     );
-    set("reckoner_endpoints", "endpoints of webhooks", commerce.endpoints.len() as f64);
-    set("reckoner_endpoints_max", "how many may be", ENDPOINTS_MAX as f64);
-    set("reckoner_bank_files", "bank files whose names are kept", commerce.files.len() as f64);
-    set("reckoner_bank_files_max", "how many may be", FILES_MAX as f64);
+    set("reckoner_endpoints", "Registered webhook endpoints", commerce.endpoints.len() as f64);
+    set("reckoner_endpoints_max", "Maximum number of webhook endpoints", ENDPOINTS_MAX as f64);
+    set("reckoner_bank_files", "SEPA files on record", commerce.files.len() as f64);
+    set("reckoner_bank_files_max", "Maximum number of SEPA files on record", FILES_MAX as f64);
 
     let Some(reading) = clock_sync::read(context, &context.voters()) else { return };
-    set("reckoner_clocks_trusted", "1 while a majority of clocks agrees", number(reading.is_trusted));
+    set("reckoner_clocks_trusted", "1 if a majority of the nodes' clocks agree", number(reading.is_trusted));
     for (node, ahead) in reading.off {
-        let help = "how far a node's clock is ahead of the median, where that is more than 5 s";
+        let help = "Seconds by which a node's clock is ahead of the median; present only if the offset exceeds 5 s";
         page.set("reckoner_clock_off_seconds", help, &[("node", &node.to_string())], ahead as f64 / 1e9);
     }
 }
@@ -134,11 +166,11 @@ fn reach(page: &mut Page, context: &Context) {
     let mut set = |name, help, value: usize| page.set(name, help, &[], value as f64);
     set(
         "reckoner_nodes_unreachable",
-        "nodes that did not answer for 5 s",
+        "Nodes that have not responded to this node for 5 s",
         state.nodes().filter(|node| !answers(node.id)).count(),
     );
-    set("reckoner_shards_short_of_replicas", "shards here of which too few voters answer", short.count());
-    set("reckoner_shards_without_leader", "shards here that hear no leader", leaderless.count());
+    set("reckoner_shards_short_of_replicas", "Shards on this node with too few reachable voters", short.count());
+    set("reckoner_shards_without_leader", "Shards on this node that have no reachable leader", leaderless.count());
 }
 
 fn access(page: &mut Page, context: &Context) {
@@ -147,13 +179,13 @@ fn access(page: &mut Page, context: &Context) {
     let mut set = |name, help, value| page.set(name, help, &[], value);
     set(
         "reckoner_audit_entries_total",
-        "entries of the audit log since the cluster was founded",
+        "Audit log entries written since the cluster was initialised",
         access.entries() as f64,
     );
-    set("reckoner_tokens", "tokens that are kept", access.tokens().count() as f64);
-    set("reckoner_tokens_max", "how many may be", TOKENS_MAX as f64);
+    set("reckoner_tokens", "Stored tokens", access.tokens().count() as f64);
+    set("reckoner_tokens_max", "Maximum number of stored tokens", TOKENS_MAX as f64);
     if let Some(at) = access.backup_ns() {
-        set("reckoner_backup_age_seconds", "since the latest backup was completed", seconds(now - at));
+        set("reckoner_backup_age_seconds", "Seconds since the latest backup completed", seconds(now - at));
     }
 
     // A token that has a successor, or that was made for two weeks or less, is meant to end.
@@ -166,7 +198,7 @@ fn access(page: &mut Page, context: &Context) {
     if let Some(soonest) = ends.into_values().filter(|end| (now..i64::MAX).contains(end)).min() {
         set(
             "reckoner_token_expires_seconds",
-            "until the next token ends that has no successor",
+            "Seconds until the next expiry of a token that has not been rotated",
             seconds(soonest - now),
         );
     }
@@ -176,24 +208,28 @@ fn access(page: &mut Page, context: &Context) {
 fn allocator() -> Option<[(&'static str, &'static str, f64); 2]> {
     let Allocator { allocated, committed } = Allocator::now()?;
     Some([
-        ("reckoner_memory_allocated_bytes", "memory that the program has asked for", allocated as f64),
-        ("reckoner_memory_committed_bytes", "that, and what the allocator holds in reserve", committed as f64),
+        ("reckoner_memory_allocated_bytes", "Memory that the process has allocated", allocated as f64),
+        ("reckoner_memory_committed_bytes", "Allocated memory plus the allocator's reserve", committed as f64),
     ])
 }
 
 fn survey(page: &mut Page, shard: &str, survey: &Survey) {
     let mut set = |name, help, value: u64| page.set(name, help, &[("shard", shard)], value as f64);
-    set("reckoner_customers", "on the leader: customers", survey.totals.hierarchies);
-    set("reckoner_series", "on the leader: series", survey.totals.counters);
+    set("reckoner_customers", "Customers in the shard (leader only)", survey.totals.hierarchies);
+    set("reckoner_series", "Usage series in the shard (leader only)", survey.totals.counters);
     set(
         "reckoner_customers_plain",
-        "on the leader: customers that are rows and are closed by slot",
+        "Plain customers, which are stored as rows and closed in bulk (leader only)",
         survey.totals.plain,
     );
-    set("reckoner_ids_bytes", "on the leader: memory that ids of records take", survey.totals.ids_bytes_used);
-    set("reckoner_unpriced_series", "on the leader: series that count and that no SKU prices", survey.unpriced);
+    set(
+        "reckoner_ids_bytes",
+        "Memory used by record IDs for deduplication (leader only)",
+        survey.totals.ids_bytes_used,
+    );
+    set("reckoner_unpriced_series", "Usage series that no SKU prices (leader only)", survey.unpriced);
     for (state, customers) in STATES.into_iter().zip(survey.cycles) {
-        let help = "on the leader: customers by the state of their oldest cycle that is not issued";
+        let help = "Customers by the state of their oldest unbilled cycle (leader only)";
         page.set("reckoner_cycles", help, &[("shard", shard), ("state", state)], customers as f64);
     }
 }
@@ -203,26 +239,35 @@ fn group(page: &mut Page, group: &Group) {
     let (last, applied) = (status.last_log.unwrap_or(0), status.applied.map_or(0, |position| position.index));
     let entries = last.saturating_sub(status.purged.unwrap_or(0));
     let mut set = |name, help, value| page.set(name, help, &[("shard", &id)], value);
-    set("reckoner_group_stopped", "1 where this replica stopped", number(status.role == Role::Stopped));
-    set("reckoner_group_leads", "1 where this node leads", number(status.role == Role::Leader));
-    set("reckoner_group_leaderless", "1 where this node knows no leader", number(status.leader.is_none()));
-    set("reckoner_group_term", "Raft term", status.term as f64);
-    set("reckoner_group_elections_total", "elections and leadership transfers", group.elections() as f64);
-    set("reckoner_group_committed_index", "highest index on a majority", status.committed.unwrap_or(0) as f64);
-    set("reckoner_group_applied_index", "highest index applied here", applied as f64);
-    set("reckoner_group_log_entries", "entries in the log here", entries as f64);
-    set("reckoner_group_voters", "members with a vote", status.voters.len() as f64);
-    set("reckoner_group_learners", "members without a vote", status.learners.len() as f64);
+    set("reckoner_group_stopped", "1 if this replica has stopped", number(status.role == Role::Stopped));
+    set("reckoner_group_leads", "1 if this node is the leader", number(status.role == Role::Leader));
+    set("reckoner_group_leaderless", "1 if this node does not know of a leader", number(status.leader.is_none()));
+    set("reckoner_group_term", "Current Raft term", status.term as f64);
+    set("reckoner_group_elections_total", "Elections and leadership transfers", group.elections() as f64);
+    set(
+        "reckoner_group_committed_index",
+        "Highest log index stored on a majority of voters",
+        status.committed.unwrap_or(0) as f64,
+    );
+    set("reckoner_group_applied_index", "Highest log index applied on this node", applied as f64);
+    set("reckoner_group_log_entries", "Log entries stored on this node", entries as f64);
+    set("reckoner_group_voters", "Voting members of the Raft group", status.voters.len() as f64);
+    set("reckoner_group_learners", "Non-voting members of the Raft group", status.learners.len() as f64);
     if let Some((age, bytes)) = group.snapshot_age().zip(group.snapshot_bytes()) {
-        set("reckoner_group_snapshot_age_seconds", "age of the newest good snapshot", age.as_secs_f64());
-        set("reckoner_group_snapshot_bytes", "size of the newest good snapshot", bytes as f64);
+        set("reckoner_group_snapshot_age_seconds", "Age of the latest valid snapshot", age.as_secs_f64());
+        set("reckoner_group_snapshot_bytes", "Size of the latest valid snapshot", bytes as f64);
     }
 
     // Of a member that has not answered this leader yet nothing is known.
     let known = status.matched.iter().filter_map(|(member, matched)| Some((member, (*matched)?)));
     for (member, matched) in known.filter(|_| status.role == Role::Leader) {
         let (labels, behind) = ([("shard", &*id), ("node", &member.to_string())], last.saturating_sub(matched));
-        page.set("reckoner_group_follower_entries_behind", "entries that a member lacks", &labels, behind as f64);
+        page.set(
+            "reckoner_group_follower_entries_behind",
+            "Log entries by which a member lags behind the leader",
+            &labels,
+            behind as f64,
+        );
     }
 }
 
@@ -231,20 +276,33 @@ fn shard(page: &mut Page, context: &Context, shard: &Shard) {
     let waited = waiting.since.map_or(0.0, |since| since.elapsed().as_secs_f64());
     let missing = shard.completeness().missing().unwrap_or(0);
     let mut set = |name, help, value| page.set(name, help, &[("shard", &id)], value);
-    set("reckoner_bills_waiting", "on the leader: closes and billing runs without bills yet", waiting.tasks as f64);
-    set("reckoner_bills_waiting_seconds", "how long the oldest of them waits", waited);
-    set("reckoner_machine_version", "version of the billing rules in force", shard.machine_version().into());
-    set("reckoner_bills_missing", "bills and archives that this node's disk lacks", missing as f64);
-    set("reckoner_customers_halted", "customers that a defect of the program halted", shard.halted().len() as f64);
+    set(
+        "reckoner_bills_waiting",
+        "Closes and billing runs whose bills are pending (leader only)",
+        waiting.tasks as f64,
+    );
+    set("reckoner_bills_waiting_seconds", "Seconds that the oldest pending close or billing run has waited", waited);
+    set("reckoner_machine_version", "Version of the billing rules in effect", shard.machine_version().into());
+    set("reckoner_bills_missing", "Bills and archives missing from this node's disk", missing as f64);
+    set("reckoner_customers_halted", "Customers halted by a software bug", shard.halted().len() as f64);
     if let Some(check) = context.checks.last(shard.id()) {
-        set("reckoner_check_index", "the entry at which replicas were last compared", check.index as f64);
-        set("reckoner_check_unequal", "1 where that found replicas that differ", number(!check.differ.is_empty()));
+        set("reckoner_check_index", "Log index of the latest replica consistency check", check.index as f64);
+        set(
+            "reckoner_check_unequal",
+            "1 if the latest consistency check found a difference",
+            number(!check.differ.is_empty()),
+        );
     }
 
     for Limit { name, used, max } in shard.limits().iter() {
         let labels = [("shard", &*id), ("limit", name)];
-        page.set("reckoner_limit_used", "use of a limit by the shard, or by its fullest slot", &labels, *used as f64);
-        page.set("reckoner_limit_max", "the limit itself; usage beyond it is refused", &labels, *max as f64);
+        page.set(
+            "reckoner_limit_used",
+            "Current use of a limit by the shard or by its fullest slot",
+            &labels,
+            *used as f64,
+        );
+        page.set("reckoner_limit_max", "Value of a limit; usage that exceeds it is rejected", &labels, *max as f64);
     }
 }
 

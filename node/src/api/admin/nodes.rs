@@ -27,7 +27,7 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
     calls::latest_map(context).await?;
     let state = context.meta.state();
     if !state.is_founded() {
-        return Err(ApiError::unavailable("this node has not heard of its cluster yet; try again"));
+        return Err(ApiError::unavailable("this node has not received the cluster metadata yet; try again"));
     }
 
     let desired = match request.state.as_str() {
@@ -35,7 +35,9 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
         "draining" => NodeState::Draining,
         "removed" => NodeState::Removed,
         other => {
-            return Err(ApiError::invalid(format!("'{other}' is no state of a node; active, draining or removed")));
+            return Err(ApiError::invalid(format!(
+                "'{other}' is not a valid node state; use active, draining or removed"
+            )));
         }
     };
     let node = named(&state, &request.name)?;
@@ -46,14 +48,17 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
         let held = holds(&state, node.id);
         let answers = held > 0 && calls::hello(context, node).await.is_some();
         if answers {
-            let detail = format!("node {} answers and holds {held} replicas; drain it first", node.id);
+            let detail = format!("node {} is still running and holds {held} replicas; drain it first", node.id);
             return Err(Refusal::new(Reason::InUse, detail).into());
         }
     }
     if !request.replacement.is_empty() {
         let other = named(&state, &request.replacement)?;
         if other.id == node.id || other.state() != NodeState::Active {
-            let detail = format!("node {} cannot replace node {}: it is the same one or not active", other.id, node.id);
+            let detail = format!(
+                "node {} cannot replace node {}; the replacement must be a different node that is active",
+                other.id, node.id
+            );
             return Err(ApiError::invalid(detail));
         }
     }
@@ -72,18 +77,27 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
     for count in 0..REPLICAS_MAX {
         let few = planned.iter().filter(|row| row.nodes.len() == count).count();
         if few > 0 {
-            risks.push(format!("{few} shards have {count} of {REPLICAS_MAX} replicas until another node joins"));
+            risks.push(format!(
+                "{few} shards will have only {count} of {REPLICAS_MAX} replicas until another node joins"
+            ));
         }
     }
     if after.nodes().filter(|node| node.state() == NodeState::Active).count() == 2 {
-        risks.push("of two active nodes one alone decides the cluster's tables, and neither may be lost".to_owned());
+        risks.push(
+            "with only two active nodes, a single node controls the cluster metadata, and the cluster cannot tolerate \
+             the loss of either node"
+                .to_owned(),
+        );
     }
     let majority_lost = state.replicas().iter().filter(|row| {
         let left = row.current.iter().filter(|held| **held != node.id).count();
         desired == NodeState::Removed && row.current.contains(&node.id) && left * 2 <= row.current.len()
     });
     for row in majority_lost {
-        risks.push(format!("shard {} has no majority without node {}; it must come back first", row.shard, node.id));
+        risks.push(format!(
+            "shard {} has no majority without node {}; bring the node back online first",
+            row.shard, node.id
+        ));
     }
 
     // A dry run gets the same reply, but proposes nothing.
@@ -103,7 +117,7 @@ pub async fn balance_leaders(context: &Arc<Context>, plan_only: bool) -> Result<
     for row in state.replicas() {
         let Some(preferred) = row.nodes.first().copied() else { continue };
         let Some(leader) = leader_of(context, row) else {
-            risks.push(format!("nobody is known here to lead shard {}", row.shard));
+            risks.push(format!("this node does not know the leader of shard {}", row.shard));
             continue;
         };
         if leader != preferred {
@@ -134,7 +148,7 @@ async fn transfer_leadership(
     from: u64,
     to: u64,
 ) -> Option<String> {
-    let failed = |why: String| Some(format!("shard {shard} stays with node {from}: {why}"));
+    let failed = |why: String| Some(format!("node {from} remains the leader of shard {shard}: {why}"));
     let address = state.address(from).unwrap_or_default();
     let channel = match calls::channel(context, address) {
         Ok(channel) => channel,
@@ -144,7 +158,7 @@ async fn transfer_leadership(
     match timeout(shard_client::PATIENCE, call).await {
         Ok(Ok(_)) => None,
         Ok(Err(status)) => failed(status.message().to_owned()),
-        Err(_) => failed(format!("{address} does not answer")),
+        Err(_) => failed(format!("{address} is not responding")),
     }
 }
 

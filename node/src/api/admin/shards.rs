@@ -57,7 +57,11 @@ async fn plan_layout(context: &Arc<Context>, request: &SetLayoutRequest) -> Resu
         Some(Change::Merge(merge)) => LayoutChange::Merge { from: merge.from, into: merge.into },
         Some(Change::Move(slots)) => LayoutChange::Move { first: slots.first, last: slots.last, to: slots.to },
         Some(Change::Stop(_)) => LayoutChange::Stop,
-        None => return Err(unplanned(ApiError::invalid("no change is named; scale, split, merge, move or stop"))),
+        None => {
+            return Err(unplanned(ApiError::invalid(
+                "the request specifies no change; use scale, split, merge, move or stop",
+            )));
+        }
     };
 
     // Ids follow the last one that anybody has heard of.
@@ -126,7 +130,7 @@ pub async fn check(context: &Arc<Context>, shards: &[u32]) -> Result<CheckShards
     let state = context.meta.state();
     let known: Vec<u32> = state.replicas().iter().map(|row| row.shard).collect();
     if let Some(unknown) = shards.iter().find(|shard| !known.contains(shard)) {
-        let detail = format!("there is no shard {unknown}; see cluster shards list");
+        let detail = format!("there is no shard {unknown}; run 'cluster shards list' to see the shards");
         return Err(Refusal::new(Reason::NotFound, detail).into());
     }
     let desired = if shards.is_empty() { known } else { shards.to_vec() };
@@ -175,15 +179,15 @@ fn risks(after: &MetaState, moves: &[PlannedSlots]) -> Vec<String> {
     let mut risks = Vec::new();
     if !moves.is_empty() {
         risks.push(format!(
-            "usage and reads of up to {MOVE_SLOTS_MAX} slots at a time wait while these are carried; clients retry, and \
-             documents are applied in between"
+            "usage and reads are paused for up to {MOVE_SLOTS_MAX} slots at a time while those slots move; \
+             clients retry, and documents are applied between moves"
         ));
     }
     for node in after.nodes() {
         let held = after.replicas().iter().filter(|row| row.nodes.contains(&node.id)).count();
         if held > REPLICAS_COMFORTABLE {
             risks.push(format!(
-                "node {} would hold {held} replicas, beyond {REPLICAS_COMFORTABLE} they slow it",
+                "node {} would hold {held} replicas; more than {REPLICAS_COMFORTABLE} replicas slow a node down",
                 node.id
             ));
         }

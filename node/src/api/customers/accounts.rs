@@ -46,7 +46,9 @@ impl AccountReader<'_> {
     pub async fn resolve(&self, caller: &Caller, request: ResolveRequest) -> Result<ResolveReply, ApiError> {
         if request.accounts.len() > RESOLVE_ACCOUNTS_MAX {
             let asked = request.accounts.len();
-            return Err(ApiError::invalid(format!("{asked} accounts asked for, at most {RESOLVE_ACCOUNTS_MAX}")));
+            return Err(ApiError::invalid(format!(
+                "the request asks for {asked} accounts, but the limit is {RESOLVE_ACCOUNTS_MAX}"
+            )));
         }
         let ids: Vec<AccountId> =
             request.accounts.iter().map(|account| wire::account_in(account)).collect::<Result<_, _>>()?;
@@ -86,7 +88,8 @@ impl AccountReader<'_> {
         roots.retain(|root| caller.may_see(root.as_str()));
         roots.dedup();
         if roots.is_empty() {
-            let detail = format!("account '{id}' is in no hierarchy; apply one that lists it");
+            let detail =
+                format!("account '{id}' does not belong to any customer; apply a hierarchy that lists the account");
             return Err(ApiError::Refused(Refusal::new(Reason::UnknownAccount, detail)));
         }
         let epoch = self.0.meta.state().epoch();

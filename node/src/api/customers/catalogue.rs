@@ -40,7 +40,10 @@ impl CatalogueReader<'_> {
             |row: &&CatalogueRow| row.name == request.name && (request.version == 0 || row.version == request.version);
         let row = state.catalogues().iter().rfind(wanted).ok_or_else(|| {
             let version = if request.version == 0 { String::new() } else { format!(" version {}", request.version) };
-            let detail = format!("there is no catalogue '{}'{version}; list the catalogues", request.name);
+            let detail = format!(
+                "there is no catalogue '{}'{version}; list the catalogues to see their names and versions",
+                request.name
+            );
             ApiError::Refused(Refusal::new(Reason::UnknownCatalogue, detail))
         })?;
         let json = blobs::blob(self.0, &hash_in(&row.hash)?).await.map_err(ApiError::unavailable)?;
@@ -57,7 +60,7 @@ impl CatalogueReader<'_> {
         // A node that was away while it was staged gets it with its shards; until then another one has it.
         let json = json.ok_or_else(|| {
             let name = blake3::Hash::from_bytes(hash).to_hex();
-            ApiError::unavailable(format!("blob {name} is not on this node; try another"))
+            ApiError::unavailable(format!("blob {name} is not stored on this node; try another node"))
         })?;
         Ok(BlobReply { json })
     }
@@ -87,6 +90,7 @@ impl CatalogueReader<'_> {
 }
 
 fn hash_in(bytes: &Bytes) -> Result<Hash, ApiError> {
-    let invalid = |_| ApiError::invalid(format!("a hash has 32 bytes, this one has {}", bytes.len()));
+    let invalid =
+        |_| ApiError::invalid(format!("a hash must be 32 bytes long, but this one has {} bytes", bytes.len()));
     bytes.as_ref().try_into().map_err(invalid)
 }

@@ -52,7 +52,8 @@ pub async fn run(context: &Arc<Context>, caller: &Caller, request: ImportRequest
     admit(context, caller, &request)?;
     let (close, grace) = cycles_of(&request)?;
     let contracts = contracts_of(context, request.contracts.clone()).await?;
-    let map = context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is being founded; try again"))?;
+    let map =
+        context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is still being initialised; try again"))?;
 
     let latest = Timestamp(caller::now(context).0.saturating_add(AHEAD_MAX_NS));
 
@@ -65,7 +66,12 @@ pub async fn run(context: &Arc<Context>, caller: &Caller, request: ImportRequest
         if !checked.contains_key(&terms) && checked.len() < TERMS_MAX {
             checked.insert(terms, enrolment_of(context, terms, &contracts, (close, grace)).await?);
         }
-        let too_many = || invalid(format!("the call has more than {TERMS_MAX} catalogues and contracts; split it"));
+        let too_many = || {
+            invalid(format!(
+                "the request uses more than {TERMS_MAX} combinations of catalogue and contract; \
+                 split it into smaller requests"
+            ))
+        };
         let customer = customer_of(caller, row, &request, latest).and_then(|customer| {
             checked.get(&terms).ok_or_else(too_many)?.as_ref().map(|_| customer).map_err(Refusal::clone)
         });
@@ -95,16 +101,22 @@ pub async fn run(context: &Arc<Context>, caller: &Caller, request: ImportRequest
 fn admit(context: &Context, caller: &Caller, request: &ImportRequest) -> Result<(), ApiError> {
     let bytes: usize = request.contracts.iter().map(String::len).sum();
     if request.rows.len() > IMPORT_ROWS_MAX || bytes > CONTRACTS_BYTES_MAX {
-        let detail =
-            format!("a call takes {IMPORT_ROWS_MAX} rows and {CONTRACTS_BYTES_MAX} bytes of contracts; split it");
+        let detail = format!(
+            "an import request is limited to {IMPORT_ROWS_MAX} rows and {CONTRACTS_BYTES_MAX} bytes of contracts; \
+             split it into smaller requests"
+        );
         return Err(Refusal::new(Reason::BatchTooLarge, detail).into());
     }
     let kinds = &caller.grant().documents;
     if !allows(kinds, "Hierarchy") || (!request.contracts.is_empty() && !allows(kinds, "Contract")) {
-        return Err(ApiError::forbidden(format!("{} may apply only {}", caller.name(), kinds.join(", "))));
+        return Err(ApiError::forbidden(format!(
+            "{} may apply only documents of kind {}",
+            caller.name(),
+            kinds.join(", ")
+        )));
     }
     if context.admission.memory_is_short() {
-        let message = format!("node {} has more memory than it may; add nodes, or try again later", context.node);
+        let message = format!("node {} has exceeded its memory limit; add nodes, or try again later", context.node);
         return Err(ApiError::rate_limited(message, Duration::from_secs(1)));
     }
     Ok(context.disks.admit(|| context.voters())?)
@@ -114,7 +126,11 @@ fn cycles_of(request: &ImportRequest) -> Result<(Close, Grace), ApiError> {
     let close = match request.close.as_str() {
         "" | "automatic" => Close::Automatic,
         "manual" => Close::Manual,
-        other => return Err(ApiError::invalid(format!("close is '{other:.32}'; write automatic or manual"))),
+        other => {
+            return Err(ApiError::invalid(format!(
+                "'{other:.32}' is not a valid value for `close`; use automatic or manual"
+            )));
+        }
     };
     let grace = Some(&request.grace).filter(|own| !own.is_empty()).map_or(Ok(Grace::default()), |own| own.parse());
     Ok((close, grace.map_err(|error| ApiError::invalid(format!("{error:.200}")))?))
@@ -137,7 +153,7 @@ async fn enrolment_of(
 ) -> Result<Result<Enrolment, Refusal>, ApiError> {
     let compiled = job::newest_catalogue(context, catalogue).await?;
     let (Ok(catalogue), Some(compiled)) = (CatalogueName::new(catalogue), compiled) else {
-        let detail = format!("catalogue '{catalogue:.128}' is not known; name one that 'catalogue list' shows");
+        let detail = format!("catalogue '{catalogue:.128}' does not exist; use a name from 'catalogue list'");
         return Ok(Err(Refusal::new(Reason::UnknownCatalogue, detail)));
     };
     let enrolment = Enrolment { catalogue, close, grace, contract: None, first: CycleId::FIRST, customers: Vec::new() };
@@ -146,8 +162,10 @@ async fn enrolment_of(
     }
     let Some(document) = contracts.get(contract).cloned() else {
         let known: Vec<&str> = contracts.keys().map(String::as_str).collect();
-        let detail =
-            format!("no contract '{contract:.128}' came with the rows; these did: [{:.200}]", known.join(", "));
+        let detail = format!(
+            "contract '{contract:.128}' was not sent with the rows; the contracts sent are [{:.200}]",
+            known.join(", ")
+        );
         return Ok(Err(Refusal::new(Reason::NotFound, detail)));
     };
     texts::on_worker(context, move || Ok(with_contract(enrolment, &document, &compiled))).await
@@ -178,9 +196,15 @@ fn customer_of(
     caller.check_customer(&row.customer)?;
     let text = or(&row.since, &request.since);
     let since = text.parse().ok().filter(|since: &Timestamp| since.0 % DAY == 0 && since.check_range("since").is_ok());
-    let since = since.ok_or_else(|| invalid(format!("since is '{text:.40}'; write the first day, like 2026-09-18")))?;
+    let since = since.ok_or_else(|| {
+        invalid(format!(
+            "'{text:.40}' is not a valid value for `since`; use the customer's start date, such as 2026-09-18"
+        ))
+    })?;
     if since > latest {
-        return Err(invalid(format!("since is {text}, more than a year from now; check its year")));
+        return Err(invalid(format!(
+            "the start date {text} (`since`) is more than a year in the future; check the year"
+        )));
     }
     Ok((name, since.cycle(), ((since.0 - since.cycle().start().0) / DAY + 1) as u8))
 }
@@ -208,7 +232,11 @@ async fn enrol(
                 CommandOutcome::Refused(refusal) => {
                     verdicts.extend(rows.iter().map(|row| (row.0, Err(refusal.clone()))))
                 }
-                other => return Err(ApiError::unavailable(format!("the shard answered {other:?} to an enrolment"))),
+                other => {
+                    return Err(ApiError::unavailable(format!(
+                        "unexpected response from the shard to a customer import: {other:?}"
+                    )));
+                }
             }
         }
     }

@@ -120,7 +120,11 @@ pub async fn run(
 fn check_grant(caller: &Caller, document: &Document) -> Result<(), ApiError> {
     let kinds = &caller.grant().documents;
     if !allows(kinds, &document.kind) {
-        return Err(ApiError::forbidden(format!("{} may apply only {}", caller.name(), kinds.join(", "))));
+        return Err(ApiError::forbidden(format!(
+            "{} may apply only documents of kind {}",
+            caller.name(),
+            kinds.join(", ")
+        )));
     }
     if !caller.is_confined() {
         return Ok(());
@@ -130,7 +134,7 @@ fn check_grant(caller: &Caller, document: &Document) -> Result<(), ApiError> {
     let customers = match &content {
         Content::Catalogue(_) => {
             return Err(ApiError::forbidden(format!(
-                "a catalogue concerns all customers, and {} is held to some",
+                "{} is restricted to specific customers, so it cannot apply a catalogue, which affects all customers",
                 caller.name()
             )));
         }
@@ -165,7 +169,10 @@ async fn wait_here(context: &Arc<Context>, request: JobRequest) -> Result<JobRep
     loop {
         let state = seen.borrow_and_update().clone();
         let Some(job) = state.job(&request.job) else {
-            let detail = format!("there is no job '{:.JOB_ID_BYTES_MAX$}', or it ended long ago", request.job);
+            let detail = format!(
+                "job '{:.JOB_ID_BYTES_MAX$}' does not exist, or finished too long ago to be on record",
+                request.job
+            );
             return Err(Refusal::new(Reason::NotFound, detail).into());
         };
         let left = deadline.saturating_duration_since(Instant::now());
@@ -186,7 +193,7 @@ fn meta_elsewhere(context: &Arc<Context>) -> Result<Option<Stub>, ApiError> {
         .meta
         .leader()
         .filter(|(node, _)| *node != context.node)
-        .ok_or_else(|| ApiError::unavailable("nobody leads the meta group now; try again"))?;
+        .ok_or_else(|| ApiError::unavailable("the metadata group has no leader at the moment; try again"))?;
     calls::channel(context, &address).map(Some)
 }
 
@@ -194,14 +201,15 @@ fn meta_elsewhere(context: &Arc<Context>) -> Result<Option<Stub>, ApiError> {
 async fn open_job(context: &Arc<Context>, request: ApplyRequest) -> Result<(), ApiError> {
     let id = request.job;
     if id.is_empty() || id.len() > JOB_ID_BYTES_MAX {
-        return Err(ApiError::invalid(format!("a job's id has 1 to {JOB_ID_BYTES_MAX} bytes; choose one")));
+        return Err(ApiError::invalid(format!("a job ID is required and must be 1 to {JOB_ID_BYTES_MAX} bytes long")));
     }
     let documents = job::parse(request.documents)?;
     let _turn = context.turns.wait();
     // A leader of late may not have applied yet what one before it recorded.
     calls::latest_map(context).await?;
     no_moves(context).await?;
-    let map = context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is being founded; try again"))?;
+    let map =
+        context.meta.map().ok_or_else(|| ApiError::unavailable("the cluster is still being initialised; try again"))?;
     let state = context.meta.state();
     if state.job(&id).is_none() {
         // The document of a price list that the cluster has may have been lost: here it is again.
@@ -225,7 +233,7 @@ async fn open_job(context: &Arc<Context>, request: ApplyRequest) -> Result<(), A
 async fn no_moves(context: &Arc<Context>) -> Result<(), ApiError> {
     let mut seen = context.meta.watch();
     let settled = timeout(MOVES_PATIENCE, seen.wait_for(|state| state.moves().is_empty())).await;
-    let late = || ApiError::unavailable("slots are on their way between shards; try again");
+    let late = || ApiError::unavailable("slots are being moved between shards; try again");
     settled.map_err(|_| late())?.map(|_| ()).map_err(|_| late())
 }
 

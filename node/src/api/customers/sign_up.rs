@@ -73,7 +73,11 @@ pub async fn many(context: &Arc<Context>, caller: &Caller, request: ApplyTextReq
         let id = if job.is_empty() { String::new() } else { format!("{job}.{}.{}", part[0], part.len()) };
         match split_refusal(jobs::run(context, caller, id, documents, BULK_WAIT_MS).await)? {
             Ok(reply) if reply.state == "done" => (),
-            Ok(_) => return Err(ApiError::Unknown { message: "the job goes on; send the same again".to_owned() }),
+            Ok(_) => {
+                return Err(ApiError::Unknown {
+                    message: "the job is still running; send the same request again".to_owned(),
+                });
+            }
             Err(refusal) if part.len() == 1 => candidates[part[0]] = Err(refusal),
             Err(_) => parts.extend([part.split_off(part.len() / 2), part]),
         }
@@ -93,7 +97,10 @@ type Line = (u32, String, Result<Draft, Refusal>);
 fn drafts_of(text: &[u8]) -> Result<Vec<Line>, Refusal> {
     let lines = (1..).zip(text.split(|byte| *byte == b'\n')).filter(|(_, line)| !line.trim_ascii().is_empty());
     if lines.clone().count() > JOB_DOCUMENTS_MAX {
-        return Err(Refusal::new(Reason::BatchTooLarge, format!("more than {JOB_DOCUMENTS_MAX} lines; split them")));
+        return Err(Refusal::new(
+            Reason::BatchTooLarge,
+            format!("the request has more than {JOB_DOCUMENTS_MAX} lines; split it into smaller requests"),
+        ));
     }
     let mut seen = BTreeSet::new();
     let read = |(number, line)| {
@@ -101,8 +108,10 @@ fn drafts_of(text: &[u8]) -> Result<Vec<Line>, Refusal> {
         let customer = draft.as_ref().ok().and_then(|draft| draft.text("customer")).unwrap_or_default().to_owned();
         let wrong = |why: &str| Err(Refusal::new(Reason::InvalidDocument, why));
         let draft = match draft {
-            Ok(_) if customer.is_empty() => wrong("the line names no `customer`"),
-            Ok(_) if !seen.insert(customer.clone()) => wrong("an earlier line names this customer; give it one"),
+            Ok(_) if customer.is_empty() => wrong("the line has no `customer` field"),
+            Ok(_) if !seen.insert(customer.clone()) => {
+                wrong("this customer already appears on an earlier line; use one line per customer")
+            }
             draft => draft,
         };
         (number, customer, draft)

@@ -63,12 +63,19 @@ pub async fn change(
 ) -> Result<SubscriptionReply, ApiError> {
     let (root, kinds) = (wire::account_in(&wanted.customer)?, &caller.grant().documents);
     if !allows(kinds, "Contract") {
-        return Err(ApiError::forbidden(format!("{} may apply only {}", caller.name(), kinds.join(", "))));
+        return Err(ApiError::forbidden(format!(
+            "{} may apply only documents of kind {}",
+            caller.name(),
+            kinds.join(", ")
+        )));
     }
     if wanted.after_payment && !kinds.is_empty() {
-        return Err(ApiError::forbidden(format!("{} is held to documents, and moves no money", caller.name())));
+        return Err(ApiError::forbidden(format!(
+            "{} is restricted to certain document kinds, so it cannot initiate payments",
+            caller.name()
+        )));
     }
-    let expected: Option<Money> = field("expect", &wanted.expect, "an amount, like 40.00")?;
+    let expected: Option<Money> = field("expect", &wanted.expect, "an amount such as 40.00")?;
     if wanted.after_payment && !wanted.dry_run {
         await_purchase_bill(context, &root).await?;
     }
@@ -81,8 +88,10 @@ pub async fn change(
             return Ok(SubscriptionReply { verdict: "same".to_owned(), ..reply });
         }
         if expected.is_some_and(|expected| expected != due) {
-            let detail =
-                format!("it would cost {} {}, not {}; nothing was changed", reply.due, reply.currency, wanted.expect);
+            let detail = format!(
+                "the change would cost {} {}, not the expected {}; nothing was changed",
+                reply.due, reply.currency, wanted.expect
+            );
             return Err(Refusal::new(Reason::VersionConflict, detail).into());
         }
         if wanted.dry_run {
@@ -111,7 +120,9 @@ pub async fn change(
         }
         return Ok(reply);
     }
-    Err(ApiError::unavailable(format!("the contract of '{root}' changes faster than a request is priced; try again")))
+    Err(ApiError::unavailable(format!(
+        "the contract of '{root}' kept changing while this request was being priced; try again"
+    )))
 }
 
 /// What the change before gives back may pay this one, but is in the books only with its bill.
@@ -122,7 +133,9 @@ async fn await_purchase_bill(context: &Arc<Context>, root: &AccountId) -> Result
         }
         sleep(LOOK_INTERVAL).await;
     }
-    Err(ApiError::unavailable(format!("the bill of the last change of '{root}' is still being made; try again")))
+    Err(ApiError::unavailable(format!(
+        "the bill for the previous subscription change of '{root}' is still being computed; try again"
+    )))
 }
 
 /// The course of a customer's subscriptions to plans.
@@ -168,9 +181,12 @@ async fn prepare(
         let Preview { due, estimates, currency, .. } = preview;
         let is_at_once = amendment.contract.plans().any(|(own, _)| own.id.as_str() == id && own.at_once);
         if is_paid_first && !(is_at_once && day == today) {
-            return Err(ApiError::invalid("after_payment needs a subscription with at_once, and a change from today"));
+            return Err(ApiError::invalid(
+                "after_payment requires a subscription with at_once and a change that takes effect today",
+            ));
         }
-        let late = (is_over && is_at_once).then(|| format!("{cycle} is over, so this is on the bill that closes it"));
+        let late = (is_over && is_at_once)
+            .then(|| format!("cycle {cycle} has ended, so this change is billed when that cycle closes"));
         let reply = SubscriptionReply {
             verdict: "planned".to_owned(),
             effective: amendment.effective.map(|day| day.date().to_string()).unwrap_or_default(),
@@ -245,7 +261,7 @@ async fn newest_catalogue(
     hierarchy: &Hierarchy,
 ) -> Result<Arc<Catalogue>, ApiError> {
     let missing =
-        || ApiError::unavailable(format!("catalogue {} is not at this node yet; ask again", hierarchy.catalogue));
+        || ApiError::unavailable(format!("catalogue {} has not reached this node yet; try again", hierarchy.catalogue));
     let versions = view.catalogues.get(&hierarchy.catalogue);
     let version = versions.and_then(|versions| versions.iter().rfind(|own| own.is_for(&hierarchy.root)));
     let hash = &version.ok_or_else(missing)?.hash;
@@ -268,14 +284,17 @@ fn request_in(wanted: &WireRequest, day: Timestamp) -> Result<SubscriptionReques
     if let Some((name, _, actions)) =
         fields.iter().find(|(_, is_given, actions)| *is_given && !actions.contains(&action))
     {
-        return Err(ApiError::invalid(format!("{name} goes with {}, not with '{action:.32}'", actions.join(" and "))));
+        return Err(ApiError::invalid(format!(
+            "`{name}` can be used only with {}, not with the action '{action:.32}'",
+            actions.join(" and ")
+        )));
     }
 
     let settle = text(&wanted.settle).map(|own| serde_json::from_value::<Settle>(own.into())).transpose();
-    let settle = settle.map_err(|_| ApiError::invalid("settle is time, difference, full or next"))?;
+    let settle = settle.map_err(|_| ApiError::invalid("settle must be time, difference, full or next"))?;
     let (plan, seats) = (text(&wanted.plan), text(&wanted.seats));
     let status = match action {
-        "start" if plan.is_none() => return Err(ApiError::invalid("start needs a plan")),
+        "start" if plan.is_none() => return Err(ApiError::invalid("a plan is required to start a subscription")),
         "start" => {
             let account = text(&wanted.account).map(|own| wire::account_in(&own)).transpose()?;
             let (trial_until, at_once) = (day_in("trial_until", &wanted.trial_until)?, wanted.at_once);
@@ -297,18 +316,20 @@ fn request_in(wanted: &WireRequest, day: Timestamp) -> Result<SubscriptionReques
         "resume" => Some(SubscriptionStatus::Active),
         "reinstate" => Some(SubscriptionStatus::Reinstated),
         "cancel" => Some(SubscriptionStatus::Cancelled),
-        _ => return Err(ApiError::invalid("action is start, change, pause, resume, cancel, reinstate or end")),
+        _ => return Err(ApiError::invalid("action must be start, change, pause, resume, cancel, reinstate or end")),
     };
     Ok(SubscriptionRequest::Change(id, ChangeDocument { from: day, plan, seats, status, settle }))
 }
 
 fn day_in(name: &str, text: &str) -> Result<Option<Timestamp>, ApiError> {
-    field(name, if text.len() > 10 { "a time" } else { text }, "a day, like 2026-09-11")
+    field(name, if text.len() > 10 { "a time" } else { text }, "a date such as 2026-09-11")
 }
 
 /// What a field says; `None` where it is empty.
 fn field<T: std::str::FromStr>(name: &str, text: &str, form: &str) -> Result<Option<T>, ApiError> {
-    let read =
-        |text: &str| text.parse().map_err(|_| ApiError::invalid(format!("{name} is '{text:.40}'; write {form}")));
+    let read = |text: &str| {
+        text.parse()
+            .map_err(|_| ApiError::invalid(format!("'{text:.40}' is not a valid value for `{name}`; use {form}")))
+    };
     Some(text).filter(|text| !text.is_empty()).map(read).transpose()
 }

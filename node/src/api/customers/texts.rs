@@ -33,7 +33,7 @@ const FINDING_CHARS_MAX: usize = 400;
 /// Room for a text for as long as its call lasts. Being read, it takes up to a hundred times its size.
 pub fn room<'c>(context: &'c Context, text: &[u8]) -> Result<SemaphorePermit<'c>, ApiError> {
     let busy = |_| {
-        let message = "the node reads other large documents now; send this one again";
+        let message = "the node is busy reading other large documents; send this document again";
         ApiError::rate_limited(message.to_owned(), Duration::from_secs(1))
     };
     context.text_room.try_acquire_many(text.len().min(TEXT_ROOM_BYTES * 2 / 3) as u32).map_err(busy)
@@ -88,8 +88,10 @@ fn read_draft(
 ) -> Result<SourceDocument, Refusal> {
     for (field, expected) in [("kind", kind), (key, name)] {
         if let Some(other) = draft.text(field).filter(|stated| *stated != expected) {
-            let detail =
-                format!("the document's {field} is '{other:.128}', and '{expected}' is expected here; leave it out");
+            let detail = format!(
+                "the document's {field} is '{other:.128}', but this request requires '{expected}'; \
+                 correct or omit the field"
+            );
             return Err(Refusal::new(Reason::InvalidDocument, detail));
         }
         defaults[field] = expected.into();
@@ -130,8 +132,8 @@ pub async fn transfer(
 }
 
 fn source(name: &str, text: &[u8]) -> Result<Arc<Source>, Refusal> {
-    let text =
-        std::str::from_utf8(text).map_err(|_| Refusal::new(Reason::InvalidDocument, format!("{name} is no UTF-8")))?;
+    let text = std::str::from_utf8(text)
+        .map_err(|_| Refusal::new(Reason::InvalidDocument, format!("{name} is not valid UTF-8")))?;
     Ok(Arc::new(Source { name: name.to_owned(), text: text.to_owned() }))
 }
 

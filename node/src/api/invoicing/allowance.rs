@@ -36,7 +36,7 @@ pub async fn allowance(context: &Arc<Context>, request: AllowanceRequest) -> Res
     if cycle < open {
         return Err(Refusal::new(
             Reason::CycleClosed,
-            format!("cycle {cycle} counts no more; ask for {open} or later"),
+            format!("cycle {cycle} is no longer open; request {open} or a later cycle"),
         )
         .into());
     }

@@ -127,7 +127,7 @@ impl BillRun {
         (progress.issued, progress.bills) = (sum(|own| own.issued.into()), sum(|own| own.bills));
         progress.customers = open + cut + behind + progress.issued;
         progress.done = cut == 0 && (open == 0 || self.refusals.plain.is_some());
-        let older = format!("a cycle before {} is not closed; close it first", self.cycle);
+        let older = format!("a cycle before {} is not closed; close that cycle first", self.cycle);
         for (customers, why) in [
             (open + cut, self.refusals.plain.clone().unwrap_or_else(|| waits("plain customers", hindered))),
             (behind, Refusal::new(Reason::CloseOldestFirst, older)),
@@ -216,7 +216,7 @@ fn sum(plain: CloseProgress, exceptions: &CloseProgress) -> CloseProgress {
 }
 
 fn waits(whose: &str, hindered: Option<&str>) -> Refusal {
-    let state = hindered.map_or_else(|| "are being computed".to_owned(), |why| format!("wait: {why}"));
+    let state = hindered.map_or_else(|| "are being computed".to_owned(), |why| format!("are delayed: {why}"));
     Refusal::new(Reason::CycleNotOpen, format!("the bills of {whose} {state}"))
 }
 

@@ -131,7 +131,7 @@ impl Bills for BillsService {
         let root = wire::account_in(&request.customer)?;
         let cycle = wire::cycle_in(&request.cycle)?;
         if cycle.is_none() && request.number.is_empty() {
-            return Err(ApiError::invalid("name a cycle or a bill's number").into());
+            return Err(ApiError::invalid("specify a cycle or a bill number").into());
         }
         let (shard, read) = wire::read_of(&self.0, &root, request.freshness).await?;
         let wanted = |bill: &IssuedBillRow| {
@@ -251,16 +251,19 @@ impl Bills for BillsService {
 /// Why no bill was found, and what to do.
 fn nothing_issued(view: &View, root: &AccountId, cycle: Option<CycleId>, number: &str) -> Refusal {
     let Some(cycle) = cycle else {
-        return Refusal::new(Reason::NotFound, format!("'{root}' has no bill {number}; list its bills"));
+        return Refusal::new(
+            Reason::NotFound,
+            format!("customer '{root}' has no bill {number}; list the customer's bills to find the number"),
+        );
     };
     let why = match view.cycle_status(root, cycle) {
         Err(refusal) => return refusal,
-        Ok(cycle::Status::Never) => "the customer began later",
-        Ok(cycle::Status::Closing) => "its bills are being computed; ask again",
-        Ok(cycle::Status::Issued) => "list its bills",
-        Ok(_) => "the cycle is not closed; estimate it, or close it first",
+        Ok(cycle::Status::Never) => "the customer started after this cycle",
+        Ok(cycle::Status::Closing) => "the cycle's bills are still being computed; try again",
+        Ok(cycle::Status::Issued) => "list the customer's bills to see which exist",
+        Ok(_) => "the cycle is not closed; request an estimate, or close the cycle first",
     };
-    Refusal::new(Reason::NotFound, format!("'{root}' has no such bill of {cycle}: {why}"))
+    Refusal::new(Reason::NotFound, format!("customer '{root}' has no matching bill for {cycle}: {why}"))
 }
 
 #[cfg(test)]

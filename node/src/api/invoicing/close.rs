@@ -71,14 +71,14 @@ pub async fn refund(context: &Arc<Context>, request: RefundRequest, deadline: In
     // Right after an upgrade the shard is about to switch to newer rules. A refund cannot be corrected, so it waits.
     while read.view.machine < context.machine && Some(read.view.machine) < versions::supported_by_all(context).await {
         if Instant::now() + UPGRADE_INTERVAL >= deadline {
-            return Err(ApiError::unavailable("the shard is being upgraded, and nothing was refunded; try again"));
+            return Err(ApiError::unavailable("the shard is being upgraded, so no credit note was issued; try again"));
         }
         sleep(UPGRADE_INTERVAL).await;
         read = shard_client::read(context, shard, Some(slot), Freshness::Linearizable).await?;
     }
     let bill = issued::by_number(context, &read.view, &root, &request.number).await?;
     if bill.kind == Kind::Refund {
-        let detail = format!("{} is a refund, which is not paid back; name the bill", request.number);
+        let detail = format!("{} is a credit note and cannot be refunded; specify the original bill", request.number);
         return Err(Refusal::new(Reason::InvalidValue, detail).into());
     }
     let reference = if request.reference.is_empty() { request.reason.clone() } else { request.reference };
@@ -123,7 +123,11 @@ async fn made(
                 was_busy = is_busy;
                 sleep(LOOK_INTERVAL).await;
             }
-            other => return Err(ApiError::unavailable(format!("the shard answered {other:?} to {command:?}"))),
+            other => {
+                return Err(ApiError::unavailable(format!(
+                    "unexpected response from the shard to {command:?}: {other:?}"
+                )));
+            }
         }
     };
 

@@ -54,10 +54,7 @@ pub async fn explain(context: &Arc<Context>, request: ExplainRequest) -> Result<
                 estimates.into_iter().filter(|(kind, _)| *kind != Kind::Shortfall).map(|(_, body)| body).collect();
             let body = choose(bodies, &root, &request.payer, |body: &BillBody| body.payer.as_str())?;
             let body = body.ok_or_else(|| {
-                Refusal::new(
-                    Reason::NotFound,
-                    format!("'{root}' has no usage and no bill there; nothing is to explain"),
-                )
+                Refusal::new(Reason::NotFound, format!("customer '{root}' has no matching bill or usage to explain"))
             })?;
             let bill = issued::estimate_out(Kind::Anniversary, &body, form);
             (body, bill)
@@ -89,7 +86,7 @@ fn choose<T>(
     payers.extend((found.len() > PAYERS_NAMED).then(|| format!("{} others", found.len() - PAYERS_NAMED)));
     let chosen = found.into_iter().find(|one| payer_of(one) == wanted);
     if chosen.is_none() && payer.is_empty() {
-        let detail = format!("'{root}' has bills of {}; name a payer", payers.join(", "));
+        let detail = format!("customer '{root}' has bills for several payers ({}); specify a payer", payers.join(", "));
         return Err(Refusal::new(Reason::NotFound, detail));
     }
     Ok(chosen)
@@ -99,7 +96,10 @@ fn choose<T>(
 fn lines_of(body: &BillBody, line: Option<u32>) -> Result<Vec<&Line>, Refusal> {
     let Some(id) = line else { return Ok(body.lines.iter().collect()) };
     let line = body.line(id).ok_or_else(|| {
-        let detail = format!("the bill has no line {id}, it has {}; show the bill", body.lines.len());
+        let detail = format!(
+            "the bill has no line {id} (it has {} lines); show the bill to see its line numbers",
+            body.lines.len()
+        );
         Refusal::new(Reason::NotFound, detail)
     })?;
     let of_item = body.lines_of_item(line);
@@ -202,7 +202,7 @@ async fn entries(
 
 fn parse(json: &[u8]) -> Result<Value, ApiError> {
     serde_json::from_slice(json)
-        .map_err(|error| ApiError::Broken { message: format!("a document cannot be read: {error}") })
+        .map_err(|error| ApiError::Broken { message: format!("a stored document cannot be read: {error}") })
 }
 
 /// The entry with an id in one of a document's lists.

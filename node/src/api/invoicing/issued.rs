@@ -73,7 +73,10 @@ pub async fn by_number(
     root: &AccountId,
     number: &str,
 ) -> Result<IssuedBillRow, Refusal> {
-    let mut refusal = Refusal::new(Reason::NotFound, format!("'{root}' has no bill {number}; list its bills"));
+    let mut refusal = Refusal::new(
+        Reason::NotFound,
+        format!("customer '{root}' has no bill {number}; list the customer's bills to find the number"),
+    );
     for cycle in cycles_of(view, root)? {
         match of_cycle(context, view, root, cycle).await {
             Ok(bills) => {
@@ -116,8 +119,10 @@ pub async fn pro_forma(
     });
     let folded = folded.await.map_err(|lost| ApiError::unavailable(lost.to_string()))?;
     let Some(body) = folded else {
-        let detail =
-            format!("the contract of '{root}' does not price group '{group}' in {cycle}; list it under pro_forma");
+        let detail = format!(
+            "the contract of '{root}' has no pro forma pricing for billing group '{group}' in {cycle}; \
+             add the group under pro_forma"
+        );
         return Err(Refusal::new(Reason::NotFound, detail).into());
     };
     let body = body.map_err(|error| ApiError::Broken { message: error.to_string() })?;

@@ -178,7 +178,8 @@ async fn sums_of(
     let estimates = client.estimate(&customer, None, Some(cycle), BillForm::Canonical).await?.bills;
     let mut has_close = Vec::new();
     for bill in listed {
-        let lost = || Error::unavailable(format!("a bill of {cycle} is lost on every node; restore it from a backup"));
+        let lost =
+            || Error::unavailable(format!("a bill for {cycle} is missing on every node; restore it from a backup"));
         let (currency, payable) =
             Currency::new(&bill.currency).ok().zip(bill.payable.parse::<Money>().ok()).ok_or_else(lost)?;
         let own = sums.entry((bill.payer.clone(), currency)).or_default();

@@ -42,7 +42,7 @@ pub async fn print(context: &Context, request: PrintRequest) -> Result<BoxStream
     let (content_type, ending) = match request.format.as_str() {
         "" | "html" => (HTML, "html"),
         "csv" => (CSV, "csv"),
-        other => return Err(ApiError::invalid(format!("there is no format '{other:.40}'; there are html and csv"))),
+        other => return Err(ApiError::invalid(format!("format '{other:.40}' is not supported; use html or csv"))),
     };
     let (customer, reader) = (wire::account_in(&request.customer)?, reader(context));
     let invoice = reader.one(&customer, &request.number).await.map_err(ApiError::of_client)?;

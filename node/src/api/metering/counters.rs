@@ -123,7 +123,8 @@ async fn archive_of(
     let hash = &cut.inputs.catalogue_hash;
     blobs::catalogue(context, hash).await.map_err(ApiError::unavailable)?;
     let catalogue = context.catalogues.load(hash).map_err(|error| ApiError::unavailable(error.to_string()))?;
-    let missing = || ApiError::unavailable(format!("the catalogue of {cycle} is not at this node yet; ask again"));
+    let missing =
+        || ApiError::unavailable(format!("the catalogue for {cycle} has not reached this node yet; try again"));
     Ok(Some((archives, catalogue.ok_or_else(missing)?)))
 }
 

@@ -65,7 +65,7 @@ async fn push(
     let elsewhere = |leader: Option<(u64, String)>| {
         let error = if leader.is_none() { stopping(&context) } else { None };
         error.unwrap_or_else(|| {
-            let message = format!("node {} did not lead shard {shard} when it was asked", context.node);
+            let message = format!("node {} was not the leader of shard {shard} when the request arrived", context.node);
             ApiError::not_leader(message, shard.0, leader, context.meta.state().epoch())
         })
     };
@@ -150,7 +150,7 @@ fn count_verdicts(context: &Context, batch: &Batch<'_>, verdict: BatchVerdict) {
 fn stopping(context: &Context) -> Option<ApiError> {
     context.stopping.is_cancelled().then(|| ApiError::Unavailable {
         reason: STOPPING,
-        message: format!("node {} is stopping; ask another node", context.node),
+        message: format!("node {} is stopping; try another node", context.node),
         retry_after: UNAVAILABLE_RETRY,
     })
 }
@@ -239,7 +239,10 @@ impl Usage for UsageService {
                 }))
             }
             Some(CommandOutcome::Refused(refusal)) => Err(ApiError::Refused(refusal).into()),
-            other => Err(ApiError::unavailable(format!("the shard answered {other:?} to an open producer")).into()),
+            other => Err(ApiError::unavailable(format!(
+                "unexpected response from the shard when opening the producer: {other:?}"
+            ))
+            .into()),
         }
     }
 
@@ -260,8 +263,10 @@ impl Usage for UsageService {
 fn file_in(mark: &FileMark) -> Result<FileProgress, ApiError> {
     let digest = match mark.digest.len() {
         0 => *blake3::hash(b"").as_bytes(),
-        32 => mark.digest.as_ref().try_into().map_err(|_| ApiError::invalid("a digest has 32 bytes"))?,
-        other => return Err(ApiError::invalid(format!("a digest has 32 bytes, this one has {other}"))),
+        32 => mark.digest.as_ref().try_into().map_err(|_| ApiError::invalid("a digest must be 32 bytes long"))?,
+        other => {
+            return Err(ApiError::invalid(format!("a digest must be 32 bytes long, but this one has {other} bytes")));
+        }
     };
     Ok(FileProgress { lines: mark.lines, digest })
 }

@@ -78,7 +78,7 @@ pub async fn query(context: &Arc<Context>, request: QueryUsageRequest) -> Result
         sums = with_lines(context, &read.view, root.clone(), cycle, move |lines| own.add(sums, cycle, &lines)).await?;
         if sums.len() * (query.bounds.len() - 1) > ROWS_MAX {
             return Err(ApiError::invalid(format!(
-                "the answer has more than {ROWS_MAX} rows; ask for fewer groups or windows"
+                "the result has more than {ROWS_MAX} rows; request fewer groups or time windows"
             )));
         }
     }
@@ -163,7 +163,7 @@ impl Query {
 async fn meter_of(context: &Arc<Context>, view: &View, hierarchy: &Hierarchy, id: &str) -> Result<Meter, ApiError> {
     let newest = view.catalogues.get(&hierarchy.catalogue).and_then(|versions| versions.last());
     let missing =
-        || ApiError::unavailable(format!("catalogue {} is not at this node yet; ask again", hierarchy.catalogue));
+        || ApiError::unavailable(format!("catalogue {} has not reached this node yet; try again", hierarchy.catalogue));
     let hash = &newest.ok_or_else(missing)?.hash;
     blobs::catalogue(context, hash).await.map_err(ApiError::unavailable)?;
     let catalogue = context.catalogues.load(hash).ok().flatten().ok_or_else(missing)?;
@@ -171,8 +171,10 @@ async fn meter_of(context: &Arc<Context>, view: &View, hierarchy: &Hierarchy, id
         || Refusal::new(Reason::NotFound, format!("catalogue {} has no meter '{id:.128}'", hierarchy.catalogue));
     let meter = catalogue.meters().iter().find(|meter| meter.id.as_str() == id).ok_or_else(unknown)?;
     if !matches!(meter.aggregation, Aggregation::Sum | Aggregation::Count | Aggregation::Maximum) {
-        let message =
-            format!("what meter {id} counts is known for a whole cycle alone; read the estimate, or the counters");
+        let message = format!(
+            "meter {id} can be aggregated only over a whole billing cycle, not by time window; \
+             request the estimate or the usage counters instead"
+        );
         return Err(ApiError::invalid(message));
     }
     Ok(meter.clone())
@@ -207,7 +209,7 @@ fn bounds_of(request: &QueryUsageRequest, calendar: &Calendar, now: Timestamp) -
     let cycles =
         instant(&to).check_range("to").map(|to| to.cycle().ordinal().saturating_sub(instant(&from).cycle().ordinal()));
     if to <= from || !cycles.is_ok_and(|cycles| cycles <= CYCLES_MAX) {
-        return Err(ApiError::invalid(format!("`to` must lie after `from`, by {CYCLES_MAX} months at most")));
+        return Err(ApiError::invalid(format!("`to` must be after `from`, and at most {CYCLES_MAX} months later")));
     }
 
     let mut bounds = vec![from];
@@ -218,7 +220,7 @@ fn bounds_of(request: &QueryUsageRequest, calendar: &Calendar, now: Timestamp) -
             "day" => last.tomorrow().and_then(|day| day.start_of_day()),
             "week" => last.nth_weekday(1, jiff::civil::Weekday::Monday).and_then(|day| day.start_of_day()),
             "month" => next_month(last),
-            _ => return Err(ApiError::invalid("`window` is hour, day, week or month")),
+            _ => return Err(ApiError::invalid("`window` must be hour, day, week or month")),
         };
         bounds.push(next.map_err(invalid)?.min(to.clone()));
     }
@@ -230,7 +232,7 @@ fn check_buckets(meter: &Meter, calendar: &Calendar, bounds: &[Zoned]) -> Result
         Bucket::Month => "month",
         Bucket::Day => "day",
         Bucket::Hour => "hour",
-        Bucket::FiveMinutes => "five minutes",
+        Bucket::FiveMinutes => "five-minute",
     };
     let begins_one = |at: Timestamp| {
         let at = calendar.local(at);
@@ -239,7 +241,8 @@ fn check_buckets(meter: &Meter, calendar: &Calendar, bounds: &[Zoned]) -> Result
     let Some(within) = bounds.iter().find(|bound| !begins_one(instant(bound))) else { return Ok(()) };
     let (id, at, zone) = (&meter.id, text(within), calendar.zone().unwrap_or("UTC"));
     Err(ApiError::window_too_fine(format!(
-        "meter {id} counts by {name} in {zone}, and {at} lies within one; ask for wider windows, or use a meter with a finer `bucket`"
+        "meter {id} stores usage in {name} buckets ({zone}), and {at} is not on a bucket boundary; \
+         request wider windows, or use a meter with a finer `bucket`"
     )))
 }
 
@@ -254,16 +257,18 @@ fn dimensions_of(request: &QueryUsageRequest, meter: &Meter) -> Result<(Vec<Stri
     let mut filters: Filters = stated.map(|(name, values)| (name.to_owned(), values.clone())).collect();
     for filter in &request.attribute {
         let (name, value) =
-            filter.split_once(':').ok_or_else(|| ApiError::invalid("`attribute` is written NAME:VALUE"))?;
+            filter.split_once(':').ok_or_else(|| ApiError::invalid("`attribute` must have the form NAME:VALUE"))?;
         filters.entry(format!("{ATTRIBUTE}{name}")).or_default().push(value.to_owned());
     }
 
     let attributes = meter.attributes.iter().map(|name| format!("{ATTRIBUTE}{name}"));
     let known: Vec<String> = DIMENSIONS.into_iter().map(str::to_owned).chain(attributes).collect();
     match group_by.iter().chain(filters.keys()).find(|name| !known.contains(name)) {
-        Some(name) => {
-            Err(ApiError::invalid(format!("meter {} has no '{name:.128}'; it has {}", meter.id, known.join(", "))))
-        }
+        Some(name) => Err(ApiError::invalid(format!(
+            "meter {} has no dimension '{name:.128}'; its dimensions are {}",
+            meter.id,
+            known.join(", ")
+        ))),
         None => Ok((group_by, filters)),
     }
 }

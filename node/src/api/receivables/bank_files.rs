@@ -38,22 +38,27 @@ pub async fn put(context: &Arc<Context>, request: PutBankFileRequest) -> Result<
     let (kind, direction) = match word.as_str() {
         "debits" => (FileKind::Debits, Direction::In),
         "paybacks" => (FileKind::Paybacks, Direction::Out),
-        _ => return Err(ApiError::invalid("kind is debits or paybacks")),
+        _ => return Err(ApiError::invalid("kind must be debits or paybacks")),
     };
     if !(1..=20).contains(&name.len()) || !name.bytes().all(|own| own.is_ascii_alphanumeric() || own == b'-') {
-        return Err(ApiError::invalid("a file is named by 1 to 20 letters, digits and hyphens, such as its day"));
+        return Err(ApiError::invalid(
+            "a file name must have 1 to 20 letters, digits and hyphens; for example, use the date",
+        ));
     }
 
     let row = register(context, &request, kind).await?;
     let conflict = |why: &str| Err(Refusal::new(Reason::VersionConflict, format!("file {name} {why}")).into());
     let Some([creditor, iban, bic, id]) = row.creditor.clone() else {
-        return conflict("was made before the cluster was restored; choose another name");
+        return conflict("was created before the cluster was restored; choose another name");
     };
     if row.is_paybacks != (direction == Direction::Out) {
-        return conflict(&format!("has no {word}; choose another name"));
+        return conflict(&format!("already exists and is not a file of {word}; choose another name"));
     }
     if Day::of(row.made_at).plus(MEMORY_DAYS - 1) <= Day::of(caller::now(context)) {
-        return conflict("is so old that its payments may be forgotten; use your copy, or choose another name");
+        return conflict(
+            "is too old to generate again, because its payments may no longer be on record; \
+             use your saved copy, or choose another name",
+        );
     }
     let (mut more, mut again) = (false, true);
     if !row.is_complete {
@@ -79,7 +84,7 @@ pub async fn put(context: &Arc<Context>, request: PutBankFileRequest) -> Result<
         Some(BankFile { name, kind: word, payments: orders.len() as u32, sum, xml, again, more })
     };
     let file = workers::run(context.workers.as_ref(), write).await.ok().flatten();
-    file.ok_or_else(|| ApiError::unavailable("the file could not be written; ask for the same name again"))
+    file.ok_or_else(|| ApiError::unavailable("the file could not be generated; request it again with the same name"))
 }
 
 /// All payments of a file, with their accounts.
@@ -98,7 +103,8 @@ async fn register(
     let state = context.meta.state();
     let (commerce, known) = (state.commerce(), state.commerce().files.get(&request.name));
     if commerce.is_held {
-        let detail = "the cluster was restored and may not know what the bank has; use 'payments reconcile' first";
+        let detail = "the cluster was restored from a backup and may be missing payments already sent to the bank; \
+             run 'payments reconcile' first";
         return Err(Refusal::new(Reason::InUse, detail).into());
     }
     let iban = request.iban.replace(' ', "").to_ascii_uppercase();
@@ -106,7 +112,11 @@ async fn register(
     if let Some(known) = known {
         let mut fields = known.creditor.iter().flatten().zip(&stated);
         if let Some((own, _)) = fields.find(|(own, stated)| !stated.is_empty() && own != stated) {
-            let detail = format!("file {} was made with '{own}'; leave the creditor out to get it again", request.name);
+            let detail = format!(
+                "file {} was created with different creditor details ('{own}'); \
+                 omit the creditor details to get the same file again",
+                request.name
+            );
             return Err(Refusal::new(Reason::VersionConflict, detail).into());
         }
         return Ok(known.clone());
@@ -117,7 +127,11 @@ async fn register(
     let before =
         commerce.files.values().filter(fits).max_by_key(|own| own.made_at).and_then(|own| own.creditor.clone());
     let creditor = if stated.iter().all(String::is_empty) { before } else { Some(stated) };
-    let missing = || ApiError::invalid("the first file needs our own creditor, iban and, for debits, creditor_id");
+    let missing = || {
+        ApiError::invalid(
+            "the first SEPA file requires your company's details: creditor, iban and, for direct debits, creditor_id",
+        )
+    };
     let [name, iban, bic, id] = creditor.filter(|own| own.iter().all(|text| text.len() <= 140)).ok_or_else(missing)?;
     check_iban(&iban).map_err(ApiError::invalid)?;
     let creditor = Creditor { name, iban, bic, id };
@@ -128,7 +142,7 @@ async fn register(
     let row = BankFileRow { is_paybacks, made_at, creditor, is_complete: false };
     change_tables(context, &CommerceChange::PutFile(request.name.clone(), row)).await?;
     let row = context.meta.state().commerce().files.get(&request.name).cloned();
-    row.ok_or_else(|| ApiError::unavailable("this node does not know the file yet; try again"))
+    row.ok_or_else(|| ApiError::unavailable("the file's record has not reached this node yet; try again"))
 }
 
 /// Marks what waits for a file; answers how many these are, and whether it became full.

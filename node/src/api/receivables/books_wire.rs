@@ -25,7 +25,7 @@ pub const PAGE_ROWS: usize = 1_000;
 /// What a field says; `None` where it is empty.
 pub fn optional<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<Option<T>, ApiError> {
     if text.len() > 256 {
-        return Err(ApiError::invalid(format!("{name} has {} bytes, far too many; shorten it", text.len())));
+        return Err(ApiError::invalid(format!("`{name}` is too long ({} bytes); shorten it", text.len())));
     }
     let read = |text: &str| text.parse().map_err(|error| ApiError::invalid(format!("{name}: {error}")));
     Some(text).filter(|text| !text.is_empty()).map(read).transpose()
@@ -33,7 +33,7 @@ pub fn optional<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<Opti
 
 /// What a field says that must not be empty.
 pub fn needed<T: FromStr<Err: Display>>(name: &str, text: &str) -> Result<T, ApiError> {
-    optional(name, text)?.ok_or_else(|| ApiError::invalid(format!("{name} is missing; state it")))
+    optional(name, text)?.ok_or_else(|| ApiError::invalid(format!("`{name}` is required")))
 }
 
 /// The customer, and the payer, which is the customer where none is named.

@@ -48,7 +48,12 @@ type Reply<T> = Result<Response<T>, Status>;
 impl EventsService {
     async fn endpoint(&self, name: &str) -> Result<EndpointRow, ApiError> {
         calls::latest_map(&self.0).await?;
-        let missing = || Refusal::new(Reason::NotFound, format!("there is no endpoint '{name:.64}'; list them"));
+        let missing = || {
+            Refusal::new(
+                Reason::NotFound,
+                format!("there is no webhook endpoint '{name:.64}'; list the endpoints to find the name"),
+            )
+        };
         Ok(self.0.meta.state().commerce().endpoints.get(name).cloned().ok_or_else(missing)?)
     }
 
@@ -88,7 +93,7 @@ impl Events for EventsService {
     async fn put_endpoint(&self, request: Request<PutEndpointRequest>) -> Reply<Endpoint> {
         let PutEndpointRequest { name, url, types, customer, round, off } = request.into_inner();
         if !is_word(&name) || url.len() > 2_048 {
-            let rule = "an endpoint is named by 1 to 64 letters, digits, - and _, and its url has 2,048 bytes at most";
+            let rule = "an endpoint name must have 1 to 64 letters, digits, - and _; its URL is limited to 2,048 bytes";
             return Err(ApiError::invalid(rule).into());
         }
         check_types(&types)?;
@@ -132,7 +137,7 @@ impl Events for EventsService {
             }
             _ => None,
         }
-        .ok_or_else(|| ApiError::invalid("from is the id of an event of this cluster, like evt_17_1_5"))?;
+        .ok_or_else(|| ApiError::invalid("`from` must be the ID of an event in this cluster, such as evt_17_1_5"))?;
         books::change(&self.0, (Slot(slot), SlotAction::Replay { endpoint: row.id, from })).await?;
         Ok(Response::new(endpoint_out(&name, &row)))
     }
@@ -146,15 +151,16 @@ impl Events for EventsService {
         let amount: Option<Money> = optional("amount", &own.amount)?;
         let rule = match (own.kind.as_str(), optional("meter", &own.meter)?, amount) {
             (_, _, Some(amount)) if amount <= Money::ZERO => {
-                return Err(ApiError::invalid("amount is above zero").into());
+                return Err(ApiError::invalid("amount must be greater than zero").into());
             }
             ("limit", Some(meter), Some(amount)) => WatchRule::Limit { meter, quantity: Quantity(amount.0) },
             ("budget", None, Some(amount)) => WatchRule::Budget { amount },
             ("burst", None, floor) => WatchRule::Burst { floor: floor.unwrap_or(BURST_FLOOR) },
             _ => {
-                return Err(
-                    ApiError::invalid("kind is limit (with meter and amount), budget (with amount) or burst").into()
-                );
+                return Err(ApiError::invalid(
+                    "kind must be limit (with meter and amount), budget (with amount) or burst",
+                )
+                .into());
             }
         };
         self.watches(&own.customer, Some((&own.name, Some(rule)))).await
@@ -187,7 +193,9 @@ async fn list(context: &Arc<Context>, request: ListEventsRequest) -> Result<List
             (view, vec![slot_of(customer)])
         }
         None if request.after > 0 => {
-            return Err(ApiError::invalid("numbers count within a slot; name a customer for after"));
+            return Err(ApiError::invalid(
+                "`after` requires a customer, because event numbers are sequential only within a slot",
+            ));
         }
         None => slots_from(context, first).await?,
     };
@@ -213,11 +221,14 @@ async fn list(context: &Arc<Context>, request: ListEventsRequest) -> Result<List
 
 fn check_types(types: &[String]) -> Result<(), ApiError> {
     if types.len() > EVENT_TYPES.len() {
-        return Err(ApiError::invalid(format!("{} types are too many; name each once", types.len())));
+        return Err(ApiError::invalid(format!("too many event types ({}); list each type only once", types.len())));
     }
     let unknown = types.iter().find(|pattern| !EVENT_TYPES.iter().any(|name| names_type(pattern, name)));
     unknown.map_or(Ok(()), |pattern| {
-        Err(ApiError::invalid(format!("'{pattern:.40}' is no type; there are {}", EVENT_TYPES.join(", "))))
+        Err(ApiError::invalid(format!(
+            "'{pattern:.40}' is not an event type; the types are {}",
+            EVENT_TYPES.join(", ")
+        )))
     })
 }
 

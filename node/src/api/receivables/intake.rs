@@ -166,7 +166,9 @@ async fn record(
 fn day_in(date: jiff::civil::Date, today: Day) -> Result<Day, ApiError> {
     let (day, oldest) = (Timestamp::of_date(date).map_or(Day(0), Day::of), today.plus(1 - MEMORY_DAYS));
     if day < oldest || day > today.plus(1) {
-        return Err(ApiError::invalid(format!("an entry is of {date}; import statements from {oldest} until today")));
+        return Err(ApiError::invalid(format!(
+            "the statement has an entry dated {date}; only entries dated from {oldest} to today can be imported"
+        )));
     }
     Ok(day)
 }
@@ -177,7 +179,10 @@ fn entry_in(own: &StatementEntry, today: Day) -> Result<BankEntry, ApiError> {
     let (amount, currency): (_, reckoner_shard::base::id::Currency) =
         (Money(own.amount), needed("currency", &own.currency)?);
     if amount.digits(currency).split('.').nth(1).map_or(0, str::len) > currency.minor_unit() as usize {
-        return Err(ApiError::invalid(format!("an entry of {amount} has more decimals than {currency}; ask the bank")));
+        return Err(ApiError::invalid(format!(
+            "an entry of {amount} has more decimal places than {currency} allows; \
+             ask the bank for a corrected statement"
+        )));
     }
 
     // Whoever pays writes the text, and must not turn what a person reads beside it round.

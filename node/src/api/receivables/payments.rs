@@ -97,8 +97,11 @@ impl Payments for PaymentsService {
         let latest = reckoner_shard::books::day::Day::of(caller::now(&self.0)).plus(1);
         means.check(latest).map_err(ApiError::invalid)?;
         if Route::of(&means) == Route::Provider && self.0.provider.is_none() {
-            let next = "set payment_provider on every node; 'reckoner sandbox' is one to try things with";
-            return Err(ApiError::invalid(format!("no provider could charge a card; {next}")).into());
+            let next = "set payment_provider on every node (for testing, use 'reckoner sandbox')";
+            return Err(ApiError::invalid(format!(
+                "cannot add a card because no payment provider is configured; {next}"
+            ))
+            .into());
         }
         let action = PayerAction::PutInstrument { name: name_in("name", &own.name)?, means };
         self.change(&caller, (&own.customer, &own.payer), action).await
@@ -148,8 +151,8 @@ impl Payments for PaymentsService {
         let reference = reference_in(&own.reference)?;
         let by_hand = if own.bank { Some(Route::Bank) } else { own.by_hand.then_some(Route::Hand) };
         if by_hand.is_none() && self.0.meta.state().commerce().is_held {
-            let why = "the cluster was restored, and may not know that this was paid back already";
-            let detail = format!("{why}; ask again after 'payments reconcile --resume'");
+            let why = "the cluster was restored from a backup and may be missing an earlier record of this cash refund";
+            let detail = format!("{why}; try again after 'payments reconcile --resume'");
             return Err(ApiError::from(Refusal::new(Reason::InUse, detail)).into());
         }
         let (amount, currency) = (optional("amount", &own.amount)?, optional("currency", &own.currency)?);
@@ -171,7 +174,7 @@ impl Payments for PaymentsService {
             }
             _ => {
                 let words = "received, refused, returned, lost, not_returned or disputed";
-                return Err(ApiError::invalid(format!("outcome is {words}")).into());
+                return Err(ApiError::invalid(format!("outcome must be {words}")).into());
             }
         };
         let notice = Notice { code, fee: optional("fee", &own.fee)?, ..Notice::of(outcome) };
@@ -243,7 +246,9 @@ fn reference_in(text: &str) -> Result<Reference, ApiError> {
         own @ Reference::Staff(_) => Ok(own),
         _ => {
             let kind = text.split(':').next().unwrap_or_default();
-            Err(ApiError::invalid(format!("references that begin with '{kind}:' are taken; choose another")))
+            Err(ApiError::invalid(format!(
+                "references that start with '{kind}:' are reserved; choose another reference"
+            )))
         }
     }
 }
@@ -251,7 +256,7 @@ fn reference_in(text: &str) -> Result<Reference, ApiError> {
 fn items_in(items: Vec<String>) -> Result<Vec<String>, ApiError> {
     match items.len() <= ITEMS_MAX && items.iter().all(|name| name.len() <= 2 * NAME_BYTES_MAX) {
         true => Ok(items),
-        false => Err(ApiError::invalid(format!("name up to {ITEMS_MAX} items, each by its number"))),
+        false => Err(ApiError::invalid(format!("specify at most {ITEMS_MAX} items, each identified by its number"))),
     }
 }
 
@@ -267,7 +272,8 @@ fn means_in(own: &PutInstrumentRequest) -> Result<Means, ApiError> {
         ("debit", false, ..) => account(Some((name_in("mandate", &own.mandate)?, needed("signed", &own.signed)?))),
         ("transfer", false, _, false) => account(None),
         _ => Err(ApiError::invalid(
-            "kind is card (with token), debit (with iban, holder, mandate, signed) or transfer (with iban, holder)",
+            "kind must be card (with token), debit (with iban, holder, mandate, signed) or transfer (with iban, \
+             holder)",
         )),
     }
 }

@@ -32,7 +32,9 @@ pub async fn run(context: &Arc<Context>, request: ReconcileRequest) -> Result<Re
     let files = files.map_err(|lost| ApiError::unavailable(lost.to_string()))?.map_err(ApiError::invalid)?;
     calls::latest_map(context).await?;
     if !files.is_empty() && context.meta.state().commerce().restores.is_empty() {
-        return Err(ApiError::invalid("this cluster was never restored, so it knows all its bank files"));
+        return Err(ApiError::invalid(
+            "this cluster was never restored from a backup, so there are no bank files to reconcile",
+        ));
     }
     let mut reply = ReconcileReply::default();
 
@@ -56,8 +58,8 @@ pub async fn run(context: &Arc<Context>, request: ReconcileRequest) -> Result<Re
     reply.problems.truncate(PROBLEMS_MAX);
     reply.problems.extend(state.commerce().problems().cloned());
     reply.problems.extend(state.commerce().book_awaited.filter(|least| *least > 0).map(|least| {
-        let (read, next) = (state.commerce().book_read, "check the setting payment_provider of every node");
-        format!("the provider's book had {least} entries before the restore, and {read} are read; {next}")
+        let (read, next) = (state.commerce().book_read, "check the payment_provider setting on every node");
+        format!("the payment provider had {least} records before the restore, but only {read} have been read; {next}")
     }));
     if request.resume && (reply.problems.is_empty() || request.despite) {
         change_tables(context, &CommerceChange::Resume).await?;
@@ -71,7 +73,7 @@ async fn take_in_file(
     orders: &[BankOrder],
     reply: &mut ReconcileReply,
 ) -> Result<(), ApiError> {
-    let unreadable = |error| ApiError::invalid(format!("file {name} was not made here: {error}"));
+    let unreadable = |error| ApiError::invalid(format!("file {name} was not created by this cluster: {error}"));
     let changes =
         orders.iter().map(|order| take_in(&name, kind, order)).collect::<Result<_, _>>().map_err(unreadable)?;
     let (is_paybacks, made_at) = (kind == FileKind::Paybacks, caller::now(context));

@@ -161,20 +161,27 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
     let named = [!customer.is_empty(), !payments.is_empty(), !file.is_empty(), provider, other, undo];
     let booking = match named.iter().position(|is_named| *is_named).filter(|at| !named[at + 1..].contains(&true)) {
         Some(0) if entry.amount <= Money::ZERO => {
-            return Err(ApiError::invalid("that money has left the account; name its payment, or place it as other"));
+            return Err(ApiError::invalid(
+                "an outgoing entry cannot be matched to a customer; match it to a payment, or mark it as other",
+            ));
         }
         Some(0) => to_payer(entry, (payer_in(&customer, &payer)?, items)),
         Some(1) if payments.len() == 1 => to_payment(entry, needed("payment", &payments[0])?, true),
         Some(1) => to_payments(context, entry, &payments).await?,
         Some(2) => {
-            let no_sum =
-                || ApiError::invalid(format!("no day of file {file:.20} comes to that sum; list its payments"));
+            let no_sum = || {
+                ApiError::invalid(format!(
+                    "no single day's payments in file {file:.20} add up to the entry's amount; list the file's payments"
+                ))
+            };
             to_batch(context, &entry, &file, None).await?.ok_or_else(no_sum)?
         }
         Some(3) => without_payer(entry, Some(Placement::Provider)),
         Some(4) => without_payer(entry, Some(Placement::Other)),
         Some(_) => return undo_placement(context, entry).await,
-        None => return Err(ApiError::invalid("name one of customer, payments, file, provider, other and undo")),
+        None => {
+            return Err(ApiError::invalid("specify exactly one of customer, payments, file, provider, other and undo"));
+        }
     };
 
     // A booking that broke off may have parts in the books, and has to go on to where it can be undone.
@@ -207,7 +214,7 @@ async fn undo_placement(context: &Arc<Context>, entry: BankEntry) -> Result<prot
         books::change(context, (slot_of(&entry.id), action))
     };
     if step(UndoStep::Begin).await? == Done::Unchanged {
-        return Err(ApiError::unavailable("somebody else has just changed that entry; look at it again"));
+        return Err(ApiError::unavailable("another request has just changed this entry; check its current state"));
     }
     let results = books::change_all(context, changes).await?;
     if let Some(refusal) = results.iter().find_map(|own| own.clone().err()) {
@@ -294,8 +301,8 @@ async fn to_payments(context: &Context, entry: BankEntry, ids: &[String]) -> Res
         let request = ListPaymentsRequest { id: id.to_string(), ..Default::default() };
         let found = context.client.all_payments(request).await.map_err(ApiError::of_client)?.pop();
         let found = found.filter(|own| own.route == Route::Bank.word() && own.currency == entry.currency.as_str());
-        let next = "book each part with 'payments receive --bank'";
-        let other = || ApiError::invalid(format!("{id} is no payment of {} through the bank; {next}", entry.currency));
+        let next = "record each part with 'payments receive --bank'";
+        let other = || ApiError::invalid(format!("{id} is not a bank payment in {}; {next}", entry.currency));
         payments.push(found.ok_or_else(other)?);
     }
 
@@ -303,7 +310,9 @@ async fn to_payments(context: &Context, entry: BankEntry, ids: &[String]) -> Res
     let fee = if sum.abs() == entry.amount.0.abs() { Money::ZERO } else { entry.fee };
     if sum.abs() != (entry.amount.0 + fee.0).abs() {
         let [sum, own] = [Money(sum), entry.amount].map(|amount| amount.in_currency(entry.currency));
-        return Err(ApiError::invalid(format!("these payments come to {sum}, the entry to {own}; name all its parts")));
+        return Err(ApiError::invalid(format!(
+            "the payments total {sum}, but the entry's amount is {own}; specify all payments that make up the entry"
+        )));
     }
 
     // The parts of a sum have moved already, and no other entry shows them.
@@ -312,8 +321,14 @@ async fn to_payments(context: &Context, entry: BankEntry, ids: &[String]) -> Res
         let has_moved = ["pending", "received", "paid", "returned"].contains(&own.state.as_str());
         let is_shown = if is_return { own.entries.len() > 1 } else { !own.entries.is_empty() };
         if !has_moved || is_shown {
-            let why = if is_shown { format!("entry {} already", own.entries.join(" and ")) } else { own.state.clone() };
-            return Err(Refusal::new(Reason::InUse, format!("payment {} is {why}; name another", own.id)).into());
+            let why = if is_shown {
+                format!("already matched to entry {}", own.entries.join(" and "))
+            } else {
+                own.state.clone()
+            };
+            return Err(
+                Refusal::new(Reason::InUse, format!("payment {} is {why}; specify another payment", own.id)).into()
+            );
         }
     }
     let changes = parts(&entry, &payments, if is_return { -1 } else { 1 }, fee);

@@ -57,7 +57,7 @@ pub async fn payments(
     let ListPaymentsRequest { state, file, page_token, id } = request;
     let id: Option<PaymentId> = optional("id", &id)?;
     if !state.is_empty() && !PaymentState::WORDS.contains(&state.as_str()) {
-        return Err(ApiError::invalid(format!("state is one of {}", PaymentState::WORDS.join(", "))));
+        return Err(ApiError::invalid(format!("state must be one of {}", PaymentState::WORDS.join(", "))));
     }
     let shows_accounts =
         !file.is_empty() && caller.grant().roles.contains(&Role::Billing.into()) && caller.grant().documents.is_empty();
@@ -204,19 +204,26 @@ fn task(kind: &str, subject: impl Into<String>, detail: impl Into<String>) -> Ta
 }
 
 fn of_cluster(commerce: &CommerceState) -> Vec<Task> {
-    let held = "the cluster was restored, so no money leaves and no webhook is sent; use 'payments reconcile'";
+    let held =
+        "payments and webhooks are paused because the cluster was restored from a backup; run 'payments reconcile'";
     let problems = commerce
         .problems()
-        .map(|own| format!("{own}; mend that and use 'payments reconcile', or pass it over with --resume --despite"));
+        .map(|own| format!("{own}; fix the cause and run 'payments reconcile', or ignore it with --resume --despite"));
     let gone = commerce.endpoints.iter().filter(|(_, own)| own.status == EndpointStatus::Gone);
     (commerce.is_held.then(|| held.to_owned()).into_iter().chain(problems))
         .map(|detail| task("reconcile", "", detail))
         .chain(span::gaps(&commerce.statements).into_iter().map(|own| {
-            let detail = format!("none ends where {} begins; import the one before it", own.name());
+            let detail = format!(
+                "no imported statement ends at the opening balance of {}; import the missing earlier statement",
+                own.name()
+            );
             task("statement", &own.account, detail)
         }))
         .chain(commerce.statements.iter().filter(|own| !own.is_recorded).take(1).map(|KnownSpan { span, .. }| {
-            let detail = format!("the import of {} has not ended; if it broke off, repeat it", span.name());
+            let detail = format!(
+                "the import of {} has not finished; if it was interrupted, import the statement again",
+                span.name()
+            );
             task("statement", &span.account, detail)
         }))
         .chain(commerce.files.iter().filter(|(_, own)| !own.is_complete && own.creditor.is_some()).map(
@@ -225,11 +232,19 @@ fn of_cluster(commerce: &CommerceState) -> Vec<Task> {
                 task(
                     "bank_file",
                     name,
-                    format!("it is not finished; if that broke off, repeat 'bank file {name}{flag}'"),
+                    format!(
+                        "the SEPA file is incomplete; if its creation was interrupted, repeat 'bank file {name}{flag}'"
+                    ),
                 )
             },
         ))
-        .chain(gone.map(|(name, _)| task("endpoint", name, "it has answered 410; put it again, or remove it")))
+        .chain(gone.map(|(name, _)| {
+            task(
+                "endpoint",
+                name,
+                "the webhook endpoint is disabled because it returned 410 Gone; register it again, or remove it",
+            )
+        }))
         .collect()
 }
 
@@ -266,12 +281,17 @@ fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Op
         let amount = entry.amount.in_currency(entry.currency);
         let next = match (&entry.placement, entry.stage) {
             (_, EntryStage::Importing) => {
-                let detail = format!("an import has not ended; if it broke off, repeat that of {}", entry.day);
+                let detail = format!(
+                    "a statement import has not finished; if it was interrupted, import the statement for {} again",
+                    entry.day
+                );
                 tasks.push((Some("import".to_owned()), task("statement", &*entry.id, detail)));
                 continue;
             }
-            (_, EntryStage::Undoing) => "its undoing broke off; use 'bank place --undo' again".to_owned(),
-            (Some(own), _) => format!("its booking broke off; import it again, or use 'bank place' to {own}"),
+            (_, EntryStage::Undoing) => "undoing the match was interrupted; use 'bank place --undo' again".to_owned(),
+            (Some(own), _) => format!(
+                "matching was interrupted; import the statement again, or use 'bank place' to match the entry to {own}"
+            ),
             (None, _) => "use 'bank place'".to_owned(),
         };
         let detail = format!("{amount} of {} ({}); {next}", entry.day, entry.text);
@@ -283,12 +303,16 @@ fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Op
         let failure = lane.failure.as_ref().filter(|own| now.0 - own.since.0 >= LATE_AFTER);
         if let Some(failure) = failure.filter(|_| endpoint.status == EndpointStatus::On) {
             let since = Timestamp(failure.since.0 - failure.since.0 % 1_000_000_000);
-            let detail = format!("it fails since {since}: {}; its events are kept and tried again", failure.why);
+            let detail = format!(
+                "webhook deliveries have been failing since {since}: {}; the events are kept and retried",
+                failure.why
+            );
             tasks.push((Some(endpoint.id.to_string()), task("endpoint", name, detail)));
         }
         for (number, at) in &lane.aside {
             let id = format!("evt_{}_{}_{number}", data.slot, commerce.generation(*at));
-            let detail = format!("endpoint {name} keeps rejecting it; mend that and use 'endpoints replay'");
+            let detail =
+                format!("endpoint {name} keeps rejecting this event; fix the receiver, then run 'endpoints replay'");
             tasks.push((None, task("set_aside", id, detail)));
         }
     }

@@ -100,11 +100,11 @@ pub struct StatementFile {
 /// # Errors
 /// Why the whole file is refused, and what to do next.
 pub fn read(xml: &str) -> Result<StatementFile, String> {
-    let document = Document::read(xml).map_err(|why| format!("{why}; fetch the statement from the bank again"))?;
+    let document = Document::read(xml).map_err(|why| format!("{why}; download the statement from the bank again"))?;
     let statements = document.root.all("BkToCstmrStmt/Stmt");
     if statements.is_empty() {
         let what = if document.root.first("BkToCstmrStmt").is_some() { "empty".into() } else { document.description() };
-        return Err(format!("the file is {what}, not a statement; ask the bank for a camt.053"));
+        return Err(format!("the file is {what}, not a bank statement; ask the bank for a camt.053 file"));
     }
 
     let mut file = StatementFile::default();
@@ -163,7 +163,7 @@ fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), S
     let closing = balance(statement, "CLBD").ok_or("the closing balance (CLBD) is missing")?;
     let currency = statement.text("Acct/Ccy").or_else(|| opening.first("Amt")?.currency.as_deref());
     let currency = currency.filter(|code| code.len() == 3 && code.bytes().all(|byte| byte.is_ascii_uppercase()));
-    let currency = currency.ok_or("the account has no currency like EUR")?;
+    let currency = currency.ok_or("the account has no valid currency code, such as EUR")?;
     let closed_on = closing.text("Dt/Dt").or(closing.text("Dt/DtTm")).and_then(|day| read_day(day).ok());
     let (opening, closing) = (signed_amount(opening, currency)?, signed_amount(closing, currency)?);
 
@@ -186,8 +186,8 @@ fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), S
     if opening + sum != closing {
         let [opening, sum, result, closing] = [opening, sum, opening + sum, closing].map(amount_text);
         return Err(format!(
-            "the opening balance {opening} and entries of {sum} make {result} {currency}, but the closing balance is \
-             {closing}"
+            "the opening balance {opening} plus entries of {sum} equals {result} {currency}, but the closing balance \
+             is {closing}"
         ));
     }
 
@@ -227,7 +227,10 @@ fn signed_amount(element: &Element, currency: &str) -> Result<i128, String> {
     if stated != currency {
         return Err(format!("currencies are mixed: {} is in {}, not {currency}", amount_text(amount), cut(stated, 20)));
     }
-    Ok(amount * sign(element).ok_or_else(|| format!("{} is neither CRDT nor DBIT", amount_text(amount)))?)
+    Ok(amount
+        * sign(element).ok_or_else(|| {
+            format!("the amount {} is marked as neither credit (CRDT) nor debit (DBIT)", amount_text(amount))
+        })?)
 }
 
 fn sign(element: &Element) -> Option<i128> {
@@ -287,7 +290,9 @@ fn read_sum(entry: &Element, currency: &str) -> Result<StatementEntry, String> {
     let mut sum = StatementEntry {
         key: EntryKey::default(),
         statement: 0,
-        day: read_day(day.ok_or_else(|| format!("the entry of {} has no day", amount_text(amount)))?)?,
+        day: read_day(
+            day.ok_or_else(|| format!("the entry of {} has no booking date or value date", amount_text(amount)))?,
+        )?,
         amount,
         currency: currency.into(),
         reference: None,
@@ -559,11 +564,11 @@ mod tests {
     fn refusals_say_why() {
         let good = file("5", &entry("5", "r", ""));
         for (xml, why) in [
-            (file("6", &entry("5", "r", "")), "entries of 5.00 make 5.00 EUR, but the closing balance is 6.00"),
+            (file("6", &entry("5", "r", "")), "entries of 5.00 equals 5.00 EUR, but the closing balance is 6.00"),
             (good.replace("PRCD", "ITBD"), "opening balance (OPBD or PRCD) is missing"),
             (good.replace("CLBD", "CLAV"), "closing balance (CLBD) is missing"),
             (file("5", &entry("5", "r", "").replace("EUR", "USD")), "5.00 is in USD, not EUR"),
-            (file("0.000001", ""), "more than 5 decimals"),
+            (file("0.000001", ""), "more than 5 decimal places"),
             (file("1000000000000001", ""), "above 10^15"),
             ("<Document xmlns='urn:iso:std:iso:20022:tech:xsd:camt.054.001.08'/>".into(), "is a `camt.054.001.08`"),
         ] {

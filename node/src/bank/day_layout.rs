@@ -106,13 +106,18 @@ impl<'s> DayLayout<'s> {
                 laid(start, known)
             }
             (overlap, true) if is_further || overlap.is_none() => beside(last.0),
-            (_, true) => Err(format!("{name} may repeat known entries; if all are new, import it with --further")),
+            (_, true) => Err(format!(
+                "{name} may duplicate entries that are already imported; \
+                 if all its entries are new, import it with --further"
+            )),
             (Some((start, known)), false) if !is_further || known.contains(&false) => laid(start, known),
             (None, false) if self.leads(own.closing, first.1) => beside(first.0 - own.turnover),
             _ => {
-                let next =
-                    "import that day's statements in their order, and leave one that only repeats a part of them";
-                Err(format!("{name} does not fit the known ones, from {from} to {to}; {next}"))
+                let next = "import that day's statements in order, and skip any that only repeats part of them";
+                Err(format!(
+                    "{name} does not line up with the statements already imported for that day (balance {from} to \
+                     {to}); {next}"
+                ))
             }
         }
     }

@@ -63,14 +63,17 @@ impl Creditor {
     pub fn check(&self, kind: FileKind) -> Result<(), String> {
         let Creditor { name, bic, id, .. } = self;
         if !has_letters(name) {
-            return Err(format!("the creditor's name `{name}` has no Latin letter; give the name that the bank knows"));
+            return Err(format!(
+                "the creditor name `{name}` contains no Latin letters; use the name registered with the bank"
+            ));
         }
         if !bic.is_empty() && !is_bic(bic) {
-            return Err(format!("`{bic}` is not a BIC; give 8 or 11 characters like COBADEFFXXX, or leave it out"));
+            return Err(format!("`{bic}` is not a valid BIC; use 8 or 11 characters, such as COBADEFFXXX, or omit it"));
         }
         if kind == FileKind::Debits && !is_creditor_id(id) {
             return Err(format!(
-                "the creditor id `{id}` has a wrong form or wrong check digits; give one like DE98ZZZ09999999999"
+                "the creditor ID `{id}` has an invalid format or wrong check digits; \
+                 a valid example is DE98ZZZ09999999999"
             ));
         }
         Ok(())
@@ -124,7 +127,7 @@ pub fn batch_of(id: &str) -> Option<(String, Date)> {
 /// # Errors
 /// Why the file is not one of ours.
 pub fn read(xml: &str) -> Result<(String, FileKind, Vec<BankOrder>), String> {
-    read_file(xml).map_err(|why| format!("{why}; give the file of orders as it was written"))
+    read_file(xml).map_err(|why| format!("{why}; provide the SEPA file exactly as it was generated"))
 }
 
 /// The names in which the two messages differ.
@@ -269,7 +272,7 @@ fn read_file(xml: &str) -> Result<(String, FileKind, Vec<BankOrder>), String> {
         .find(|kind| Vocabulary::of(*kind).message == document.message)
         .ok_or_else(|| format!("the file is {}, not pain.008.001.08 or pain.001.001.09", document.description()))?;
     let words = Vocabulary::of(kind);
-    let body = document.root.first(words.body).ok_or_else(|| format!("the file lacks `{}`", words.body))?;
+    let body = document.root.first(words.body).ok_or_else(|| format!("the file has no `{}` element", words.body))?;
 
     // Every batch bears the file's name and its own day.
     let (mut name, mut orders) = (None, Vec::new());
@@ -278,7 +281,7 @@ fn read_file(xml: &str) -> Result<(String, FileKind, Vec<BankOrder>), String> {
         let ours = batch_of(id).is_some_and(|(own, _)| batch_id(name.get_or_insert(own), day) == id);
         if !ours {
             return Err(format!(
-                "the batch `{}` does not bear the file's name and the day {day}",
+                "the batch ID `{}` does not match the file's name and the date {day}",
                 super::values::cut(id, 40)
             ));
         }
@@ -291,9 +294,12 @@ fn read_file(xml: &str) -> Result<(String, FileKind, Vec<BankOrder>), String> {
     let (count, sum) = (orders.len(), orders.iter().map(|order| order.amount).sum());
     let stated = (body.required("GrpHdr/NbOfTxs")?.parse(), read_amount(body.required("GrpHdr/CtrlSum")?)?);
     if stated != (Ok(count), sum) {
-        return Err(format!("the file has {count} orders over {}, but its header differs", amount_text(sum)));
+        return Err(format!(
+            "the file has {count} payments totalling {}, which does not match its header",
+            amount_text(sum)
+        ));
     }
-    Ok((name.ok_or("the file has no orders")?, kind, orders))
+    Ok((name.ok_or("the file contains no payments")?, kind, orders))
 }
 
 fn read_order(order: &Element, words: &Vocabulary, day: Date) -> Result<BankOrder, String> {
@@ -352,7 +358,7 @@ mod tests {
             for (count, sum) in [(3, "200.51"), (2, "120.01"), (1, "80.50")] {
                 assert!(xml.contains(&format!("<NbOfTxs>{count}</NbOfTxs><CtrlSum>{sum}</CtrlSum>")));
             }
-            assert!(read(&xml.replace(">0.01<", ">0.02<")).unwrap_err().contains("3 orders over 200.52"));
+            assert!(read(&xml.replace(">0.01<", ">0.02<")).unwrap_err().contains("3 payments totalling 200.52"));
             orders.reverse();
             assert_eq!(file(kind, 0, &orders), xml);
         }

@@ -33,9 +33,11 @@ pub fn sort_out(file: &mut StatementFile, known: &[KnownSpan], is_further: bool)
     file.entries.retain(|own| !repeated.contains(&own.statement));
 
     let Some(own) = file.spans.iter().find(|own| !is_further && is_twin(own)) else { return Ok(()) };
-    let other = if known.iter().any(|other| is_equal_but_for_id(own, other)) { "another id" } else { "other entries" };
-    let next = "if this is that one in another form, leave it; if it is a further one, import it with --further";
-    Err(format!("{} came with {other} before; {next}", own.name()))
+    let other =
+        if known.iter().any(|other| is_equal_but_for_id(own, other)) { "a different ID" } else { "different entries" };
+    let next = "if this is the same statement in another form, skip it; \
+         if it is an additional statement, import it with --further";
+    Err(format!("{} was already imported with {other}; {next}", own.name()))
 }
 
 /// Whether the new spans behind the first `count` may be known ones that the bank has dated anew: one begins or ends
@@ -53,8 +55,9 @@ pub fn check_dates(all: &[KnownSpan], count: usize) -> Result<(), String> {
     let Some((own, other)) = pairs.find(may_repeat).filter(|_| gaps(all).len() > gaps(known).len()) else {
         return Ok(());
     };
-    let next = "if the bank has dated entries anew, leave it; else import what is missing before it, or use --further";
-    Err(format!("{} may repeat {}; {next}", own.name(), other.name()))
+    let next = "if the bank has only changed the entry dates, skip it; \
+         otherwise import the missing earlier statements first, or use --further";
+    Err(format!("{} may be a duplicate of {}; {next}", own.name(), other.name()))
 }
 
 /// The earlier span that a new one is, but for its statement's id.

@@ -53,7 +53,12 @@ impl StatementSpan {
 
     /// What a refusal or a task calls it.
     pub fn name(&self) -> String {
-        format!("the statement of {} from {} to {}", self.day, amount_text(self.opening), amount_text(self.closing))
+        format!(
+            "the statement for {} (balance {} to {})",
+            self.day,
+            amount_text(self.opening),
+            amount_text(self.closing)
+        )
     }
 
     /// Whether both are of one account and day.

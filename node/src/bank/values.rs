@@ -16,13 +16,13 @@ pub(super) fn read_amount(text: &str) -> Result<i128, String> {
     let (whole, decimals) = unsigned.split_once('.').unwrap_or((unsigned, ""));
     let digits = || whole.bytes().chain(decimals.bytes());
     if digits().next().is_none() || !digits().all(|digit| digit.is_ascii_digit()) {
-        return Err(refusal("is not a number like 120.00"));
+        return Err(refusal("is not a number such as 120.00"));
     }
 
     // Zeros at the end are no decimals, as in XML Schema.
     let decimals = decimals.trim_end_matches('0');
     if decimals.len() > DECIMALS_MAX {
-        return Err(refusal(&format!("has more than {DECIMALS_MAX} decimals")));
+        return Err(refusal(&format!("has more than {DECIMALS_MAX} decimal places")));
     }
     let steps = format!("{whole}{decimals:0<12}").parse::<i128>().ok();
     steps.filter(|steps| *steps <= AMOUNT_MAX).ok_or_else(|| refusal("is above 10^15"))
@@ -37,7 +37,7 @@ pub(super) fn amount_text(amount: i128) -> String {
 
 /// Reads the day of `2026-10-19`, whatever time or offset follows it: the bank's own day counts.
 pub(super) fn read_day(text: &str) -> Result<jiff::civil::Date, String> {
-    cut(text, 10).parse().map_err(|_| format!("`{}` is not a day like 2026-10-19", cut(text, 40)))
+    cut(text, 10).parse().map_err(|_| format!("`{}` is not a date such as 2026-10-19", cut(text, 40)))
 }
 
 /// The longest beginning of `text` that has at most `bytes` bytes.

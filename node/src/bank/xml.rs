@@ -66,7 +66,7 @@ impl<'a> Element<'a> {
 
     /// The text at `path`, or a sentence that says that it is missing.
     pub fn required(&self, path: &str) -> Result<&str, String> {
-        self.text(path).ok_or_else(|| format!("`{}` lacks `{path}`", self.name))
+        self.text(path).ok_or_else(|| format!("the element `{}` has no `{path}`", self.name))
     }
 }
 
@@ -75,7 +75,7 @@ impl<'a> Document<'a> {
     /// The text is not well-formed XML, or passes a limit.
     pub fn read(xml: &'a str) -> Result<Self, String> {
         if xml.len() > FILE_BYTES_MAX {
-            return Err(format!("the file has {} bytes, more than {FILE_BYTES_MAX}", xml.len()));
+            return Err(format!("the file has {} bytes, but the limit is {FILE_BYTES_MAX}", xml.len()));
         }
         let xml = xml.trim_start_matches('\u{feff}');
         let mut reader = Reader::from_str(xml);
@@ -99,7 +99,9 @@ impl<'a> Document<'a> {
                 Event::Text(text) => append(&mut open, text.into_inner())?,
                 Event::CData(text) => append(&mut open, text.into_inner())?,
                 Event::GeneralRef(entity) => append(&mut open, resolve(&entity)?)?,
-                Event::DocType(_) => return Err("the file has a DOCTYPE, which no bank file has".into()),
+                Event::DocType(_) => {
+                    return Err("the file contains a DOCTYPE declaration, which is not allowed in bank files".into());
+                }
                 Event::Eof => break,
                 _ => {}
             }
@@ -131,7 +133,7 @@ fn check_limits(tag: &BytesStart, depth: usize, elements: usize) -> Result<(), S
     } else if elements > ELEMENTS_MAX {
         Err(format!("the file has more than {ELEMENTS_MAX} elements"))
     } else if tag.len() > TAG_BYTES_MAX {
-        Err(format!("the file has a tag of {} bytes, more than {TAG_BYTES_MAX}", tag.len()))
+        Err(format!("the file has a tag of {} bytes, but the limit is {TAG_BYTES_MAX}", tag.len()))
     } else {
         Ok(())
     }
@@ -166,7 +168,7 @@ fn append<'a>(open: &mut [Element<'a>], text: Cow<'a, str>) -> Result<(), String
     // Only leaves have text; what stands between children is indentation.
     let Some(element) = open.last_mut().filter(|element| element.children.is_empty()) else { return Ok(()) };
     if element.content.len() + text.len() > TEXT_BYTES_MAX {
-        return Err(format!("the file has a text of more than {TEXT_BYTES_MAX} bytes"));
+        return Err(format!("the file has a text value longer than {TEXT_BYTES_MAX} bytes"));
     }
     if element.content.is_empty() {
         element.content = text;
@@ -207,7 +209,7 @@ mod tests {
             ("<!DOCTYPE a [<!ENTITY e SYSTEM 'file:///x'>]><a>&e;</a>".into(), "DOCTYPE"),
             ("<a>&e;</a>".into(), "entity `e`"),
             ("<a>".repeat(1_000_000), "deep"),
-            (format!("<a>{}</a>", "x".repeat(5 << 20)), "a text of"),
+            (format!("<a>{}</a>", "x".repeat(5 << 20)), "a text value longer than"),
             (format!("<a {}/>", "b='' ".repeat(1 << 20)), "a tag of"),
             ("<a><b></a>".into(), "well-formed"),
             ("<a><b/>".into(), "ends inside"),

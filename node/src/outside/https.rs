@@ -68,7 +68,7 @@ impl Outbound {
     /// Checks the form of a URL and the addresses of its host. Every call checks them again, for names change.
     pub async fn check(&self, url: &str) -> Result<(), String> {
         let target = Target::parse(url)?;
-        let late = |_| format!("the name {} was not resolved in time; try again", target.host);
+        let late = |_| format!("the DNS lookup for {} timed out; try again", target.host);
         timeout(CHECK_TIMEOUT, self.resolve(&target)).await.map_err(late)?.map(drop)
     }
 
@@ -88,10 +88,11 @@ impl Outbound {
     async fn resolve(&self, target: &Target) -> Result<Vec<SocketAddr>, String> {
         let host = target.host.as_str();
         let found = lookup_host((host, target.port)).await;
-        let found = found.map_err(|error| format!("the name {host} cannot be resolved ({error}); check its spelling"));
+        let found =
+            found.map_err(|error| format!("the host name {host} cannot be resolved ({error}); check its spelling"));
         let addresses: Vec<SocketAddr> = found?.collect();
         if addresses.is_empty() {
-            return Err(format!("the name {host} has no address; check its spelling"));
+            return Err(format!("the host name {host} has no IP address; check its spelling"));
         }
 
         if let Some(networks) = &self.networks {
@@ -111,16 +112,19 @@ pub(super) struct Target {
 
 impl Target {
     pub fn parse(url: &str) -> Result<Target, String> {
-        let malformed = |error| format!("the URL cannot be read ({error}); write it as https://host/path");
+        let malformed = |error| format!("the URL is not valid ({error}); use the form https://host/path");
         Target::of(&url.parse().map_err(malformed)?)
     }
 
     fn of(uri: &Uri) -> Result<Target, String> {
         let (Some(scheme @ ("http" | "https")), Some(authority)) = (uri.scheme_str(), uri.authority()) else {
-            return Err("the URL does not begin with https:// and a host; write it as https://host/path".to_owned());
+            return Err("the URL must start with https:// and a host; use the form https://host/path".to_owned());
         };
         if authority.as_str().contains('@') {
-            return Err("the URL holds a user or password, which would be stored and shown; leave them out".to_owned());
+            return Err(
+                "the URL contains a user name or password, which would be stored and displayed; remove the credentials"
+                    .to_owned(),
+            );
         }
 
         // `Uri` takes a port that it cannot read for none.
@@ -129,7 +133,9 @@ impl Target {
             (true, _) if is_tls => 443,
             (true, _) => 80,
             (false, Some(port @ 1..)) => port,
-            (false, _) => return Err(format!("{authority} has no valid port; give one from 1 to 65535, or none")),
+            (false, _) => {
+                return Err(format!("{authority} has an invalid port; use a port from 1 to 65535, or omit it"));
+            }
         };
 
         // Resolvers disagree about 0177.0.0.1 and its kin, and no real name ends in a number.
@@ -137,7 +143,9 @@ impl Target {
         let last_label = host.trim_end_matches('.').rsplit('.').next().unwrap_or("");
         let is_numeric = last_label.starts_with("0x") || last_label.bytes().all(|byte| byte.is_ascii_digit());
         if host.parse::<IpAddr>().is_err() && (is_numeric || authority.host().starts_with('[')) {
-            return Err(format!("the host '{host}' is neither a name nor an address in its usual form; write one"));
+            return Err(format!(
+                "the host '{host}' is neither a valid host name nor an IP address in standard notation"
+            ));
         }
         Ok(Target { is_tls, host, port })
     }
@@ -158,13 +166,13 @@ fn admit(networks: &[IpNet], target: &Target, address: IpAddr) -> Result<(), Str
         Ok(())
     } else if !is_global(address) {
         Err(format!(
-            "{host} may not be called: {address} is not a public address; \
-             use a public one, or add its network to the setting `webhook_networks`"
+            "requests to {host} are not allowed because {address} is not a public address; \
+             use a public address, or add the network to the `webhook_networks` setting"
         ))
     } else if !target.is_tls {
         Err(format!(
-            "{host} may not be called by plain http: others could read along; \
-             use https, or add its network to the setting `webhook_networks`"
+            "unencrypted http requests to {host} are not allowed; \
+             use https, or add the host's network to the `webhook_networks` setting"
         ))
     } else {
         Ok(())
@@ -304,7 +312,10 @@ pub(super) mod tests {
             assert!(get(&outbound, &url, 5_000).await.unwrap_err().contains("not a public address"), "{host}");
         }
         for host in ["2130706433", "0177.0.0.1", "0x7f000001", "0X7F.0.0.1", "127.1", "127.0.0.1.", "[fe80::1%25lo]"] {
-            assert!(outbound.check(&format!("https://{host}/")).await.unwrap_err().contains("usual form"), "{host}");
+            assert!(
+                outbound.check(&format!("https://{host}/")).await.unwrap_err().contains("standard notation"),
+                "{host}"
+            );
         }
         for url in ["", "/a", "8.8.8.8", "ftp://8.8.8.8", "http://8.8.8.8", "https://a:b@8.8.8.8", "https://:1"] {
             assert!(outbound.check(url).await.is_err(), "{url}");

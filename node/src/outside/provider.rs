@@ -156,15 +156,22 @@ impl HttpProvider {
         let Target { is_tls, host, .. } = Target::parse(base_url)?;
         let is_local = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
         if !is_tls && !is_local {
-            return Err(format!("the provider {host} may not be called by plain http: tokens travel in it; use https"));
+            return Err(format!(
+                "unencrypted http requests to the payment provider {host} are not allowed, because they would expose \
+                 tokens; use https"
+            ));
         }
         if base_url.contains(['?', '#']) {
-            return Err("the provider's URL has a query or a fragment, so no path can follow; leave it out".to_owned());
+            return Err(
+                "the payment provider's URL must not have a query or fragment, because paths are appended to it"
+                    .to_owned(),
+            );
         }
 
         let authorization = bearer.map(|bearer| HeaderValue::try_from(format!("Bearer {}", bearer.trim()))).transpose();
-        let mut authorization =
-            authorization.map_err(|_| "the provider's bearer token holds control characters; write it on one line")?;
+        let mut authorization = authorization.map_err(
+            |_| "the payment provider's bearer token contains control characters; put the token on a single line",
+        )?;
         authorization.iter_mut().for_each(|value| value.set_sensitive(true));
         Ok(HttpProvider { base_url: base_url.trim_end_matches('/').to_owned(), authorization })
     }
@@ -177,9 +184,10 @@ impl HttpProvider {
 
         let response = Outbound::trusted().call(request, PATIENCE).await?;
         if response.status() != StatusCode::OK {
-            return Err(format!("the provider answered {}", response.status()));
+            return Err(format!("the payment provider returned {}", response.status()));
         }
-        serde_json::from_slice(response.body()).map_err(|error| format!("the provider's answer is malformed: {error}"))
+        serde_json::from_slice(response.body())
+            .map_err(|error| format!("the payment provider's response is malformed: {error}"))
     }
 }
 
@@ -212,8 +220,8 @@ impl Provider for HttpProvider {
             for entry in entries.into_iter().take(BOOK_PAGE_MAX) {
                 // A cursor that follows numbers out of order would skip entries.
                 let number = entry["number"].as_u64().filter(|number| *number > page.last.unwrap_or(after));
-                let number =
-                    number.ok_or_else(|| format!("the provider's book after number {after} is out of order"))?;
+                let number = number
+                    .ok_or_else(|| format!("the payment provider's records after number {after} are out of order"))?;
                 page.last = Some(number);
                 match serde_json::from_value(entry) {
                     Ok(entry) => page.entries.push(entry),
@@ -243,7 +251,7 @@ pub(super) fn check_id(id: &str) -> Result<(), String> {
     if is_plain && (1..=255).contains(&id.len()) {
         return Ok(());
     }
-    Err("the payment's id cannot stand in a path; use 1 to 255 letters, digits, hyphens and underscores".to_owned())
+    Err("the payment ID is not valid in a URL path; use 1 to 255 letters, digits, hyphens and underscores".to_owned())
 }
 
 #[cfg(test)]

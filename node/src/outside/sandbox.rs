@@ -38,26 +38,26 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 const HELP: &str = r#"This is Reckoner's sandbox, a payment provider that moves no real money.
 
-POST /payments              make the payment of an order
-POST /payments/ID/void      tell what became of it, or see to it that it never happens
-GET  /book?after=N          list up to 1,000 notices after that number
+POST /payments              create a payment from an order
+POST /payments/ID/void      return the payment's outcome, or cancel it permanently if it has not been made
+GET  /book?after=N          list up to 1,000 payment notifications after number N
 
-GET  /payments              list each id: order, sends, paid, outcome
-POST /payments/ID/events    add a notice, such as {"outcome": "returned", "class": "soft", "fee": "3.00"};
-                            others are dispute_asked, dispute_taken, dispute_won and dispute_lost
-PUT  /faults                replace the faults of the first three calls, such as {"lose_answers": 20}
-GET  /faults                show them
+GET  /payments              list all payments, each with order, sends, paid and outcome
+POST /payments/ID/events    add a notification, such as {"outcome": "returned", "class": "soft", "fee": "3.00"};
+                            other outcomes are dispute_asked, dispute_taken, dispute_won and dispute_lost
+PUT  /faults                set the simulated faults for the first three routes, such as {"lose_answers": 20}
+GET  /faults                show the simulated faults
 
-Tokens: tok_no_funds (soft), tok_stolen (hard), tok_objects, tok_limit, tok_slow (received after 2 s).
-Any other token pays at once.
+Test tokens: tok_no_funds (soft decline), tok_stolen (hard decline), tok_objects (the payer objects),
+tok_limit (too many attempts), tok_slow (succeeds after 2 s). A payment with any other token succeeds immediately.
 "#;
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct SandboxArguments {
-    /// The loopback address to listen on
+    /// Loopback address to listen on
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7480")]
     pub listen: SocketAddr,
-    /// The file in which the sandbox remembers its payments
+    /// File in which the sandbox stores its payments
     #[arg(long, value_name = "FILE", default_value = "sandbox-book.jsonl")]
     pub book: PathBuf,
     #[command(flatten)]
@@ -75,13 +75,15 @@ pub struct Sandbox {
 pub async fn start(arguments: SandboxArguments, now: Arc<dyn Fn() -> i64 + Send + Sync>) -> Result<Sandbox, String> {
     let SandboxArguments { listen, book: path, faults } = arguments;
     if !listen.ip().is_loopback() {
-        return Err(format!("the sandbox may not listen on {listen}: it lets everybody in; use 127.0.0.1"));
+        return Err(format!(
+            "the sandbox has no authentication, so it cannot listen on the non-loopback address {listen}; use 127.0.0.1"
+        ));
     }
 
     // The book comes first: once its lock is free, a stopped sandbox has also closed its port.
     let (file, mut book) = BookFile::open(&path).await?;
     book.set_faults(faults);
-    let failed = |error| format!("the sandbox cannot listen on {listen}: {error}; name another port with --listen");
+    let failed = |error| format!("the sandbox cannot listen on {listen}: {error}; choose another port with --listen");
     let listener = TcpListener::bind(listen).await.map_err(failed)?;
     let address = listener.local_addr().map_err(failed)?;
 
@@ -141,7 +143,7 @@ impl SandboxState {
     /// Answers when all that the step has seen is on disk, so that a crash takes no answer back.
     async fn durably(&self, step: impl FnOnce(&mut Book, i64) -> Reply) -> Reply {
         let (reply, synced) = self.with_book(step);
-        let broken = "the book cannot be written; see the log, and start the sandbox again";
+        let broken = "the sandbox cannot write its payments file; check the log, then restart the sandbox";
         synced.await.map_err(|_| (StatusCode::INTERNAL_SERVER_ERROR, broken.to_owned()))?;
         reply
     }
@@ -150,9 +152,12 @@ impl SandboxState {
     async fn with_faults(&self, step: impl FnOnce(&mut Book, i64) -> Reply) -> Reply {
         let mut delay = None;
         let faulty_step = |book: &mut Book, now| {
-            let (faults, lost) = (book.faults().clone(), (StatusCode::BAD_GATEWAY, "lost on purpose".to_owned()));
+            let (faults, lost) = (
+                book.faults().clone(),
+                (StatusCode::BAD_GATEWAY, "simulated fault: the request or response was lost".to_owned()),
+            );
             if faults.down {
-                return Err((StatusCode::SERVICE_UNAVAILABLE, "down on purpose".to_owned()));
+                return Err((StatusCode::SERVICE_UNAVAILABLE, "simulated fault: the provider is down".to_owned()));
             }
             if book.strikes(faults.lose_requests) {
                 return Err(lost);
@@ -198,7 +203,7 @@ impl SandboxState {
                 let order: Order = parse(&body)?;
                 check_id(&order.id).map_err(malformed)?;
                 if head.headers.get("idempotency-key").is_some_and(|key| *key != order.id) {
-                    return Err(malformed("its idempotency key is not the order's id"));
+                    return Err(malformed("the idempotency key must equal the order's id"));
                 }
                 self.with_faults(|book, now| json(&book.send(order, now))).await
             }
@@ -223,7 +228,7 @@ impl SandboxState {
                 self.with_book(|book, _| book.set_faults(faults.clone()));
                 json(&faults)
             }
-            _ => Err((StatusCode::NOT_FOUND, "there is no such call; GET / lists those that exist".to_owned())),
+            _ => Err((StatusCode::NOT_FOUND, "unknown route; GET / lists the available routes".to_owned())),
         }
     }
 }

@@ -30,34 +30,34 @@ const LOCK_INTERVAL: Duration = Duration::from_millis(20);
 #[derive(clap::Args, Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Faults {
-    /// Answer 502 to this share of calls, without acting on them
+    /// Return 502 for this percentage of requests without processing them
     #[arg(long, value_name = "PERCENT", default_value_t, value_parser = percent())]
     pub lose_requests: u32,
-    /// Act on this share of calls, and then answer 502
+    /// Process this percentage of requests, but return 502 instead of the result
     #[arg(long, value_name = "PERCENT", default_value_t, value_parser = percent())]
     pub lose_answers: u32,
-    /// Act on this share of calls, and answer --delay-ms later
+    /// Process this percentage of requests, but delay the response by --delay-ms
     #[arg(long, value_name = "PERCENT", default_value_t, value_parser = percent())]
     pub delay_answers: u32,
-    /// How late a delayed answer is
+    /// Length of the delay that --delay-answers adds to a response
     #[arg(long, value_name = "MILLISECONDS", default_value_t)]
     pub delay_ms: u64,
-    /// List this share of notices twice
+    /// List this percentage of payment notifications twice
     #[arg(long, value_name = "PERCENT", default_value_t, value_parser = percent())]
     pub double_notices: u32,
-    /// After this share of notices, repeat an older one of the same payment
+    /// After this percentage of notifications, repeat an older notification for the same payment
     #[arg(long, value_name = "PERCENT", default_value_t, value_parser = percent())]
     pub shuffle: u32,
-    /// Refuse this share of good payments softly
+    /// Fail this percentage of valid payments with a soft decline
     #[arg(long, value_name = "PERCENT", default_value_t, value_parser = percent())]
     pub refuse: u32,
-    /// Forget an id after this time, so that sending it again pays again [default: never]
+    /// Expire idempotency keys after this time, so that resending a payment charges it again [default: never]
     #[arg(long, value_name = "SECONDS")]
     pub forget_keys_seconds: Option<u64>,
-    /// Answer 503 to every call
+    /// Return 503 for every payment provider request
     #[arg(long)]
     pub down: bool,
-    /// The same seed and the same order of calls give the same faults
+    /// Random seed. The same seed and the same sequence of requests produce the same faults
     #[arg(long, default_value_t)]
     pub seed: u64,
 }
@@ -196,11 +196,13 @@ impl Book {
     /// Adds a return, or a step of a dispute.
     pub fn add_event(&mut self, id: &str, answer: Answer, now: i64) -> Result<(), String> {
         use Outcome::{Accepted, DisputeAsked, DisputeLost, DisputeTaken, DisputeWon, Received, Refused, Returned};
-        let unknown = || format!("no payment {id} has arrived; GET /payments lists those that have");
+        let unknown = || format!("the sandbox has not received payment {id}; GET /payments lists the known payments");
         let SandboxPayment { order, outcome: latest, .. } = &self.payments.get(id).ok_or_else(unknown)?.summary;
         let follows: &[Outcome] = match answer.outcome {
             Accepted | Received | Refused => {
-                return Err("only an order is accepted, received or refused; add a return or a dispute".to_owned());
+                return Err("accepted, received and refused are outcomes of an order and cannot be added as events; \
+                     add a return or a dispute"
+                    .to_owned());
             }
             Returned | DisputeTaken => &[Received, DisputeAsked, DisputeWon],
             DisputeAsked => &[Received, DisputeWon],
@@ -209,15 +211,18 @@ impl Book {
         };
 
         if order.direction == Direction::Out && answer.outcome != Returned {
-            return Err(format!("{id} is money out, which nobody disputes; it can only be returned"));
+            return Err(format!("{id} is an outgoing payment, which can be returned but not disputed"));
         }
         if !follows.contains(latest) {
             let (event, latest) = (outcome_name(&answer.outcome), outcome_name(latest));
             let follows: Vec<String> = follows.iter().map(outcome_name).collect();
-            return Err(format!("{id} is {latest}, and {event} can only follow {}", follows.join(" or ")));
+            return Err(format!(
+                "payment {id} has the outcome {latest}, but {event} can only follow {}",
+                follows.join(" or ")
+            ));
         }
         if answer.fee.as_deref().is_some_and(|fee| billionths(fee).is_none()) {
-            return Err("the fee is no amount; write it as \"3.00\"".to_owned());
+            return Err("the fee is not a valid amount; use a value such as \"3.00\"".to_owned());
         }
         self.announce(order.clone(), answer, now, NoticeCause::Event);
         Ok(())
@@ -372,12 +377,17 @@ pub(super) struct BookFile {
 impl BookFile {
     /// Opens or creates the file, locks it, and reads the book from it.
     pub async fn open(path: &Path) -> Result<(BookFile, Book), String> {
-        let failed = |error| format!("the book {} cannot be opened: {error}; name another with --book", path.display());
+        let failed = |error| {
+            format!(
+                "cannot open the sandbox's payments file {}: {error}; choose another file with --book",
+                path.display()
+            )
+        };
         let (file, book) = load(path).await.map_err(failed)?;
         let (requests, queue) = mpsc::unbounded_channel();
         tokio::spawn(async move {
             if let Err(error) = write_batches(file, queue).await {
-                tracing::error!(%error, "the sandbox cannot write its book, and answers no more calls");
+                tracing::error!(%error, "the sandbox cannot write its payments file and has stopped serving requests");
             }
         });
         Ok((BookFile { requests }, book))
@@ -397,7 +407,7 @@ async fn load(path: &Path) -> io::Result<(File, Book)> {
         match file.try_lock() {
             Ok(()) => break,
             Err(TryLockError::WouldBlock) if attempt < LOCK_ATTEMPTS => tokio::time::sleep(LOCK_INTERVAL).await,
-            Err(TryLockError::WouldBlock) => return Err(io::Error::other("another sandbox uses it")),
+            Err(TryLockError::WouldBlock) => return Err(io::Error::other("another sandbox is using the file")),
             Err(TryLockError::Error(error)) => return Err(error),
         }
     }
@@ -412,7 +422,7 @@ async fn load(path: &Path) -> io::Result<(File, Book)> {
             BookRecord::Notice(notice) => notice.entry.number == book.next_number(),
             _ => true,
         });
-        book.apply(record.ok_or_else(|| io::Error::other(format!("line {} is damaged", index + 1)))?);
+        book.apply(record.ok_or_else(|| io::Error::other(format!("line {} is corrupt", index + 1)))?);
         length += line.len() as u64;
     }
     file.set_len(length).await?;

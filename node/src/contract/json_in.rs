@@ -38,7 +38,7 @@ impl Faults {
     /// A name is none of those that there are.
     pub fn add_unknown<'n>(&mut self, pointer: &str, known: impl Iterator<Item = &'n str>) {
         let known = known.collect::<Vec<_>>().join(", ");
-        self.add(pointer, format!("it is not known; there are {}", if known.is_empty() { "none" } else { &known }));
+        self.add(pointer, format!("unknown name; valid names: {}", if known.is_empty() { "none" } else { &known }));
     }
 }
 
@@ -66,7 +66,7 @@ pub fn set_object(message: &mut DynamicMessage, allowed: &[&Field], json: &str, 
         };
         let choice = field.descriptor.containing_oneof();
         if let Some(other) = choice.and_then(|choice| choices.insert(choice.name().to_owned(), name)) {
-            faults.add(&at, format!("it cannot stand beside '{other}'; give one of them"));
+            faults.add(&at, format!("cannot be combined with '{other}'; specify only one of the two"));
         }
         let value = match field.descriptor.is_list() {
             true => list(field, raw, &at, faults),
@@ -75,7 +75,7 @@ pub fn set_object(message: &mut DynamicMessage, allowed: &[&Field], json: &str, 
         value.into_iter().for_each(|value| message.set_field(&field.descriptor, value));
     }
     for field in allowed.iter().filter(|field| field.has(Form::Needed) && !members.contains_key(&field.name)) {
-        faults.add(&format!("{at}/{}", field.name), "it is missing");
+        faults.add(&format!("{at}/{}", field.name), "this field is required");
     }
 }
 
@@ -123,7 +123,9 @@ fn scalar(shape: &Shape, text: &str) -> Result<Value, String> {
             let found = words.iter().position(|word| word == text).map(|index| Value::EnumNumber(numbers[index]));
             found.ok_or_else(|| format!("expected one of {}", words.join(", ")))
         }
-        Shape::Json | Shape::Object(_) | Shape::Position | Shape::Freshness => Err("it cannot be given here".into()),
+        Shape::Json | Shape::Object(_) | Shape::Position | Shape::Freshness => {
+            Err("this field cannot be set here".into())
+        }
     }
 }
 

@@ -53,7 +53,8 @@ fn operation(call: &Call, route: &Route, index: usize, schemas: &mut Schemas) ->
             "SignUp" => json!({ "application/x-ndjson": text }),
             _ => json!({ "application/json": { "schema": { "type": "object" } }, "application/yaml": {} }),
         };
-        let description = format!("{} `reckoner schema KIND` prints the fields of documents.", description(body));
+        let description =
+            format!("{} Run `reckoner schema KIND` to list the fields of a document kind.", description(body));
         operation["requestBody"] = json!({ "required": true, "description": description, "content": content });
     } else if has_json_body(call, &route.verb) {
         let members = members_of(call);
@@ -107,7 +108,8 @@ fn responses(call: &Call, schemas: &mut Schemas) -> Value {
     });
     if output.get_field_by_name("refused").is_some() {
         content["application/problem+json"] = json!({ "schema": { "$ref": "#/components/schemas/Problem" } });
-        responses["422"] = json!({ "description": "Some are refused; the others are done.", "content": content });
+        responses["422"] =
+            json!({ "description": "Some items were rejected. The other items were processed.", "content": content });
     }
     responses
 }

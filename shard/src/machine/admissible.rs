@@ -28,14 +28,17 @@ pub enum Proposer {
 /// leader's program knows.
 pub fn check(commands: &[Command], proposer: Proposer, supports: u32) -> Result<(), Refusal> {
     if commands.len() > COMMANDS_MAX {
-        let detail =
-            format!("{} commands in one entry, at most {COMMANDS_MAX} are taken; send several", commands.len());
+        let detail = format!(
+            "the request has {} commands, but a log entry holds at most {COMMANDS_MAX}; split the commands into \
+             several requests",
+            commands.len()
+        );
         return Err(Refusal::new(Reason::LimitReached, detail));
     }
     check_enrolments(commands)?;
     commands.iter().try_for_each(|command| {
         if proposer == Proposer::Caller && is_leaders_own(command) {
-            let detail = "only the leader of a shard proposes such a command, by itself; nobody can ask for it";
+            let detail = "this command is internal to the shard leader and cannot be requested by a caller";
             return Err(Refusal::new(Reason::InvalidValue, detail));
         }
         check_one(command, supports)
@@ -64,12 +67,17 @@ fn check_enrolments(commands: &[Command]) -> Result<(), Refusal> {
     let all = commands.iter().filter_map(|command| if let Command::Enrol(own) = command { Some(own) } else { None });
     let customers: usize = all.clone().map(|own| own.customers.len()).sum();
     if all.clone().count() > ENROLMENTS_MAX || customers > ENROLLED_MAX {
-        let detail =
-            format!("one entry takes {ENROLLED_MAX} customers on {ENROLMENTS_MAX} terms at most; send several");
+        let detail = format!(
+            "one log entry can import at most {ENROLLED_MAX} customers with at most {ENROLMENTS_MAX} different sets of \
+             billing settings; split the import into several requests"
+        );
         return Err(Refusal::new(Reason::LimitReached, detail));
     }
     if all.clone().any(|own| own.grace.hours > GRACE_HOURS_MAX) {
-        return Err(Refusal::new(Reason::InvalidValue, format!("a grace has {GRACE_HOURS_MAX} hours at most")));
+        return Err(Refusal::new(
+            Reason::InvalidValue,
+            format!("the grace period can be at most {GRACE_HOURS_MAX} hours"),
+        ));
     }
     Ok(())
 }
@@ -77,7 +85,10 @@ fn check_enrolments(commands: &[Command]) -> Result<(), Refusal> {
 fn check_one(command: &Command, supports: u32) -> Result<(), Refusal> {
     match command {
         Command::UpgradeStateMachine { version } if *version > supports => {
-            let detail = format!("version {version} of the machine is not known here, the newest is {supports}");
+            let detail = format!(
+                "this binary does not support state machine version {version}; the newest supported version is \
+                 {supports}"
+            );
             Err(Refusal::new(Reason::InvalidValue, detail))
         }
         Command::PutHierarchy { document, job } => check_document(document, job, DOCUMENT_BYTES_MAX),
@@ -102,11 +113,11 @@ fn check_one(command: &Command, supports: u32) -> Result<(), Refusal> {
 
 fn check_document(document: &[u8], job: &str, max: usize) -> Result<(), Refusal> {
     if document.len() > max {
-        let detail = format!("the document has {} bytes, at most {max} are taken; split it", document.len());
+        let detail = format!("the document has {} bytes, but the limit is {max}; split the document", document.len());
         return Err(Refusal::new(Reason::InvalidDocument, detail));
     }
     if job.len() > JOB_BYTES_MAX {
-        let detail = format!("the job's name has {} bytes, at most {JOB_BYTES_MAX} are taken", job.len());
+        let detail = format!("the job name has {} bytes, but the limit is {JOB_BYTES_MAX}", job.len());
         return Err(Refusal::new(Reason::InvalidValue, detail));
     }
     Ok(())
@@ -114,7 +125,12 @@ fn check_document(document: &[u8], job: &str, max: usize) -> Result<(), Refusal>
 
 fn check_slots(slots: SlotRange) -> Result<(), Refusal> {
     if slots.first > slots.last || slots.last >= SLOTS {
-        let detail = format!("slots {} to {} are no range of 0 to {}", slots.first, slots.last, SLOTS - 1);
+        let detail = format!(
+            "slots {} to {} are not a valid range; use an ascending range within 0 to {}",
+            slots.first,
+            slots.last,
+            SLOTS - 1
+        );
         return Err(Refusal::new(Reason::InvalidValue, detail));
     }
     Ok(())

@@ -30,7 +30,10 @@ impl State {
     pub fn apply_decoded(&mut self, index: u64, entry: &Entry<'_>, blobs: &dyn Blobs) -> Result<EntryResult, Halt> {
         // Everything that can halt comes before the first change to the replicated state.
         if self.index != 0 && index <= self.index {
-            return Err(Halt::BadEntry { index, why: format!("entry {} was applied before it", self.index) });
+            return Err(Halt::BadEntry {
+                index,
+                why: format!("the entry is out of order, because entry {} has already been applied", self.index),
+            });
         }
         self.check_supported(index, entry)?;
         self.load(blobs)?;
@@ -191,11 +194,14 @@ impl State {
             return Ok(Done::Unchanged);
         }
         if shard != self.shard || self.identity.is_some() {
-            let detail = format!("this is shard {} and it has begun; a genesis is applied once", self.shard);
+            let detail = format!(
+                "cannot initialise shard {}: it is already initialised, or the command names a different shard",
+                self.shard
+            );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
         if identity.slots.iter().any(|range| range.first > range.last || range.last >= SLOTS) {
-            let detail = format!("a range of slots is empty or beyond {}", SLOTS - 1);
+            let detail = format!("a slot range is empty or goes past the last slot, {}", SLOTS - 1);
             return Err(Refusal::new(Reason::InvalidValue, detail));
         }
         self.identity = Some(identity);

@@ -377,14 +377,15 @@ pub struct UndonePart {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Halt {
     /// Fetch the blob and apply the same entry again.
-    #[error("catalogue blob {} is not here; fetch it from a peer and go on", hex(.hash))]
+    #[error("the catalogue with hash {} is missing on this node; fetch it from a peer to continue", hex(.hash))]
     BlobMissing { hash: Hash },
     /// From here on the log means what this code does not know: the replica must stop rather than guess.
     #[error(
-        "entry {index} begins version {version} of the machine, this program knows up to {known}; start a newer one"
+        "log entry {index} upgrades the state machine to version {version}, but this binary supports only versions up \
+         to {known}; start the node with a newer binary"
     )]
     NewerMachine { index: u64, version: u32, known: u32 },
     /// The log is not one that this code wrote: the replica must stop.
-    #[error("entry {index} cannot be read: {why}; this replica must stop")]
+    #[error("log entry {index} cannot be read: {why}; this replica must stop")]
     BadEntry { index: u64, why: String },
 }

@@ -154,7 +154,7 @@ fn thawed(copy: &Arc<SlotData>) -> Box<LiveSlot> {
 }
 
 fn broken_off(index: u64) -> String {
-    format!("an error of the program broke entry {index} off; nothing of this was done")
+    format!("an internal error interrupted log entry {index}; this request was not applied")
 }
 
 /// What a panic said.

@@ -414,10 +414,14 @@ impl View {
         let status = row.cycles.status(cycle, self.stamp);
         if matches!(status, Status::Never | Status::Ahead | Status::Issued) {
             let (detail, reason) = match status {
-                Status::Issued => ("is closed; read its bills, or its archive".to_owned(), Reason::CycleClosed),
-                _ => (format!("does not count; {} and the next do", row.cycles.open), Reason::CycleNotOpen),
+                Status::Issued => {
+                    ("is closed; read its issued bills or its archived usage instead".to_owned(), Reason::CycleClosed)
+                }
+                _ => {
+                    (format!("is not open; use cycle {} or the cycle after it", row.cycles.open), Reason::CycleNotOpen)
+                }
             };
-            return Err(Refusal::new(reason, format!("cycle {cycle} of '{root}' {detail}")).into());
+            return Err(Refusal::new(reason, format!("cycle {cycle} of customer '{root}' {detail}")).into());
         }
         self.fold_source_of(slot, row, cycle, blobs)
     }
@@ -534,7 +538,10 @@ impl View {
     ) -> Result<(CatalogueVersion, Option<&'a ContractVersion>), Refusal> {
         let versions = self.catalogues.get(&row.hierarchy.catalogue).map_or(&[][..], Vec::as_slice);
         let missing = || {
-            let detail = format!("catalogue '{}' has no version for cycle {cycle}; apply one", row.hierarchy.catalogue);
+            let detail = format!(
+                "catalogue '{}' has no version for cycle {cycle}; apply a version that covers this cycle",
+                row.hierarchy.catalogue
+            );
             Refusal::new(Reason::UnknownCatalogue, detail)
         };
         let Some(fixed) = fixed else {

@@ -265,13 +265,13 @@ pub(super) fn check_owned<'a>(
 ) -> Result<&'a Identity, Refusal> {
     let wrong = |detail: String| Err(Refusal::new(Reason::WrongShard, detail));
     let Some(identity) = identity else {
-        return wrong(format!("shard {shard} has not been told its slots yet; try again"));
+        return wrong(format!("shard {shard} has not been assigned its slots yet; try again"));
     };
     if !identity.slots.iter().any(|range| range.contains(slot)) {
-        return wrong(format!("slot {slot} is not in shard {shard}; ask for the shard map again"));
+        return wrong(format!("slot {slot} is not in shard {shard}; refresh the shard map"));
     }
     if !migrations.leaving.is_empty() && migrations.leaving.contains_key(&slot.0) {
-        let detail = format!("slot {slot} is leaving shard {shard}; try again in a moment");
+        let detail = format!("slot {slot} is being moved out of shard {shard}; try again in a moment");
         return Err(Refusal::new(Reason::SlotMoving, detail));
     }
     Ok(identity)
@@ -279,7 +279,9 @@ pub(super) fn check_owned<'a>(
 
 /// The refusal of a name that is no customer's.
 pub fn unknown_root(root: &AccountId) -> Refusal {
-    let detail = format!("there is no customer '{root}'; name the root account of a hierarchy, or apply one first");
+    let detail = format!(
+        "there is no customer '{root}'; specify the root account of an existing hierarchy, or apply the hierarchy first"
+    );
     Refusal::new(Reason::UnknownCustomer, detail)
 }
 

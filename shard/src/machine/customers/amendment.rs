@@ -61,7 +61,8 @@ impl View {
         let row = self.root(root)?.row();
         let versions = self.catalogues.get(&row.hierarchy.catalogue).map_or(&[][..], Vec::as_slice);
         let catalogue_of = |cycle| blobs.catalogue(&governing(versions, root, cycle)?.hash);
-        let missing = || Refusal::new(Reason::CatalogueChanging, "the catalogue is not at this node yet; try again");
+        let missing =
+            || Refusal::new(Reason::CatalogueChanging, "this node has not received the catalogue yet; try again");
         let catalogue = catalogue_of(CycleId::LAST).ok_or_else(missing)?;
 
         let latest = row.contracts.last();
@@ -109,27 +110,34 @@ impl SubscriptionRequest {
             (SubscriptionRequest::Start(own), None) => document.subscriptions.push(own.clone()),
             (SubscriptionRequest::Start(own), Some(known)) => {
                 if *own != (SubscriptionDocument { to: None, changes: Vec::new(), ..known.clone() }) {
-                    let detail =
-                        format!("subscription {id} began on {} already; change it, or name another", known.from.date());
+                    let detail = format!(
+                        "subscription {id} already exists and started on {}; change that subscription, or use a \
+                         different id",
+                        known.from.date()
+                    );
                     return Err(Refusal::new(Reason::VersionConflict, detail));
                 }
             }
             (_, Some(known)) if known.to.is_some_and(|to| to < day) => {
-                let detail = format!("subscription {id} has ended before {}; start another", day.date());
+                let detail = format!("subscription {id} ended before {}; start a new subscription", day.date());
                 return Err(Refusal::new(Reason::VersionConflict, detail));
             }
             (SubscriptionRequest::Change(_, change), Some(known)) => {
                 known.changes.insert(known.changes.partition_point(|own| own.from <= day), change.clone());
             }
             (SubscriptionRequest::End(..), Some(known)) if day <= known.from => {
-                let (began, next) = (known.from.date(), "end it with --from a later day, and refund what it has cost");
-                let detail = format!("subscription {id} begins on {began}, and lasts a day at least; {next}");
+                let (began, next) =
+                    (known.from.date(), "use --from with a later day, and issue a credit note for its charges");
+                let detail = format!("subscription {id} starts on {began} and must last at least one day; {next}");
                 return Err(Refusal::new(Reason::InvalidValue, detail));
             }
             (SubscriptionRequest::End(..), Some(known)) => known.to = Some(day),
             (_, None) => {
-                let detail =
-                    format!("'{}' has no subscription '{id:.128}' to a plan; list them, or start it", document.root);
+                let detail = format!(
+                    "customer '{}' has no plan subscription '{id:.128}'; check the id with 'subscriptions list', or \
+                     start the subscription",
+                    document.root
+                );
                 return Err(Refusal::new(Reason::NotFound, detail));
             }
         }
@@ -178,13 +186,15 @@ pub(super) fn check_plans(
             || timeline(plan, &known.span, &catalogue, calendar).last().is_some_and(|last| last.span.end() >= start);
         if same.is_none() && runs() {
             return refuse(format!(
-                "subscription {id} is missing; keep it as 'subscriptions list --yaml' shows it, and cancel it if it is to end"
+                "subscription {id} is still active but is missing from this contract; copy it from 'subscriptions list \
+                 --yaml', and cancel it if you want to end it"
             ));
         }
         let is_older = |own: &[_]| own.len() < plan.changes.len() && plan.changes.starts_with(own);
         if same.is_some_and(|(own, same)| is_older(&same.changes) || own.span.to.is_none() && known.span.to.is_some()) {
             return refuse(format!(
-                "subscription {id} lacks its latest changes; keep it as 'subscriptions list --yaml' shows it"
+                "this contract omits the latest changes to subscription {id}; copy the subscription from \
+                 'subscriptions list --yaml'"
             ));
         }
     }
@@ -198,8 +208,8 @@ pub(super) fn check_plans(
             if who.is_none_or(|who| *who == own.who) { first_difference(&phases, &now) } else { Some(own.span.from) };
         if let Some(day) = differs.filter(|day| *day < start && effective > row.cycles.first) {
             return refuse(format!(
-                "subscription {id} would be different from {} on, and cycles before {effective} are closed or governed by \
-                 another version; the earliest possible day is {}",
+                "subscription {id} cannot be changed as of {}, because cycles before {effective} are closed or use \
+                 another contract version; the earliest possible day is {}",
                 day.date(),
                 start.date()
             ));
@@ -216,7 +226,7 @@ pub(super) fn check_plans(
 pub(super) fn check_offered(plan: &str, cycle: CycleId, catalogue_of: CatalogueOf<'_>) -> Result<(), Refusal> {
     if catalogue_of(cycle).is_some_and(|own| own.plan(plan).is_empty()) {
         let detail = format!(
-            "plan {plan} is not in the version of the catalogue that prices {cycle}; take it from a later cycle on"
+            "plan {plan} is not in the catalogue version that applies to cycle {cycle}; start the plan in a later cycle"
         );
         return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
     }
@@ -235,12 +245,16 @@ fn check_day(
     if calendar.cycle_of(day) < effective {
         let (day, earliest) = (day.date(), calendar.start(effective).date());
         let detail = format!(
-            "subscription {id} cannot change on {day}: its cycle is closed, or has an earlier contract or none; the earliest possible day is {earliest}"
+            "subscription {id} cannot change on {day}, because that day's cycle is closed or is not covered by the \
+             latest contract version; the earliest possible day is {earliest}"
         );
         return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
     }
     if let Some(until) = until.filter(|until| *until <= calendar.cycle_of(day)) {
-        let detail = format!("the contract of '{}' ends before {until}; apply one that goes on", row.hierarchy.root);
+        let detail = format!(
+            "the contract of customer '{}' ends before cycle {until}; apply a contract that covers the requested day",
+            row.hierarchy.root
+        );
         return Err(Refusal::new(Reason::VersionConflict, detail));
     }
     Ok(())

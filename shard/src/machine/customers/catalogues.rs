@@ -83,11 +83,11 @@ impl State {
     /// What of that depends on this shard alone.
     fn check_possible(&self, name: &CatalogueName, version: &CatalogueVersion, stages: u32) -> Result<(), Refusal> {
         if self.identity.is_none() {
-            let detail = format!("shard {} has not been told its slots yet; try again", self.shard);
+            let detail = format!("shard {} has not been assigned its slots yet; try again", self.shard);
             return Err(Refusal::new(Reason::WrongShard, detail));
         }
         if self.migrations.is_under_way() {
-            let detail = format!("slots are on their way from or to shard {}; try again in a moment", self.shard);
+            let detail = format!("slots are being moved to or from shard {}; try again in a moment", self.shard);
             return Err(Refusal::new(Reason::SlotMoving, detail));
         }
         let known = self.catalogues.get(name).map_or(&[][..], Vec::as_slice);
@@ -103,8 +103,8 @@ impl State {
     ) -> Result<(), Refusal> {
         if known.is_empty() && self.catalogues.len() >= CATALOGUES_MAX || known.len() >= CATALOGUE_VERSIONS_MAX {
             let detail = format!(
-                "{} catalogues and {} versions of '{name}' are in use; at most {CATALOGUES_MAX} and \
-                 {CATALOGUE_VERSIONS_MAX} fit",
+                "catalogue limit reached: {} catalogues and {} versions of '{name}' exist, and the limits are \
+                 {CATALOGUES_MAX} catalogues and {CATALOGUE_VERSIONS_MAX} versions of each",
                 self.catalogues.len(),
                 known.len()
             );
@@ -113,21 +113,25 @@ impl State {
 
         // Version numbers must rise, and effective cycles must not go back.
         if let Some(last) = known.last().filter(|last| version.version <= last.version) {
-            let detail = format!("version {} of catalogue '{name}' is in use; the next is above it", last.version);
+            let detail = format!(
+                "version {} of catalogue '{name}' is already active; a new version must have a higher number",
+                last.version
+            );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
         if let Some(latest) = known.last().map(|last| last.effective).filter(|latest| version.effective < *latest) {
             let detail = format!(
-                "catalogue '{name}' has a version from {latest} on, so that none can come into force from {} on; the \
-                 earliest possible cycle is {latest}",
+                "catalogue '{name}' already has a version effective from {latest}, so a new version cannot take effect \
+                 in {}; the earliest possible cycle is {latest}",
                 version.effective
             );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         }
 
         if known.is_empty() && !version.not_for.is_empty() {
-            let detail =
-                format!("catalogue '{name}' has no version yet that customers in not_for could stay on; leave it out");
+            let detail = format!(
+                "catalogue '{name}' has no previous version for the customers in not_for to stay on; remove not_for"
+            );
             return Err(Refusal::new(Reason::InvalidDocument, detail));
         }
 
@@ -137,8 +141,9 @@ impl State {
         if let Some((earliest, _)) = closed.iter().max() {
             let roots: Vec<&str> = closed.iter().map(|(_, root)| *root).collect();
             let detail = format!(
-                "catalogue '{name}' cannot change from {} on, for cycles before {earliest} are closed for {} customers: {}; \
-                 the earliest possible cycle is {earliest}, or leave them on the version before with not_for",
+                "a new version of catalogue '{name}' cannot take effect in {}, because cycles before {earliest} are \
+                 closed for {} customers: {}; the earliest possible cycle is {earliest}, unless you list these \
+                 customers in not_for to keep them on the previous version",
                 version.effective,
                 roots.len(),
                 listed(&roots)
@@ -184,8 +189,9 @@ impl State {
         }
         let lost = DEFAULT_ORDER.iter().filter(|stage| bits_of([*stage]) & lost != 0).map(|stage| stage.name());
         let detail = format!(
-            "this version of catalogue '{name}' leaves out the stages [{}], which clauses of {} customers need: {}; add them to \
-             its stages, put them into these contracts, or leave them on the version before with not_for",
+            "this version of catalogue '{name}' omits the stages [{}], which the contracts of {} customers need: {}; \
+             add the stages to the catalogue or to those contracts, or list the customers in not_for to keep them on \
+             the previous version",
             lost.collect::<Vec<_>>().join(", "),
             roots.len(),
             listed(&roots)
@@ -238,7 +244,8 @@ fn listed(names: &[&str]) -> String {
 fn check_blob(name: &CatalogueName, version: &CatalogueVersion, catalogue: &Catalogue) -> Result<(), Refusal> {
     if catalogue.name != *name || catalogue.effective != version.effective || catalogue.hash != version.hash {
         let detail = format!(
-            "the blob is catalogue '{}' effective {}, the command says '{name}' effective {}; stage the right file",
+            "the uploaded file is catalogue '{}' effective {}, but the command names catalogue '{name}' effective {}; \
+             upload the matching file",
             catalogue.name, catalogue.effective, version.effective
         );
         return Err(Refusal::new(Reason::InvalidDocument, detail));
@@ -253,14 +260,14 @@ fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
     // Contracts depend on the currency and the fees.
     if before.currency != next.currency {
         return conflict(format!(
-            "catalogue '{}' is in {}, this version in {}",
+            "catalogue '{}' uses the currency {}, but this version uses {}; a catalogue's currency cannot change",
             next.name, before.currency, next.currency
         ));
     }
     if let Some(fee) = before.fee_ids().find(|fee| !before.is_same_fee(next, fee)) {
         return conflict(format!(
-            "fee {fee} is missing from this version or has another period; keep it as it was, with an amount of 0 if it \
-             is to end, for contracts may subscribe to it"
+            "fee {fee} is missing from this version or has a different period; keep the fee and its period because \
+             contracts may subscribe to it, and set its amount to 0 to stop charging it"
         ));
     }
 
@@ -272,8 +279,8 @@ fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
     let is_new = |meter: &&Meter| before.meter_by_id(meter.id.as_str()).is_none();
     if let Some(meter) = next.meters().iter().find(is_new).filter(|_| !next.not_for.is_empty()) {
         return conflict(format!(
-            "meter {} is new, and customers that stay on the version before would not have it; declare it first, in a \
-             version for all",
+            "meter {} is new, so the customers in not_for would not have it; first add the meter in a version that \
+             applies to all customers",
             meter.id
         ));
     }
@@ -282,7 +289,11 @@ fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
     let after: BTreeMap<&str, _> = next.meters().iter().map(|meter| (meter.id.as_str(), meter)).collect();
     for meter in before.meters() {
         let Some(same) = after.get(meter.id.as_str()) else {
-            return conflict(format!("meter {} is missing from this version; keep it, without a price", meter.id));
+            return conflict(format!(
+                "meter {} is missing from this version; meters cannot be removed, so keep the meter and remove only \
+                 its price",
+                meter.id
+            ));
         };
         let is_same = meter.service == same.service
             && meter.usage_type == same.usage_type
@@ -295,7 +306,7 @@ fn check_meters(before: &Catalogue, next: &Catalogue) -> Result<(), Refusal> {
                 == (same.spreads, same.is_signed, &same.each_record);
         if !is_same {
             return conflict(format!(
-                "meter {} is not what it was; a meter never changes, declare a new one",
+                "meter {} differs from the previous version; a meter cannot be changed, so declare a new meter instead",
                 meter.id
             ));
         }
@@ -313,7 +324,8 @@ pub(in crate::machine) fn check_not_pending(
     let mut all = pending.values();
     let pending = all.find(|pending| pending.name == *name && pending.effective <= cycle && stamp < pending.until);
     let Some(PendingCatalogue { effective, .. }) = pending else { return Ok(()) };
-    let detail = format!("a new version of catalogue '{name}' from {effective} on is coming into force; try again");
+    let detail =
+        format!("a new version of catalogue '{name}', effective from {effective}, is being activated; try again");
     Err(Refusal::new(Reason::CatalogueChanging, detail))
 }
 

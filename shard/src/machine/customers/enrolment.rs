@@ -40,7 +40,10 @@ impl State {
         for (at, (name, day)) in (0..).zip(&enrolment.customers) {
             let is_new = match (1..=days).contains(&i64::from(*day)) {
                 true => self.enrol_one(new_customer(name, &profile, enrolment, *day), automatic, generation),
-                false => Err(Refusal::new(Reason::InvalidValue, format!("{first} has no day {day}; check the date"))),
+                false => Err(Refusal::new(
+                    Reason::InvalidValue,
+                    format!("the month {first} has no day {day}; check the date"),
+                )),
             };
             match is_new {
                 Ok(true) => (),
@@ -64,7 +67,10 @@ impl State {
         let standard = StandardContract::read(text)?;
         let filled = standard.filled(&anybody, first.start());
         let document = ContractDocument::from_json(&filled).map_err(|error| {
-            Refusal::new(Reason::InvalidDocument, format!("the standard contract cannot be filled in: {error}"))
+            Refusal::new(
+                Reason::InvalidDocument,
+                format!("the standard contract is invalid after its placeholders are filled in: {error}"),
+            )
         })?;
         let version = self.catalogues.get(catalogue).and_then(|versions| newest(versions, &anybody));
         let compiled = version.and_then(|version| self.compiled.get(&version.hash)).map(Arc::as_ref);
@@ -92,7 +98,8 @@ impl State {
                 return check_same(&live.data.roots[number], &new).map(|()| false);
             }
             if let Some(other) = live.data.directory.memberships(&name).first() {
-                let detail = format!("account '{name}' {}; give the customer another name", belongs_to(&other.root));
+                let detail =
+                    format!("account '{name}' {}; choose a different name for the customer", belongs_to(&other.root));
                 return Err(Refusal::new(Reason::VersionConflict, detail));
             }
             check_root_room(live)?;
@@ -139,13 +146,16 @@ fn check_same(known: &Root, new: &PlainRoot) -> Result<(), Refusal> {
     } else if hierarchy.first != new.first {
         format!("the first cycle {}", hierarchy.first)
     } else if row.contracts.first().map(|own| own.hash) != contract.map(|own| own.hash) {
-        "another contract or another first day".to_owned()
+        "a different contract or start date".to_owned()
     } else if (hierarchy.close, hierarchy.grace) != (profile.close, profile.grace) {
-        "another close or grace".to_owned()
+        "a different close mode or grace period".to_owned()
     } else {
         return Ok(());
     };
-    let detail =
-        format!("customer '{}' exists with {difference}; an import changes nobody, apply a document", new.name);
+    let detail = format!(
+        "customer '{}' already exists with {difference}; an import cannot change an existing customer, so apply a \
+         document instead",
+        new.name
+    );
     Err(Refusal::new(Reason::VersionConflict, detail))
 }

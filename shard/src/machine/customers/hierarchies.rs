@@ -63,7 +63,10 @@ impl State {
             return Ok(Done::Unchanged);
         }
         if let Some(run) = &row.cycles.run {
-            let detail = format!("bills of cycle {} are being made; apply it again after them", run.cycle);
+            let detail = format!(
+                "the bills of cycle {} are being computed; apply the hierarchy again after they are issued",
+                run.cycle
+            );
             return Err(Refusal::new(Reason::CloseOldestFirst, detail));
         }
 
@@ -126,13 +129,14 @@ impl State {
         let name = &document.catalogue;
         check_not_pending(&self.pending, name, CycleId::LAST, self.stamp)?;
         let Some(versions) = self.catalogues.get(name) else {
-            let detail = format!("catalogue '{name}' is not in use; apply it first");
+            let detail = format!("catalogue '{name}' has not been applied; apply the catalogue first");
             return Err(Refusal::new(Reason::UnknownCatalogue, detail));
         };
         let Some(version) = governing(versions, &document.root, document.cycles.first) else {
             let first = versions.first().map_or(document.cycles.first, |version| version.effective);
-            let detail =
-                format!("catalogue '{name}' is effective from {first} on; the earliest possible first cycle is that");
+            let detail = format!(
+                "catalogue '{name}' takes effect in {first}; the customer's first cycle cannot be earlier than that"
+            );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         };
         let currency = self.compiled.get(&version.hash).expect("every version in use was loaded").currency;
@@ -213,7 +217,10 @@ impl State {
         }
 
         if replaces.is_some_and(|own| *own != row.contracts.last().map_or(NO_CONTRACT, |latest| latest.hash)) {
-            let detail = format!("the contract of '{}' has changed meanwhile; ask again", document.root);
+            let detail = format!(
+                "the contract of customer '{}' changed while this request was being processed; send the request again",
+                document.root
+            );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
 
@@ -223,14 +230,17 @@ impl State {
         let is_amendment = document.effective < effective;
         if is_amendment && !row.is_amendment(&document) {
             let detail = format!(
-                "a contract version of '{}' cannot take effect in {}; the earliest possible cycle is {effective}",
+                "a new contract version for customer '{}' cannot take effect in {}; the earliest possible cycle is \
+                 {effective}",
                 document.root, document.effective
             );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         }
         if row.contracts.len() >= CONTRACT_VERSIONS_MAX {
-            let detail =
-                format!("'{}' has {CONTRACT_VERSIONS_MAX} contract versions, which is all it may", document.root);
+            let detail = format!(
+                "customer '{}' has reached the limit of {CONTRACT_VERSIONS_MAX} contract versions",
+                document.root
+            );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
 
@@ -276,7 +286,7 @@ impl State {
 fn read_document<D: serde::de::DeserializeOwned>(bytes: &[u8], max: usize) -> Result<D, Refusal> {
     let refuse = |detail| Err(Refusal::new(Reason::InvalidDocument, detail));
     if bytes.len() > max {
-        return refuse(format!("the document has {} bytes, at most {max} are taken; split it", bytes.len()));
+        return refuse(format!("the document has {} bytes, but the limit is {max}; split the document", bytes.len()));
     }
     match serde_json::from_slice(bytes) {
         Ok(document) => Ok(document),
@@ -324,7 +334,7 @@ pub(super) fn catalogue_number(live: &mut LiveSlot, name: &CatalogueName) -> u16
 /// Whether the slot has room for another hierarchy.
 pub(super) fn check_root_room(live: &LiveSlot) -> Result<(), Refusal> {
     if live.data.roots.len() >= Meta::ROOTS_MAX {
-        let detail = format!("the slot has {} hierarchies, which is all it may", Meta::ROOTS_MAX);
+        let detail = format!("the customer's slot has reached the limit of {} hierarchies", Meta::ROOTS_MAX);
         return Err(Refusal::new(Reason::LimitReached, detail));
     }
     Ok(())
@@ -333,7 +343,9 @@ pub(super) fn check_root_room(live: &LiveSlot) -> Result<(), Refusal> {
 /// The account of a plain customer is its own for all time, although the directory has no entry of it.
 pub(in crate::machine) fn check_not_plain(live: &LiveSlot, account: &AccountId) -> Result<(), Refusal> {
     if live.data.is_plain(account) {
-        let detail = format!("account '{account}' is a customer of its own; give the other account another name");
+        let detail = format!(
+            "account '{account}' already exists as a separate customer; choose a different name for the new account"
+        );
         return Err(Refusal::new(Reason::VersionConflict, detail));
     }
     Ok(())
@@ -429,7 +441,7 @@ pub(in crate::machine) fn check_member_room(live: &LiveSlot, root: u32, hierarch
     let is_new = |account: &&Account| series.member_in(index, account.id.as_str(), root).is_none();
     if accounts.len() > room && accounts.iter().filter(is_new).count() > room {
         let detail = format!(
-            "the slot of '{}' would have more than {MEMBERS_PER_SLOT_MAX} accounts, which is all it may; split the hierarchy",
+            "the slot of customer '{}' would exceed the limit of {MEMBERS_PER_SLOT_MAX} accounts; split the hierarchy",
             hierarchy.root
         );
         return Err(Refusal::new(Reason::LimitReached, detail));
@@ -448,7 +460,8 @@ fn check_paid_ahead(row: &RootRow, before: &Hierarchy, next: &Hierarchy) -> Resu
     for own in document.iter().flat_map(|document| &document.subscriptions).filter(|own| paid.contains(&own.id)) {
         if let Some(account) = own.account.as_ref().or(own.payer.as_ref()).filter(is_gone) {
             let detail = format!(
-                "account '{account}' has paid for subscription {} in advance and cannot be left out; keep its row and give it until, so that the unused part comes back",
+                "account '{account}' cannot be removed, because it has paid for subscription {} in advance; keep the \
+                 account in the hierarchy and set its `until` date, so that the unused time is credited",
                 own.id
             );
             return Err(Refusal::new(Reason::VersionConflict, detail));
@@ -461,7 +474,10 @@ fn check_paid_ahead(row: &RootRow, before: &Hierarchy, next: &Hierarchy) -> Resu
 fn check_billed_payers(row: &RootRow, before: &Hierarchy, next: &Hierarchy) -> Result<(), Refusal> {
     let is_gone = |payer: &&AccountId| before.account(payer).is_some() && next.account(payer).is_none();
     row.cycles.chains.keys().find(is_gone).map_or(Ok(()), |payer| {
-        let detail = format!("payer '{payer}' has bills and cannot be left out; keep its row and give it until");
+        let detail = format!(
+            "payer '{payer}' cannot be removed, because it has bills; keep the account in the hierarchy and set its \
+             `until` date"
+        );
         Err(Refusal::new(Reason::VersionConflict, detail))
     })
 }

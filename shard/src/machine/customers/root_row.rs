@@ -45,7 +45,7 @@ impl ContractVersion {
         };
         let document = serde_json::from_slice(&self.document).map_err(|error| unreadable(error.to_string()))?;
         Contract::read(&document).map_err(|problems| {
-            unreadable(problems.first().map_or_else(|| "no problem is told".to_owned(), ToString::to_string))
+            unreadable(problems.first().map_or_else(|| "no reason was reported".to_owned(), ToString::to_string))
         })
     }
 }
@@ -164,7 +164,7 @@ impl RootRow {
 /// What is said of a halted hierarchy.
 pub(in crate::machine) fn halted_since(root: &AccountId, index: u64) -> String {
     format!(
-        "an error of the program halted hierarchy '{root}' at entry {index}; what was counted before stays, and nothing more is \
-         taken until a newer program runs on all nodes"
+        "an internal error halted hierarchy '{root}' at log entry {index}; usage that was already counted is kept, but \
+         new usage and changes are rejected until all nodes run a newer version of Reckoner"
     )
 }

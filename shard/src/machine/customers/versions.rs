@@ -60,15 +60,17 @@ fn check_running_years(before: Option<&Contract>, contract: &Contract) -> Result
         let goes_on = in_force.get(&clause.id).and_then(|same| running_year(same, next));
         if let Some(other) = goes_on.filter(|other| *other != begins) {
             return refuse(format!(
-                "clause {} counts in a year that began with {begins}, and would begin another with {other}; state starts: \
-                 {begins} in the clause to go on with it, or give it another id to begin anew",
+                "clause {} is in a contract year that started in {begins}, but this version would change that start to \
+                 {other}; set `starts: {begins}` in the clause to continue the year, or give the clause a new id to \
+                 start a new year",
                 clause.id
             ));
         }
         if goes_on.is_none() && matches!(clause.mechanism, Mechanism::Commitment(_)) {
             return refuse(format!(
-                "commitment {} runs in a year that does not end before {next}; keep it in the new version, with until: {} \
-                 if it is to end with that bill, which then has what is missing, or with an amount of 0 for the year",
+                "commitment {} cannot be removed, because its contract year is still running in {next}; keep it in the \
+                 new version, and either set `until: {}` to end it and charge any shortfall on the bill for {next}, or \
+                 set the year's amount to 0",
                 clause.id,
                 next.next()
             ));
@@ -105,8 +107,9 @@ fn check_price_years(
         return Ok(());
     }
     refuse(format!(
-        "price {} has a minimum of the contract year that began with {begins} and does not end before {effective}; state \
-         starts: {begins} to go on with it, or let the version before end with until: {effective}",
+        "price {} has an annual minimum, and the contract year that started in {begins} is still running in \
+         {effective}; set `starts: {begins}` to continue that year, or end the previous contract version with `until: \
+         {effective}`",
         price.id
     ))
 }
@@ -139,8 +142,8 @@ fn check_subscriptions(
         let known = known.get(&own.id);
         if let Some(fee) = known.and_then(|known| changes_within_period(known, own, catalogue, (start, calendar))) {
             return refuse(format!(
-                "subscription {} is in the middle of a period of fee {fee}, and this version changes its from, fee or \
-                 quantity; end it with to: {}, and begin another then under an id of its own",
+                "subscription {} cannot change its `from`, `fee` or `quantity` in the middle of a period of fee {fee}; \
+                 end it with `to: {}`, and start a subscription with a new id on that day",
                 own.id,
                 start.date()
             ));
@@ -152,8 +155,8 @@ fn check_subscriptions(
         let SubscribedItem::Fee(fee, _) = &lost.what else { continue };
         if catalogue.fee_by_id(fee.as_str()).is_some_and(|fee| fee.goes_on_at(start, calendar)) {
             return refuse(format!(
-                "subscription {} is in the middle of a period of fee {fee}; keep it in the new version, with to: {} if it \
-                 is to end then",
+                "subscription {} cannot be removed in the middle of a period of fee {fee}; keep it in the new version, \
+                 and set `to: {}` if you want to end it on that day",
                 lost.id,
                 start.date()
             ));
@@ -180,8 +183,9 @@ fn check_subscriptions(
         // The first that changes anything ends it, so that only those that change nothing are many.
         if index * months > COMPARED_MONTHS_MAX {
             return refuse(format!(
-                "more than {index} subscriptions begin or end otherwise than {months} months of bills knew them, and at \
-                 most {COMPARED_MONTHS_MAX} months are compared; let them begin on {}",
+                "more than {index} subscriptions have backdated changes that must each be checked against {months} \
+                 months of bills, which exceeds the limit of {COMPARED_MONTHS_MAX} subscription-months; start these \
+                 subscriptions on {}",
                 start.date()
             ));
         }
@@ -202,9 +206,9 @@ fn check_subscriptions(
         let change = change.unwrap_or_default();
         if !change.is_zero() {
             return refuse(format!(
-                "subscription {} would change what cycles before {effective} are billed by {change} at the prices of now, \
-                 and they are governed by another version or closed; let it begin or end on {} at the earliest, and put \
-                 what is due at the prices of then in a clause custom_line",
+                "subscription {} would change the charges of cycles before {effective} by {change} at current prices, \
+                 but those cycles are closed or use another contract version; start or end the subscription on {} or \
+                 later, and add a `custom_line` clause for the amount due at the earlier prices",
                 own.id,
                 start.date()
             ));
@@ -264,8 +268,8 @@ pub(super) fn check_balances(row: &RootRow, payers: &[AccountId], contract: Opti
     let bytes: usize = governing.iter().map(|version| version.document.len()).sum();
     if bytes > GOVERNING_BYTES_MAX {
         let detail = format!(
-            "{} versions of the contract of '{}' govern cycles that are not closed, {bytes} bytes together, at most \
-             {GOVERNING_BYTES_MAX} are taken; close some cycles first",
+            "{} contract versions of customer '{}' apply to open cycles and total {bytes} bytes, but the limit is \
+             {GOVERNING_BYTES_MAX}; close some cycles first",
             governing.len(),
             row.hierarchy.root
         );
@@ -280,8 +284,8 @@ pub(super) fn check_balances(row: &RootRow, payers: &[AccountId], contract: Opti
     }
     if names.len() > BALANCES_MAX {
         let detail = format!(
-            "the contract of '{}' would have more than {BALANCES_MAX} lasting balances with {} payers, which is all that are kept; \
-             merge some clauses, or let them count all payers together",
+            "the contract of customer '{}' would exceed the limit of {BALANCES_MAX} balances with its {} payers; merge \
+             some clauses, or let all payers share each clause's balance",
             row.hierarchy.root,
             payers.len()
         );

@@ -87,13 +87,15 @@ fn header(kind: u8, stamp: Timestamp, generation: u32, body: usize) -> Vec<u8> {
 /// Reads an entry; the error says what is wrong with its bytes.
 pub fn decode_entry(bytes: &[u8]) -> Result<Entry<'_>, String> {
     let Some((head, body)) = bytes.split_at_checked(HEADER_BYTES) else {
-        return Err(format!("it has {} bytes, fewer than its header", bytes.len()));
+        return Err(format!("the entry has {} bytes, which is too short for its header", bytes.len()));
     };
     if !formats::ENTRY.reads(head[0]) {
-        return Err(format!("its format is {}, this code reads {}", head[0], formats::ENTRY));
+        return Err(format!("the entry has format {}, but this binary reads format {}", head[0], formats::ENTRY));
     }
-    let stamp = Timestamp(i64::from_le_bytes(head[2..10].try_into().map_err(|_| "its stamp is cut")?));
-    let generation = u32::from_le_bytes(head[10..14].try_into().map_err(|_| "its generation is cut")?);
+    let stamp =
+        Timestamp(i64::from_le_bytes(head[2..10].try_into().map_err(|_| "the entry's timestamp is truncated")?));
+    let generation =
+        u32::from_le_bytes(head[10..14].try_into().map_err(|_| "the entry's generation number is truncated")?);
     match head[1] {
         USAGE => Ok(Entry::Usage { stamp, generation, batch: body }),
         COMMANDS => {
@@ -101,7 +103,7 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Entry<'_>, String> {
             let commands = message.commands.into_iter().map(from_wire).collect::<Result<_, _>>()?;
             Ok(Entry::Commands { stamp, generation, commands })
         }
-        kind => Err(format!("its kind is {kind}, which this code does not know")),
+        kind => Err(format!("the entry has the unknown kind {kind}")),
     }
 }
 
@@ -239,7 +241,7 @@ fn to_wire(command: &Command) -> wire::Command {
 }
 
 fn from_wire(command: wire::Command) -> Result<Command, String> {
-    Ok(match command.kind.ok_or("a command has no kind that this code knows")? {
+    Ok(match command.kind.ok_or("a command has an unknown kind")? {
         Kind::Genesis(genesis) => Command::Genesis {
             shard: ShardId(genesis.shard),
             slots: genesis.slots.iter().map(|range| range_from_wire(Some(range))).collect::<Result<_, _>>()?,
@@ -313,7 +315,7 @@ fn from_wire(command: wire::Command) -> Result<Command, String> {
         Kind::VerifySlots(manifest) => Command::VerifySlots {
             id: manifest.id,
             slots: range_from_wire(manifest.slots.as_ref())?,
-            manifest: manifest_from_wire(manifest.manifest.as_ref().ok_or("a manifest is empty")?)?,
+            manifest: manifest_from_wire(manifest.manifest.as_ref().ok_or("a slot move has no manifest")?)?,
         },
         Kind::FinishMigration(finish) => Command::FinishMigration {
             id: finish.id,
@@ -358,7 +360,8 @@ fn transfer_to_wire(step: TransferStep, transfer: &AccountTransfer) -> wire_move
 }
 
 fn transfer_from_wire(own: wire_moves::TransferAccount) -> Result<(TransferStep, AccountTransfer), String> {
-    let step = STEPS.get(own.step as usize).ok_or_else(|| format!("step {} of a way is unknown", own.step))?;
+    let step =
+        STEPS.get(own.step as usize).ok_or_else(|| format!("an account move has the unknown step {}", own.step))?;
     let transfer = AccountTransfer {
         account: account(&own.account)?,
         from: account(&own.from)?,
@@ -376,7 +379,7 @@ pub(super) fn range_to_wire(range: &SlotRange) -> wire::SlotRange {
 }
 
 pub(super) fn range_from_wire(range: Option<&wire::SlotRange>) -> Result<SlotRange, String> {
-    let range = range.ok_or("a range of slots is missing")?;
+    let range = range.ok_or("a slot range is missing")?;
     Ok(SlotRange { first: slot(range.first)?.0, last: slot(range.last)?.0 })
 }
 
@@ -445,10 +448,10 @@ pub fn encode_outcome(outcome: &Outcome) -> Vec<u8> {
 /// The inverse of [`encode_outcome`]; the error says what is wrong with the bytes.
 pub fn decode_outcome(bytes: &[u8]) -> Result<Outcome, String> {
     let Some((_, body)) = bytes.split_first().filter(|(format, _)| formats::ENTRY.reads(**format)) else {
-        return Err(format!("an outcome of {} bytes does not begin with format {}", bytes.len(), formats::ENTRY));
+        return Err(format!("the result of a log entry ({} bytes) is not in format {}", bytes.len(), formats::ENTRY));
     };
     let message = wire::Outcome::decode(body).map_err(|error| error.to_string())?;
-    Ok(match message.kind.ok_or("an outcome has no kind that this code knows")? {
+    Ok(match message.kind.ok_or("the result of a log entry has an unknown kind")? {
         wire::outcome::Kind::Usage(verdict) => Outcome::Usage(BatchVerdict {
             refused: verdict.refused.map(refusal_from_wire).transpose()?,
             slot_epoch: verdict.slot_epoch,
@@ -482,7 +485,7 @@ fn outcome_to_wire(outcome: &CommandOutcome) -> wire::CommandOutcome {
 }
 
 fn outcome_from_wire(outcome: wire::CommandOutcome) -> Result<CommandOutcome, String> {
-    Ok(CommandOutcome::Done(match outcome.kind.ok_or("a command's outcome has no kind that this code knows")? {
+    Ok(CommandOutcome::Done(match outcome.kind.ok_or("the result of a command has an unknown kind")? {
         OutcomeKind::Refused(refusal) => return Ok(CommandOutcome::Refused(refusal_from_wire(refusal)?)),
         OutcomeKind::Unchanged(_) => Done::Unchanged,
         OutcomeKind::Count(count) => Done::Count(count),
@@ -548,10 +551,12 @@ fn segment_from_wire(verdict: wire::SegmentVerdict) -> Result<SegmentVerdict, St
             0 => Verdict::Accepted { late: false },
             1 => Verdict::Accepted { late: true },
             2 => Verdict::Duplicate,
-            index => Verdict::Refused(refusals.get(index as usize - 3).ok_or("a verdict names no refusal")?.clone()),
+            index => Verdict::Refused(
+                refusals.get(index as usize - 3).ok_or("an ingest result has no rejection reason")?.clone(),
+            ),
         };
         ranges.push(VerdictRange { first, count: range.count, verdict });
-        first = first.checked_add(range.count).ok_or("a verdict is of too many records")?;
+        first = first.checked_add(range.count).ok_or("an ingest result covers too many records")?;
     }
     let mut next = 0i64;
     let mut series = Vec::with_capacity(verdict.series.len());

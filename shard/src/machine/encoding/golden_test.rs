@@ -394,7 +394,8 @@ fn versions_rise_by_an_entry_and_are_not_guessed_at() {
     let mut parts = Vec::new();
     newer.view().write(&mut |section, bytes| parts.push((section, bytes.to_vec())));
     let refused = State::restore(parts.clone()).unwrap_err().to_string();
-    let expected = format!("follows version {} of the machine, this program knows up to {known}", known + 1);
+    let expected =
+        format!("uses state machine version {}, but this binary supports only versions up to {known}", known + 1);
     assert!(refused.contains(&expected), "{refused}");
     let mut again = State::restore_supporting(MACHINE_VERSION + 1, parts).unwrap();
     assert_eq!(again.hash(), newer.hash());

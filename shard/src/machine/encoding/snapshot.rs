@@ -175,7 +175,7 @@ impl State {
         }
         let slots = reader.finish()?;
         let bad = |why: String| BadSnapshot { section: HEADER_SECTION, why };
-        let header = header.ok_or_else(|| bad("it is missing".to_owned()))?;
+        let header = header.ok_or_else(|| bad("the section is missing".to_owned()))?;
         let state = restore_shard(&header, slots, arriving, newest).map_err(bad)?;
         Ok(State { epochs, ..state })
     }
@@ -222,12 +222,12 @@ impl SlotsReader {
         };
         let bad = |why: &str| BadSnapshot { section, why: why.to_owned() };
         if part.parts != parts || part.slot != section {
-            return Err(bad("a part is missing or of another slot"));
+            return Err(bad("a part of the section is missing or is from another slot"));
         }
         let number = slot(section).map_err(|why| bad(&why))?.0;
         let live = restore_slot(part, &mut self.profiles).map_err(|why| bad(&why))?;
         if self.slots.insert(number, Box::new(live)).is_some() {
-            return Err(bad("it comes twice"));
+            return Err(bad("the section appears twice"));
         }
         Ok(())
     }
@@ -244,7 +244,7 @@ fn restore_arriving(
             arriving.insert(part.id, ArrivingSlots { slots, chunks: Vec::new(), manifest });
         }
         Some(chunk) => {
-            let head = arriving.get_mut(&part.id).ok_or("a chunk of a move comes before its head")?;
+            let head = arriving.get_mut(&part.id).ok_or("a chunk of a slot move appears before the move's header")?;
             head.chunks.push(chunk.into());
         }
     }
@@ -260,11 +260,13 @@ fn restore_shard(
     // Refuse a snapshot of an unknown version or with missing slots.
     if !(FIRST_MACHINE..=newest).contains(&header.machine_version) {
         let version = header.machine_version;
-        return Err(format!("it follows version {version} of the machine, this program knows up to {newest}"));
+        return Err(format!(
+            "the snapshot uses state machine version {version}, but this binary supports only versions up to {newest}"
+        ));
     }
     let found = slots.len();
     if found != header.slots as usize {
-        return Err(format!("it names {} slots, {found} are here", header.slots));
+        return Err(format!("the header lists {} slots, but the snapshot contains {found}", header.slots));
     }
 
     let mut state = State::new(ShardId(header.shard)).supporting(newest);

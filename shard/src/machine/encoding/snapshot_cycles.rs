@@ -131,7 +131,7 @@ fn inputs_to_wire(inputs: &Inputs) -> wire::Inputs {
 }
 
 fn inputs_from_wire(inputs: Option<&wire::Inputs>) -> Result<Inputs, String> {
-    let inputs = inputs.ok_or("a cycle has no versions that it is billed with")?;
+    let inputs = inputs.ok_or("the catalogue and contract versions of a cycle are missing")?;
     let contract = match inputs.contract_version {
         0 => None,
         version => Some((version, hash(&inputs.contract_hash)?)),
@@ -168,7 +168,7 @@ fn run_from_wire(run: &wire_state::BillingRun) -> Result<BillingRun, String> {
         index: run.index,
         at: Timestamp(run.at),
         interim: run.interim,
-        cause: cause_from_wire(run.cause.as_ref().ok_or("a billing run has no cause")?)?,
+        cause: cause_from_wire(run.cause.as_ref().ok_or("the cause of a billing run is missing")?)?,
         inputs: inputs_from_wire(run.inputs.as_ref())?,
     })
 }
@@ -245,8 +245,8 @@ pub(super) fn restore_frozen(
     let with_run = data.roots.exceptions().filter(|(_, row)| row.cycles.run.is_some());
     let mut frozen: BTreeMap<u32, Vec<_>> = with_run.map(|(number, _)| (number, Vec::new())).collect();
     for own in series {
-        let of_root = frozen.get_mut(&own.root).ok_or("counters are frozen without a billing run")?;
-        of_root.push(own.series.ok_or("a frozen series is empty")?);
+        let of_root = frozen.get_mut(&own.root).ok_or("frozen counters refer to a billing run that is missing")?;
+        of_root.push(own.series.ok_or("a series that was frozen for a billing run has no data")?);
     }
     Ok(frozen.into_iter().map(|(number, series)| (number, FrozenCounters::Packed(Arc::new(series)))).collect())
 }

@@ -65,7 +65,7 @@ pub(in crate::machine) fn cell_to_wire(bucket: Option<u16>, cell: &SideCell) -> 
 pub(in crate::machine) fn cell_from_wire(cell: &wire_state::CounterCell) -> Result<(Option<u16>, SideCell), String> {
     let bucket = match cell.bucket {
         0 => None,
-        bucket => Some(u16::try_from(bucket - 1).map_err(|_| "a bucket is out of range")?),
+        bucket => Some(u16::try_from(bucket - 1).map_err(|_| "a time bucket is out of range")?),
     };
     let value = zigzag::from_halves(cell.low, cell.high);
     Ok((bucket, SideCell { value, records: cell.records }))
@@ -143,21 +143,23 @@ pub(super) fn meter_to_wire(meter: &MeterRow) -> wire_state::Meter {
 }
 
 pub(super) fn meter_from_wire(meter: &wire_state::Meter) -> Result<MeterRow, String> {
-    let ceiling = meter.ceiling.as_slice().try_into().map_err(|_| "a ceiling has not 16 bytes")?;
+    let ceiling = meter.ceiling.as_slice().try_into().map_err(|_| "a meter's counter limit is not 16 bytes long")?;
     Ok(MeterRow {
         catalogue: meter.catalogue as u16,
         id: MeterId::new(&meter.id).map_err(text)?,
-        scale: Some(meter.scale).filter(|scale| *scale <= crate::base::money::SCALE).ok_or("a scale is above 12")?,
+        scale: Some(meter.scale)
+            .filter(|scale| *scale <= crate::base::money::SCALE)
+            .ok_or("a meter has more than 12 decimal places")?,
         bucket: match meter.bucket {
             0 => Bucket::Month,
             1 => Bucket::Day,
             2 => Bucket::Hour,
             3 => Bucket::FiveMinutes,
-            bucket => return Err(format!("bucket {bucket} is unknown")),
+            bucket => return Err(format!("a meter has the unknown bucket type {bucket}")),
         },
         aggregation: match AGGREGATIONS.get(meter.aggregation as usize) {
             Some(rules) => rules.aggregation,
-            None => return Err(format!("aggregation {} is unknown", meter.aggregation)),
+            None => return Err(format!("a meter has the unknown aggregation {}", meter.aggregation)),
         },
         level: LevelDocument {
             records: match meter.level {
@@ -259,7 +261,7 @@ pub(super) fn root_to_wire(row: &RootRow) -> wire_state::Root {
 }
 
 pub(super) fn root_from_wire(root: &wire_state::Root) -> Result<RootRow, String> {
-    let hierarchy = hierarchy_from_wire(root.hierarchy.as_ref().ok_or("a root has no hierarchy")?)?;
+    let hierarchy = hierarchy_from_wire(root.hierarchy.as_ref().ok_or("a customer's hierarchy is missing")?)?;
     let contract = |contract: &wire_state::Contract| {
         Ok::<_, String>(ContractVersion {
             version: contract.version,
@@ -274,8 +276,8 @@ pub(super) fn root_from_wire(root: &wire_state::Root) -> Result<RootRow, String>
             },
         })
     };
-    let jobs = root.jobs.iter().map(|job| job.as_slice().try_into().map_err(|_| "a job has not 16 bytes"));
-    let cycles = cycles_from_wire(root.cycles.as_ref().ok_or("a root has no cycles")?)?;
+    let jobs = root.jobs.iter().map(|job| job.as_slice().try_into().map_err(|_| "a job key is not 16 bytes long"));
+    let cycles = cycles_from_wire(root.cycles.as_ref().ok_or("a customer's billing cycles are missing")?)?;
     let cycles = Arc::new(Cycles { calendar: hierarchy.calendar.clone(), ..cycles });
     Ok(RootRow {
         plain_until: cycle(hierarchy.first.ordinal().saturating_add(root.plain_cycles))?,
@@ -360,7 +362,8 @@ pub(super) fn hierarchy_from_wire(hierarchy: &wire_state::Hierarchy) -> Result<H
         groups: groups.collect::<Result<_, _>>()?,
         accounts: hierarchy.accounts.iter().map(member).collect::<Result<_, _>>()?,
     };
-    Hierarchy::from_parts(parts).ok_or_else(|| "a hierarchy's accounts do not fit its payers and groups".to_owned())
+    Hierarchy::from_parts(parts)
+        .ok_or_else(|| "a hierarchy's accounts do not match its payers and billing groups".to_owned())
 }
 
 /// The bytes of a part: its format and its checksum come first.
@@ -377,10 +380,10 @@ pub(in crate::machine) fn with_checksum(message: &impl Message) -> Vec<u8> {
 pub(in crate::machine) fn verified(bytes: &[u8]) -> Result<&[u8], String> {
     let part = bytes.split_first_chunk::<5>().filter(|(head, _)| formats::SNAPSHOT_PART.reads(head[0]));
     let Some(([_, sum @ ..], body)) = part else {
-        return Err(format!("a part of {} bytes does not begin with format {}", bytes.len(), formats::SNAPSHOT_PART));
+        return Err(format!("a snapshot part ({} bytes) is not in format {}", bytes.len(), formats::SNAPSHOT_PART));
     };
     if crc32c::crc32c(body).to_le_bytes() != *sum {
-        return Err("a part's checksum does not match".to_owned());
+        return Err("the checksum of a snapshot part does not match".to_owned());
     }
     Ok(body)
 }

@@ -237,7 +237,7 @@ pub(super) fn restore_slot(part: wire_state::SlotPart, profiles: &mut Profiles) 
         let periods: Vec<_> = entry.periods.iter().map(period_from_wire).collect();
         let name = account(&entry.account)?;
         if data.is_plain(&name) {
-            return Err("the directory names a plain customer".to_owned());
+            return Err("the account directory has an unexpected entry for a plain customer".to_owned());
         }
         data.directory.put(&name, &account(&entry.root)?, &periods).map_err(text)?;
     }
@@ -260,14 +260,14 @@ fn restore_roots(data: &mut SlotData, part: &wire_state::SlotPart, profiles: &mu
         let root = match plain.next_if(|(number, _)| *number as usize == data.roots.len()) {
             Some((_, plain)) => Root::Plain(plain),
             None => {
-                Root::Exception(root_from_wire(exceptions.next().ok_or("the number of a root is left out")?)?.into())
+                Root::Exception(root_from_wire(exceptions.next().ok_or("the customer numbers have a gap")?)?.into())
             }
         };
         let catalogue = data.catalogues.get(usize::from(root.catalogue()));
         let is_known =
             catalogue.is_some_and(|name| root.exception().is_none_or(|row| row.hierarchy.catalogue == *name));
         if !is_known || data.roots.len() >= Meta::ROOTS_MAX {
-            return Err("a root names a catalogue that is missing, or is one too many".to_owned());
+            return Err("a customer refers to a missing catalogue, or the slot has too many customers".to_owned());
         }
         data.roots.push(root);
     }
@@ -305,7 +305,7 @@ fn restore_series(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<()
     for mut packed in part.members.iter().map(|bytes| Unpacker(bytes)) {
         while !packed.is_empty() {
             let (root, checked, name) = (packed.number()?, packed.number::<u8>()? == 1, packed.text()?);
-            let own = data.roots.get(root).ok_or("a member's root is missing")?.name();
+            let own = data.roots.get(root).ok_or("an account refers to a missing customer")?.name();
             let name = if name.is_empty() { own.clone() } else { account(name)? };
             let number = data.series.add_member(&mut index, &name, root, data.roots.series_mut(root).1);
             data.series.members[number as usize].checked = checked;
@@ -314,7 +314,7 @@ fn restore_series(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<()
     for metric in &part.metrics {
         let (catalogue, meter) = (metric.catalogue as u16, metric.meter as u16);
         if metric.meter as usize >= data.meters.len() {
-            return Err("a series' meter is missing".to_owned());
+            return Err("a series refers to a missing meter".to_owned());
         }
         let dimensions = dimensions_from_wire(metric.dimensions.as_ref().ok_or("a series has no dimensions")?);
         let definition = Definition {
@@ -332,7 +332,7 @@ fn restore_series(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<()
         while !packed.is_empty() {
             let (member, metric): (u32, u32) = (packed.number()?, packed.number()?);
             if member as usize >= data.series.members.len() || metric as usize >= data.series.metrics.len() {
-                return Err("a series names an account or dimensions that are missing".to_owned());
+                return Err("a series refers to a missing account or missing dimensions".to_owned());
             }
             data.series.push_row(member, metric);
             let root = data.series.members[member as usize].root;
@@ -345,10 +345,14 @@ fn restore_series(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<()
 fn restore_counters(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<(), String> {
     let series = data.series.rows.len();
     let known =
-        |number: u32| if (number as usize) < series { Ok(number) } else { Err("a counter's series is missing") };
+        |number: u32| if (number as usize) < series { Ok(number) } else { Err("a counter refers to a missing series") };
     for mut packed in part.cells.iter().map(|bytes| Unpacker(bytes)) {
         let (lane, table, mut number) = (packed.number::<usize>()?, &data.series, 0_u32);
-        let lane = data.counters.lanes.get_mut(lane).ok_or_else(|| format!("there is no lane {lane} of {LANES}"))?;
+        let lane = data
+            .counters
+            .lanes
+            .get_mut(lane)
+            .ok_or_else(|| format!("counter lane {lane} is not below the limit of {LANES}"))?;
         while !packed.is_empty() {
             number = known(number.saturating_add(packed.number()?))?;
             lane.cover(number, series, &|number| table.meta_of(number));
@@ -378,7 +382,7 @@ fn restore_counters(data: &mut SlotData, part: &wire_state::SlotPart) -> Result<
     for (entries, table) in tables {
         for observation in entries {
             if observation.number as usize >= series {
-                return Err("the series of what a meter keeps is missing".to_owned());
+                return Err("a meter observation refers to a missing series".to_owned());
             }
             let (key, observation) = observation_from_wire(observation);
             table.put(key, observation, Join::Latest);

@@ -59,7 +59,8 @@ pub struct PlainCut {
 
 impl Profile {
     fn terms(&self) -> Result<(CatalogueName, Close, Grace), String> {
-        let hours = Some(self.grace_hours).filter(|hours| *hours <= GRACE_HOURS_MAX).ok_or("a grace is too long")?;
+        let hours =
+            Some(self.grace_hours).filter(|hours| *hours <= GRACE_HOURS_MAX).ok_or("a grace period is too long")?;
         let close = if self.manual { Close::Manual } else { Close::Automatic };
         Ok((CatalogueName::new(&self.catalogue).map_err(text)?, close, Grace { hours }))
     }
@@ -76,7 +77,7 @@ impl Enrol {
 
     pub(in crate::machine) fn command(self) -> Result<Command, String> {
         if self.names.len() != self.days.len() {
-            return Err("an enrolment has not as many days as names".to_owned());
+            return Err("a customer import has different numbers of names and start days".to_owned());
         }
         let ((catalogue, close, grace), first) = (self.profile.terms()?, cycle(self.first)?);
         let customers = self.names.iter().zip(self.days).map(|(name, day)| Ok((account(name)?, day)));
@@ -184,7 +185,7 @@ impl<'a> PackedRoot<'a> {
         let (first, until) = (cycle(self.first)?, cycle(self.first.saturating_add(self.closed))?);
         // Every month has 28 days, and the calendar costs more than all else here.
         if self.day == 0 || self.day > 28 && i64::from(self.day) > (first.end().0 - first.start().0) / DAY {
-            return Err("a plain customer's dates do not fit".to_owned());
+            return Err("a plain customer has an invalid start day".to_owned());
         }
         let (name, last_bill) = (account(self.name)?, self.last_bill.unwrap_or_default());
         let (day, bills) = (self.day, self.bills);
@@ -198,7 +199,7 @@ impl SharedTerms {
         at: usize,
         shared: &mut Profiles,
     ) -> Result<Arc<plain_root::Profile>, String> {
-        let own = self.profiles.get(at).ok_or("a profile is missing")?;
+        let own = self.profiles.get(at).ok_or("a plain customer's billing profile is missing")?;
         let (catalogue, close, grace) = own.terms()?;
         let hash = profile_hash(&catalogue, (close, grace), own.contract.as_deref().unwrap_or_default(), own.stages);
         if let Some(known) = shared.get(&hash) {
@@ -209,7 +210,7 @@ impl SharedTerms {
     }
 
     pub(in crate::machine) fn cut(&self, at: usize) -> Result<Arc<plain_root::PlainCut>, String> {
-        let own = self.cuts.get(at).ok_or("a cut is missing")?;
+        let own = self.cuts.get(at).ok_or("a plain customer's cycle cutoff is missing")?;
         let PlainCut { index, machine, catalogue_version, .. } = *own;
         let (at, catalogue_hash) = (Timestamp(own.at), hash(&own.catalogue_hash)?);
         Ok(Arc::new(plain_root::PlainCut { index, at, machine, catalogue_version, catalogue_hash }))
@@ -226,7 +227,10 @@ impl PlainRoots {
         let mut profiles = Vec::new();
         for at in 0..self.terms.profiles.len() {
             let profile = self.terms.profile(at, shared)?;
-            let number = catalogues.iter().position(|own| *own == profile.catalogue).ok_or("a catalogue is missing")?;
+            let number = catalogues
+                .iter()
+                .position(|own| *own == profile.catalogue)
+                .ok_or("a plain customer's catalogue is missing")?;
             profiles.push((number as u16, profile));
         }
         let cuts = (0..self.terms.cuts.len()).map(|at| self.terms.cut(at)).collect::<Result<Vec<_>, _>>()?;
@@ -235,8 +239,12 @@ impl PlainRoots {
         for mut packed in self.roots.iter().map(|bytes| Unpacker(bytes)) {
             while !packed.is_empty() {
                 let (number, own) = (packed.number()?, PackedRoot::read(&mut packed)?);
-                let (catalogue, profile) = profiles.get(own.profile).ok_or("a profile is missing")?.clone();
-                let cut = own.cut.map(|cut| cuts.get(cut).cloned().ok_or("a cut is missing")).transpose()?;
+                let (catalogue, profile) =
+                    profiles.get(own.profile).ok_or("a plain customer's billing profile is missing")?.clone();
+                let cut = own
+                    .cut
+                    .map(|cut| cuts.get(cut).cloned().ok_or("a plain customer's cycle cutoff is missing"))
+                    .transpose()?;
                 roots.push((number, PlainRoot { catalogue, ..own.unpack(profile, cut)? }));
             }
         }

@@ -16,7 +16,10 @@ pub(super) fn refusal_to_wire(refusal: &Refusal) -> wire::Refusal {
 
 pub(super) fn refusal_from_wire(refusal: wire::Refusal) -> Result<Refusal, String> {
     let reason = u8::try_from(refusal.reason).ok().and_then(Reason::from_number);
-    Ok(Refusal { reason: reason.ok_or("a refusal has no reason that this code knows")?, detail: refusal.detail })
+    Ok(Refusal {
+        reason: reason.ok_or("a rejection has a reason code that this binary does not recognise")?,
+        detail: refusal.detail,
+    })
 }
 
 pub(super) fn file_to_wire(file: &FileProgress) -> wire::FileProgress {
@@ -143,7 +146,7 @@ pub(super) fn cause_from_wire(cause: &wire::Cause) -> Result<Cause, String> {
             reason: cause.reason.clone(),
             reference: cause.reference.clone(),
         }),
-        kind => return Err(format!("cause {kind} is unknown")),
+        kind => return Err(format!("a billing run has the unknown cause {kind}")),
     })
 }
 
@@ -152,7 +155,7 @@ pub(super) fn money_to_wire(amount: Money) -> Vec<u8> {
 }
 
 pub(super) fn money_from_wire(bytes: &[u8]) -> Result<Money, String> {
-    let amount = bytes.try_into().map_err(|_| format!("an amount has {} bytes, not 16", bytes.len()))?;
+    let amount = bytes.try_into().map_err(|_| format!("an amount has {} bytes instead of 16", bytes.len()))?;
     Ok(Money(i128::from_le_bytes(amount)))
 }
 
@@ -162,7 +165,7 @@ pub(super) fn some_hash(bytes: &[u8]) -> Result<Option<Hash>, String> {
 }
 
 pub(in crate::machine) fn hash(bytes: &[u8]) -> Result<Hash, String> {
-    bytes.try_into().map_err(|_| format!("a hash has {} bytes, not 32", bytes.len()))
+    bytes.try_into().map_err(|_| format!("a hash has {} bytes instead of 32", bytes.len()))
 }
 
 pub(in crate::machine) fn cycle(ordinal: u32) -> Result<CycleId, String> {

@@ -35,8 +35,10 @@ impl View {
         match self.cycle_status(root, cycle)? {
             Status::Closing => self.packed(root, cycle),
             status => {
-                let detail =
-                    format!("cycle {cycle} of '{root}' is {status:?}, only one that is being billed is archived");
+                let detail = format!(
+                    "cannot archive the usage of cycle {cycle} of customer '{root}': the cycle's status is {status:?}, \
+                     and usage is archived only while a cycle is closing"
+                );
                 Err(Refusal::new(Reason::CycleNotOpen, detail))
             }
         }
@@ -49,7 +51,10 @@ impl View {
         let status = row.cycles.status(cycle, self.stamp);
         if matches!(status, Status::Never | Status::Ahead | Status::Issued) {
             let open = row.cycles.open;
-            let detail = format!("counters of cycle {cycle} of '{root}' are not in memory; {open} and the next are");
+            let detail = format!(
+                "the usage of cycle {cycle} of customer '{root}' is not in memory; usage is in memory for cycle {open} \
+                 and the cycle after it"
+            );
             return Err(Refusal::new(Reason::CycleNotOpen, detail));
         }
         Ok(slot.archive_of(&row, cycle))
@@ -235,7 +240,7 @@ fn join(series: &mut ArchivedCounters, late: ArchivedCounters, catalogue: &Catal
         cell.records = cell.records.saturating_add(own.records);
         cell.value = match is_peak {
             true => cell.value.max(own.value),
-            false => cell.value.checked_add(own.value).ok_or("a counter does not fit 128 bits")?,
+            false => cell.value.checked_add(own.value).ok_or("a usage counter overflows 128 bits")?,
         };
     }
     for (at, own) in late.observations {
@@ -252,7 +257,11 @@ fn join(series: &mut ArchivedCounters, late: ArchivedCounters, catalogue: &Catal
 fn decode(bytes: &[u8]) -> Result<wire_state::Archive, String> {
     let archive = wire_state::Archive::decode(bytes).map_err(|error| error.to_string())?;
     if !formats::ARCHIVE.reads(archive.format) {
-        return Err(format!("its format is {}, this code reads {}", archive.format, formats::ARCHIVE));
+        return Err(format!(
+            "the archive has format {}, but this binary reads format {}",
+            archive.format,
+            formats::ARCHIVE
+        ));
     }
     Ok(archive)
 }

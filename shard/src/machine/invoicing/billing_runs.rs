@@ -65,7 +65,9 @@ impl RootRow {
     pub(in crate::machine) fn check_settled(&self, cycle: CycleId) -> Result<(), Refusal> {
         match self.cycles.run_due(self.plan(Timestamp(i64::MIN)), Timestamp(i64::MIN)) {
             Some((last, Cause::Shortfall)) if self.cycles.find(cycle).is_none_or(|cut| cut.cycle == last) => {
-                let detail = format!("what {last} is short of a commitment is being billed; try again after it");
+                let detail = format!(
+                    "the commitment shortfall of cycle {last} is being billed; try again after that bill is issued"
+                );
                 Err(Refusal::new(Reason::CloseOldestFirst, detail))
             }
             _ => Ok(()),
@@ -132,7 +134,9 @@ impl View {
         };
         let mut source = self.source_of(row, cycle, run.as_ref(), blobs)?;
         source.kind = Kind::Correction;
-        let broken = |why: String| Refusal::new(Reason::InvalidDocument, format!("the archive of {cycle}: {why}"));
+        let broken = |why: String| {
+            Refusal::new(Reason::InvalidDocument, format!("the usage archive of cycle {cycle} cannot be read: {why}"))
+        };
         let (counters, packed) = joined(root, cycle, bytes, series, &source.catalogue).map_err(broken)?;
         source.counters = counters;
         if let Some(run) = run {
@@ -175,5 +179,5 @@ fn joined(
 }
 
 fn no_run(root: &AccountId, cycle: CycleId) -> Refusal {
-    Refusal::new(Reason::CycleNotOpen, format!("no bills of cycle {cycle} of '{root}' are being made"))
+    Refusal::new(Reason::CycleNotOpen, format!("no billing run is in progress for cycle {cycle} of customer '{root}'"))
 }

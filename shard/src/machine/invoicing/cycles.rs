@@ -61,7 +61,7 @@ impl State {
         let (position, stamp) = (usize::from(slot.0), self.stamp);
         let Some(live) = self.slots[position].as_mut() else {
             return Err(roots.first().map_or_else(
-                || Refusal::new(Reason::NotFound, format!("slot {slot} has no hierarchies")),
+                || Refusal::new(Reason::NotFound, format!("slot {slot} has no customers")),
                 |first| unknown_root(&first.root),
             ));
         };
@@ -86,7 +86,10 @@ impl State {
                 continue;
             }
             if billed.payables.len() != bills.len() {
-                let detail = format!("the bills of cycle {cycle} of '{}' come without their payables", billed.root);
+                let detail = format!(
+                    "the bills for cycle {cycle} of customer '{}' were submitted without their payable amounts",
+                    billed.root
+                );
                 return Err(Refusal::new(Reason::InvalidDocument, detail));
             }
             let is_new = match billed.run {
@@ -160,11 +163,20 @@ fn given_back(billed: &BilledRoot, payer: &AccountId) -> Option<Reversal> {
 }
 
 fn not_cut_alone(billed: &BilledRoot) -> Refusal {
-    Refusal::new(Reason::CycleNotOpen, format!("'{}' is a plain customer, and is billed with its slot", billed.root))
+    Refusal::new(
+        Reason::CycleNotOpen,
+        format!(
+            "'{}' is a plain customer and can be billed only together with the other plain customers of its slot",
+            billed.root
+        ),
+    )
 }
 
 fn without_archive(billed: &BilledRoot) -> Refusal {
-    let detail = format!("the bills of cycle {} of '{}' come without its counters", billed.cycle, billed.root);
+    let detail = format!(
+        "the bills for cycle {} of customer '{}' were submitted without their usage archive",
+        billed.cycle, billed.root
+    );
     Refusal::new(Reason::InvalidDocument, detail)
 }
 

@@ -158,6 +158,6 @@ pub enum NoSource {
     #[error(transparent)]
     Refused(#[from] Refusal),
     /// The blob is not here yet.
-    #[error("catalogue blob {} is not here; fetch it from a peer", crate::base::hash::hex(.0))]
+    #[error("the catalogue with hash {} is missing on this node; fetch it from a peer", crate::base::hash::hex(.0))]
     BlobMissing(Hash),
 }

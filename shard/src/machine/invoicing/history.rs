@@ -72,7 +72,8 @@ impl HistoryPage {
     /// What a page of payments has of a payer that names it.
     pub fn payments_of(&self, (root, payer): &PayerKey) -> Result<StoredPayments, Refusal> {
         let record = self.0.payers.iter().find(|own| own.root == *root && own.payer == payer.as_str());
-        postcard::from_bytes(&record.ok_or_else(|| unreadable("a payer is missing"))?.payments).map_err(unreadable)
+        postcard::from_bytes(&record.ok_or_else(|| unreadable("a payer is missing from the archive page"))?.payments)
+            .map_err(unreadable)
     }
 
     /// The events of its plain bills, whose due days the feed has in runs.
@@ -221,7 +222,9 @@ impl State {
 
 /// Takes no record but the one that the cycles name.
 fn recall(cycles: &mut Arc<Cycles>, bytes: &[u8]) -> Result<(), Refusal> {
-    let conflict = || Refusal::new(Reason::VersionConflict, "another cycle was stored meanwhile; try again");
+    let conflict = || {
+        Refusal::new(Reason::VersionConflict, "another cycle was archived while this cycle was being loaded; try again")
+    };
     let carried = cycles.carried.as_ref().ok_or_else(conflict)?;
     if ![PLAIN_RECORD, *blake3::hash(bytes).as_bytes()].contains(&carried.latest) {
         return Err(conflict());

@@ -201,7 +201,8 @@ pub(super) fn check_taken(meter: &MeterRow, counted: i128, quantity: i128) -> Re
     let scale = if matches!(meter.aggregation, Aggregation::Unique) { 0 } else { meter.scale };
     let [has, takes] = [counted, quantity.saturating_neg()].map(|value| print_scaled(value, scale));
     let detail = format!(
-        "the correction takes {takes} from a counter of meter {} that has {has}; correct at most that",
+        "the correction subtracts {takes} from a counter of meter {} that holds only {has}; subtract at most that \
+         amount",
         meter.id
     );
     Err(Refusal::new(Reason::CorrectionTooLarge, detail))
@@ -213,7 +214,7 @@ pub(super) fn check_since(meter: &MeterRow, ordinal: u32) -> Result<(), Refusal>
         return Ok(());
     }
     let first = CycleId::from_ordinal(meter.since).map_or(String::new(), |cycle| cycle.to_string());
-    let detail = format!("meter {} is declared from cycle {first} on; usage before has no meter", meter.id);
+    let detail = format!("meter {} is defined only from cycle {first}, so it cannot count earlier usage", meter.id);
     Err(Refusal::new(Reason::UnknownMeter, detail))
 }
 
@@ -222,12 +223,16 @@ pub(super) fn is_late(row: &Root, ordinal: u32, start: Timestamp, running: u32) 
     row.check_not_halted()?;
     let (root, open) = (row.name(), row.open().ordinal());
     if ordinal < row.first().ordinal() {
-        let detail = format!("usage of {start} is before the first cycle of '{root}', {}", row.first());
+        let detail = format!(
+            "the usage time {start} is before the first billing cycle of customer '{root}', which is {}",
+            row.first()
+        );
         return Err(Refusal::new(Reason::TooEarly, detail));
     }
     if ordinal > open + CYCLES_AHEAD_MAX {
         let detail = format!(
-            "usage of {start} is more than {CYCLES_AHEAD_MAX} cycles after {}, the oldest of '{root}' that is open; close that first",
+            "the usage time {start} is more than {CYCLES_AHEAD_MAX} cycles after {}, the oldest open cycle of customer \
+             '{root}'; close that cycle first",
             row.open()
         );
         return Err(Refusal::new(Reason::TooFarAhead, detail));
@@ -235,8 +240,10 @@ pub(super) fn is_late(row: &Root, ordinal: u32, start: Timestamp, running: u32) 
     let newest = newest_counting(row.open(), running);
     if ordinal > newest {
         let last = CycleId::from_ordinal(newest).map_or(String::new(), |cycle| cycle.to_string());
-        let detail =
-            format!("usage of {start} lies in the future: cycles up to {last} count; check the clock that gave it");
+        let detail = format!(
+            "the usage time {start} is too far in the future, because usage is accepted only up to cycle {last}; check \
+             the sender's clock"
+        );
         return Err(Refusal::new(Reason::TooFarAhead, detail));
     }
     Ok(ordinal < open)
@@ -274,9 +281,9 @@ fn count_spread(
         let target = record.target.at(live, record.definition, part.at);
         let target = target.map_err(|refusal| match refusal.reason {
             Reason::UnknownAccount if part.at > record.start => {
-                let next = "send a record for the time before and one for the time after";
+                let next = "split the record in two at that time";
                 let detail = format!(
-                    "the record lasts from {} to {end}, and its account belongs to another hierarchy or to none from {} on",
+                    "the record covers {} to {end}, but its account leaves the hierarchy at {}",
                     record.start, part.at
                 );
                 Refusal::new(Reason::UnknownAccount, format!("{detail}; {next}"))

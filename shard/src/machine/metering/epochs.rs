@@ -74,13 +74,15 @@ impl Epochs {
             Some(known) if epoch == known => Ok(()),
             Some(known) if epoch < known => {
                 let detail = format!(
-                    "producer '{producer}' was opened again under epoch {known}, this writer has {epoch}; stop it or open anew"
+                    "producer '{producer}' was reopened with epoch {known}, but this writer still uses epoch {epoch}; \
+                     stop this writer, or open the producer again"
                 );
                 Err(Refusal::new(Reason::StaleEpoch, detail))
             }
             _ => {
                 let detail = format!(
-                    "epoch {epoch} of producer '{producer}' is not its latest; open the producer and use what it answers"
+                    "epoch {epoch} is not the current epoch of producer '{producer}'; open the producer and use the \
+                     epoch in the response"
                 );
                 Err(Refusal::new(Reason::UnknownEpoch, detail))
             }

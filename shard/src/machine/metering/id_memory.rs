@@ -36,8 +36,9 @@ impl State {
             return Ok(());
         }
         let detail = format!(
-            "one hour of producer '{}' has {known} ids and gets {records} more, and the shard has room for {capacity} in all; number the \
-             records, under another producer name",
+            "producer '{}' has {known} record ids for one hour and is sending {records} more, but the shard can hold \
+             only {capacity} ids in total for deduplication; send the records with sequence numbers instead of ids, \
+             under a different producer name",
             segment.producer
         );
         Err(Refusal::new(Reason::LimitReached, detail))

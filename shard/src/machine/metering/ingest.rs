@@ -157,7 +157,8 @@ fn check_generation(segment: &Segment<'_>, table: u32) -> Result<(), Refusal> {
     };
     if is_stale {
         let detail = format!(
-            "the series numbers are of generation {}, slot {} is at {table}; define the series again",
+            "the series numbers are from generation {}, but slot {} is at generation {table}; send the series \
+             definitions again",
             segment.generation, segment.slot
         );
         return Err(Refusal::new(Reason::StaleSeries, detail));
@@ -177,7 +178,8 @@ fn check_leaving(data: &SlotData, segment: &Segment<'_>) -> Result<(), Refusal> 
         let last = end.map_or(start, |end| start.max(Timestamp(end.0.saturating_sub(1))));
         if let Some(own) = data.transfers().waits(account, last) {
             let detail = format!(
-                "account '{account}' is on its way from '{}' to '{}' from {} on; try again in a moment",
+                "account '{account}' is being moved from customer '{}' to customer '{}', effective {}; try again in a \
+                 moment",
                 own.root, own.other, own.at
             );
             return Err(Refusal::new(Reason::Moving, detail));
@@ -270,7 +272,7 @@ impl<'a> SegmentCounter<'a> {
             Reference::Definition(index) => self.defined[index as usize].clone(),
             Reference::Number(number) => Target::of_number(&self.live.data, number).ok_or_else(|| {
                 let detail = format!(
-                    "series number {number} is not in the table of slot {}; define the series",
+                    "series number {number} is unknown in slot {}; send the series definition",
                     self.live.data.slot
                 );
                 Refusal::new(Reason::InvalidValue, detail)
@@ -537,7 +539,8 @@ impl<'a> SegmentCounter<'a> {
         let known_from = data.deduplication.ids.known_from(owner);
         if hour < known_from {
             let detail = format!(
-                "ids of producer '{name}' are remembered for usage from {} on, the record is of {}; number it, if it was not counted",
+                "record ids of producer '{name}' are kept for deduplication only for usage since {}, but this record \
+                 is dated {}; if the record was not counted, send it with a sequence number instead of an id",
                 Timestamp(known_from.saturating_mul(HOUR)),
                 record.start
             );
@@ -556,8 +559,9 @@ impl<'a> SegmentCounter<'a> {
             if (known.series, known.content) == (series, content) {
                 return Ok(Verdict::Duplicate);
             }
-            let detail = "a record with this id and another content was counted before, and the first stands; a correction is \
-                          the difference: to make 10 into 12, send 2 under a new id, with `corrects` = this id";
+            let detail = "a record with this id but different content was already counted and is not replaced; send \
+                          the difference as a correction: to change 10 to 12, send 2 with a new id and set `corrects` \
+                          to this id";
             return Err(Refusal::new(Reason::IdReused, detail));
         }
 
@@ -565,7 +569,8 @@ impl<'a> SegmentCounter<'a> {
         let is_other = |corrected: &IdEntry| corrected.series != series;
         if record.corrects() && find(record.corrected).1.is_some_and(is_other) {
             let detail = format!(
-                "record '{}' is of another account or another thing than its correction; correct it under its own names",
+                "record '{}' has a different account or different dimensions than its correction; send the correction \
+                 with the original record's account and dimensions",
                 String::from_utf8_lossy(record.corrected)
             );
             return Err(Refusal::new(Reason::InvalidValue, detail));
@@ -582,8 +587,8 @@ impl<'a> SegmentCounter<'a> {
 /// What was forgotten is not taken on trust.
 fn too_old(producer: &str, number: u64) -> Refusal {
     let detail = format!(
-        "it is too long ago to tell whether number {number} of producer '{producer}' was counted; if it was not, send it under another \
-         producer name"
+        "sequence number {number} of producer '{producer}' is too old to check for duplicates; if the record was not \
+         counted, send it under a different producer name"
     );
     Refusal::new(Reason::NumberTooOld, detail)
 }

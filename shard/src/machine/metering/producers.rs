@@ -28,7 +28,7 @@ impl State {
     ) -> Result<Done, Refusal> {
         if slot != slot_of(producer.as_str()) {
             let detail =
-                format!("the home of producer '{producer}' is slot {}, not {slot}", slot_of(producer.as_str()));
+                format!("producer '{producer}' is assigned to slot {}, not to slot {slot}", slot_of(producer.as_str()));
             return Err(Refusal::new(Reason::WrongShard, detail));
         }
         self.check_owned(slot)?;
@@ -45,8 +45,9 @@ impl State {
         }
         let live = self.slot_mut(slot, generation)?;
         if home.epoch == 0 && live.data.homes.len() >= HOMES_PER_SLOT_MAX {
-            let detail =
-                format!("slot {slot} has {HOMES_PER_SLOT_MAX} producers at home, which is all it may; reuse names");
+            let detail = format!(
+                "slot {slot} has reached the limit of {HOMES_PER_SLOT_MAX} producers; reuse an existing producer name"
+            );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         live.data.homes.insert(producer.clone(), next);
@@ -102,15 +103,19 @@ fn opened(producer: &ProducerId, home: Home, claim: Option<FileProgress>) -> Res
         return Err(mismatch(producer, recorded));
     }
     let epoch = home.epoch.checked_add(1);
-    let epoch =
-        epoch.ok_or_else(|| Refusal::new(Reason::LimitReached, format!("producer '{producer}' has no epoch left")))?;
+    let epoch = epoch.ok_or_else(|| {
+        Refusal::new(Reason::LimitReached, format!("producer '{producer}' has reached the highest possible epoch"))
+    })?;
     Ok(Home { epoch, ..home })
 }
 
 /// Progress under the current epoch. It only grows; a late repeat of an earlier step changes nothing.
 fn progressed(producer: &ProducerId, home: Home, epoch: u64, file: Option<FileProgress>) -> Result<Home, Refusal> {
     if epoch != home.epoch || epoch == 0 {
-        let detail = format!("producer '{producer}' is at epoch {}, not {epoch}; open it again", home.epoch);
+        let detail = format!(
+            "the current epoch of producer '{producer}' is {}, not {epoch}; open the producer again",
+            home.epoch
+        );
         return Err(Refusal::new(Reason::StaleEpoch, detail));
     }
     match (home.file, file) {
@@ -125,8 +130,8 @@ fn progressed(producer: &ProducerId, home: Home, epoch: u64, file: Option<FilePr
 
 fn mismatch(producer: &ProducerId, recorded: FileProgress) -> Refusal {
     let detail = format!(
-        "the first {} lines that producer '{producer}' pushed are not those of this file; push the file as it was, with \
-         lines added at its end, or use another producer name",
+        "the first {} lines of this file differ from the lines that producer '{producer}' already pushed; push the \
+         original file with any new lines appended, or use a different producer name",
         recorded.lines
     );
     Refusal::new(Reason::ProducerMismatch, detail)

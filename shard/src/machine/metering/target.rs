@@ -96,14 +96,18 @@ impl Target {
             data.roots[data.series.members[*number as usize].root].exception().is_none_or(is_in)
         };
         let Some(owner) = data.series.namesakes(newest).find(is_member) else {
-            let detail = format!("account '{}' belongs to no hierarchy here at {at}", member.account);
-            return Err(Refusal::new(Reason::UnknownAccount, format!("{detail}; resolve it for that time")));
+            let detail = format!("account '{}' is not in any hierarchy of this slot at {at}", member.account);
+            return Err(Refusal::new(
+                Reason::UnknownAccount,
+                format!("{detail}; look up the account's customer for that time"),
+            ));
         };
         // The same account under another root of this slot: the same dimensions there, if its catalogue is the same.
         let root = &data.roots[data.series.members[owner as usize].root];
         if root.catalogue() != catalogue {
             let detail = format!(
-                "account '{}' {} at {at}, under another catalogue; define the series again",
+                "account '{}' {} at {at}, and that customer uses a different catalogue; send the series definition \
+                 again",
                 member.account,
                 belongs_to(root.name())
             );
@@ -130,7 +134,8 @@ impl Target {
         let member = &data.series.members[self.member as usize];
         if member.series >= SERIES_PER_ACCOUNT_MAX {
             let detail = format!(
-                "account '{}' has {SERIES_PER_ACCOUNT_MAX} series, which is all it may; leave attributes out whose values never repeat",
+                "account '{}' has reached the limit of {SERIES_PER_ACCOUNT_MAX} series; remove attributes that have a \
+                 unique value in every record",
                 member.account
             );
             return Err(Refusal::new(Reason::SeriesLimit, detail));
@@ -138,12 +143,12 @@ impl Target {
         let of_root = data.roots[member.root].series() as usize;
         let metrics = if self.metric.is_none() { data.series.metrics.len() } else { 0 };
         for (what, count, max) in [
-            ("series of one hierarchy", of_root, SERIES_PER_ROOT_MAX as usize),
-            ("sets of dimensions", metrics, METRICS_PER_SLOT_MAX),
+            ("series per hierarchy", of_root, SERIES_PER_ROOT_MAX as usize),
+            ("dimension combinations", metrics, METRICS_PER_SLOT_MAX),
             ("series", data.series.rows.len(), SERIES_PER_SLOT_MAX),
         ] {
             if count >= max {
-                let detail = format!("the slot has {max} {what}, which is all it may; split the hierarchy");
+                let detail = format!("the customer's slot has reached the limit of {max} {what}; split the hierarchy");
                 return Err(Refusal::new(Reason::SeriesLimit, detail));
             }
         }
@@ -188,7 +193,10 @@ pub(in crate::machine) fn account_of<'a>(
 }
 
 pub(super) fn unknown_account(account: &str, slot: Slot) -> Refusal {
-    let detail = format!("account '{account}' is in no hierarchy of slot {slot}; add it to one, or resolve it again");
+    let detail = format!(
+        "account '{account}' is not in any hierarchy of slot {slot}; add the account to a hierarchy, or look up its \
+         customer again"
+    );
     Refusal::new(Reason::UnknownAccount, detail)
 }
 
@@ -197,7 +205,8 @@ fn check_scale(meter: &MeterRow, scale: u8) -> Result<(), Refusal> {
         return Ok(());
     }
     let detail = format!(
-        "quantities are scaled to {scale} decimals, meter {} keeps {}; scale them to that",
+        "the quantities are scaled to {scale} decimal places, but meter {} uses {}; scale the quantities to match the \
+         meter",
         meter.id, meter.scale
     );
     Err(Refusal::new(Reason::InvalidValue, detail))
@@ -233,7 +242,8 @@ fn meter_number(
         return Ok(known as u16);
     }
     if data.meters.len() >= Meta::METERS_MAX {
-        let detail = format!("the slot has {} meters, which is all it may; split the hierarchy", Meta::METERS_MAX);
+        let detail =
+            format!("the customer's slot has reached the limit of {} meters; split the hierarchy", Meta::METERS_MAX);
         return Err(Refusal::new(Reason::SeriesLimit, detail));
     }
 

@@ -55,7 +55,8 @@ impl LevelOutbox {
             return Ok(());
         }
         let detail = format!(
-            "{LEVEL_RECORDS_MAX} records of levels wait for the hierarchies that their accounts went to; try again in a moment"
+            "{LEVEL_RECORDS_MAX} gauge records of moved accounts are waiting to be forwarded to their new hierarchies, \
+             which is the limit; try again in a moment"
         );
         Err(Refusal::new(Reason::ResourceExhausted, detail))
     }
@@ -91,7 +92,8 @@ impl LevelOutbox {
 
     pub fn from_wire(rows: &[wire_moves::LevelRecord], made: u64) -> Result<LevelOutbox, String> {
         let read = |row: &wire_moves::LevelRecord| {
-            let record = serde_json::from_slice(&row.record).map_err(|bad| format!("a level's record: {bad}"))?;
+            let record =
+                serde_json::from_slice(&row.record).map_err(|bad| format!("a gauge record cannot be read: {bad}"))?;
             Ok::<_, String>((row.number, Arc::new(record)))
         };
         Ok(LevelOutbox { waiting: rows.iter().map(read).collect::<Result<_, _>>()?, made })

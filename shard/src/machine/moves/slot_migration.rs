@@ -34,7 +34,10 @@ impl View {
     /// INVALID_VALUE where a slot is not frozen, LIMIT_REACHED where they hold more than [`MOVE_BYTES_MAX`].
     pub fn pack_slots(&self, slots: SlotRange) -> Result<(Vec<Vec<u8>>, MigrationManifest), Refusal> {
         if let Some(slot) = numbers(slots).find(|slot| !self.migrations.leaving.contains_key(slot)) {
-            return Err(Refusal::new(Reason::InvalidValue, format!("slot {slot} is not frozen; freeze it first")));
+            return Err(Refusal::new(
+                Reason::InvalidValue,
+                format!("slot {slot} is not frozen; freeze the slot before copying it"),
+            ));
         }
         let (mut chunks, mut chunk, mut bytes) = (Vec::new(), Vec::new(), 0);
         let mut hasher = blake3::Hasher::new();
@@ -58,7 +61,8 @@ impl View {
             });
         }
         if bytes > MOVE_BYTES_MAX {
-            let detail = format!("slots {slots} hold {bytes} bytes, at most {MOVE_BYTES_MAX} move at once");
+            let detail =
+                format!("slots {slots} hold {bytes} bytes, but one slot move can transfer at most {MOVE_BYTES_MAX}");
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         if !chunk.is_empty() {
@@ -86,13 +90,13 @@ fn slots_of(arriving: &ArrivingSlots) -> Result<BTreeMap<u16, Box<LiveSlot>>, St
     let mut rest = &bytes[..];
     let mut reader = SlotsReader::default();
     while !rest.is_empty() {
-        let ((head, tail), cut) = (rest.split_at_checked(FRAME_BYTES).unzip(), "a part is cut");
+        let ((head, tail), cut) = (rest.split_at_checked(FRAME_BYTES).unzip(), "a part of the data is truncated");
         let (head, tail) = (head.ok_or(cut)?, tail.ok_or(cut)?);
         let slot = u16::from_le_bytes([head[0], head[1]]);
         let length = u32::from_le_bytes([head[2], head[3], head[4], head[5]]) as usize;
         let (part, tail) = tail.split_at_checked(length).ok_or(cut)?;
         if !arriving.slots.contains(Slot(slot)) {
-            return Err(format!("it holds slot {slot}"));
+            return Err(format!("the data contains the unexpected slot {slot}"));
         }
         reader.take(slot.into(), part).map_err(|bad| bad.why)?;
         rest = tail;
@@ -118,7 +122,7 @@ impl State {
         self.check_not_ended(id, slots)?;
         let of_other = |slot: &u16| self.migrations.leaving.get(slot).is_some_and(|other| *other != id);
         if let Some(slot) = numbers(slots).find(of_other) {
-            let detail = format!("slot {slot} is leaving under another move; wait for its end");
+            let detail = format!("slot {slot} is already part of another slot move; wait for that move to finish");
             return Err(Refusal::new(Reason::SlotMoving, detail));
         }
         if numbers(slots).all(|slot| self.migrations.leaving.contains_key(&slot)) {
@@ -151,12 +155,13 @@ impl State {
             return Ok(Done::Unchanged);
         }
         if at as usize > next {
-            let detail = format!("chunk {at} of move {id} came before chunk {next}; send that first");
+            let detail = format!("chunk {at} of slot move {id} arrived before chunk {next}; send chunk {next} first");
             return Err(Refusal::new(Reason::OutOfOrder, detail));
         }
         if chunk.is_empty() || chunk.len() > CHUNK_BYTES_MAX || bytes + chunk.len() > MOVE_BYTES_MAX {
             let detail = format!(
-                "a chunk of {} bytes after {bytes}; a chunk has 1 to {CHUNK_BYTES_MAX}, a move at most {MOVE_BYTES_MAX}",
+                "a chunk of {} bytes cannot be added to the {bytes} bytes already received; a chunk must have 1 to \
+                 {CHUNK_BYTES_MAX} bytes, and a slot move at most {MOVE_BYTES_MAX}",
                 chunk.len()
             );
             return Err(Refusal::new(Reason::LimitReached, detail));
@@ -182,7 +187,7 @@ impl State {
             Some(known) if (known.hash, &known.catalogues) == (manifest.hash, &manifest.catalogues) => {
                 return Ok(Done::Unchanged);
             }
-            Some(_) => return conflict(format!("move {id} is verified with other content")),
+            Some(_) => return conflict(format!("slot move {id} was already verified with different content")),
             None => (),
         }
 
@@ -190,22 +195,25 @@ impl State {
         for (name, versions) in &manifest.catalogues {
             if self.catalogues.get(name) != Some(versions) {
                 return conflict(format!(
-                    "shard {} and the one that slots {slots} leave have other versions of catalogue '{name}'; apply \
-                     its latest version again, then move them",
+                    "shard {} and the source shard of slots {slots} have different versions of catalogue '{name}'; \
+                     apply the latest version of the catalogue again, then move the slots",
                     self.shard
                 ));
             }
         }
 
         // The imported chunks must match the checksum and decode into usable slots.
-        let read =
-            if arriving.hash() == manifest.hash { slots_of(&arriving) } else { Err("its bytes differ".to_owned()) };
+        let read = if arriving.hash() == manifest.hash {
+            slots_of(&arriving)
+        } else {
+            Err("its checksum does not match the manifest".to_owned())
+        };
         let read = read.and_then(|read| self.check_catalogues(&read));
         let migrations = Arc::make_mut(&mut self.migrations);
         if let Err(why) = read {
             // From the first chunk again.
             migrations.arriving.remove(&id);
-            let detail = format!("what came of slots {slots} cannot be used: {why}; send it again");
+            let detail = format!("the data received for slots {slots} is unusable: {why}; send the data again");
             return Err(Refusal::new(Reason::OutOfOrder, detail));
         }
 
@@ -225,26 +233,26 @@ impl State {
             return Ok(Done::Unchanged);
         }
         let Some(identity) = &self.identity else {
-            let detail = format!("shard {} has not been told its slots yet; try again", self.shard);
+            let detail = format!("shard {} has not been assigned its slots yet; try again", self.shard);
             return Err(Refusal::new(Reason::WrongShard, detail));
         };
         let is_here = |slot: &u16| identity.slots.iter().any(|range| range.contains(Slot(*slot)));
         let here = numbers(slots).filter(is_here).count();
         let under = |slot: u16| self.migrations.leaving.get(&slot);
         let conflict = |why: &str| {
-            let detail = format!("slots {slots} {why} move {id}; they stay as they are");
+            let detail = format!("cannot finish slot move {id}, because slots {slots} {why}; the slots are unchanged");
             Err(Refusal::new(Reason::VersionConflict, detail))
         };
         if numbers(slots).any(|slot| under(slot).is_some_and(|other| *other != id)) {
-            return conflict("leave under another move than");
+            return conflict("are part of another move");
         }
         let leaving = numbers(slots).filter(|slot| under(*slot).is_some()).count();
         match epoch {
             Some(_) if here == slots.count() => self.thaw_slots(slots, id),
             Some(epoch) if here == 0 => self.take_in(id, slots, epoch)?,
-            Some(_) => return conflict("are here in part, and cannot be taken in by"),
+            Some(_) => return conflict("are already partly in this shard"),
             None if leaving == slots.count() => self.let_go(slots),
-            None if here == slots.count() || leaving > 0 => return conflict("are not all frozen for"),
+            None if here == slots.count() || leaving > 0 => return conflict("are not all frozen"),
             None => (),
         }
         let migrations = Arc::make_mut(&mut self.migrations);
@@ -260,7 +268,7 @@ impl State {
     fn check_catalogues(&self, slots: &BTreeMap<u16, Box<LiveSlot>>) -> Result<(), String> {
         let mut names = slots.values().flat_map(|live| live.data.catalogues.iter());
         let missing = names.find(|name| !self.catalogues.contains_key(*name));
-        missing.map_or(Ok(()), |name| Err(format!("catalogue '{name}' is not in use in shard {}", self.shard)))
+        missing.map_or(Ok(()), |name| Err(format!("catalogue '{name}' is not active in shard {}", self.shard)))
     }
 
     /// They stay after all.
@@ -287,9 +295,11 @@ impl State {
         let conflict = |detail: String| Refusal::new(Reason::VersionConflict, detail);
         let arriving = self.migrations.arriving.get(&id).filter(|arriving| arriving.slots == slots);
         let Some((arriving, manifest)) = arriving.and_then(|own| Some((own, own.manifest.as_ref()?))) else {
-            return Err(conflict(format!("slots {slots} have not come as a whole under move {id}; send them first")));
+            return Err(conflict(format!(
+                "slot move {id} has not delivered all data of slots {slots}; send the data first"
+            )));
         };
-        let read = slots_of(arriving).map_err(|why| conflict(format!("slots {slots} cannot be taken in: {why}")))?;
+        let read = slots_of(arriving).map_err(|why| conflict(format!("slots {slots} cannot be imported: {why}")))?;
         self.stamp = self.stamp.max(manifest.stamp);
         for (slot, live) in read {
             self.id_memory.add_slot(live.data.slot, &live.data.deduplication.ids);
@@ -309,16 +319,16 @@ impl State {
         self.check_not_ended(id, slots)?;
         let conflict = |detail: String| Err(Refusal::new(Reason::VersionConflict, detail));
         let Some(identity) = &self.identity else {
-            let detail = format!("shard {} has not been told its slots yet; try again", self.shard);
+            let detail = format!("shard {} has not been assigned its slots yet; try again", self.shard);
             return Err(Refusal::new(Reason::WrongShard, detail));
         };
         let is_here = |slot: &u16| identity.slots.iter().any(|range| range.contains(Slot(*slot)));
         if let Some(slot) = numbers(slots).find(is_here) {
-            return conflict(format!("slot {slot} is in shard {} already", self.shard));
+            return conflict(format!("slot {slot} is already in shard {}", self.shard));
         }
         match self.migrations.arriving.get(&id) {
             Some(arriving) if arriving.slots != slots => {
-                conflict(format!("move {id} is of slots {}, not {slots}", arriving.slots))
+                conflict(format!("slot move {id} covers slots {}, not {slots}", arriving.slots))
             }
             _ => Ok(()),
         }
@@ -329,7 +339,7 @@ impl State {
         match numbers(slots).find(later) {
             None => Ok(()),
             Some(slot) => {
-                let detail = format!("move {id} of slot {slot} is over");
+                let detail = format!("slot move {id} has already finished for slot {slot}");
                 Err(Refusal::new(Reason::VersionConflict, detail))
             }
         }
@@ -340,5 +350,8 @@ fn check_range(slots: SlotRange) -> Result<(), Refusal> {
     if slots.first <= slots.last && slots.last < SLOTS {
         return Ok(());
     }
-    Err(Refusal::new(Reason::InvalidValue, format!("there are no slots {slots}; they go from 0 to {}", SLOTS - 1)))
+    Err(Refusal::new(
+        Reason::InvalidValue,
+        format!("slots {slots} are not a valid range; slot numbers go from 0 to {}", SLOTS - 1),
+    ))
 }

@@ -233,8 +233,10 @@ impl Transfers {
     pub fn check(&self, hierarchy: &Hierarchy) -> Result<(), Refusal> {
         for own in self.iter().filter(|own| own.root == hierarchy.root) {
             if own.state == TransferState::Leaving {
-                let detail =
-                    format!("account '{}' is on its way to '{}'; try again in a moment", own.account, own.other);
+                let detail = format!(
+                    "account '{}' is being moved to customer '{}'; try again in a moment",
+                    own.account, own.other
+                );
                 return Err(Refusal::new(Reason::Moving, detail));
             }
             let stays = || {
@@ -245,7 +247,8 @@ impl Transfers {
             };
             if own.state == TransferState::Left && stays() {
                 let detail = format!(
-                    "account '{}' moved to '{}' at {}; give it until: {} in this hierarchy, or take it out",
+                    "account '{}' was moved to customer '{}' at {}; set `until: {}` on the account in this hierarchy, \
+                     or remove the account",
                     own.account, own.other, own.at, own.at
                 );
                 return Err(Refusal::new(Reason::VersionConflict, detail));
@@ -262,14 +265,14 @@ impl Transfers {
                 1 => TransferState::Left,
                 2 => TransferState::Arrived { until: Timestamp(row.until) },
                 3 => TransferState::Returned,
-                state => return Err(format!("state {state} of a moved account is unknown")),
+                state => return Err(format!("a moved account has the unknown state {state}")),
             };
             let transfer = Transfer {
                 account: account(&row.account)?,
                 root: account(&row.root)?,
                 other: account(&row.other)?,
                 at: Timestamp(row.at),
-                job: row.job.as_slice().try_into().map_err(|_| "a job has not 16 bytes")?,
+                job: row.job.as_slice().try_into().map_err(|_| "a job key is not 16 bytes long")?,
                 state,
                 owes_levels: row.owes_levels,
             };
@@ -281,7 +284,7 @@ impl Transfers {
 
 /// Too many accounts of one slot moved.
 pub(super) fn too_many() -> Refusal {
-    let detail = format!("{TRANSFERS_PER_SLOT_MAX} accounts of the slot have moved, which is all that may");
+    let detail = format!("the customer's slot has reached the limit of {TRANSFERS_PER_SLOT_MAX} account moves");
     Refusal::new(Reason::LimitReached, detail)
 }
 

@@ -29,7 +29,7 @@ impl State {
     ) -> Result<Done, Refusal> {
         if transfer.from == transfer.to || transfer.job.is_empty() {
             let detail = format!(
-                "'{}' cannot move from '{}' to '{}'; name two hierarchies",
+                "account '{}' cannot move from '{}' to '{}'; specify two different hierarchies",
                 transfer.account, transfer.from, transfer.to
             );
             return Err(Refusal::new(Reason::InvalidValue, detail));
@@ -55,7 +55,7 @@ impl State {
         let (live, number) = self.root_mut(&transfer.from)?;
         let row = live.data.roots.row(number);
         if is_done(&row.jobs, &cancelled(transfer)) {
-            let detail = format!("the move of '{}' was given up; begin another", transfer.account);
+            let detail = format!("the move of account '{}' was cancelled; start a new move", transfer.account);
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
         let known = live.data.transfers().get(transfer.account.as_str(), &transfer.from);
@@ -63,7 +63,10 @@ impl State {
             return Ok(Done::Unchanged);
         }
         if let Some(known) = known.filter(|known| known.state == TransferState::Leaving) {
-            let detail = format!("account '{}' is on its way to '{}'; wait for that", transfer.account, known.other);
+            let detail = format!(
+                "account '{}' is already being moved to customer '{}'; wait for that move to finish",
+                transfer.account, known.other
+            );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
         check_no_run(row)?;
@@ -96,7 +99,10 @@ impl State {
             return Ok(Done::Unchanged);
         }
         if is_done(&row.jobs, &refused(transfer)) {
-            let detail = format!("'{}' refused account '{}' before; begin another move", transfer.to, transfer.account);
+            let detail = format!(
+                "customer '{}' already rejected this move of account '{}'; start a new move",
+                transfer.to, transfer.account
+            );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
         check_no_run(row)?;
@@ -182,7 +188,10 @@ fn check_times(live: &mut LiveSlot, number: u32, transfer: &AccountTransfer) {
 
 fn check_no_run(row: &RootRow) -> Result<(), Refusal> {
     let Some(run) = &row.cycles.run else { return Ok(()) };
-    let detail = format!("bills of cycle {} are being made; it goes on after them", run.cycle);
+    let detail = format!(
+        "the bills of cycle {} are being computed; the account move continues after they are issued",
+        run.cycle
+    );
     Err(Refusal::new(Reason::CloseOldestFirst, detail))
 }
 

@@ -67,7 +67,9 @@ impl State {
         let (index, at, machine) = (self.index, self.stamp, self.machine);
         let Some(live) = self.slots[usize::from(slot.0)].as_mut() else { return Ok(Done::Unchanged) };
         if let Some((before, _)) = live.data.roots.plain_cut() {
-            let detail = format!("bills of cycle {before} are being made in slot {slot}; try again after them");
+            let detail = format!(
+                "the bills of cycle {before} are being computed in slot {slot}; try again after they are issued"
+            );
             return Err(Refusal::new(Reason::CloseOldestFirst, detail));
         }
         let by_hand = CutRequest { index, stamp: at, manual: true, close: Close::Manual, grace: Grace::default() };
@@ -115,7 +117,7 @@ impl State {
             return Ok(Done::Unchanged);
         };
         if !bills.is_sorted_by(|one, next| one.number < next.number) {
-            let detail = format!("the bills of slot {slot} for {cycle} are not in the order of their customers");
+            let detail = format!("the bills of slot {slot} for cycle {cycle} are not sorted by customer");
             return Err(Refusal::new(Reason::InvalidDocument, detail));
         }
 

@@ -105,8 +105,9 @@ impl<'a> PlainRow<'a> {
     fn sums(&self, metrics: usize) -> Result<Vec<MonthSum>, &'static str> {
         let (mut sums, mut counters) = (Vec::new(), self.counters);
         while !counters.is_empty() {
-            let metric =
-                Some(counters.number()?).filter(|own| (*own as usize) < metrics).ok_or("a meter is missing")?;
+            let metric = Some(counters.number()?)
+                .filter(|own| (*own as usize) < metrics)
+                .ok_or("a usage counter refers to a missing meter")?;
             sums.push(MonthSum { series: 0, metric, counted: (counters.signed()?, counters.number()?) });
         }
         Ok(sums)
@@ -130,7 +131,7 @@ impl PlainPage {
         let Some(row) = self.packed_rows().find(|row| !is_other(row)) else { return Ok(None) };
         let row = row.and_then(PlainRow::read).map_err(unreadable)?;
         let profile = self.terms.profile(row.root.profile, &mut Profiles::default()).map_err(unreadable)?;
-        let at = row.root.cut.ok_or_else(|| unreadable("a row is of no cut"))?;
+        let at = row.root.cut.ok_or_else(|| unreadable("a customer's row has no cycle cutoff"))?;
         let plain = row.root.unpack(profile, Some(self.terms.cut(at).map_err(unreadable)?)).map_err(unreadable)?;
         let currency = Currency::new(self.currencies.get(at).map_or("", String::as_str)).map_err(unreadable)?;
         let contents = if row.archive.is_some() { Vec::new() } else { self.contents_of(&plain, &row, blobs)? };
@@ -176,8 +177,8 @@ impl PlainPage {
 
 fn differs(plain: &PlainRoot, cycle: CycleId, payable: Money, hash: &Hash) -> Refusal {
     let detail = format!(
-        "this program does not write the bill of '{}' for {cycle} as it was issued (payable {payable}, hash {}); read \
-         it with the program that issued it",
+        "this binary cannot reproduce the bill of customer '{}' for cycle {cycle} as it was issued (payable {payable}, \
+         hash {}); read the bill with the version of Reckoner that issued it",
         plain.name,
         hex(hash)
     );
@@ -185,5 +186,5 @@ fn differs(plain: &PlainRoot, cycle: CycleId, payable: Money, hash: &Hash) -> Re
 }
 
 pub(in crate::machine) fn unreadable(why: impl std::fmt::Display) -> Refusal {
-    Refusal::new(Reason::InvalidDocument, format!("a stored cycle cannot be read: {why}"))
+    Refusal::new(Reason::InvalidDocument, format!("an archived cycle cannot be read: {why}"))
 }

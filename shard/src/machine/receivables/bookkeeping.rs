@@ -320,14 +320,19 @@ impl Bookkeeper<'_> {
         check_payer(data, key)?;
         if !data.keeps_books(key, self.catalogue(data, key.0).as_deref()) {
             let catalogue = &data.catalogues[usize::from(root.catalogue())];
-            let detail =
-                format!("'{payer}' has no books, for catalogue {catalogue} has no terms now; add `terms` to it");
+            let detail = format!(
+                "payer '{payer}' has no receivables ledger, because catalogue {catalogue} has no collection policy in \
+                 effect; add `terms` to the catalogue"
+            );
             return Err(Refusal::new(Reason::NotFound, detail));
         }
         if let PayerAction::Buy(own) = action
             && root.row().contracts.last().map_or(NO_CONTRACT, |newest| newest.hash) != own.replaces
         {
-            return Err(Refusal::new(Reason::VersionConflict, "the contract has changed since this was priced"));
+            return Err(Refusal::new(
+                Reason::VersionConflict,
+                "the contract has changed since this purchase was priced",
+            ));
         }
 
         let catalogue = self.own_catalogue(data, key.0);
@@ -347,13 +352,18 @@ impl Bookkeeper<'_> {
             let invalid = |detail: String| Err(Refusal::new(Reason::InvalidValue, detail));
             let catalogue = self.own_catalogue(data, root);
             match rule {
-                _ if !is_word(name) => return invalid("a watch is named by 1 to 64 letters, digits, - and _".into()),
+                _ if !is_word(name) => {
+                    return invalid("the name of an alert rule must have 1 to 64 letters, digits, - or _".into());
+                }
                 WatchRule::Limit { meter, .. } if catalogue.meter_by_id(meter.as_str()).is_none() => {
-                    let detail = format!("catalogue {} has no meter '{meter}'; name one of its meters", catalogue.name);
+                    let detail = format!(
+                        "catalogue {} has no meter '{meter}'; specify a meter from that catalogue",
+                        catalogue.name
+                    );
                     return Err(Refusal::new(Reason::UnknownMeter, detail));
                 }
                 _ if watches.len() >= WATCHES_MAX => {
-                    let detail = format!("a customer has {WATCHES_MAX} watches at most; remove one");
+                    let detail = format!("a customer can have at most {WATCHES_MAX} alert rules; remove a rule first");
                     return Err(Refusal::new(Reason::LimitReached, detail));
                 }
                 _ => watches.push(Watch::new(name, rule.clone())),
@@ -385,7 +395,8 @@ pub(super) fn check_payer(data: &SlotData, key: &PayerKey) -> Result<(), Refusal
     if is_payer || data.books.payer(key).is_some() {
         return Ok(());
     }
-    let detail = format!("'{payer}' is no payer of '{}'; name one of its payers", root.name());
+    let detail =
+        format!("account '{payer}' is not a payer of customer '{}'; specify one of the customer's payers", root.name());
     Err(Refusal::new(Reason::UnknownAccount, detail))
 }
 
@@ -407,10 +418,14 @@ fn payer_of(data: &SlotData, id: PaymentId, action: &PayerAction) -> Result<Paye
     let mut by_account = payers().filter(|(_, payer)| has_account(payer));
     let found = payers().find(|(_, payer)| payer.has_payment(id));
     if found.is_none() && payers().any(|(_, payer)| !payer.pages().is_empty()) {
-        return Err(Refusal::new(Reason::ResourceExhausted, format!("payment {id} is not in memory; try again")));
+        return Err(Refusal::new(
+            Reason::ResourceExhausted,
+            format!("payment {id} is not in memory and may have to be loaded from the archive; try again"),
+        ));
     }
     let found = found.or_else(|| by_account.next().filter(|_| by_account.next().is_none()));
-    let missing = || Refusal::new(Reason::NotFound, format!("no payer here has payment {id} or its account"));
+    let missing =
+        || Refusal::new(Reason::NotFound, format!("no payer was found for payment {id} or for its bank account"));
     found.map(|(key, _)| key.clone()).ok_or_else(missing)
 }
 
@@ -431,7 +446,9 @@ impl State {
             return match (&command.action, command.root()) {
                 (_, Some(root)) => Err(unknown_root(root)),
                 (SlotAction::Look | SlotAction::File { .. } | SlotAction::Restored { .. }, _) => Ok(Done::Unchanged),
-                _ => Err(Refusal::new(Reason::NotFound, "there is no such payment, entry or event; check its id")),
+                _ => {
+                    Err(Refusal::new(Reason::NotFound, "the payment, bank entry or event does not exist; check the id"))
+                }
             };
         };
         live.thaw();
@@ -476,7 +493,10 @@ impl State {
                 data.books_mut().feed.advance(*endpoint, *after, progress, endpoints)
             }
             SlotAction::Replay { from, .. } if !(1..=data.books.feed.last).contains(from) => {
-                let detail = format!("the feed of slot {} has events 1 to {}", data.slot, data.books.feed.last);
+                let detail = format!(
+                    "the event does not exist; the event feed of slot {} has events 1 to {}",
+                    data.slot, data.books.feed.last
+                );
                 return Err(Refusal::new(Reason::NotFound, detail));
             }
             SlotAction::Replay { endpoint, from } => {

@@ -182,7 +182,8 @@ impl View {
         (blobs, now): (&dyn Blobs, Timestamp),
     ) -> Result<PayerBooks, Refusal> {
         let keeper = Bookkeeper { catalogues: &self.catalogues, blobs, now: now.max(self.stamp), cluster: 0 };
-        let missing = || Refusal::new(Reason::ResourceExhausted, "the catalogue is not at this node yet; ask again");
+        let missing =
+            || Refusal::new(Reason::ResourceExhausted, "this node has not received the catalogue yet; try again");
         let (root, catalogue) = (&data.roots[key.0], keeper.catalogue(data, key.0).ok_or_else(missing)?);
         let known = data.books.payer(key).map(PackedPayer::unpack);
         let payer = known.unwrap_or_else(|| keeper.session(data, key, &catalogue).finish().0);

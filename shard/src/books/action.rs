@@ -218,7 +218,7 @@ impl BooksCommand {
 
     /// The error says what is wrong with the bytes.
     pub fn decode(bytes: &[u8]) -> Result<BooksCommand, String> {
-        postcard::from_bytes(bytes).map_err(|error| format!("a command of the books: {error}"))
+        postcard::from_bytes(bytes).map_err(|error| format!("a ledger command cannot be decoded: {error}"))
     }
 
     /// The hierarchy that it names.

@@ -28,7 +28,10 @@ impl Session<'_> {
     /// Carries out an action.
     pub fn act(&mut self, action: &PayerAction) -> Result<(), Refusal> {
         if self.payer.needs_pages(action) {
-            return Err(Refusal::new(Reason::ResourceExhausted, "older payments are not in memory; try again"));
+            return Err(Refusal::new(
+                Reason::ResourceExhausted,
+                "the payer's older payments must be loaded from the archive first; try again",
+            ));
         }
         match action {
             PayerAction::Set { terms, step } => self.set(terms.as_deref(), step.as_deref()),
@@ -77,7 +80,8 @@ impl Session<'_> {
         if let Some(name) = terms {
             let all: Vec<&str> = self.around.terms.iter().map(|own| own.name.as_str()).collect();
             if !all.contains(&name) {
-                let detail = format!("the catalogue has no terms '{name:.64}'; it has {}", all.join(", "));
+                let detail =
+                    format!("the catalogue has no collection policy '{name:.64}'; its `terms` are: {}", all.join(", "));
                 return Err(Refusal::new(Reason::NotFound, detail));
             }
             self.payer.terms = Some(name.into());
@@ -88,10 +92,15 @@ impl Session<'_> {
         match self.payer.next_step(self.terms(), self.today) {
             Some((next, day)) if next.id == step && day <= self.today => self.rise(),
             Some((next, day)) => {
-                let rule = "steps rise one at a time, and fall with the money";
-                return Err(invalid(format!("the next step is {}, on {day}; {rule}", next.id)));
+                let rule = "the level rises one step at a time, and drops only when overdue bills are settled";
+                return Err(invalid(format!("the next dunning level is {}, due on {day}; {rule}", next.id)));
             }
-            None => return Err(invalid(format!("no step follows {} for what is open now", self.payer.step()))),
+            None => {
+                return Err(invalid(format!(
+                    "no dunning level follows {} for the payer's current open items",
+                    self.payer.step()
+                )));
+            }
         }
         Ok(())
     }
@@ -102,15 +111,18 @@ impl Session<'_> {
         if let Some(known) = self.payer.instruments.iter().find(|own| *own.name == *name) {
             return same_or_conflict(
                 known.means == *means,
-                format!("instrument '{name}' is another one; remove it first"),
+                format!("payment method '{name}' already exists with different details; remove it first"),
             );
         }
-        room(self.payer.instruments.len(), INSTRUMENTS_MAX, "instruments", "remove one")?;
+        room(self.payer.instruments.len(), INSTRUMENTS_MAX, "payment methods", "remove one first")?;
 
         // A new name does not make a card new: its scheme forbids another try after a hard refusal or within a limit.
         let same = self.payer.instruments.iter().find(|own| own.means == *means);
         if let Some(Instrument { name: known, state: InstrumentState::Dead, .. }) = same {
-            let detail = format!("'{name}' is the dead instrument '{known}'; add another one, or remove that first");
+            let detail = format!(
+                "'{name}' is the same as payment method '{known}', which is unusable (`dead`); add a different payment \
+                 method, or remove '{known}' first"
+            );
             return Err(Refusal::new(Reason::InUse, detail));
         }
         let (now, today) = (self.around.clock.now, self.today);
@@ -159,17 +171,23 @@ impl Session<'_> {
         let (Hold { name, reason, until, .. }, today) = (hold, self.today);
         name_in("hold", name)?;
         if let Some(known) = self.payer.holds.iter().find(|own| own.name == *name && own.until > today) {
-            let detail = format!("hold '{name}' lasts until {} for another reason; release it first", known.until);
+            let detail = format!(
+                "hold '{name}' already exists with a different reason or end date, and lasts until {}; release that \
+                 hold first",
+                known.until
+            );
             return same_or_conflict((&known.reason, known.until) == (reason, *until), detail);
         }
         if reason.trim().is_empty() || reason.len() > REASON_BYTES_MAX || reason.contains(char::is_control) {
-            return Err(invalid(format!("a hold needs a reason: one line of up to {REASON_BYTES_MAX} bytes")));
+            return Err(invalid(format!("a hold requires a reason: one line of at most {REASON_BYTES_MAX} bytes")));
         }
         let (first, last) = (today.plus(1), today.plus(HOLD_DAYS_MAX));
         if !(first..=last).contains(until) {
-            return Err(invalid(format!("a hold cannot last until {until}; name a day from {first} to {last}")));
+            return Err(invalid(format!(
+                "a hold cannot last until {until}; choose an end date from {first} to {last}"
+            )));
         }
-        room(self.payer.holds.len(), HOLDS_MAX, "holds", "release one")?;
+        room(self.payer.holds.len(), HOLDS_MAX, "holds", "release one first")?;
         self.payer.holds.retain(|own| own.name != *name);
         self.payer.holds.push(hold.clone());
         self.events.push(EventKind::Hold { name: name.clone(), until: Some(*until) });
@@ -194,16 +212,27 @@ impl Session<'_> {
         let items = self.payer.ledger.items().iter().filter(is_wanted);
         let items: Vec<Item> = items.filter(|item| under_way.binary_search(&item.key).is_err()).cloned().collect();
         if items.is_empty() {
-            return Err(invalid(format!("nothing of that is open and not under way; see 'payers show' for '{payer}'")));
+            return Err(invalid(format!(
+                "there is nothing to collect: the items are not open or already have a pending payment; see 'payers \
+                 show' for '{payer}'"
+            )));
         }
         if let Some(item) = items.iter().find(|item| item.is_contested) {
-            return Err(invalid(format!("{} is contested; uphold it first", item.key.name(payer))));
+            return Err(invalid(format!(
+                "{} is disputed (`contested`); confirm that it is owed with 'payers uphold' first",
+                item.key.name(payer)
+            )));
         }
 
         for currency in self.payer.ledger.currencies() {
             let keys = items.iter().filter(|item| item.currency == currency).map(|item| item.key.clone()).collect();
             for covers in self.bundles(currency, keys, COVERS_MAX) {
-                let missing = || invalid(format!("'{payer}' has no card or mandate for {currency}; add an instrument"));
+                let missing = || {
+                    invalid(format!(
+                        "payer '{payer}' has no usable card or direct debit mandate for {currency}; add a payment \
+                         method"
+                    ))
+                };
                 let instrument = self.payer.collector(currency, today).ok_or_else(missing)?;
                 self.check_may_try(instrument)?;
                 let items = covers.iter().filter_map(|key| self.payer.ledger.get(key));
@@ -219,8 +248,10 @@ impl Session<'_> {
         let allowed = self.payer.allowed_on(instrument, self.today);
         if allowed > self.today || self.payer.room_for_payments() == 0 {
             let (name, day) = (&instrument.name, allowed.max(self.today.plus(1)));
-            let detail =
-                format!("instrument '{name}' was tried too often; try again on {day}, or when payments have ended");
+            let detail = format!(
+                "payment method '{name}' has reached its limit of payment attempts; try again on {day}, or after the \
+                 pending payments finish"
+            );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         Ok(())
@@ -263,18 +294,18 @@ impl Session<'_> {
         {
             let name = other.key.name(self.around.name);
             return Err(invalid(format!(
-                "{name} is in {}, the money in {}; nothing is converted",
+                "{name} is in {}, but the payment is in {}; currencies are not converted",
                 other.currency, amount.1
             )));
         }
         let books = self.payer.ledger.currencies();
         if !books.is_empty() && !books.contains(&amount.1) && amount.1 != self.around.currency {
             return Err(invalid(format!(
-                "'{}' has books in {books:?}, not in {}; nothing is converted",
+                "the ledger of payer '{}' is in {books:?}, but the payment is in {}; currencies are not converted",
                 self.around.name, amount.1
             )));
         }
-        room(self.payer.payments.len(), ITEMS_MAX, "payments in its books", "wait until old ones leave them")?;
+        room(self.payer.payments.len(), ITEMS_MAX, "payments in its ledger", "wait until old payments expire")?;
 
         let at = self.add_booking(Direction::In, amount, (route, reference));
         self.payer.payments[at].covers = named;
@@ -304,7 +335,8 @@ impl Session<'_> {
         }
 
         if let Some(day) = self.payer.held_until(self.today).filter(|_| by_hand.is_none()) {
-            let detail = format!("a hold stops paybacks to '{}' until {day}; release it first", self.around.name);
+            let detail =
+                format!("cash refunds to payer '{}' are on hold until {day}; release the hold first", self.around.name);
             return Err(Refusal::new(Reason::InUse, detail));
         }
         self.use_reference(reference)?;
@@ -320,7 +352,7 @@ impl Session<'_> {
             self.plan_paybacks(amount, Some(reference));
             return Ok(());
         };
-        room(self.payer.payments.len(), ITEMS_MAX, "payments in its books", "wait until old ones leave them")?;
+        room(self.payer.payments.len(), ITEMS_MAX, "payments in its ledger", "wait until old payments expire")?;
         let at = self.add_booking(Direction::Out, amount, (route, reference));
         self.arrive(at);
         Ok(())
@@ -339,7 +371,10 @@ impl Session<'_> {
         let rest = wanted.map_or(most, |(own, _)| Money(own.0 - gone.0));
         if rest < Money::ZERO || rest > most {
             let (gone, most) = (gone.in_currency(currency), most.in_currency(currency));
-            let detail = format!("reference '{reference}' has paid back {gone} before the restore; {most} more can go");
+            let detail = format!(
+                "{gone} was already refunded under reference '{reference}' before the cluster was restored; at most \
+                 {most} more can be refunded"
+            );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
         self.plan_paybacks((rest, currency), Some(reference));
@@ -353,20 +388,30 @@ impl Session<'_> {
         if spare == most {
             let is_planned = payer.last_payback(currency).is_some_and(|own| own.state == PaymentState::Planned);
             let next = match payer.advances.iter().map(|own| own.until).max() {
-                Some(day) => format!("the rest waits for the bill that it has paid, until {day} at most"),
-                None if is_planned => "a hold drops a payback that has not left".to_owned(),
-                None => "no more can go".to_owned(),
+                Some(day) => format!("the rest is reserved for a prepaid bill until {day} at the latest"),
+                None if is_planned => {
+                    "to cancel a cash refund that has not been sent yet, put the payer on hold".to_owned()
+                }
+                None => "no more can be refunded".to_owned(),
             };
-            return invalid(format!("'{}' has {spare} free and not on its way back; {next}", around.name));
+            return invalid(format!(
+                "payer '{}' has {spare} of unapplied cash available for a refund; {next}",
+                around.name
+            ));
         }
         let next = match () {
             () if payer.payments.iter().any(|own| own.dispute == Some(Dispute::Asked)) => {
-                "wait for the end of the dispute, which may take that money back"
+                "wait for the open dispute to end, because it may reverse the payment"
             }
-            () if payer.account_for(currency).is_some() => "pay the rest outside and book that by hand",
-            () => "add an account of the payer, or pay it outside and book that by hand",
+            () if payer.account_for(currency).is_some() => {
+                "refund the rest outside Reckoner and record it with --by-hand"
+            }
+            () => "add a bank account for the payer, or refund the rest outside Reckoner and record it with --by-hand",
         };
-        invalid(format!("{spare} are free, but only {most} can go back the way they came; {next}"))
+        invalid(format!(
+            "the payer has {spare} of unapplied cash, but only {most} can be refunded to the original payment method; \
+             {next}"
+        ))
     }
 
     fn write_off(&mut self, names: &[String]) -> Result<(), Refusal> {
@@ -374,7 +419,10 @@ impl Session<'_> {
         for key in self.some_items_in(names)? {
             if has_left.binary_search(&key).is_ok() {
                 let name = key.name(self.around.name);
-                return Err(Refusal::new(Reason::InUse, format!("a payment of {name} is under way; wait for its end")));
+                return Err(Refusal::new(
+                    Reason::InUse,
+                    format!("a payment for {name} is pending; wait for that payment to finish"),
+                ));
             }
             let item = self.payer.ledger.get_mut(&key).expect("it was found just before");
             item.written_off.0 += std::mem::take(&mut item.rest).0;
@@ -402,20 +450,25 @@ impl Session<'_> {
         name_in("opening", name)?;
         let (owed, credit) = (ItemKey::Opening(name.into()), ItemKey::OpeningCredit(name.into()));
         if ItemKey::owed(name, self.around.name) != owed {
-            return Err(invalid(format!("'{name}' could be the name of a bill or a payment here; write old-{name}")));
+            return Err(invalid(format!(
+                "the name '{name}' could conflict with a Reckoner bill number or payment id; use old-{name} instead"
+            )));
         }
         let key = if signed > Money::ZERO { owed.clone() } else { credit.clone() };
         let size = Money(signed.0.saturating_abs());
         if let Some(known) = self.payer.ledger.get(&owed).or(self.payer.ledger.get(&credit)) {
             let is_same =
                 (&known.key, known.amount) == (&key, size) && currency.is_none_or(|own| own == known.currency);
-            let detail = format!("'{name}' was taken over with {}", known.amount.in_currency(known.currency));
+            let detail = format!(
+                "opening balance '{name}' was already imported with different details; its amount is {}",
+                known.amount.in_currency(known.currency)
+            );
             return same_or_conflict(is_same && due.is_none_or(|due| due == known.due), detail);
         }
 
         // No reference has a line break, so an opening takes none of their names.
-        self.use_name(xxh3_64(format!("opening\n{name}").as_bytes()), format!("opening '{name}'"))?;
-        room(self.payer.ledger.items().len(), ITEMS_MAX, "items", "take several over as one")?;
+        self.use_name(xxh3_64(format!("opening\n{name}").as_bytes()), format!("opening balance '{name}'"))?;
+        room(self.payer.ledger.items().len(), ITEMS_MAX, "ledger items", "combine several opening balances into one")?;
 
         let amount = self.amount_in((size, currency))?;
         let item = Item::new(key, amount, self.today, due.unwrap_or(self.today));
@@ -432,11 +485,11 @@ impl Session<'_> {
     pub(super) fn amount_in(&self, (amount, currency): Amount) -> Result<(Money, Currency), Refusal> {
         let currency = self.currency_in(currency)?;
         if amount <= Money::ZERO || amount >= AMOUNT_LIMIT {
-            return Err(invalid(format!("{amount} is no amount here; state one above zero and below 10^20")));
+            return Err(invalid(format!("{amount} is not a valid amount; use an amount above zero and below 10^20")));
         }
         let decimals = currency.minor_unit();
         if amount.0 % power_of_ten(SCALE - decimals) != 0 {
-            return Err(invalid(format!("{amount} has more decimals than {currency}, which has {decimals}")));
+            return Err(invalid(format!("{amount} has too many decimal places; {currency} allows {decimals}")));
         }
         Ok((amount, currency))
     }
@@ -445,20 +498,23 @@ impl Session<'_> {
         match (named, &self.payer.ledger.currencies()[..]) {
             (Some(own), _) | (None, &[own]) => Ok(own),
             (None, []) => Ok(self.around.currency),
-            (None, all) => Err(invalid(format!("'{}' has books in {all:?}; name the currency", self.around.name))),
+            (None, all) => Err(invalid(format!(
+                "payer '{}' has ledger items in several currencies, {all:?}; specify the currency",
+                self.around.name
+            ))),
         }
     }
 
     /// The items of these names, in their order and each once.
     fn items_in(&self, names: &[String]) -> Result<Vec<ItemKey>, Refusal> {
         if names.len() > COVERS_MAX {
-            return Err(invalid(format!("{} items are named, at most {COVERS_MAX} are taken at once", names.len())));
+            return Err(invalid(format!("the request lists {} items, but the limit is {COVERS_MAX}", names.len())));
         }
         let (mut keys, payer) = (Vec::new(), self.around.name);
         for name in names {
             let key = ItemKey::owed(name, payer);
             if self.payer.ledger.get(&key).is_none() {
-                let detail = format!("the books of '{payer}' have no bill '{name:.140}'; see 'payers show'");
+                let detail = format!("the ledger of payer '{payer}' has no bill '{name:.140}'; see 'payers show'");
                 return Err(Refusal::new(Reason::NotFound, detail));
             }
             keys.extend(Some(key.clone()).filter(|_| !keys.contains(&key)));
@@ -467,13 +523,14 @@ impl Session<'_> {
     }
 
     fn some_items_in(&self, names: &[String]) -> Result<Vec<ItemKey>, Refusal> {
-        Some(self.items_in(names)?).filter(|keys| !keys.is_empty()).ok_or_else(|| invalid("name an item"))
+        Some(self.items_in(names)?).filter(|keys| !keys.is_empty()).ok_or_else(|| invalid("specify at least one item"))
     }
 
     /// Notes a name under which money is booked. One whose payment or item the books have forgotten is refused.
     fn use_name(&mut self, hash: u64, name: String) -> Result<(), Refusal> {
-        let next = "if this is other money, choose another name";
-        let detail = format!("{name} was booked more than {MEMORY_DAYS} days ago, and is not again; {next}");
+        let next = "if this is a different transaction, choose a different name";
+        let detail =
+            format!("{name} was already booked more than {MEMORY_DAYS} days ago and cannot be booked again; {next}");
         same_or_conflict(self.payer.note_name(hash), detail)
     }
 
@@ -499,10 +556,10 @@ fn same_or_conflict(is_same: bool, detail: String) -> Result<(), Refusal> {
 
 fn taken(reference: &Reference, by: &Payment) -> String {
     let amount = by.amount.in_currency(by.currency);
-    format!("reference '{reference}' names payment {} of {amount} already; choose another", by.id)
+    format!("reference '{reference}' is already used by payment {} of {amount}; choose a different reference", by.id)
 }
 
 fn room(used: usize, most: usize, what: &str, next: &str) -> Result<(), Refusal> {
-    let full = || Refusal::new(Reason::LimitReached, format!("a payer has {most} {what} at most; {next}"));
+    let full = || Refusal::new(Reason::LimitReached, format!("a payer can have at most {most} {what}; {next}"));
     (used < most).then_some(()).ok_or_else(full)
 }

@@ -20,9 +20,12 @@ use crate::usage::series::{Dimensions, SeriesKey};
 /// Why bytes are not a bill's body.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
-    #[error("the bytes are not a bill body: {0}")]
+    #[error("the data is not a valid bill body: {0}")]
     Malformed(String),
-    #[error("the bill body has format {0}, this version reads {range}; use the version that wrote it", range = formats::BILL_BODY)]
+    #[error(
+        "the bill body has format {0}, but this binary reads format {range}; use the binary that wrote it",
+        range = formats::BILL_BODY
+    )]
     UnknownFormat(u32),
 }
 
@@ -38,7 +41,7 @@ fn malformed(what: &str) -> CodecError {
 impl Reader<'_> {
     fn string(&self, index: u32) -> Result<&str, CodecError> {
         let text = index.checked_sub(1).map_or(Some(&self.wire.root), |at| self.wire.strings.get(at as usize));
-        text.map(String::as_str).ok_or_else(|| malformed("a name is missing"))
+        text.map(String::as_str).ok_or_else(|| malformed("a name is missing from the string table"))
     }
 
     fn id<T>(&self, index: u32, read: impl Fn(&str) -> Result<T, BadId>) -> Result<T, CodecError> {
@@ -57,7 +60,7 @@ impl Reader<'_> {
             lines.push(self.line(line, index as u32 + 1, &mut of_lines)?);
         }
         if !of_items.is_empty() || !of_lines.is_empty() {
-            return Err(malformed("there are figures of no item or line"));
+            return Err(malformed("some amounts or quantities do not belong to any item or line"));
         }
         let unpriced = wire.unpriced.iter().map(|own| self.unpriced(own, &dimensions)).collect::<Result<_, _>>()?;
         let balances = wire.balances.iter().map(|own| self.balance(own)).collect::<Result<_, _>>()?;
@@ -141,7 +144,8 @@ impl Reader<'_> {
     }
 
     fn series(&self, account: u32, index: u32, all: &[Arc<Dimensions>]) -> Result<SeriesKey, CodecError> {
-        let dimensions = all.get(index as usize).ok_or_else(|| malformed("dimensions are missing"))?.clone();
+        let dimensions =
+            all.get(index as usize).ok_or_else(|| malformed("the dimensions of a series are missing"))?.clone();
         Ok(SeriesKey { account: self.id(account, AccountId::new)?, dimensions })
     }
 
@@ -191,12 +195,13 @@ impl Reader<'_> {
             5 => SplitKey::Service,
             6 => SplitKey::Sku,
             number if number >= ATTRIBUTE_KEY => SplitKey::Attribute(self.string(number - ATTRIBUTE_KEY)?.into()),
-            _ => return Err(malformed("an unknown pool key")),
+            _ => return Err(malformed("a pool has an unknown key")),
         })
     }
 
     fn line(&self, wire: &wire::Line, id: u32, figures: &mut Unpacker<'_>) -> Result<Line, CodecError> {
-        let own = self.wire.sources.get(wire.source as usize).ok_or_else(|| malformed("a source is missing"))?;
+        let own =
+            self.wire.sources.get(wire.source as usize).ok_or_else(|| malformed("the source of a line is missing"))?;
         let source = match own.kind {
             1 => Source::FreeUnits { price: self.id(own.id, PriceId::new)? },
             2 => Source::FreePool { pool: self.id(own.id, PriceId::new)? },
@@ -216,7 +221,7 @@ impl Reader<'_> {
             24 => Source::Refund { number: own.number },
             23 => {
                 let [from, until, part_from, part_until] = own.times[..] else {
-                    return Err(malformed("a fee has no times"));
+                    return Err(malformed("a fee has no valid period"));
                 };
                 let period = |from, until| Period { from: Timestamp(from), until: Timestamp(until) };
                 let (of, part) = (period(from, until), period(part_from, part_until));
@@ -235,7 +240,7 @@ impl Reader<'_> {
                 };
                 Source::PricePart { price: self.id(own.id, PriceId::new)?, part }
             }
-            _ => return Err(malformed("an unknown source")),
+            _ => return Err(malformed("a line has an unknown source")),
         };
 
         // References must stay inside the body, and a slice must name an earlier line.
@@ -245,7 +250,7 @@ impl Reader<'_> {
             && wire.slice.is_none_or(|slice| (1..id).contains(&slice))
             && (wire.item.is_some() || matches!(source, Source::Rounding | Source::Refund { .. }));
         if !good {
-            return Err(malformed("a line points to what is not there"));
+            return Err(malformed("a line refers to a missing item, pool or line"));
         }
         Ok(Line {
             id,
@@ -281,7 +286,7 @@ impl Reader<'_> {
                 1 => UnpricedReason::NoSku,
                 2 => UnpricedReason::BelowZero,
                 20 => UnpricedReason::TooMuch,
-                _ => return Err(malformed("an unknown reason")),
+                _ => return Err(malformed("unpriced usage has an unknown reason")),
             },
         })
     }
@@ -297,7 +302,7 @@ fn read_counted(counted: &wire::CounterValue) -> Result<CounterValue, CodecError
 }
 
 fn scale(decimals: u32) -> Result<u32, CodecError> {
-    Some(decimals).filter(|own| *own <= SCALE).ok_or_else(|| malformed("a counter has more than 12 decimals"))
+    Some(decimals).filter(|own| *own <= SCALE).ok_or_else(|| malformed("a counter has more than 12 decimal places"))
 }
 
 fn figure(figures: &mut Unpacker<'_>) -> Result<i128, CodecError> {
@@ -309,9 +314,9 @@ fn cycle(ordinal: u32) -> Result<CycleId, CodecError> {
 }
 
 fn hash(bytes: &[u8]) -> Result<[u8; 32], CodecError> {
-    bytes.try_into().map_err(|_| malformed("a hash does not have 32 bytes"))
+    bytes.try_into().map_err(|_| malformed("a hash is not 32 bytes long"))
 }
 
 fn stage(number: u32) -> Result<Stage, CodecError> {
-    stage_of(number).ok_or_else(|| malformed("an unknown stage"))
+    stage_of(number).ok_or_else(|| malformed("a pricing stage is unknown"))
 }

@@ -54,7 +54,8 @@ impl Cycles {
             if running.cycle == cycle && running.cause == run.cause {
                 return Ok(Step { now: running.clone(), changed: false });
             }
-            let detail = format!("bills of cycle {} are being made; try again after them", running.cycle);
+            let detail =
+                format!("the bills of cycle {} are being computed; try again after they are issued", running.cycle);
             return refuse(Reason::CloseOldestFirst, detail);
         }
         if let Cause::Refund(refund) = &run.cause
@@ -67,13 +68,16 @@ impl Cycles {
         let last = if run.cause == Cause::Purchases { self.open.next() } else { self.open };
         if cycle < self.first || cycle > last {
             let detail = match cycle < self.first {
-                true => format!("cycle {cycle} cannot be billed: the hierarchy begins with {}", self.first),
-                false => format!("cycle {cycle} cannot be billed before {} is closed; close that first", self.open),
+                true => format!("cycle {cycle} cannot be billed, because the customer's first cycle is {}", self.first),
+                false => format!(
+                    "cycle {cycle} cannot be billed while cycle {} is open; close the earlier cycle first",
+                    self.open
+                ),
             };
             return refuse(Reason::CycleNotOpen, detail);
         }
         if let Some(last) = self.closing() {
-            let detail = format!("cycle {last} is still being billed; try again after it");
+            let detail = format!("cycle {last} is still being billed; try again after its bills are issued");
             return refuse(Reason::CloseOldestFirst, detail);
         }
         self.check_due(&run)?;
@@ -81,7 +85,10 @@ impl Cycles {
             self.check_billable(cycle, run.at)?;
         }
         if self.off_cycle.len() >= OFF_CYCLE_MAX {
-            let detail = format!("recent months have {OFF_CYCLE_MAX} bills outside closes; later closes make room");
+            let detail = format!(
+                "the customer has reached the limit of {OFF_CYCLE_MAX} off-cycle bills in recent cycles; more can be \
+                 issued after later cycles are closed"
+            );
             return refuse(Reason::LimitReached, detail);
         }
 
@@ -118,15 +125,18 @@ impl Cycles {
         let cycle = run.cycle;
         let counts = |what: &str| match run.interim {
             true => Ok(()),
-            false => refuse(Reason::CycleClosed, format!("cycle {cycle} is closed, it has no {what} any more")),
+            false => {
+                refuse(Reason::CycleClosed, format!("cycle {cycle} is closed, so no more {what} can be issued for it"))
+            }
         };
         match &run.cause {
             Cause::Asked | Cause::Late if run.interim => Ok(()),
             Cause::Asked | Cause::Late => {
                 let late = self.late.get(&cycle).copied().unwrap_or_default();
                 if late.records == 0 || !(run.cause == Cause::Asked || late.due) {
-                    let detail =
-                        format!("cycle {cycle} is closed and nothing came late since; there is nothing to bill");
+                    let detail = format!(
+                        "cycle {cycle} is closed and has no late usage due for billing; there is nothing to bill"
+                    );
                     return refuse(Reason::CycleClosed, detail);
                 }
                 Ok(())
@@ -134,16 +144,20 @@ impl Cycles {
             Cause::Day(day) => {
                 counts("interim bills")?;
                 if *day <= self.schedule.day || run.at < self.begin_of(cycle, *day) {
-                    let detail = format!("day {day} of {cycle} has its interim bill, or has not begun");
+                    let detail = format!(
+                        "the interim bill for day {day} of cycle {cycle} was already issued, or that day has not \
+                         started"
+                    );
                     return refuse(Reason::CycleRunning, detail);
                 }
                 Ok(())
             }
             Cause::Spend(_) => counts("interim bills"),
-            Cause::Purchases => counts("purchases"),
+            Cause::Purchases => counts("purchase bills"),
             Cause::Shortfall => {
                 if run.interim || self.schedule.shortfall >= Some(cycle) {
-                    let detail = format!("cycle {cycle} was searched for shortfalls, or is not closed");
+                    let detail =
+                        format!("cycle {cycle} was already checked for commitment shortfalls, or is not closed yet");
                     return refuse(Reason::CycleClosed, detail);
                 }
                 Ok(())
@@ -162,7 +176,8 @@ impl Cycles {
                         return Ok(Some(own_run.run.clone()));
                     }
                     let detail = format!(
-                        "refund '{}' of this bill was made of {} for '{}'; give another reference",
+                        "this bill already has a credit note with reference '{}', for the amount {} and the reason \
+                         '{}'; use a different reference",
                         own.reference, own.amount, own.reason
                     );
                     return Err(Refusal::new(Reason::VersionConflict, detail));
@@ -177,13 +192,19 @@ impl Cycles {
         let refuse = |reason, detail: String| Err(Refusal::new(reason, detail));
         let mut bills = self.bills_of(cycle).map(|(_, bill)| bill);
         let Some(bill) = bills.find(|bill| (&bill.payer, bill.number) == (&refund.payer, refund.number)) else {
-            let detail = format!("payer '{}' has no bill {} of {cycle} to refund", refund.payer, refund.number);
+            let detail = format!(
+                "cannot issue a credit note: payer '{}' has no bill number {} in cycle {cycle}",
+                refund.payer, refund.number
+            );
             return refuse(Reason::NotFound, detail);
         };
         check_amount(refund.amount, bill.currency)?;
         for (what, text) in [("reason", &refund.reason), ("reference", &refund.reference)] {
             if text.is_empty() || text.len() > REFUND_TEXT_MAX {
-                let detail = format!("a refund's {what} has {} bytes, 1 to {REFUND_TEXT_MAX} are kept", text.len());
+                let detail = format!(
+                    "the {what} of a credit note has {} bytes, but must have 1 to {REFUND_TEXT_MAX}",
+                    text.len()
+                );
                 return refuse(Reason::InvalidValue, detail);
             }
         }
@@ -251,7 +272,10 @@ impl Cycles {
             if same {
                 return Ok(false);
             }
-            let detail = format!("cycle {} is not being billed as of entry {}", result.cycle, result.index);
+            let detail = format!(
+                "cycle {} has no billing run in progress that started at log entry {}",
+                result.cycle, result.index
+            );
             return Err(Refusal::new(Reason::CycleClosed, detail));
         };
         let bills = self.numbered(result.cycle, result.bills, stamp);
@@ -419,7 +443,10 @@ fn with_run(own_run: &OffCycleBills) -> impl Iterator<Item = (Option<&BillingRun
 fn check_amount(amount: Money, currency: Currency) -> Result<(), Refusal> {
     let decimals = currency.minor_unit();
     if amount <= Money::ZERO || amount.0 % power_of_ten(SCALE - decimals) != 0 {
-        let detail = format!("a refund of {amount} {currency} is not above zero with at most {decimals} decimals");
+        let detail = format!(
+            "{amount} {currency} is not a valid amount for a credit note; use an amount above zero with at most \
+             {decimals} decimal places"
+        );
         return Err(Refusal::new(Reason::InvalidValue, detail));
     }
     Ok(())

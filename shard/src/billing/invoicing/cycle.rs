@@ -287,7 +287,7 @@ impl Cycles {
     /// Refuses work on a cycle that has left memory.
     pub fn check_in_memory(&self, cycle: CycleId) -> Result<(), Refusal> {
         if self.is_stored(cycle) {
-            let detail = format!("cycle {cycle} has left memory and has to be read from disk first; try again");
+            let detail = format!("cycle {cycle} is archived and must be loaded from disk first; try again");
             return Err(Refusal::new(Reason::ResourceExhausted, detail));
         }
         Ok(())
@@ -424,33 +424,38 @@ impl Cycles {
         if cycle < self.first {
             return refuse(
                 Reason::CycleNotOpen,
-                format!("cycle {cycle} is before the hierarchy's first, {}", self.first),
+                format!("cycle {cycle} is before the customer's first cycle, {}", self.first),
             );
         }
         if self.is_stored(cycle) {
-            return refuse(Reason::CycleClosed, format!("cycle {cycle} is closed; list its bills"));
+            return refuse(Reason::CycleClosed, format!("cycle {cycle} is already closed; list its bills"));
         }
         if asked.stamp < self.end(cycle) {
-            let detail = format!("cycle {cycle} runs until {}, it is {}; close it then", self.end(cycle), asked.stamp);
+            let detail = format!(
+                "cycle {cycle} runs until {}, and the current time is {}; close the cycle after it ends",
+                self.end(cycle),
+                asked.stamp
+            );
             return refuse(Reason::CycleRunning, detail);
         }
         if cycle == CycleId::LAST {
-            return refuse(Reason::LimitReached, format!("cycle {cycle} is the last that is kept; none follows it"));
+            return refuse(Reason::LimitReached, format!("{cycle} is the last supported cycle and cannot close"));
         }
 
         // Cycles close oldest first, and never while other bills are being made.
         if cycle > self.open {
             return refuse(
                 Reason::CloseOldestFirst,
-                format!("cycle {} is older and not closed; close it first", self.open),
+                format!("the earlier cycle {} is still open; close that cycle first", self.open),
             );
         }
         if let Some(before) = self.closing() {
-            let detail = format!("cycle {before} is still being billed; try again after it");
+            let detail = format!("cycle {before} is still being billed; try again after its bills are issued");
             return refuse(Reason::CloseOldestFirst, detail);
         }
         if let Some(run) = &self.run {
-            let detail = format!("bills of cycle {} are being made; try again after them", run.cycle);
+            let detail =
+                format!("the bills of cycle {} are being computed; try again after they are issued", run.cycle);
             return refuse(Reason::CloseOldestFirst, detail);
         }
         self.check_billable(cycle, asked.stamp)?;
@@ -460,10 +465,10 @@ impl Cycles {
             return Ok(());
         }
         match self.due_at(asked.close, asked.grace) {
-            None => refuse(Reason::CycleRunning, format!("cycle {cycle} waits in grace to be closed by hand")),
+            None => refuse(Reason::CycleRunning, format!("cycle {cycle} has ended and must be closed manually")),
             Some(due_at) if asked.stamp < due_at => refuse(
                 Reason::CycleRunning,
-                format!("cycle {cycle} is in grace until {due_at}; close it by hand or wait"),
+                format!("cycle {cycle} is in its grace period until {due_at}; wait, or close it manually"),
             ),
             Some(_) => Ok(()),
         }
@@ -475,7 +480,7 @@ impl Cycles {
         let CycleBills { cycle, bills, postings, archive } = *billed;
         check_bills(cycle, bills)?;
         let Some(cut) = self.find(cycle) else {
-            let detail = format!("cycle {cycle} is not cut, so it has no bills yet; close it first");
+            let detail = format!("cycle {cycle} has no cutoff yet and cannot be billed; close the cycle first");
             return Err(Refusal::new(Reason::CycleNotOpen, detail));
         };
         if let Phase::Issued { bills: issued, archive: known } = &cut.phase {
@@ -483,7 +488,7 @@ impl Cycles {
             if is_same && cut.postings == postings && *known == archive {
                 return Ok(false);
             }
-            let detail = format!("cycle {cycle} is closed with other bills; a closed bill never changes");
+            let detail = format!("cycle {cycle} is already closed with different bills; issued bills never change");
             return Err(Refusal::new(Reason::CycleClosed, detail));
         }
 
@@ -564,11 +569,11 @@ impl IssuedBill {
 /// Bills of one cycle come sorted by (payer, currency), once each, and are not too many.
 pub(super) fn check_bills(cycle: CycleId, bills: &[BillHash]) -> Result<(), Refusal> {
     if bills.len() > BILLS_PER_CYCLE_MAX {
-        let detail = format!("{} bills of one cycle, at most {BILLS_PER_CYCLE_MAX} are kept", bills.len());
+        let detail = format!("the cycle has {} bills, but the limit is {BILLS_PER_CYCLE_MAX}", bills.len());
         return Err(Refusal::new(Reason::LimitReached, detail));
     }
     if !bills.is_sorted_by(|one, next| (&one.payer, one.currency) < (&next.payer, next.currency)) {
-        let detail = format!("the bills of cycle {cycle} are not sorted by payer and currency, once each");
+        let detail = format!("the bills of cycle {cycle} must be unique and sorted by payer and currency");
         return Err(Refusal::new(Reason::InvalidDocument, detail));
     }
     Ok(())

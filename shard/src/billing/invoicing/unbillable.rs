@@ -48,8 +48,8 @@ impl Cycles {
     pub fn check_billable(&self, cycle: CycleId, stamp: Timestamp) -> Result<(), Refusal> {
         let Some(own) = self.unbillable.get(&cycle).filter(|own| stamp < own.retry_at) else { return Ok(()) };
         let detail = format!(
-            "the bills of {cycle} cannot be made: {}; apply a contract or a price list that mends it, then close {cycle} again \
-             (it is tried again from {} on)",
+            "the bills of cycle {cycle} cannot be computed: {}; apply a contract or catalogue that fixes the cause, \
+             then close {cycle} again (otherwise the next attempt is at {} or later)",
             own.reason, own.retry_at
         );
         Err(Refusal::new(Reason::Unbillable, detail))

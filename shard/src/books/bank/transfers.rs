@@ -31,8 +31,12 @@ impl Session<'_> {
             return Ok(());
         }
         if self.payer.payments.len() >= TRANSFERS_MAX {
-            let next = "book it with 'payments receive --bank', and place the entry with --payment";
-            let detail = format!("'{}' has {TRANSFERS_MAX} payments in its books; {next}", self.around.name);
+            let next = "record the payment with 'payments receive --bank', then match the bank entry with --payment";
+            let detail = format!(
+                "payer '{}' has reached the limit of {TRANSFERS_MAX} payments for booking transfers from statements; \
+                 {next}",
+                self.around.name
+            );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
 
@@ -59,12 +63,15 @@ impl Session<'_> {
         let at = self.position(id)?;
         let payment = &self.payer.payments[at];
         if payment.is_undone() {
-            let detail = format!("payment {id} was undone with its entry; name the payer with --customer");
+            let detail = format!(
+                "payment {id} was reversed when the match of its bank entry was undone; specify the payer with \
+                 --customer"
+            );
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
         if payment.route != Route::Bank {
-            let next = "place a provider's payout with --provider, and cash that you paid in with --other";
-            return Err(invalid(format!("payment {id} has not gone through the bank; {next}")));
+            let next = "match a provider's payout with --provider, or a cash deposit with --other";
+            return Err(invalid(format!("payment {id} was not made through the bank; {next}")));
         }
         let own = if payment.direction == Direction::In { payment.amount.0 } else { -payment.amount.0 };
         let is_return = (amount.0.saturating_add(fee.0) > 0) != (own > 0);
@@ -76,12 +83,17 @@ impl Session<'_> {
         let is_fee = kept == fee || (is_return && (Money::ZERO..=most).contains(&kept));
         if !is_fee || currency != payment.currency {
             let own = payment.amount.in_currency(payment.currency);
-            return Err(invalid(format!("payment {id} is of {own}, the entry of {}", amount.in_currency(currency))));
+            return Err(invalid(format!(
+                "payment {id} is for {own}, but the bank entry is for {}",
+                amount.in_currency(currency)
+            )));
         }
 
         // A payment moves once each way. More money under its id is something else, which a person has to place.
         if let Some(EntryLink { id: known, .. }) = payment.entry(is_return) {
-            let detail = format!("payment {id} is entry {known} already; this is other money");
+            let detail = format!(
+                "payment {id} is already matched to bank entry {known}; this entry must be a different payment"
+            );
             return if **known == *entry { Ok(()) } else { Err(Refusal::new(Reason::InUse, detail)) };
         }
         let code = return_code.unwrap_or_default();
@@ -104,7 +116,8 @@ impl Session<'_> {
             let Some(link) = payment.entries.extract_if(.., |own| *own.id == *entry).next() else { continue };
             let id = payment.id;
             if let Some(EntryLink { id: other, .. }) = payment.entry(true) {
-                let detail = format!("entry {other} is the return of payment {id}; undo that entry first");
+                let detail =
+                    format!("bank entry {other} is the return of payment {id}; undo the match of that entry first");
                 return Err(Refusal::new(Reason::InUse, detail));
             }
             self.tell_fee(at, -link.fee);
@@ -134,8 +147,10 @@ impl Session<'_> {
         if goal.has_left() {
             let has_left = self.payer.covered_by(PaymentState::has_left);
             if let Some(key) = self.payer.payments[at].covers.iter().find(|key| has_left.binary_search(key).is_ok()) {
-                let detail =
-                    format!("another payment of {} is under way; wait for its end", key.name(self.around.name));
+                let detail = format!(
+                    "another payment for {} is pending; wait for that payment to finish",
+                    key.name(self.around.name)
+                );
                 return Err(Refusal::new(Reason::InUse, detail));
             }
             self.payer.payments[at].failure = None;

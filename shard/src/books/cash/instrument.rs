@@ -93,13 +93,14 @@ impl Means {
     pub fn check(&self, today: Day) -> Result<(), String> {
         match self {
             Means::Card { token } if is_card_number(token) => {
-                Err("that looks like the number of a card, which must never come here; send the provider's token"
+                Err("the token looks like a card number, which must never be sent to Reckoner; send the payment \
+                     provider's token instead"
                     .into())
             }
             Means::Card { token }
                 if !(1..=255).contains(&token.len()) || !token.bytes().all(|own| own.is_ascii_graphic()) =>
             {
-                Err("a card needs the provider's token: 1 to 255 characters without spaces".into())
+                Err("a card requires the payment provider's token: 1 to 255 characters without spaces".into())
             }
             Means::Card { .. } => Ok(()),
             Means::Account(account) => account.check(today),
@@ -112,29 +113,37 @@ impl BankAccount {
         check_iban(&self.iban)?;
         check_name("holder", &self.holder).map_err(|error| error.to_string())?;
         if !has_letters(&self.holder) {
-            return Err(format!("the holder '{}' has no Latin letter; give the name that the bank knows", self.holder));
+            return Err(format!(
+                "the account holder '{}' has no Latin letters; use the name that the bank has on record",
+                self.holder
+            ));
         }
         let country = &self.iban[..2];
         if !EEA.contains(country) && !SEPA_BEYOND_EEA.contains(country) {
             return Err(format!(
-                "SEPA reaches no account in {country}; its transfers are booked without an instrument"
+                "bank accounts in {country} are outside SEPA; transfers from such an account are booked without a \
+                 payment method"
             ));
         }
 
         let Some((id, signed)) = &self.mandate else { return Ok(()) };
         if !EEA.contains(country) {
-            let next = "add a card, or the account for transfers alone";
-            return Err(format!("a debit in {country} needs the holder's address, which is not kept here; {next}"));
+            let next = "add a card, or add the account without a mandate for transfers only";
+            return Err(format!(
+                "a direct debit in {country} requires the holder's address, which Reckoner does not store; {next}"
+            ));
         }
         let is_sepa = |own: u8| own.is_ascii_alphanumeric() || b"/-?:().,'+".contains(&own);
         if !(1..=35).contains(&id.len()) || !id.bytes().all(is_sepa) {
-            return Err(format!("'{id:.40}' is no id of a mandate; use 1 to 35 letters, digits and /-?:().,'+"));
+            return Err(format!("'{id:.40}' is not a valid mandate id; use 1 to 35 letters, digits and /-?:().,'+"));
         }
         if id.split('/').any(str::is_empty) {
-            return Err(format!("'{id}' is no id of a mandate; banks take a slash only between two other characters"));
+            return Err(format!(
+                "'{id}' is not a valid mandate id; banks accept a slash only between two other characters"
+            ));
         }
         if *signed > today.plus(1) {
-            return Err(format!("the mandate is signed on {signed}, which has not come yet; check the day"));
+            return Err(format!("the mandate's signature date {signed} is in the future; check the date"));
         }
         Ok(())
     }
@@ -154,12 +163,12 @@ pub fn check_iban(iban: &str) -> Result<(), String> {
         && bytes[2..4].iter().all(u8::is_ascii_digit)
         && bytes.iter().all(|own| own.is_ascii_uppercase() || own.is_ascii_digit());
     if !has_form {
-        return Err("that is no IBAN; write it like DE89 3704 0044 0532 0130 00".into());
+        return Err("the IBAN is not in a valid format; write it like DE89 3704 0044 0532 0130 00".into());
     }
     let digits = iban[4..].chars().chain(iban[..4].chars()).filter_map(|own| own.to_digit(36));
     match digits.fold(0, |rest, digit| (rest * if digit < 10 { 10 } else { 100 } + digit) % 97) {
         1 => Ok(()),
-        _ => Err("the check digits of the IBAN do not fit its number; look for a typing error".into()),
+        _ => Err("the check digits of the IBAN do not match the account number; check for a typing error".into()),
     }
 }
 

@@ -19,7 +19,10 @@ impl Session<'_> {
         let at = self.position(id)?;
         let Payment { state, route, .. } = self.payer.payments[at];
         if (state, route) != (PaymentState::Planned, Route::Provider) {
-            return Err(Refusal::new(Reason::VersionConflict, format!("payment {id} is {}", state.word())));
+            return Err(Refusal::new(
+                Reason::VersionConflict,
+                format!("payment {id} cannot be sent to the payment provider; its status is {}", state.word()),
+            ));
         }
         self.payer.payments[at].day = self.today;
         self.set_state(at, PaymentState::Sending);
@@ -56,7 +59,8 @@ impl Session<'_> {
 
     pub(in crate::books) fn position(&self, id: PaymentId) -> Result<usize, Refusal> {
         let name = self.around.name;
-        let missing = || Refusal::new(Reason::NotFound, format!("'{name}' has no payment {id}; see 'payers show'"));
+        let missing =
+            || Refusal::new(Reason::NotFound, format!("payer '{name}' has no payment {id}; see 'payers show'"));
         self.payer.payments.iter().rposition(|own| own.id == id).ok_or_else(missing)
     }
 

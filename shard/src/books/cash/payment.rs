@@ -169,7 +169,10 @@ pub fn check_fee(fee: Money, (amount, currency): (Money, Currency)) -> Result<()
     if (Money::ZERO..=most).contains(&fee) && fee.0 % minor == 0 {
         return Ok(());
     }
-    Err(format!("{fee} is no fee of this payment; a fee is an amount of up to {}", most.in_currency(currency)))
+    Err(format!(
+        "{fee} is not a valid fee for this payment; a fee must be between 0 and {}, in whole minor units",
+        most.in_currency(currency)
+    ))
 }
 
 impl Notice {

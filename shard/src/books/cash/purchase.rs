@@ -33,8 +33,11 @@ impl Session<'_> {
         match &self.payer.purchase {
             Some(known) if known.purchase.contract == purchase.contract => return Ok(()),
             Some(known) => {
-                let detail =
-                    format!("a change of subscription {} waits for its payment; wait for that", known.purchase.id);
+                let detail = format!(
+                    "a change to subscription {} is still waiting for its payment; try again after that payment \
+                     finishes",
+                    known.purchase.id
+                );
                 return Err(Refusal::new(Reason::InUse, detail));
             }
             None => (),
@@ -53,7 +56,9 @@ impl Session<'_> {
     fn charge_card(&mut self, reference: Reference, amount: (Money, Currency)) -> Result<PaymentId, Refusal> {
         let (name, today) = (self.around.name, self.today);
         let card = self.payer.collector(amount.1, today).filter(|own| Route::of(&own.means) == Route::Provider);
-        let card = card.ok_or_else(|| invalid(format!("the first instrument of '{name}' is no card; add one")))?;
+        let card = card.ok_or_else(|| {
+            invalid(format!("the first usable payment method of payer '{name}' must be a card; add a card"))
+        })?;
         let instrument = (card.name.clone(), card.means.clone());
         self.check_may_try(card)?;
 

@@ -43,8 +43,10 @@ impl Session<'_> {
 
         // A bank's charge comes with its statement alone, or the clearing account would keep the difference.
         if notice.fee.is_some() && payment.route == Route::Bank {
-            let next = "report it without a fee, and place an entry that is only a charge with --other";
-            return Err(invalid(format!("the charges of payment {id} are those that its statements show; {next}")));
+            let next = "report the payment without a fee, and match a bank entry that is only a fee with --other";
+            return Err(invalid(format!(
+                "the fees of payment {id} are taken from bank statements and cannot be reported manually; {next}"
+            )));
         }
         notice.fee.map_or(Ok(()), |fee| check_fee(fee, (payment.amount, payment.currency))).map_err(invalid)?;
 
@@ -55,8 +57,10 @@ impl Session<'_> {
         let is_charged_back = payment.is_charged_back() && !payment.is_confirmed(NoticeKind::is_return);
         match (&payment.failure, payment.other_reason(notice)) {
             (Some((known, _)), Some(class)) if payment.is_failure_confirmed() && class != *known => {
-                let (known, next) = (known.word(), "report it without a code, or leave it as it is");
-                let detail = format!("the bank or the provider has told why payment {id} failed: {known}; {next}");
+                let (known, next) = (known.word(), "report the payment without a code, or leave it unchanged");
+                let detail = format!(
+                    "the bank or the payment provider already reported why payment {id} failed: {known}; {next}"
+                );
                 return Err(Refusal::new(Reason::VersionConflict, detail));
             }
             _ if payment.is_failure_confirmed() => (),
@@ -76,8 +80,9 @@ impl Session<'_> {
         let steps = payment.notes.iter_mut().filter(|own| matches!(own.outcome, NoticeKind::Dispute(_)));
         let steps: Vec<&mut OutcomeNote> = steps.collect();
         let Some(fee) = fee.filter(|_| !steps.is_empty()) else {
-            let rule = "only the provider tells of a dispute, and `disputed` corrects its fee";
-            return Err(invalid(format!("{rule}; name a fee, of a payment that 'payers show' has as disputed")));
+            let rule = "only the payment provider can report a dispute, and the outcome `disputed` only corrects the \
+                        dispute fee";
+            return Err(invalid(format!("{rule}; specify a fee and a payment that 'payers show' lists as disputed")));
         };
 
         let before = total(steps.iter().filter_map(|own| own.fee));
@@ -99,8 +104,9 @@ impl Session<'_> {
         if stands_at(state, notice.outcome) || (state != PaymentState::Sending && self.hear(at, notice)) {
             return Ok(());
         }
-        let next = "only one that has left can be received or refused, and only one that has come can be returned";
-        Err(Refusal::new(Reason::VersionConflict, format!("payment {id} is {}; {next}", state.word())))
+        let next = "only a payment that was sent can be reported as received or refused, and only a received payment \
+                    as returned";
+        Err(Refusal::new(Reason::VersionConflict, format!("payment {id} has the status {}; {next}", state.word())))
     }
 
     fn correct_reason(&mut self, at: usize, notice: &Notice) {
@@ -125,19 +131,25 @@ impl Session<'_> {
         let payment = &self.payer.payments[at];
         let why = match (payment.state, payment.entry(true)) {
             (PaymentState::Received, _) => return Ok(()),
-            (_, Some(entry)) => format!("came back by entry {}; use 'bank place --undo'", entry.id),
-            _ if payment.is_charged_back() => "is disputed; only the provider ends that".to_owned(),
-            _ if payment.is_confirmed(NoticeKind::is_return) => {
-                "came back by the provider's word; book money that comes with 'payments receive'".to_owned()
+            (_, Some(entry)) => format!("was returned according to bank entry {}; use 'bank place --undo'", entry.id),
+            _ if payment.is_charged_back() => {
+                "was charged back; only the payment provider can end the dispute".to_owned()
             }
-            _ if payment.is_undone() => "was undone with its entry; place that again".to_owned(),
+            _ if payment.is_confirmed(NoticeKind::is_return) => {
+                "was returned according to the payment provider; if the money arrives again, record it with 'payments \
+                 receive'"
+                    .to_owned()
+            }
+            _ if payment.is_undone() => {
+                "was reversed when the match of its bank entry was undone; match that entry again".to_owned()
+            }
             (PaymentState::Returned, None) => {
                 self.drop_notes(at, |own| own.outcome.is_return());
                 self.arrive(at);
                 self.take_shortfall(at);
                 return Ok(());
             }
-            (state, None) => format!("is {}, and has not come back", state.word()),
+            (state, None) => format!("has the status {} and was not returned", state.word()),
         };
         Err(Refusal::new(Reason::VersionConflict, format!("payment {id} {why}")))
     }

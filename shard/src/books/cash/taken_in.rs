@@ -57,7 +57,11 @@ impl Session<'_> {
             let known = &mut self.payer.payments[at];
             if (known.direction, known.amount, known.currency) != (payment.direction, payment.amount, payment.currency)
             {
-                return Err(invalid(format!("the books have it with {}", known.amount.in_currency(known.currency))));
+                return Err(invalid(format!(
+                    "the ledger already has this payment with a different amount or direction; the ledger's amount is \
+                     {}",
+                    known.amount.in_currency(known.currency)
+                )));
             }
             if matches!(known.state, PaymentState::Planned | PaymentState::Dropped) {
                 (known.file, known.day) = (payment.file.clone(), payment.day);
@@ -67,7 +71,9 @@ impl Session<'_> {
         }
 
         if !payment.is_taken_in || payment.id.home().0 != self.around.home.0 {
-            let detail = format!("it is no payment of that payer here, or ended more than {MEMORY_DAYS} days ago");
+            let detail = format!(
+                "the payer's ledger has no such payment, or the payment ended more than {MEMORY_DAYS} days ago"
+            );
             return Err(Refusal::new(Reason::NotFound, detail));
         }
         self.amount_in((payment.amount, Some(payment.currency)))?;

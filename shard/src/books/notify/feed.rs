@@ -116,7 +116,8 @@ impl FeedEntry {
     pub fn read_all(mut bytes: &[u8]) -> Result<Vec<FeedEntry>, String> {
         let mut entries = Vec::new();
         while !bytes.is_empty() {
-            let (entry, rest) = postcard::take_from_bytes(bytes).map_err(|error| format!("an event: {error}"))?;
+            let (entry, rest) =
+                postcard::take_from_bytes(bytes).map_err(|error| format!("an event cannot be decoded: {error}"))?;
             entries.push(entry);
             bytes = rest;
         }

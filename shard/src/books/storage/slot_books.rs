@@ -192,14 +192,21 @@ impl SlotBooks {
         let oldest = today.plus(-MEMORY_DAYS);
         if let Some(known) = self.entries.get(&id) {
             return match (apart.contains(&known.statement), known.amount == amount) {
-                (true, _) => Err(Refusal::new(Reason::InUse, format!("entry {id} is of another statement"))),
-                (_, false) => Err(Refusal::new(Reason::VersionConflict, format!("entry {id} has another amount"))),
+                (true, _) => Err(Refusal::new(
+                    Reason::InUse,
+                    format!("bank entry {id} was already imported from a different statement"),
+                )),
+                (_, false) => Err(Refusal::new(
+                    Reason::VersionConflict,
+                    format!("bank entry {id} was already imported with a different amount"),
+                )),
                 _ => Ok(false),
             };
         }
         if day < oldest || day > today.plus(1) || amount.0.saturating_abs() >= AMOUNT_LIMIT.0 {
             return Err(invalid(format!(
-                "an entry of {day} is not taken; import statements from {oldest} until today"
+                "the bank entry dated {day} has a date or amount that is out of range; import only statements dated \
+                 from {oldest} to today"
             )));
         }
         if self.entries.len().is_multiple_of(PART_ROWS / 16) {
@@ -215,18 +222,24 @@ impl SlotBooks {
     /// Decides where an entry goes; false where there is nothing to book after that.
     pub fn place_entry(&mut self, id: &str, placement: Option<&Placement>, by_hand: bool) -> Result<bool, Refusal> {
         let entry = self.entry(id)?;
-        let refuse = |what: String| Err(Refusal::new(Reason::InUse, format!("entry {id} {what}")));
+        let refuse = |what: String| Err(Refusal::new(Reason::InUse, format!("bank entry {id} {what}")));
         match (&entry.placement, entry.stage) {
-            (_, EntryStage::Undoing) => return refuse("is being undone; use 'bank place --undo' again".into()),
-            (_, EntryStage::Undone) if !by_hand => return refuse("was undone; use 'bank place'".into()),
+            (_, EntryStage::Undoing) => return refuse("has an unfinished undo; run 'bank place --undo' again".into()),
+            (_, EntryStage::Undone) if !by_hand => {
+                return refuse("had its match undone and can only be matched manually; use 'bank place'".into());
+            }
             (known, stage) if known.as_ref() == placement => {
                 return Ok(placement.is_some() && stage != EntryStage::Finished);
             }
             (Some(known), EntryStage::Finished) => {
-                return refuse(format!("has gone to {known}; if that is wrong, use 'bank place --undo' first"));
+                return refuse(format!(
+                    "is already matched to {known}; if that match is wrong, run 'bank place --undo' first"
+                ));
             }
             (Some(known), _) if placement.is_some() => {
-                return refuse(format!("is on its way to {known}; place it there again, and undo that if it is wrong"));
+                return refuse(format!(
+                    "has an unfinished match to {known}; repeat that match to finish it, then undo it if it is wrong"
+                ));
             }
             _ => self.entries.insert(id.into(), BankEntry { placement: placement.cloned(), ..entry.clone() }),
         }
@@ -260,13 +273,18 @@ impl SlotBooks {
         match (step, entry.stage) {
             _ if entry.placement.as_ref() != Some(of) => return Ok(false),
             (UndoStep::Begin, EntryStage::Importing | EntryStage::Open | EntryStage::Undone) => {
-                let detail = format!("entry {id} is on its way to {of}; place it there again first");
+                let detail =
+                    format!("bank entry {id} has an unfinished match to {of}; repeat that match to finish it first");
                 return Err(Refusal::new(Reason::InUse, detail));
             }
 
             // Its payers may have forgotten what they would have to take back.
             (UndoStep::Begin, EntryStage::Finished) if entry.day.plus(MEMORY_DAYS - 2) < Day::of(now) => {
-                return Err(invalid(format!("entry {id} of {} is too old to be undone; book the opposite", entry.day)));
+                return Err(invalid(format!(
+                    "bank entry {id} dated {} is too old for its match to be undone; book a reversing transaction \
+                     instead",
+                    entry.day
+                )));
             }
             (UndoStep::Begin, _) => entry.stage = EntryStage::Undoing,
             (UndoStep::Abort, EntryStage::Undoing) => entry.stage = EntryStage::Finished,
@@ -321,7 +339,8 @@ impl SlotBooks {
     pub fn read(parts: &[Vec<u8>], roots: usize) -> Result<SlotBooks, String> {
         let mut books = SlotBooks::default();
         for part in parts {
-            let (part, rows) = postcard::take_from_bytes(part).map_err(|error| format!("its books: {error}"))?;
+            let (part, rows) = postcard::take_from_bytes(part)
+                .map_err(|error| format!("the slot's receivables data cannot be decoded: {error}"))?;
             match part {
                 BooksPart::Head { feed, terms_mark, reviewed } => {
                     (books.feed, books.terms_mark, books.reviewed) = (feed, terms_mark, reviewed);
@@ -340,7 +359,7 @@ impl SlotBooks {
         let are_known = named.chain(plain).all(|root| (root as usize) < roots);
         match are_known {
             true => Ok(books),
-            false => Err("its books name a customer that is missing".to_owned()),
+            false => Err("the slot's receivables data refers to a missing customer".to_owned()),
         }
     }
 
@@ -348,7 +367,7 @@ impl SlotBooks {
         while !rows.is_empty() {
             let (root, name) = (rows.number()?, AccountId::new(rows.text()?).map_err(|why| why.to_string())?);
             let payer = PackedPayer(rows.bytes()?);
-            payer.check().map_err(|error| format!("the books of '{name}': {error}"))?;
+            payer.check().map_err(|error| format!("the ledger of payer '{name}' cannot be decoded: {error}"))?;
             self.put_payer((root, name), payer);
         }
         Ok(())

@@ -63,13 +63,17 @@ impl Directory {
         let old = self.memberships(account);
         for period in periods {
             if period.from >= period.until {
-                let detail = format!("membership of account '{account}' in '{root}' ends before it begins; swap them");
+                let detail = format!(
+                    "the membership of account '{account}' in '{root}' does not end after it starts; set 'until' to a \
+                     later time than 'from'"
+                );
                 return Err(Refusal::new(Reason::InvalidDocument, detail));
             }
             let other = old.iter().find(|entry| entry.root != *root && entry.period.overlaps(period));
             if let Some(other) = other {
                 let detail = format!(
-                    "account '{account}' already {} at a time at which '{root}' names it; end its membership there first",
+                    "account '{account}' already {} during a period in which '{root}' lists it; end the existing \
+                     membership first",
                     belongs_to(&other.root)
                 );
                 return Err(Refusal::new(Reason::VersionConflict, detail));
@@ -79,8 +83,10 @@ impl Directory {
         entries.extend(periods.iter().map(|period| Membership { root: root.clone(), period: *period }));
         entries.sort_by_key(|entry| entry.period);
         if entries.len() > ENTRIES_PER_ACCOUNT_MAX {
-            let detail =
-                format!("account '{account}' would have more than {ENTRIES_PER_ACCOUNT_MAX} periods; join some");
+            let detail = format!(
+                "account '{account}' would have more than {ENTRIES_PER_ACCOUNT_MAX} membership periods; merge some \
+                 periods"
+            );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         let changed = entries.as_slice() != old;

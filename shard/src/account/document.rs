@@ -29,7 +29,7 @@ pub const GRACE_HOURS_MAX: u32 = 90 * 24;
 /// Days of interim bills: on the first nothing was used yet, and every month has a 28th.
 pub const INTERIM_DAYS: RangeInclusive<u8> = 2..=28;
 
-/// The only value of `kind` in a hierarchy document.
+/// The document type. Always `Hierarchy`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum HierarchyKind {
@@ -37,55 +37,66 @@ pub enum HierarchyKind {
     Hierarchy,
 }
 
-/// A hierarchy: accounts billed together.
+/// A hierarchy defines a customer: its accounts, the payers that are billed for them, and its billing cycles.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct HierarchyDocument {
+    /// The document type.
     pub kind: HierarchyKind,
-    /// The customer's name, which is also the id of its root account; it never changes.
+    /// The name of the customer, which is also the id of its root account. The name cannot be changed later.
     #[serde(rename = "customer")]
     pub root: AccountId,
-    /// The catalogue that prices its usage; it never changes.
+    /// The name of the catalogue that prices the customer's usage. The customer cannot switch to another catalogue
+    /// later.
     pub catalogue: CatalogueName,
-    /// The catalogue's currency, where it is stated to make sure. Bills in another are up to the contract.
+    /// An optional check of the catalogue's currency, as an ISO 4217 code. The document is rejected if the catalogue
+    /// has a different currency. The field cannot be changed later. To bill in another currency, use a `currency`
+    /// clause in the contract.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub currency: Option<Currency>,
-    /// Accounts that receive bills; the root alone where it is left out.
+    /// The ids of the accounts that receive bills. Default: only the root account.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub payers: Vec<AccountId>,
-    /// Billing groups that accounts may name.
+    /// The names of the billing groups that accounts can be assigned to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<GroupName>,
-    /// Linked accounts. Root and payers are accounts too and need no row; several rows of one account are several
-    /// periods of membership.
+    /// The customer's linked accounts. The root account and the payers are members even without an entry. To give an
+    /// account several membership periods, add one entry for each period.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accounts: Vec<AccountDocument>,
-    /// Only the accounts with a row are added or changed, and all others stay as they are. The hierarchy must exist,
-    /// with these payers.
+    /// If true, the document adds or updates only the listed accounts, and all other accounts stay unchanged. The
+    /// hierarchy must already exist and have the same payers. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub partial: bool,
+    /// The schedule of the customer's billing cycles.
     pub cycles: CyclesDocument,
 }
 
-/// One account, or one period of its membership.
+/// An account in the hierarchy, or one period of the account's membership.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AccountDocument {
+    /// The id of the account, as it appears in usage records.
     pub id: AccountId,
-    /// Who pays; the root where it is left out and the root is a payer, else the first payer.
+    /// The payer that is billed for this account. Default: the root account if it is a payer, and otherwise the first
+    /// entry in `payers`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payer: Option<AccountId>,
+    /// The billing group of this account, which must be listed in `groups`. Default: no group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupName>,
-    /// First instant of membership; from the beginning where it is left out.
+    /// The time at which the membership starts, as an RFC 3339 timestamp or a date. A date means midnight UTC. By
+    /// default, the account is a member from the beginning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<Timestamp>,
-    /// First instant after membership; without end where it is left out.
+    /// The time at which the membership ends, in the same format as `from`. This time itself is not included. By
+    /// default, the membership does not end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Timestamp>,
-    /// Cycle from whose start a changed payer or group counts; the running cycle where it is left out.
+    /// The first billing cycle to which a changed `payer` or `group` applies, as a month such as `2024-09`. Default:
+    /// the current cycle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<CycleId>,
 }
@@ -97,27 +108,34 @@ impl AccountDocument {
     }
 }
 
-/// When cycles begin and how they end.
+/// The settings that determine when a customer's billing cycles start and how they are closed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CyclesDocument {
-    /// The hierarchy's first cycle; earlier usage is refused.
+    /// The customer's first billing cycle, as a month such as `2024-09`. Earlier usage is rejected. The first cycle
+    /// cannot be changed later.
     pub first: CycleId,
+    /// Whether billing cycles are closed manually or automatically.
     #[serde(default)]
     pub close: Close,
+    /// The grace period after the end of a cycle, during which usage for that cycle still arrives on time. Give whole
+    /// days or hours, such as `5d` or `36h`, up to 90 days.
     #[serde(default)]
     pub grace: Grace,
-    /// Interim bills by themselves.
+    /// The triggers for automatic interim bills. Default: no automatic interim bills.
     #[serde(default, skip_serializing_if = "Interim::is_none")]
     pub interim: Interim,
-    /// Cycles begin on this day of the month, 1 to 31, and bear that month's name; default 1. It never changes.
+    /// The day of the month on which cycles start, from 1 to 31. A shorter month uses its last day. Each cycle is named
+    /// after the month in which it starts. The day cannot be changed later. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub day: Option<u8>,
-    /// Whose midnight begins days and cycles: `Asia/Tokyo`, or an offset, `+05:30`; default UTC. It never changes.
+    /// The time zone in which days and cycles start at midnight. Use an IANA name such as `Asia/Tokyo`, or a fixed UTC
+    /// offset such as `+05:30`. The zone cannot be changed later. Default: UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// The rules of a named zone, oldest first. Whoever reads the file lists 30 years, so no node looks them up.
+    /// The UTC offsets of a named `zone`, oldest first. The command line fills in 30 years of offsets when it reads the
+    /// file, so nodes do not need a time zone database.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub offsets: Vec<ZoneOffsetDocument>,
 }
@@ -127,21 +145,24 @@ impl CyclesDocument {
     pub fn calendar(&self) -> Result<Calendar, String> {
         let calendar = Calendar::new(self.day, self.zone.as_deref(), &self.offsets)?;
         if !calendar.is_default() && self.first == CycleId::FIRST {
-            return Err(format!("cycles with a day or a zone begin after {}", CycleId::FIRST));
+            return Err(format!("with a custom day or zone, the first cycle must be later than {}", CycleId::FIRST));
         }
         Ok(calendar)
     }
 }
 
-/// When interim bills are made unasked. One cycle has them at a time, the oldest that is not closed, until it ends.
+/// The triggers for automatic interim bills, which charge the usage so far before a billing cycle ends. Only the oldest
+/// cycle that is not closed gets these bills, and only until it ends.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Interim {
-    /// Days of the cycle, from their beginning, ascending, 2 to 28.
+    /// The days of the cycle on which interim bills are issued, from 2 to 28 and in ascending order. The bills are
+    /// issued at the start of each day.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub days: Vec<u8>,
-    /// Decimal: as soon as so much of a payer is not billed yet, in the price list's currency.
+    /// A billing threshold, as a decimal amount in the catalogue's currency. A payer gets an interim bill as soon as
+    /// its unbilled charges reach this amount.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub spend: Option<Money>,
@@ -153,14 +174,14 @@ impl Interim {
     }
 }
 
-/// What ends the grace of a cycle.
+/// How a billing cycle is closed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Close {
-    /// `cycles close` and nothing else.
+    /// A cycle is closed only when you run `cycles close`.
     Manual,
-    /// The end of the grace.
+    /// A cycle is closed automatically when its grace period ends.
     #[default]
     Automatic,
 }
@@ -197,7 +218,11 @@ impl fmt::Display for Grace {
 impl FromStr for Grace {
     type Err = BadId;
     fn from_str(value: &str) -> Result<Grace, BadId> {
-        let bad = || BadId::BadForm { kind: "grace of at most 90 days", value: value.to_owned(), example: "5d or 36h" };
+        let bad = || BadId::BadForm {
+            kind: "grace period of at most 90 days",
+            value: value.to_owned(),
+            example: "5d or 36h",
+        };
         let (digits, hours) = match (value.strip_suffix('d'), value.strip_suffix('h')) {
             (Some(digits), _) => (digits, 24),
             (None, Some(digits)) => (digits, 1),
@@ -260,7 +285,7 @@ impl HierarchyDocument {
             problems.error(
                 &top.key("cycles"),
                 why,
-                "write a day from 1 to 31, and a zone like Europe/Berlin or +05:30",
+                "use a day from 1 to 31, and a zone such as Europe/Berlin or +05:30",
             );
         }
         problems.into_vec()
@@ -272,8 +297,14 @@ impl HierarchyDocument {
         let mut problems = Problems::default();
         problems.error(
             &DocumentPath::top().key("currency"),
-            format!("catalogue '{}' is in {catalogue}, the hierarchy asks for {wanted} and has no rate", self.catalogue),
-            format!("leave currency out; for bills in {wanted} give the contract a clause of mechanism currency with its rates"),
+            format!(
+                "catalogue '{}' is in {catalogue}, but the hierarchy specifies {wanted} and has no exchange rate",
+                self.catalogue
+            ),
+            format!(
+                "remove currency; to bill in {wanted}, add a contract clause with mechanism: currency and its exchange \
+                 rates"
+            ),
         );
         problems.into_vec().pop()
     }
@@ -283,20 +314,24 @@ impl HierarchyDocument {
         for (index, day) in days.iter().enumerate() {
             if !INTERIM_DAYS.contains(day) {
                 let (first, last) = (INTERIM_DAYS.start(), INTERIM_DAYS.end());
-                let message = format!("interim bills are made on days {first} to {last}, not on {day}");
+                let message = format!("interim bills can be scheduled on days {first} to {last}, not on day {day}");
                 problems.error(
                     &path.key("days").index(index),
                     message,
-                    "every month has days up to 28; on day 1 nothing is there",
+                    "choose a day in that range, because day 1 has no usage yet and some months have only 28 days",
                 );
             }
         }
         if !days.is_sorted_by(|one, next| one < next) {
-            problems.error(&path.key("days"), "days are not in order, once each", "sort them");
+            problems.error(
+                &path.key("days"),
+                "the days are not in ascending order, or a day is listed twice",
+                "sort the days and remove duplicates",
+            );
         }
         if let Some(spend) = spend.filter(|spend| *spend <= Money::ZERO) {
-            let message = format!("interim bills of {spend} would never end");
-            problems.error(&path.key("spend"), message, "give an amount above zero");
+            let message = format!("a spend threshold of {spend} would trigger interim bills endlessly");
+            problems.error(&path.key("spend"), message, "use an amount greater than zero");
         }
     }
 
@@ -309,8 +344,8 @@ impl HierarchyDocument {
             if !payers.insert(payer) {
                 problems.error(
                     &top.key("payers").index(index),
-                    format!("payer '{payer}' is named twice"),
-                    "remove one",
+                    format!("payer '{payer}' is listed twice"),
+                    "remove the duplicate",
                 );
             }
         }
@@ -319,8 +354,8 @@ impl HierarchyDocument {
             if !groups.insert(group) {
                 problems.error(
                     &top.key("groups").index(index),
-                    format!("group '{group}' is named twice"),
-                    "remove one",
+                    format!("group '{group}' is listed twice"),
+                    "remove the duplicate",
                 );
             }
         }
@@ -336,13 +371,17 @@ impl HierarchyDocument {
 
             // A row may name only declared payers and groups.
             if let Some(payer) = account.payer.as_ref().filter(|payer| !payers.contains(payer)) {
-                let message = format!("payer '{payer}' of account '{}' is not a payer here", account.id);
+                let message = format!("payer '{payer}' of account '{}' is not a payer in this hierarchy", account.id);
                 let known = payers.iter().map(AccountId::as_str);
                 problems.error(&path.key("payer"), message, spelling.help(payer.as_str(), known, "add it to payers"));
             }
             if payers.contains(&account.id) && account.payer.as_ref().is_some_and(|payer| *payer != account.id) {
-                let message = format!("account '{}' is a payer and pays for itself", account.id);
-                problems.error(&path.key("payer"), message, "leave payer out or remove it from payers");
+                let message = format!("account '{}' is a payer, so it cannot have another payer", account.id);
+                problems.error(
+                    &path.key("payer"),
+                    message,
+                    "remove the account's payer field, or remove the account from payers",
+                );
             }
             if let Some(group) = account.group.as_ref().filter(|group| !groups.contains(group)) {
                 let message = format!("group '{group}' of account '{}' is not declared", account.id);
@@ -353,12 +392,12 @@ impl HierarchyDocument {
             // Its dates must be in order, and a change cannot precede the first cycle.
             let period = account.period();
             if period.from >= period.until {
-                let message = format!("membership of account '{}' ends before it begins", account.id);
-                problems.error(&path.key("until"), message, "make until later than from");
+                let message = format!("the membership of account '{}' does not end after it starts", account.id);
+                problems.error(&path.key("until"), message, "set 'until' to a later time than 'from'");
             }
             if account.since.is_some_and(|since| since < self.cycles.first) {
-                let message = format!("cycle is before the hierarchy's first, {}", self.cycles.first);
-                problems.error(&path.key("since"), message, "name that cycle or a later one");
+                let message = format!("the cycle is before the hierarchy's first cycle, {}", self.cycles.first);
+                problems.error(&path.key("since"), message, "use the first cycle or a later one");
             }
 
             // The rows of one account must agree with each other.
@@ -368,21 +407,27 @@ impl HierarchyDocument {
                 continue;
             }
             if earlier.iter().any(|row| row.period().overlaps(&period)) {
-                let message = format!("account '{}' has two rows whose times overlap", account.id);
-                problems.error(&path, message, "remove one, or give from and until so that they follow each other");
-            }
-            if earlier.first().is_some_and(|row| (&row.payer, &row.group) != (&account.payer, &account.group)) {
-                let message = format!("account '{}' has rows with different payers or groups", account.id);
+                let message = format!("account '{}' has two entries with overlapping membership periods", account.id);
                 problems.error(
                     &path,
                     message,
-                    "write the same in each; a change counts from a cycle's start, see since",
+                    "remove one entry, or set 'from' and 'until' so that the periods do not overlap",
+                );
+            }
+            if earlier.first().is_some_and(|row| (&row.payer, &row.group) != (&account.payer, &account.group)) {
+                let message = format!("account '{}' has entries with different payers or groups", account.id);
+                problems.error(
+                    &path,
+                    message,
+                    "use the same payer and group in every entry; to change them from the start of a cycle, set \
+                     'since'",
                 );
             }
             earlier.push(account);
             if earlier.len() == PERIODS_PER_ACCOUNT_MAX + 1 {
-                let message = format!("account '{}' has more than {PERIODS_PER_ACCOUNT_MAX} periods", account.id);
-                problems.error(&path, message, "join periods");
+                let message =
+                    format!("account '{}' has more than {PERIODS_PER_ACCOUNT_MAX} membership periods", account.id);
+                problems.error(&path, message, "merge some periods");
             }
         }
     }
@@ -390,7 +435,11 @@ impl HierarchyDocument {
 
 fn check_count(problems: &mut Problems, path: &DocumentPath, what: &str, count: usize, max: usize) {
     if count > max {
-        problems.error(path, format!("{count} {what}, at most {max} fit a hierarchy"), "split the hierarchy");
+        problems.error(
+            path,
+            format!("the hierarchy has {count} {what}, but the limit is {max}"),
+            "split the hierarchy",
+        );
     }
 }
 

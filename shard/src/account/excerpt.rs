@@ -9,7 +9,10 @@ use crate::base::time::CycleId;
 
 /// The answer to a partial document whose customer is not there.
 pub fn nobody_to_change(document: &HierarchyDocument) -> Refusal {
-    let detail = format!("there is no customer '{}' to be changed; apply it without partial", document.root);
+    let detail = format!(
+        "there is no customer '{}' to update; to create the customer, apply the document without partial",
+        document.root
+    );
     Refusal::new(Reason::UnknownCustomer, detail)
 }
 
@@ -25,7 +28,8 @@ impl Hierarchy {
         named.sort();
         if payers != named {
             let detail = format!(
-                "a partial document cannot change the payers of '{}', which are {:.200}; name these, or apply it whole",
+                "a partial document cannot change the payers of '{}', which are {:.200}; list exactly these payers, or \
+                 apply the complete hierarchy",
                 self.root,
                 format!("{payers:?}")
             );
@@ -37,7 +41,10 @@ impl Hierarchy {
         ids.dedup();
         let accounts: Vec<Account> = ids.iter().filter_map(|id| self.account(id).cloned()).collect();
         if self.accounts.len() + ids.len() - accounts.len() > ACCOUNTS_PER_ROOT_MAX {
-            let detail = format!("'{}' would have more than {ACCOUNTS_PER_ROOT_MAX} accounts; split it", self.root);
+            let detail = format!(
+                "customer '{}' would have more than {ACCOUNTS_PER_ROOT_MAX} accounts; split the hierarchy",
+                self.root
+            );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         Ok(Hierarchy {

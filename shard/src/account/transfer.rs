@@ -39,18 +39,20 @@ impl Hierarchy {
     pub fn let_go(&mut self, id: &AccountId, at: Timestamp, free_from: Option<Timestamp>) -> Result<(), Refusal> {
         let root = &self.root;
         if id == root || self.payers.contains(id) {
-            let detail = format!("account '{id}' is the root or a payer of '{root}', which cannot leave it");
+            let detail =
+                format!("account '{id}' is the root account or a payer of '{root}', so it cannot leave that hierarchy");
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
         let index = self.index_of(id)?;
         let mut periods = self.accounts[index].periods().map_or_else(|| vec![ALWAYS], <[Period]>::to_vec);
         let Some(last) = periods.last_mut().filter(|last| last.until == OPEN && last.from < at) else {
-            let detail = format!("account '{id}' does not belong to '{root}' from before {at} on without an end");
+            let detail = format!("account '{id}' has no open-ended membership in '{root}' that starts before {at}");
             return Err(Refusal::new(Reason::VersionConflict, format!("{detail}; see 'accounts show {id}'")));
         };
         if let Some(free_from) = free_from.filter(|free_from| at < *free_from) {
             let detail = format!(
-                "account '{id}' may have counted usage from {at} on in '{root}'; the earliest possible date is {free_from}"
+                "account '{id}' may have recorded usage in '{root}' at or after {at}; the earliest possible date is \
+                 {free_from}"
             );
             return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
         }
@@ -89,7 +91,7 @@ impl Hierarchy {
         let since = self.calendar.cycle_at(at);
         if since < self.first {
             let detail = format!(
-                "'{root}' begins with {}; the earliest possible date is {}",
+                "the first billing cycle of '{root}' is {}; the earliest possible date is {}",
                 self.first,
                 self.calendar.instants(self.first).from
             );
@@ -99,7 +101,8 @@ impl Hierarchy {
         // The payer and the group must exist in this hierarchy.
         let named = payer.unwrap_or_else(|| if self.payers.contains(root) { root } else { &self.payers[0] });
         let missing = |what: &str, name: &str| {
-            let detail = format!("'{root}' has no {what} '{name}'; add it to its hierarchy first, or name another");
+            let detail =
+                format!("'{root}' has no {what} '{name}'; add the {what} to the hierarchy first, or choose another");
             Refusal::new(Reason::InvalidDocument, detail)
         };
         let payer =
@@ -128,7 +131,7 @@ impl Hierarchy {
         let account = &self.accounts[index];
         let mut periods = account.periods().map_or_else(|| vec![ALWAYS], <[Period]>::to_vec);
         if let Some(last) = periods.last().filter(|last| at < last.until) {
-            let detail = format!("account '{id}' {} from {} to {} already", belongs_to(root), last.from, last.until);
+            let detail = format!("account '{id}' already {} from {} to {}", belongs_to(root), last.from, last.until);
             return Err(Refusal::new(Reason::VersionConflict, detail));
         }
 
@@ -138,7 +141,8 @@ impl Hierarchy {
             let earliest = open.max(latest.since);
             if since < earliest {
                 let detail = format!(
-                    "payer or group of account '{id}' cannot change from {since}; the earliest possible date is {}",
+                    "the payer or group of account '{id}' cannot change as early as {since}; the earliest possible \
+                     date is {}",
                     self.calendar.instants(earliest).from
                 );
                 return Err(Refusal::new(Reason::EffectiveTooEarly, detail));

@@ -142,7 +142,8 @@ impl Hierarchy {
         for (what, count) in [("payers", next.payers.len()), ("groups", next.groups.len())] {
             if count > NAMES_EVER_MAX {
                 let detail = format!(
-                    "'{}' would have had {count} {what} since its beginning, at most {NAMES_EVER_MAX} are kept; use a new customer",
+                    "customer '{}' would have {count} current and former {what}, but the limit is {NAMES_EVER_MAX}; \
+                     create a new customer",
                     self.root
                 );
                 return Err(Refusal::new(Reason::LimitReached, detail));
@@ -172,8 +173,10 @@ impl Hierarchy {
     /// What a document may never change.
     fn check_fixed(&self, document: &HierarchyDocument, running: CycleId) -> Result<(), Refusal> {
         let fixed = |what: &str, was: String, is: String| {
-            let detail =
-                format!("{what} of hierarchy '{}' is {was} and cannot become {is}; use a new customer", self.root);
+            let detail = format!(
+                "the {what} of hierarchy '{}' is {was} and cannot be changed to {is}; create a new customer instead",
+                self.root
+            );
             Err(Refusal::new(Reason::VersionConflict, detail))
         };
         if document.catalogue != self.catalogue {
@@ -190,7 +193,8 @@ impl Hierarchy {
             return fixed("calendar", name(&self.calendar), name(&calendar) + offsets);
         }
         if document.currency != self.currency {
-            let name = |currency: Option<Currency>| currency.map_or("the catalogue's".to_owned(), |c| c.to_string());
+            let name =
+                |currency: Option<Currency>| currency.map_or("the catalogue's currency".to_owned(), |c| c.to_string());
             return fixed("currency", name(self.currency), name(document.currency));
         }
         Ok(())
@@ -264,7 +268,8 @@ impl PayerAndGroupIndexes<'_> {
             if since < counted.open || since < latest.since {
                 let earliest = counted.open.max(latest.since);
                 let detail = format!(
-                    "payer or group of account '{}' cannot change from {since}; the earliest possible cycle is {earliest}",
+                    "the payer or group of account '{}' cannot change as early as {since}; the earliest possible cycle \
+                     is {earliest}",
                     account.id
                 );
                 return Err(Refusal::new(Reason::EffectiveTooEarly, detail));
@@ -475,7 +480,8 @@ fn check_removed(account: &Account, counted: &CountedUsage<'_>) -> Result<(), Re
         return Ok(());
     };
     let detail = format!(
-        "account '{}' has counted usage and cannot be removed; keep its row and give it until, at the earliest {free_from}",
+        "account '{}' has recorded usage and cannot be removed; keep its entry and end its membership by setting \
+         'until' to {free_from} or later",
         account.id
     );
     Err(Refusal::new(Reason::VersionConflict, detail))
@@ -496,8 +502,8 @@ fn check_periods(account: &Account, next: Option<&[Period]>, counted: &CountedUs
                 Some(period) => at = period.until,
                 None => {
                     let detail = format!(
-                        "account '{}' may have counted usage from {at} on and before {free_from}, which its new times \
-                         leave out; the earliest possible end is {free_from}",
+                        "account '{}' may have recorded usage between {at} and {free_from}, which its new membership \
+                         periods do not cover; the earliest possible end is {free_from}",
                         account.id
                     );
                     return Err(Refusal::new(Reason::EffectiveTooEarly, detail));

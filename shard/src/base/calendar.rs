@@ -19,14 +19,14 @@ const OFFSETS: std::ops::RangeInclusive<i64> = -12 * HOUR..=14 * HOUR;
 /// Two changes of a clock lie at least so far apart, so that the hours which they repeat cannot overlap.
 const CHANGES_APART_MIN: i64 = 3 * DAY;
 
-/// What clocks show from an instant on.
+/// The UTC offset of a time zone from a given time until the next entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ZoneOffsetDocument {
-    /// The instant of the change: `2026-03-29T01:00:00Z`.
+    /// The time at which the offset takes effect, such as `2026-03-29T01:00:00Z`.
     pub from: Timestamp,
-    /// To the east of UTC: `+02:00`, `+05:30`.
+    /// The offset from UTC, such as `+02:00` or `+05:30`. Positive offsets are east of UTC.
     pub offset: String,
 }
 
@@ -74,9 +74,13 @@ impl Calendar {
             (None, _, 0) if day == 1 => return Ok(Calendar::default()),
             (None, _, 0) => vec![(Timestamp::FIRST, 0)],
             (_, Some(offset), 0) => vec![(Timestamp::FIRST, offset)],
-            (Some(name), None, 0) => return Err(format!("time zone '{name:.64}' is not known")),
+            (Some(name), None, 0) => return Err(format!("time zone '{name:.64}' is not recognised")),
             (Some(name), None, ..=ZONE_OFFSETS_MAX) if name.len() <= 64 => read_offsets(listed)?,
-            _ => return Err(format!("up to {ZONE_OFFSETS_MAX} offsets go with the name of a zone")),
+            _ => {
+                return Err(format!(
+                    "offsets requires a zone name of at most 64 bytes, and can have at most {ZONE_OFFSETS_MAX} entries"
+                ));
+            }
         };
         Ok(Calendar(Some(Arc::new(Rules { day, zone: zone.map(str::to_owned), listed: listed.to_vec(), offsets }))))
     }
@@ -184,13 +188,17 @@ fn is_bounded(at: Timestamp) -> bool {
 
 fn read_offsets(listed: &[ZoneOffsetDocument]) -> Result<Vec<(Timestamp, i64)>, String> {
     if let Some(pair) = listed[1..].windows(2).find(|pair| pair[1].from.0 - pair[0].from.0 < CHANGES_APART_MIN) {
-        return Err(format!("the clocks change at {}, less than three days after {}", pair[1].from, pair[0].from));
+        return Err(format!(
+            "the offset changes at {}, less than three days after the previous change at {}",
+            pair[1].from, pair[0].from
+        ));
     }
     if !listed.is_sorted_by_key(|own| own.from) {
-        return Err("the offsets are not in order of time".to_owned());
+        return Err("the offsets are not in chronological order".to_owned());
     }
     let read = |own: &ZoneOffsetDocument| {
-        let offset = read_offset(&own.offset).ok_or_else(|| format!("'{:.20}' is no offset", own.offset))?;
+        let offset =
+            read_offset(&own.offset).ok_or_else(|| format!("'{:.20}' is not a valid UTC offset", own.offset))?;
         Ok((own.from, offset))
     };
     listed.iter().map(read).collect()

@@ -15,13 +15,13 @@ pub const NAME_BYTES_MAX: usize = 128;
 pub enum BadId {
     #[error("{kind} is empty; give it a name of 1 to 128 bytes")]
     Empty { kind: &'static str },
-    #[error("{kind} has {bytes} bytes, at most 128 are kept; shorten it")]
+    #[error("{kind} has {bytes} bytes, but the limit is 128; shorten it")]
     TooLong { kind: &'static str, bytes: usize },
-    #[error("{kind} '{value}' has a control character or a space at its ends; remove it")]
+    #[error("{kind} '{value}' has a control character, or a leading or trailing space; remove that character")]
     BadCharacter { kind: &'static str, value: String },
     #[error("'{value}' is not a {kind}; write it like {example}")]
     BadForm { kind: &'static str, value: String, example: &'static str },
-    #[error("{kind} {value} lies outside the years {first} to {last} that are kept; check its date")]
+    #[error("{kind} {value} is outside the supported years {first} to {last}; check the date")]
     OutOfRange { kind: &'static str, value: String, first: i16, last: i16 },
 }
 

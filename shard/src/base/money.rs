@@ -22,9 +22,9 @@ pub const RATE_SCALE: u32 = 18;
 pub enum BadNumber {
     #[error("'{value}' is not a decimal number; write it like 0.5, without separators or units")]
     Form { value: String },
-    #[error("{value} has {decimals} decimals, at most {scale} are kept; round it")]
+    #[error("{value} has {decimals} decimals, but at most {scale} are supported; round it")]
     TooFine { value: String, decimals: u32, scale: u32 },
-    #[error("{value} is too large; at most 28 digits are kept")]
+    #[error("{value} is too large; use at most 28 digits")]
     TooLarge { value: String },
 }
 

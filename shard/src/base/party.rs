@@ -90,82 +90,89 @@ const CATEGORIES: [&str; 19] = [
     "Other",
 ];
 
-/// Who issues the bills that a catalogue prices.
+/// The company that issues the bills of this catalogue. These details appear on invoices.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct IssuerDocument {
-    /// The legal name.
+    /// The issuer's legal name.
     pub name: String,
-    /// Up to 8 lines.
+    /// The issuer's postal address, in up to 8 lines.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub address: Vec<String>,
-    /// Two capital letters of ISO 3166: `DE`.
+    /// The issuer's country, as an ISO 3166 code of two capital letters, such as `DE`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub country: Option<String>,
+    /// The issuer's tax identification number, such as a VAT number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tax_id: Option<String>,
-    /// The entry in a register of companies.
+    /// The issuer's entry in a company register.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub register: Option<String>,
-    /// How to pay, up to 8 lines: a bank account, an address.
+    /// Payment instructions in up to 8 lines, such as a bank account or a remittance address.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub payment: Vec<String>,
-    /// A bill is due so many days after its date, 0 to 366; default 30.
+    /// The number of days from a bill's date to its due date, from 0 to 366. A contract can override this value in
+    /// `bill_to`. Default: 30.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payment_days: Option<u32>,
-    /// A picture of up to 64 kB as `data:image/png;base64,...`; also `jpeg` and `svg+xml`.
+    /// The logo for invoices, as a data URL such as `data:image/png;base64,...`. The image type can be `png`, `jpeg` or
+    /// `svg+xml`, and the image can be up to 64 kB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logo: Option<String>,
-    /// By language, translations of the words of a printed bill: `de: { Invoice: Rechnung }`.
+    /// Translations of the labels on invoices. Each language maps English labels to their translations, such as
+    /// `de: { Invoice: Rechnung }`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub words: BTreeMap<String, BTreeMap<String, String>>,
 }
 
-/// To whom a payer's bills are addressed, and on what terms.
+/// The recipient details and the payment term for a payer's invoices.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct BillToDocument {
-    /// Whose bills; default: those of every payer without an entry of its own.
+    /// The payer that this entry applies to. Default: every payer that has no entry of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payer: Option<AccountId>,
-    /// The legal name; default: the payer's id.
+    /// The payer's legal name. Default: the payer's account id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Up to 8 lines.
+    /// The payer's postal address, in up to 8 lines.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub address: Vec<String>,
-    /// Two capital letters of ISO 3166: `FR`.
+    /// The payer's country, as an ISO 3166 code of two capital letters, such as `FR`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub country: Option<String>,
+    /// The payer's tax identification number, such as a VAT number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tax_id: Option<String>,
-    /// The payer's own reference, such as the number of a purchase order.
+    /// The payer's own reference to show on invoices, such as a purchase order number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,
-    /// A bill is due so many days after its date, 0 to 366; default: as the issuer says.
+    /// The number of days from a bill's date to its due date, from 0 to 366. Default: the `payment_days` of the
+    /// catalogue's `issuer`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payment_days: Option<u32>,
-    /// One of the issuer's `words`; default: English.
+    /// The language of the invoice labels. Use one of the languages in the catalogue's `issuer.words`. Default:
+    /// English.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub language: Option<String>,
-    /// Up to 8 lines under the sums, such as a note on reverse charge.
+    /// Up to 8 lines of text to print below the invoice totals, such as a reverse charge notice.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
 }
 
-/// What bills and exports call a service.
+/// The display name and category of a service, for invoices and exports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ServiceDocument {
-    /// As meters and fees name it.
+    /// The service, exactly as it appears in the `service` field of meters and fees.
     pub id: String,
-    /// For people; default: the id.
+    /// The display name of the service. Default: the `id`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// A service category of FOCUS, such as `Storage` or `Networking`; default `Other`.
+    /// The service's category in FOCUS cost exports, such as `Storage` or `Networking`. Default: `Other`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub category: Option<String>,
 }
@@ -182,18 +189,19 @@ impl IssuerDocument {
         check.lines([("address", &self.address), ("payment", &self.payment)]);
         check.terms(self.country.as_deref(), self.payment_days);
         if self.logo.as_deref().is_some_and(|logo| !is_logo(logo)) {
-            let help = "write a PNG, JPEG or SVG of 64 kB at most as data:image/png;base64,... on one line";
-            problems.error(&path.key("logo"), "the logo is no picture that a bill can hold", help);
+            let help =
+                "use a PNG, JPEG or SVG image of at most 64 kB, written on one line as data:image/png;base64,...";
+            problems.error(&path.key("logo"), "the logo is not a supported image, or is too large", help);
         }
         if self.words.len() > LANGUAGES_MAX {
-            let message = format!("{} languages, at most {LANGUAGES_MAX}", self.words.len());
-            return problems.error(&path.key("words"), message, "keep those that payers have");
+            let message = format!("the issuer has {} languages, but the limit is {LANGUAGES_MAX}", self.words.len());
+            return problems.error(&path.key("words"), message, "keep only the languages that payers use");
         }
         for (language, words) in &self.words {
             let path = path.key("words").key(language);
             if let Some(unknown) = words.keys().find(|word| !WORDS.contains(&word.as_str())) {
-                let message = format!("a printed bill has no word '{unknown:.40}'");
-                problems.error(&path, message, format!("it has {}", WORDS.join(", ")));
+                let message = format!("invoices have no label '{unknown:.40}' to translate");
+                problems.error(&path, message, format!("the labels are {}", WORDS.join(", ")));
                 continue;
             }
             FieldCheck { path: &path, problems }.texts(words.iter().map(|(word, own)| (word.as_str(), Some(own))));
@@ -213,7 +221,11 @@ impl BillToDocument {
         for (index, own) in all.iter().enumerate() {
             let path = path.index(index);
             if !payers.insert(&own.payer) {
-                problems.error(&path, "an earlier entry is for the same payer", "name its payer, or merge the two");
+                problems.error(
+                    &path,
+                    "an earlier entry is for the same payer",
+                    "set a different payer, or merge the two entries",
+                );
             }
             let mut check = FieldCheck { path: &path, problems };
             let texts = [
@@ -237,11 +249,15 @@ impl ServiceDocument {
             let path = path.index(index);
             FieldCheck { path: &path, problems }.texts([("id", Some(&own.id)), ("name", own.name.as_ref())]);
             if !ids.insert(&own.id) {
-                problems.error(&path.key("id"), format!("service {:.40} is declared twice", own.id), "merge the two");
+                problems.error(
+                    &path.key("id"),
+                    format!("service {:.40} is declared twice", own.id),
+                    "merge the two entries",
+                );
             }
             if let Some(unknown) = own.category.as_deref().filter(|own| !CATEGORIES.contains(own)) {
-                let message = format!("'{unknown:.40}' is no category of FOCUS");
-                problems.error(&path.key("category"), message, format!("there are {}", CATEGORIES.join(", ")));
+                let message = format!("'{unknown:.40}' is not a FOCUS service category");
+                problems.error(&path.key("category"), message, format!("use one of {}", CATEGORIES.join(", ")));
             }
         }
     }
@@ -257,16 +273,20 @@ impl FieldCheck<'_> {
         let is_bad =
             |own: &String| own.trim().is_empty() || own.len() > TEXT_BYTES_MAX || own.contains(char::is_control);
         for (field, _) in fields.into_iter().filter(|(_, text)| text.is_some_and(is_bad)) {
-            let help = format!("write one line of 1 to {TEXT_BYTES_MAX} bytes");
-            self.problems.error(&self.path.key(field), format!("{field} does not fit a line of a bill"), help);
+            let help = format!("use a single line of 1 to {TEXT_BYTES_MAX} bytes");
+            self.problems.error(
+                &self.path.key(field),
+                format!("{field} is blank, is too long or contains a control character"),
+                help,
+            );
         }
     }
 
     fn lines(&mut self, fields: [(&str, &Vec<String>); 2]) {
         for (field, lines) in fields {
             if lines.len() > LINES_MAX {
-                let message = format!("{field} has {} lines, at most {LINES_MAX}", lines.len());
-                self.problems.error(&self.path.key(field), message, "join some");
+                let message = format!("{field} has {} lines, but the limit is {LINES_MAX}", lines.len());
+                self.problems.error(&self.path.key(field), message, "combine some lines");
             }
             self.texts(lines.iter().take(LINES_MAX).map(|line| (field, Some(line))));
         }
@@ -274,12 +294,16 @@ impl FieldCheck<'_> {
 
     fn terms(&mut self, country: Option<&str>, payment_days: Option<u32>) {
         if let Some(bad) = country.filter(|own| own.len() != 2 || !own.bytes().all(|own| own.is_ascii_uppercase())) {
-            let message = format!("'{bad:.40}' is no code of a country");
-            self.problems.error(&self.path.key("country"), message, "write two capital letters, like DE");
+            let message = format!("'{bad:.40}' is not a country code");
+            self.problems.error(&self.path.key("country"), message, "use two capital letters, such as DE");
         }
         if let Some(days) = payment_days.filter(|days| *days > PAYMENT_DAYS_MAX) {
-            let help = format!("state 0 to {PAYMENT_DAYS_MAX}");
-            self.problems.error(&self.path.key("payment_days"), format!("{days} days to pay are too many"), help);
+            let help = format!("use a value from 0 to {PAYMENT_DAYS_MAX}");
+            self.problems.error(
+                &self.path.key("payment_days"),
+                format!("a payment term of {days} days is too long"),
+                help,
+            );
         }
     }
 }
@@ -306,10 +330,10 @@ mod tests {
             assert_eq!(told, Vec::from_iter(expected), "{fields}");
         };
         check(r#""logo":"data:image/png;base64,AA==","country":"DE","words":{"de":{"Invoice":"Rechnung"}}"#, None);
-        check(r#""logo":"https://example.com/logo.png""#, Some("the logo is no picture that a bill can hold"));
-        check(r#""country":"Germany""#, Some("'Germany' is no code of a country"));
-        check(r#""address":["a\nb"]"#, Some("address does not fit a line of a bill"));
-        check(r#""payment_days":367"#, Some("367 days to pay are too many"));
-        check(r#""words":{"de":{"Bill":"Rechnung"}}"#, Some("a printed bill has no word 'Bill'"));
+        check(r#""logo":"https://example.com/logo.png""#, Some("the logo is not a supported image, or is too large"));
+        check(r#""country":"Germany""#, Some("'Germany' is not a country code"));
+        check(r#""address":["a\nb"]"#, Some("address is blank, is too long or contains a control character"));
+        check(r#""payment_days":367"#, Some("a payment term of 367 days is too long"));
+        check(r#""words":{"de":{"Bill":"Rechnung"}}"#, Some("invoices have no label 'Bill' to translate"));
     }
 }

@@ -23,85 +23,97 @@ const TERMS_MAX: usize = 100;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Days(pub u16);
 
-/// How the bills of a payer are collected.
+/// A collection policy, which determines how a payer's bills are collected and what happens when they are overdue.
+/// Durations are whole days, written like `14d`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PaymentTerms {
-    /// What `payers set --terms` calls them.
+    /// The unique name of the policy. Use this name with `payers set --terms` to assign the policy to a payer.
     pub name: String,
-    /// Whether bills are collected from instruments on their due day; default true.
+    /// If true, each bill is collected automatically from the payer's payment method on its due date.
     #[serde(default = "yes")]
     pub collect: bool,
-    /// After a refusal that may heal, the days after the due day on which it is tried again: `[3d, 15d]`.
+    /// The retry schedule after a soft decline, such as insufficient funds. Each entry is a number of days after the
+    /// due date, as in `[3d, 15d]`. List up to 15 entries in ascending order.
     #[serde(default)]
     pub retry: Vec<Days>,
-    /// A direct debit comes no sooner than this after its bill, which announces it; default `14d`.
+    /// The minimum time between a bill and its direct debit. The bill serves as the advance notice of the debit.
     #[serde(default = "notice")]
     pub notice: Days,
-    /// Whether one payment collects all that is due, or each bill has its own; default true.
+    /// If true, one payment collects all bills that are due. If false, each bill is collected by a separate payment.
     #[serde(default = "yes")]
     pub bundle: bool,
-    /// Whether money that names no bill settles the one bill of that very amount before older ones; default true.
+    /// If true, a payment that does not reference a bill first settles the one open bill with exactly the same amount.
+    /// If false, such a payment settles the oldest bills first.
     #[serde(default = "yes")]
     pub exact: bool,
-    /// What follows an overdue bill, one step at a time.
+    /// The dunning levels for overdue bills, in order. A payer moves up one level at a time. A policy can have up to 16
+    /// levels.
     #[serde(default)]
     pub steps: Vec<CollectionStep>,
-    /// No step follows while less is overdue in a currency; default 0.
+    /// The minimum overdue amount for dunning. An overdue total below this amount in a currency does not trigger a
+    /// dunning level.
     #[serde(default)]
     pub ignore_below: Money,
-    /// A transfer that lacks no more settles its bill, and the rest is a bank charge; default 0.
+    /// The underpayment tolerance for bank transfers. A transfer that is short by at most this amount still settles its
+    /// bill, provided that it pays at least half. The difference is booked as a bank charge.
     #[serde(default)]
     pub short_by: Money,
-    /// What becomes of money that settles nothing; default `next_bill`.
+    /// How unapplied cash is handled. Unapplied cash is any payment or credit that does not settle a bill.
     #[serde(default)]
     pub credit: FreeMoney,
-    /// An account of this age that uses a service or a region for the first time raises a signal; default: none does.
+    /// Raises an alert when an account that is at least this old uses a service or a region for the first time. Only
+    /// the setting in the catalogue's first policy is used. Default: no alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_use: Option<Days>,
-    /// A young customer that spends too fast raises a signal; default: none does.
+    /// Raises an alert when a new customer spends too much. Only the setting in the catalogue's first policy is used.
+    /// Default: no alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newcomer: Option<NewcomerRule>,
 }
 
-/// One step of collection.
+/// One dunning level of a collection policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CollectionStep {
-    /// What events call it: `reminded`.
+    /// The name of the level in events, such as `reminded`. The name must be unique within the policy, and `clear` is
+    /// reserved.
     pub id: String,
-    /// Days after the due day of the oldest overdue item.
+    /// The number of days after the due date of the oldest overdue item at which the payer reaches this level, such as
+    /// `16d`. The value must be greater than that of the previous level.
     pub after: Days,
-    /// Days after the step before was told, at least; default `1d`.
+    /// The minimum time between the event for the previous level and this level. The value must be at least `1d`.
     #[serde(default = "one_day")]
     pub least: Days,
-    /// Whether a person takes it; default false.
+    /// If true, the payer does not reach this level automatically. An operator must set the level with
+    /// `payers set --step`.
     #[serde(default)]
     pub by_hand: bool,
 }
 
-/// What becomes of money that settles nothing.
+/// How unapplied cash is handled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FreeMoney {
-    /// It waits for the next bill.
+    /// The cash is kept and applied to the next bill.
     #[default]
     NextBill,
-    /// It goes back the way it came.
+    /// The cash is refunded automatically, the same way that it was paid.
     PayBack,
 }
 
-/// What a young customer may spend.
+/// The spending alert for new customers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewcomerRule {
-    /// A customer is young for so long after it began.
+    /// How long a customer counts as new after it starts, such as `30d`.
     pub within: Days,
-    /// What a cycle may cost it, beyond what it has paid so far.
+    /// The alert threshold. The alert is raised when the cost of a billing cycle exceeds the customer's payments so far
+    /// by more than this amount.
     pub may_owe: Money,
 }
 
@@ -137,23 +149,33 @@ impl PaymentTerms {
     /// Tells what is wrong with the terms of a catalogue.
     pub fn check_all(all: &[PaymentTerms], path: &DocumentPath, problems: &mut Problems) {
         if all.len() > TERMS_MAX {
-            return problems.error(path, format!("{} terms, at most {TERMS_MAX}", all.len()), "merge some");
+            return problems.error(
+                path,
+                format!("the catalogue has {} collection policies, but the limit is {TERMS_MAX}", all.len()),
+                "merge some policies",
+            );
         }
         let mut names = BTreeSet::new();
         for (index, own) in all.iter().enumerate() {
             let path = path.index(index);
             if !is_word(&own.name) || !names.insert(&own.name) {
-                problems.error(&path.key("name"), format!("terms cannot be called '{:.40}'", own.name), WORD_HELP);
+                problems.error(
+                    &path.key("name"),
+                    format!("collection policy name '{:.40}' is invalid or already in use", own.name),
+                    WORD_HELP,
+                );
             }
             if own.retry.len() > RETRIES_MAX || !own.retry.is_sorted_by(|one, next| one < next) {
-                let help = format!("list up to {RETRIES_MAX} days after the due day, each later than the one before");
-                problems.error(&path.key("retry"), "these are no days for retries", help);
+                let help = format!(
+                    "list up to {RETRIES_MAX} retries as days after the due date, each later than the previous one"
+                );
+                problems.error(&path.key("retry"), "the retry schedule is too long or not in ascending order", help);
             }
             let may_owe = own.newcomer.map_or(Money::ZERO, |rule| rule.may_owe);
             for (key, amount) in [("ignore_below", own.ignore_below), ("short_by", own.short_by), ("newcomer", may_owe)]
             {
                 if amount < Money::ZERO {
-                    problems.error(&path.key(key), format!("{amount} is below zero"), "state 0 or more");
+                    problems.error(&path.key(key), format!("{amount} is below zero"), "use a value of zero or more");
                 }
             }
             own.check_steps(&path.key("steps"), problems);
@@ -162,27 +184,41 @@ impl PaymentTerms {
 
     fn check_steps(&self, path: &DocumentPath, problems: &mut Problems) {
         if self.steps.len() > STEPS_MAX {
-            return problems.error(path, format!("{} steps, at most {STEPS_MAX}", self.steps.len()), "leave some out");
+            return problems.error(
+                path,
+                format!("the policy has {} dunning levels, but the limit is {STEPS_MAX}", self.steps.len()),
+                "remove some levels",
+            );
         }
         let (mut ids, mut before) = (BTreeSet::from([CLEAR]), Days(0));
         for (index, step) in self.steps.iter().enumerate() {
             let path = path.index(index);
             if !is_word(&step.id) || !ids.insert(&step.id) {
-                problems.error(&path.key("id"), format!("a step cannot be called '{:.40}'", step.id), WORD_HELP);
+                problems.error(
+                    &path.key("id"),
+                    format!("dunning level id '{:.40}' is invalid, reserved or already in use", step.id),
+                    WORD_HELP,
+                );
             }
             if step.after <= before {
-                let help = format!("state more than {before}");
-                problems.error(&path.key("after"), format!("{} is too early for this step", step.after), help);
+                let help = format!(
+                    "use more than {before}, because each level must come after the due date and the previous level"
+                );
+                problems.error(&path.key("after"), format!("{} is too early for this dunning level", step.after), help);
             }
             if step.least.0 == 0 {
-                problems.error(&path.key("least"), "two steps would be told at once", "state 1d or more");
+                problems.error(
+                    &path.key("least"),
+                    "with a gap of 0d, two dunning levels could be reached at the same time",
+                    "use 1d or more",
+                );
             }
             before = step.after;
         }
     }
 }
 
-const WORD_HELP: &str = "use 1 to 64 letters, digits, hyphens and underscores that nothing else here has";
+const WORD_HELP: &str = "use a unique name of 1 to 64 letters, digits, hyphens and underscores";
 
 /// Whether a name can stand in a path, a file and an event as it is.
 pub fn is_word(name: &str) -> bool {
@@ -205,7 +241,7 @@ impl<'de> Deserialize<'de> for Days {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
         let days = text.strip_suffix('d').and_then(|digits| digits.parse().ok()).filter(|days| *days <= DAYS_MAX);
-        let why = || format!("'{text:.40}' is no number of days up to {DAYS_MAX}; write it like 14d");
+        let why = || format!("'{text:.40}' is not a number of days from 0 to {DAYS_MAX}; write it like 14d");
         days.map(Days).ok_or_else(|| serde::de::Error::custom(why()))
     }
 }

@@ -127,7 +127,7 @@ impl Problems {
         *count += 1;
         let (path, message) = match *count {
             ..PROBLEMS_MAX => (path.0.clone(), message),
-            PROBLEMS_MAX => (Vec::new(), format!("there is more beside the first {}", PROBLEMS_MAX - 1)),
+            PROBLEMS_MAX => (Vec::new(), format!("further problems are omitted after the first {}", PROBLEMS_MAX - 1)),
             _ => return,
         };
         let help = (!help.is_empty() && *count < PROBLEMS_MAX).then_some(help);
@@ -178,6 +178,6 @@ mod tests {
         assert!(problems.has_errors() && problems.is_full());
         let kept = problems.into_vec();
         assert_eq!(kept.len(), 2 * PROBLEMS_MAX);
-        assert_eq!(kept.last().unwrap().to_string(), "there is more beside the first 999");
+        assert_eq!(kept.last().unwrap().to_string(), "further problems are omitted after the first 999");
     }
 }

@@ -242,7 +242,8 @@ macro_rules! as_text {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
                 if !deserializer.is_human_readable() {
                     let value: Option<Self> = $of_binary(Deserialize::deserialize(deserializer)?);
-                    return value.ok_or_else(|| serde::de::Error::custom(concat!("there is no such ", $kind)));
+                    return value
+                        .ok_or_else(|| serde::de::Error::custom(concat!("the encoded value is not a valid ", $kind)));
                 }
                 let value = String::deserialize(deserializer)?;
                 value.parse().map_err(serde::de::Error::custom)
@@ -361,7 +362,7 @@ mod tests {
     #[test]
     fn what_lies_outside_the_years_is_refused_with_them() {
         fn check(bad: impl fmt::Display, said: &str) {
-            let said = format!("{said} lies outside the years 1970 to 2200 that are kept; check its date");
+            let said = format!("{said} is outside the supported years 1970 to 2200; check the date");
             assert_eq!(bad.to_string(), said);
         }
         check("2205-01".parse::<CycleId>().unwrap_err(), "cycle 2205-01");

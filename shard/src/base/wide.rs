@@ -3,23 +3,23 @@
 use ethnum::I256;
 use serde::{Deserialize, Serialize};
 
-/// How a number between two steps goes to one of them (BILLING.md decision 8).
+/// A rounding mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Rounding {
-    /// To the nearest; ties away from zero, also below zero.
+    /// Rounds to the nearest value, with ties away from zero. This also applies to negative values.
     #[default]
     HalfUp,
-    /// To the nearest; ties to the even step.
+    /// Rounds to the nearest value, with ties to the even digit.
     HalfEven,
-    /// Away from zero.
+    /// Rounds away from zero.
     Up,
-    /// Towards zero.
+    /// Rounds towards zero.
     Down,
-    /// Towards positive infinity.
+    /// Rounds towards positive infinity.
     Ceil,
-    /// Towards negative infinity.
+    /// Rounds towards negative infinity.
     Floor,
 }
 

@@ -65,7 +65,7 @@ impl Work {
     pub fn check_limit(&self, what: &str, help: &str, problems: &mut Problems) {
         if self.refuses && self.is_over() {
             let message =
-                format!("checking {what} takes more than {} steps of comparing, which is the limit", self.max);
+                format!("{what} is too complex to validate within the limit of {} comparison steps", self.max);
             problems.error(&DocumentPath::top(), message, help);
         }
     }

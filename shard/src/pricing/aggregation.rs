@@ -48,7 +48,7 @@ pub const AGGREGATIONS: [AggregationRules; 7] = [
         buckets: CALENDAR,
         is_additive: false,
         is_count: false,
-        irreversible: Some("the highest quantity"),
+        irreversible: Some("only the highest quantity"),
     },
     AggregationRules {
         aggregation: Aggregation::Latest,
@@ -56,7 +56,7 @@ pub const AGGREGATIONS: [AggregationRules; 7] = [
         buckets: WHOLE,
         is_additive: false,
         is_count: false,
-        irreversible: Some("the latest quantity"),
+        irreversible: Some("only the latest quantity"),
     },
     AggregationRules {
         aggregation: Aggregation::Unique,
@@ -72,7 +72,7 @@ pub const AGGREGATIONS: [AggregationRules; 7] = [
         buckets: WHOLE,
         is_additive: false,
         is_count: false,
-        irreversible: Some("a level"),
+        irreversible: Some("a gauge"),
     },
     AggregationRules {
         aggregation: Aggregation::Percentile95,

@@ -120,9 +120,11 @@ pub fn check_correction(
     meter: &str,
     corrects: bool,
 ) -> Result<(), Refusal> {
-    let of_records = (aggregation == Aggregation::Sum && keeps_records).then_some("each record");
+    let of_records = (aggregation == Aggregation::Sum && keeps_records).then_some("individual records");
     if let Some(keeps) = aggregation.rules().irreversible.or(of_records).filter(|_| corrects) {
-        let detail = format!("meter {meter} keeps {keeps}, from which no record can be taken back; leave corrects out");
+        let detail = format!(
+            "meter {meter} does not accept corrections, because it stores {keeps}; send the record without corrects"
+        );
         return Err(Refusal::new(Reason::InvalidValue, detail));
     }
     Ok(())
@@ -134,10 +136,12 @@ pub fn counted_of<T>(of_amount: bool, meter: &str, quantity: T, amount: Option<T
     let invalid = |detail| Err(Refusal::new(Reason::InvalidValue, detail));
     match (of_amount, amount) {
         (true, Some(amount)) => Ok(amount),
-        (true, None) => invalid(format!("meter {meter} counts the amounts of its records, this one has none; give it")),
+        (true, None) => {
+            invalid(format!("meter {meter} counts amounts of money, but the record has no amount; add one"))
+        }
         (false, None) => Ok(quantity),
         (false, Some(_)) => {
-            invalid(format!("the record carries an amount, which meter {meter} does not count; leave it out"))
+            invalid(format!("the record has an amount, but meter {meter} does not count amounts; remove it"))
         }
     }
 }
@@ -146,10 +150,11 @@ pub fn counted_of<T>(of_amount: bool, meter: &str, quantity: T, amount: Option<T
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MeterError {
     #[error(
-        "no meter of the catalogue measures this service, usage type, operation and region; declare one or correct the record"
+        "no meter in the catalogue matches this service, usage type, operation and region; declare a meter or correct \
+         the record"
     )]
     UnknownMeter,
-    #[error("attribute '{0}' is not among the attributes that the meter keeps; drop it or declare a new meter")]
+    #[error("the meter does not declare attribute '{0}'; remove the attribute or declare a new meter")]
     UnknownAttribute(String),
 }
 

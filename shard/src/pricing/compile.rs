@@ -73,8 +73,8 @@ pub fn compile(document: &CatalogueDocument, work: &Work) -> (Option<Catalogue>,
     let spelling = if work.trusts() { SpellChecker::silent() } else { SpellChecker::default() };
     let mut compiler = Compiler { document, top, zones, work, spelling, problems, plan_paths: Vec::new() };
     let catalogue = compiler.run();
-    let what = format!("this catalogue of {} meters and {} skus", document.meters.len(), document.skus.len());
-    let help = "write names in place of patterns with * in match, or split the catalogue by service";
+    let what = format!("this catalogue of {} meters and {} SKUs", document.meters.len(), document.skus.len());
+    let help = "replace the * patterns in match with exact names, or split the catalogue by service";
     work.check_limit(&what, help, &mut compiler.problems);
     let good = !compiler.problems.has_errors();
     (catalogue.filter(|_| good), compiler.problems.into_vec())
@@ -205,8 +205,8 @@ impl Compiler<'_> {
         if !(-12..=12).contains(&decimals) {
             self.problems.error(
                 &self.top.key("rounding").key("decimals"),
-                format!("rounding to {decimals} decimals is outside -12 to 12"),
-                "state -12 to 12, or drop decimals for the currency's minor unit",
+                format!("amounts cannot be rounded to {decimals} decimals"),
+                "use a value from -12 to 12, or omit decimals to round to the currency's minor unit",
             );
         }
         RoundingRule { at: document.at, mode: document.mode, decimals }
@@ -225,7 +225,7 @@ impl Compiler<'_> {
             if count > ITEMS_MAX {
                 self.problems.error(
                     &self.top.key(field),
-                    format!("{count} {field}, at most {ITEMS_MAX}"),
+                    format!("the catalogue has {count} {field}, but the limit is {ITEMS_MAX}"),
                     "split the catalogue by service",
                 );
             }
@@ -235,25 +235,36 @@ impl Compiler<'_> {
         let hours = document.skus.iter().filter_map(|sku| sku.matches.hours.as_ref());
         let named: BTreeSet<&str> = hours.filter_map(|hours| hours.zone.as_deref()).collect();
         for (index, zone) in document.zones.iter().enumerate().filter(|(_, zone)| !named.contains(zone.id.as_str())) {
-            let message = format!("zone {} is named by no sku's hours", zone.id);
-            self.problems.warning(&self.top.key("zones").index(index), message, "name it, or drop it");
+            let message = format!("time zone {} is not used by any SKU", zone.id);
+            self.problems.warning(
+                &self.top.key("zones").index(index),
+                message,
+                "use the zone in a SKU's match.hours, or remove it",
+            );
         }
 
         let yearly =
             |price: &&PriceDocument| price.pool.as_ref().is_some_and(|pool| pool.period == PoolPeriod::ContractYear);
         let count = document.prices.iter().filter(yearly).count();
         if count > YEARLY_PRICES_MAX {
-            let message = format!("{count} prices with pools of a contract year, at most {YEARLY_PRICES_MAX}");
-            self.problems.error(&self.top.key("prices"), message, "let some skus share a price, or use cycles");
+            let message = format!(
+                "the catalogue has {count} prices with period: contract_year, but the limit is {YEARLY_PRICES_MAX}"
+            );
+            self.problems.error(
+                &self.top.key("prices"),
+                message,
+                "let several SKUs share a price, or use period: cycle",
+            );
         }
         let path = self.top.key("source");
         if document.source.len() > SOURCES_MAX {
-            let message = format!("{} sources, at most {SOURCES_MAX}", document.source.len());
-            self.problems.error(&path, message, "name the lists that it is made of, not their parts");
+            let message =
+                format!("the catalogue has {} sources, but the limit is {SOURCES_MAX}", document.source.len());
+            self.problems.error(&path, message, "list each imported price list once, not its individual parts");
         }
         if document.not_for.len() > NOT_FOR_MAX {
-            let message = format!("{} customers stay behind, at most {NOT_FOR_MAX}", document.not_for.len());
-            self.problems.error(&self.top.key("not_for"), message, "give them a catalogue of their own");
+            let message = format!("not_for lists {} customers, but the limit is {NOT_FOR_MAX}", document.not_for.len());
+            self.problems.error(&self.top.key("not_for"), message, "use a separate catalogue for these customers");
         }
         for (index, source) in document.source.iter().enumerate() {
             self.read(check_name("source", source), &path.index(index));
@@ -289,7 +300,7 @@ impl Compiler<'_> {
             self.problems.error(
                 &self.top.key(list).index(index).key("id"),
                 format!("{kind} {id} is declared twice, first at {list}[{first}]"),
-                "give each its own id",
+                "give each entry a unique id",
             );
         } else {
             seen.insert(id, index);
@@ -315,7 +326,7 @@ impl Compiler<'_> {
         let mut used = vec![false; prices.len()];
         for (index, sku) in self.document.skus.iter().enumerate() {
             let path = self.top.key("skus").index(index);
-            self.unique("sku", "skus", &sku.id, index, &mut seen);
+            self.unique("SKU", "skus", &sku.id, index, &mut seen);
             let id = self.read(SkuId::new(&sku.id), &path.key("id"));
             let matches = self.series_pattern(&sku.id, &sku.matches, &path.key("match"));
             self.read(check_name("unit", &sku.unit), &path.key("unit"));
@@ -329,10 +340,10 @@ impl Compiler<'_> {
                         Some(*index)
                     }
                     None => {
-                        let help = "declare it under prices, or give the sku a rate";
+                        let help = "declare the price under prices, or give the SKU a rate instead";
                         self.problems.error(
                             &path.key("price"),
-                            format!("sku {} names price '{price}', which is not declared", sku.id),
+                            format!("SKU {} refers to price '{price}', which is not declared", sku.id),
                             self.spelling.help(price, ids.keys().map(String::as_str), help),
                         );
                         None
@@ -345,7 +356,7 @@ impl Compiler<'_> {
                 }
                 (price, _) => {
                     let what = if price.is_some() { "both price and rate" } else { "neither price nor rate" };
-                    self.problems.error(&path, format!("sku {} has {what}", sku.id), "state one of them");
+                    self.problems.error(&path, format!("SKU {} has {what}", sku.id), "set exactly one of the two");
                     None
                 }
             };
@@ -364,7 +375,11 @@ impl Compiler<'_> {
         for (index, _) in used.iter().enumerate().filter(|(_, used)| !**used) {
             let path = self.top.key("prices").index(index);
             let id = &self.document.prices[index].id;
-            self.problems.warning(&path, format!("price {id} is named by no sku"), "name it in a sku, or drop it");
+            self.problems.warning(
+                &path,
+                format!("price {id} is not used by any SKU"),
+                "refer to the price from a SKU, or remove it",
+            );
         }
         skus.into_iter().collect()
     }
@@ -404,8 +419,8 @@ impl Compiler<'_> {
             divide = compile_ladder::number(text, "divide", DIVISOR_MAX, &path, &mut self.problems);
             if divide < DIVISOR_MIN {
                 let help =
-                    format!("give a divisor of at least {DIVISOR_MIN}, in the meter's units for one priced unit");
-                self.problems.error(&path, format!("sku {id} divides by {divide}"), help);
+                    format!("set divide to the number of metered units in one priced unit, at least {DIVISOR_MIN}");
+                self.problems.error(&path, format!("SKU {id} divides by {divide}, which is too small"), help);
                 divide = Quantity::ONE;
             }
         }
@@ -436,22 +451,23 @@ impl Compiler<'_> {
                     }
                 }
                 if members.len() == before && !self.work.is_over() {
-                    let message = format!("'{text}' names no sku that pool {} does not already have", pool.id);
+                    let message =
+                        format!("'{text}' matches no SKU, or only SKUs that are already in free pool {}", pool.id);
                     let known = skus.iter().map(|sku| sku.id.as_str()).filter(|sku| sku != text);
-                    let help = self.spelling.help(text, known, "name a declared sku, or drop it");
+                    let help = self.spelling.help(text, known, "use the id of a declared SKU, or remove the entry");
                     self.problems.error(&path, message, help);
                 }
             }
             if pool.skus.is_empty() {
-                let message = format!("pool {} has no skus", pool.id);
-                self.problems.error(&path.key("skus"), message, "list the skus that draw from it");
+                let message = format!("free pool {} has no SKUs", pool.id);
+                self.problems.error(&path.key("skus"), message, "list the SKUs that share its free units");
             }
 
             for member in members.iter().take_while(|_| self.work.steps(PAIR_STEPS)) {
                 skus[*member].pools.push(PoolIndex(index as u32));
             }
             if !split_by.by_sku() {
-                let whom = format!("pool {}", pool.id);
+                let whom = format!("free pool {}", pool.id);
                 self.one_unit(&whom, members.iter().map(|member| &skus[*member]), &path.key("skus"));
             }
             pools.push(FreePool {

@@ -28,12 +28,21 @@ impl Compiler<'_> {
             let path = self.top.key("fees").index(index);
             self.unique("fee", "fees", &fee.id, index, &mut seen);
             if let Some(SkuIndex(sku)) = declared.get(fee.id.as_str()) {
-                let message = format!("fee {} has the id of a sku (skus[{sku}])", fee.id);
-                self.problems.error(&path.key("id"), message, "give it another; bills show both in one column");
+                let message = format!("fee {} has the same id as a SKU (skus[{sku}])", fee.id);
+                self.problems.error(
+                    &path.key("id"),
+                    message,
+                    "rename the fee, because bills show fees and SKUs in the same column",
+                );
             }
             if fee.per_seat || fee.free_seats.is_some() {
-                let message = format!("fee {} counts seats, which only subscriptions to plans have", fee.id);
-                self.problems.error(&path, message, "put it in a plan, or subscribe to it with a quantity");
+                let message =
+                    format!("fee {} sets per_seat or free_seats, which only the fees of a plan support", fee.id);
+                self.problems.error(
+                    &path,
+                    message,
+                    "move the fee to a plan, or remove these fields and subscribe with a quantity",
+                );
             }
             let Some(own) = self.add_fee(fee, &path, meters, skus, prices) else { continue };
             ids.entry(fee.id.as_str().into()).or_insert(fees.len() as u32);
@@ -73,20 +82,27 @@ impl Compiler<'_> {
 
         // The options for proration must fit the period.
         if fee.period == FeePeriod::Once && (fee.due != FeeDue::Arrears || fee.prorate != Prorate::Days) {
-            let message = format!("fee {} is due once, so it is neither in advance nor prorated", fee.id);
-            self.problems.error(path, message, "drop in and prorate, or give it a period");
+            let message = format!("fee {} is a one-time fee, so it cannot be charged in advance or prorated", fee.id);
+            self.problems.error(path, message, "remove the fields 'in' and 'prorate', or use a recurring period");
         }
         if fee.period == FeePeriod::Day
             && (fee.due != FeeDue::Arrears || fee.prorate == Prorate::None || fee.days.is_some())
         {
-            let message = format!("fee {} is due by the day, so it is in arrears and for the days that it has", fee.id);
-            self.problems.error(path, message, "drop in, prorate and days");
+            let message = format!(
+                "fee {} is a daily fee, so it is always charged in arrears for the days that it was active",
+                fee.id
+            );
+            self.problems.error(path, message, "remove the fields 'in', 'prorate' and 'days'");
         }
         if let Some(days) = fee.days
             && (!(1..=366).contains(&days) || fee.prorate != Prorate::Days || fee.period == FeePeriod::Once)
         {
-            let message = format!("fee {} divides by {days} days", fee.id);
-            self.problems.error(&path.key("days"), message, "state 1 to 366, with a period and prorate: days");
+            let message = format!("fee {} cannot be prorated over a fixed period of {days} days", fee.id);
+            self.problems.error(
+                &path.key("days"),
+                message,
+                "days must be from 1 to 366, and requires a recurring period with prorate: days",
+            );
         }
 
         // The fee gets a meter and a SKU of its own, so that bills and scopes treat it like usage.

@@ -22,7 +22,7 @@ pub fn share_up_to(text: &str, max: Rate, path: &DocumentPath, problems: &mut Pr
     match parse_scaled(text, RATE_SCALE - 2) {
         Err(error) => problems.refuse(path, error),
         Ok(share) if !(0..=max.0).contains(&share) => {
-            let message = format!("percent {text} is outside 0 to {}", max.0 * 100 / Rate::ONE.0);
+            let message = format!("percent {text} is outside the range 0 to {}", max.0 * 100 / Rate::ONE.0);
             problems.error(path, message, "write 2.9 for 2.9 percent");
         }
         Ok(share) => return Rate(share),
@@ -44,11 +44,15 @@ where
     match text.parse::<N>() {
         Err(error) => problems.refuse(path, error),
         Ok(value) if value < N::default() => {
-            let payout = if field == "rate" { "; a price with payout: true pays the customer" } else { "" };
-            problems.error(path, format!("{field} {value} is below zero"), format!("write zero or more{payout}"));
+            let payout = if field == "rate" { "; to pay the customer, set payout: true on the price" } else { "" };
+            problems.error(
+                path,
+                format!("{field} {value} is below zero"),
+                format!("use a value of zero or more{payout}"),
+            );
         }
         Ok(value) if value > max => {
-            let help = format!("write at most {max}; the limit keeps every bill exact");
+            let help = format!("write at most {max}, so that bills can be computed exactly");
             problems.error(path, format!("{field} {value} is above {max}"), help);
         }
         Ok(value) => return value,
@@ -76,29 +80,29 @@ pub fn compile(price: &PriceDocument, path: &DocumentPath, problems: &mut Proble
     if tiered && price.rate.is_some() {
         problems.error(
             &path.key("rate"),
-            format!("price {id} is {model} and has a rate of its own"),
-            "give each tier its rate",
+            format!("price {id} has model {model}, which does not accept a rate outside its tiers"),
+            "remove rate from the price, and give each tier its own rate",
         );
     }
     if !tiered && !price.tiers.is_empty() {
         problems.error(
             &path.key("tiers"),
-            format!("price {id} is {model}, which has no tiers"),
-            "use model: graduated, volume or stairstep, or give one rate",
+            format!("price {id} has model {model}, which does not support tiers"),
+            "use model: graduated, volume or stairstep, or replace tiers with a single rate",
         );
     }
     if (price.model == Model::Package) != price.package.is_some() {
         let (message, help) = match price.package {
-            None => ("has no package", "state package: {size: ...}"),
-            Some(_) => ("has a package", "use model: package, or drop it"),
+            None => ("requires the package field", "add package: {size: ...}"),
+            Some(_) => ("does not support the package field", "use model: package, or remove package"),
         };
-        problems.error(&path.key("package"), format!("price {id} is {model} and {message}"), help);
+        problems.error(&path.key("package"), format!("price {id} has model {model}, which {message}"), help);
     }
     if !tiered && price.bound != TierBound::Upper {
         problems.error(
             &path.key("bound"),
-            format!("price {id} is {model}, which has no bounds"),
-            "drop bound; it says which tier holds a quantity at a bound",
+            format!("price {id} has model {model}, which has no tier boundaries"),
+            "remove bound, which only decides the tier of a quantity that is exactly on a boundary",
         );
     }
     let own = [
@@ -108,8 +112,8 @@ pub fn compile(price: &PriceDocument, path: &DocumentPath, problems: &mut Proble
     ];
     for (field, _, of) in own.into_iter().filter(|(_, is_given, of)| *is_given && price.model != *of) {
         let word = if of == Model::Dynamic { "dynamic" } else { "percentage" };
-        let message = format!("price {id} is {model} and has {field}");
-        problems.error(&path.key(field), message, format!("use model: {word}, or drop it"));
+        let message = format!("price {id} has model {model}, which does not support {field}");
+        problems.error(&path.key(field), message, format!("use model: {word}, or remove {field}"));
     }
 
     if tiered {
@@ -120,8 +124,12 @@ pub fn compile(price: &PriceDocument, path: &DocumentPath, problems: &mut Proble
     // The other models have one rate, given as rate, percent or multiplier.
     let one = match (&price.rate, price.model) {
         (Some(_), Model::Percentage | Model::Dynamic) => {
-            let help = "drop rate; state percent, or multiplier";
-            problems.error(&path.key("rate"), format!("price {id} is {model} and has a rate"), help);
+            let help = "remove rate, and set percent for model percentage or multiplier for model dynamic";
+            problems.error(
+                &path.key("rate"),
+                format!("price {id} has model {model}, which does not support rate"),
+                help,
+            );
             Rate::ZERO
         }
         (None, Model::Dynamic) => match &price.multiplier {
@@ -131,13 +139,13 @@ pub fn compile(price: &PriceDocument, path: &DocumentPath, problems: &mut Proble
         (None, Model::Percentage) => match &price.percent {
             Some(text) => share(text, &path.key("percent"), problems),
             None => {
-                problems.error(path, format!("price {id} is percentage and has no percent"), "state percent");
+                problems.error(path, format!("price {id} has model percentage, but no percent"), "set percent");
                 Rate::ZERO
             }
         },
         (Some(text), _) => rate(text, &path.key("rate"), problems),
         (None, _) => {
-            problems.error(path, format!("price {id} is {model} and has no rate"), "state rate");
+            problems.error(path, format!("price {id} has model {model}, but no rate"), "set rate");
             Rate::ZERO
         }
     };
@@ -146,7 +154,7 @@ pub fn compile(price: &PriceDocument, path: &DocumentPath, problems: &mut Proble
         let path = path.key("package").key("size");
         let size = units(&package.size, "package size", &path, problems);
         if size.is_zero() {
-            problems.error(&path, format!("price {id} has packages of no unit"), "give size above zero");
+            problems.error(&path, format!("price {id} has a package size of zero"), "use a size greater than zero");
         }
         Package { size: size.max(Quantity(1)), round: package.round }
     });
@@ -157,10 +165,18 @@ fn tiers(price: &PriceDocument, path: &DocumentPath, problems: &mut Problems) ->
     let id = &price.id;
     let path = path.key("tiers");
     if price.tiers.is_empty() {
-        problems.error(&path, format!("price {id} has no tiers"), "list tiers, lowest first; the last without up_to");
+        problems.error(
+            &path,
+            format!("price {id} has no tiers"),
+            "list the tiers in ascending order, and omit up_to from the last tier",
+        );
     }
     if price.tiers.len() > TIERS_MAX {
-        problems.error(&path, format!("price {id} has {} tiers, at most {TIERS_MAX}", price.tiers.len()), "merge some");
+        problems.error(
+            &path,
+            format!("price {id} has {} tiers, but the limit is {TIERS_MAX}", price.tiers.len()),
+            "merge some tiers",
+        );
     }
 
     let mut begin = Quantity::ZERO;
@@ -174,17 +190,26 @@ fn tiers(price: &PriceDocument, path: &DocumentPath, problems: &mut Problems) ->
         if stairstep && (tier.flat.is_none() || tier.rate.is_some() || tier.block.is_some() || tier.cap.is_some()) {
             problems.error(
                 &path,
-                format!("tier {} of price {id} is a stair: a flat part and nothing else", index + 1),
-                "state flat alone, or use model: volume",
+                format!(
+                    "tier {} of price {id} is a stairstep tier, so it must have flat and cannot have rate, block or \
+                     cap",
+                    index + 1
+                ),
+                "price the tier with flat only, or use model: volume",
             );
         } else if tier.rate.is_none() && tier.flat.is_none() && tier.percent.is_none() {
-            problems.error(&path, format!("tier {} of price {id} has neither rate nor flat", index + 1), "state one");
+            problems.error(
+                &path,
+                format!("tier {} of price {id} has neither rate nor flat", index + 1),
+                "set at least one of the two",
+            );
         }
         let is_share = price.model == Model::GraduatedPercentage;
         if is_share && tier.rate.is_some() || !is_share && tier.percent.is_some() {
             let (field, other) = if is_share { ("rate", "percent") } else { ("percent", "rate") };
-            let message = format!("tier {} of price {id} has a {field}", index + 1);
-            problems.error(&path.key(field), message, format!("state {other}, or use another model"));
+            let message =
+                format!("tier {} of price {id} has a {field}, which the price's model does not support", index + 1);
+            problems.error(&path.key(field), message, format!("set {other} instead, or use another model"));
         }
 
         let rate = match (&tier.rate, &tier.percent) {
@@ -198,7 +223,11 @@ fn tiers(price: &PriceDocument, path: &DocumentPath, problems: &mut Problems) ->
             let path = path.key("block");
             let size = units(text, "block", &path, problems);
             if size.is_zero() {
-                problems.error(&path, format!("tier {} of price {id} has blocks of no unit", index + 1), "give more");
+                problems.error(
+                    &path,
+                    format!("tier {} of price {id} has a block size of zero", index + 1),
+                    "use a block size greater than zero",
+                );
             }
             Some(size).filter(|size| !size.is_zero())
         });
@@ -210,8 +239,8 @@ fn tiers(price: &PriceDocument, path: &DocumentPath, problems: &mut Problems) ->
             if end.is_some() {
                 problems.error(
                     &path.key("up_to"),
-                    format!("tier {} of price {id} ends at a quantity, but reached_by chooses the tier", index + 1),
-                    "move the bound under reached_by, or drop reached_by",
+                    format!("tier {} of price {id} has up_to, but the meters in reached_by select the tier", index + 1),
+                    "move the bound to up_to under reached_by, or remove reached_by",
                 );
             }
             tiers.push(Tier { begin, end: None, rate, flat, block, cap });
@@ -222,22 +251,22 @@ fn tiers(price: &PriceDocument, path: &DocumentPath, problems: &mut Problems) ->
         match end {
             Some(end) if last => problems.error(
                 &path.key("up_to"),
-                format!("the last tier of price {id} ends at {end}: units beyond it would have no rate"),
-                "drop up_to from the last tier; only free pools end",
+                format!("the last tier of price {id} ends at {end}, so further units would have no rate"),
+                "remove up_to from the last tier; for a limited number of free units, use a free pool",
             ),
             None if !last => problems.error(
                 &path,
                 format!(
-                    "tier {} of price {id} has no up_to, but {} more follow",
+                    "tier {} of price {id} has no up_to, but is followed by {} more",
                     index + 1,
                     price.tiers.len() - index - 1
                 ),
-                "state where it ends; only the last tier is open",
+                "set up_to on every tier except the last",
             ),
             Some(end) if end <= begin => problems.error(
                 &path.key("up_to"),
-                format!("tier {} of price {id} ends at {end}, not above {begin} where it begins", index + 1),
-                "sort the tiers, lowest first; each begins where the one before ends",
+                format!("tier {} of price {id} ends at {end}, which is not above its start at {begin}", index + 1),
+                "sort the tiers in ascending order, because each tier starts where the previous tier ends",
             ),
             _ => {}
         }

@@ -33,16 +33,16 @@ impl Compiler<'_> {
             if scale > SCALE {
                 self.problems.error(
                     &path.key("scale"),
-                    format!("meter {} has scale {scale}, at most {SCALE} decimals are kept", meter.id),
-                    "state 0 to 12",
+                    format!("meter {} has scale {scale}, but at most {SCALE} decimals are supported", meter.id),
+                    "use a value from 0 to 12",
                 );
             }
             let is_number = meter.aggregation.rules().is_count;
             if is_number && scale != 0 {
                 self.problems.error(
                     &path.key("scale"),
-                    format!("meter {} counts and has scale {scale}", meter.id),
-                    "drop scale: a count has no decimals",
+                    format!("meter {} has scale {scale}, but its aggregation counts in whole numbers", meter.id),
+                    "remove scale",
                 );
             }
             self.aggregation(meter, &path);
@@ -51,8 +51,12 @@ impl Compiler<'_> {
             if meter.attributes.len() > ATTRIBUTES_MAX {
                 self.problems.error(
                     &path.key("attributes"),
-                    format!("meter {} keeps {} attributes, at most {ATTRIBUTES_MAX}", meter.id, meter.attributes.len()),
-                    "keep those that a price or clause reads",
+                    format!(
+                        "meter {} has {} attributes, but the limit is {ATTRIBUTES_MAX}",
+                        meter.id,
+                        meter.attributes.len()
+                    ),
+                    "keep only the attributes that a price or a clause uses",
                 );
             }
             let mut attributes: Vec<Arc<str>> = Vec::with_capacity(meter.attributes.len());
@@ -107,7 +111,7 @@ impl Compiler<'_> {
         if !allowed.contains(&meter.bucket) {
             self.problems.error(
                 &path.key("bucket"),
-                format!("meter {id} is of aggregation {word}, which keeps {buckets}"),
+                format!("meter {id} has aggregation {word}, so its bucket must be {buckets}"),
                 format!("use bucket: {}", buckets.rsplit(' ').next().unwrap_or("month")),
             );
         }
@@ -115,37 +119,40 @@ impl Compiler<'_> {
         // The other options each need a certain aggregation.
         let wrong = match (meter.aggregation, meter.of) {
             (Aggregation::Unique, Some(CountedOf::Quantity)) | (Aggregation::Sum, _) => None,
-            (Aggregation::Unique, _) => Some(("does not say of what that can be counted", "state of: quantity")),
-            (_, Some(_)) => Some(("has of", "drop it, or use aggregation: sum or unique")),
+            (Aggregation::Unique, _) => Some(("must specify which values to count", "add 'of: quantity'")),
+            (_, Some(_)) => {
+                Some(("does not support the field 'of'", "remove the field, or use aggregation: sum or unique"))
+            }
             (_, None) => None,
         };
         if let Some((message, help)) = wrong {
-            self.problems.error(&path.key("of"), format!("meter {id} is of aggregation {word} and {message}"), help);
+            self.problems.error(&path.key("of"), format!("meter {id} has aggregation {word}, so it {message}"), help);
         }
         if meter.of == Some(CountedOf::Amount) && meter_scale(meter) != SCALE {
-            let message = format!("meter {id} counts amounts, which have {SCALE} decimals");
-            self.problems.error(&path.key("scale"), message, "drop scale");
+            let message = format!("meter {id} counts amounts of money, which always have {SCALE} decimals");
+            self.problems.error(&path.key("scale"), message, "remove scale");
         }
         if meter.keep_records && (meter.aggregation != Aggregation::Sum || meter.bucket != Bucket::Month) {
-            let message = format!("meter {id} keeps records and is not a sum of months");
+            let message = format!("meter {id} sets keep_records, which requires a sum with monthly buckets");
             self.problems.error(
                 &path.key("keep_records"),
                 message,
-                "use aggregation: sum and bucket: month, or drop it",
+                "use aggregation: sum and bucket: month, or remove keep_records",
             );
         }
         if meter.spread == Spread::Time && (meter.aggregation != Aggregation::Sum || meter.keep_records) {
-            let message = format!("meter {id} spreads its records and is no sum, or keeps them whole");
-            let help = "use aggregation: sum without keep_records, or drop spread";
+            let message =
+                format!("meter {id} cannot combine spread: time with keep_records or an aggregation other than sum");
+            let help = "use aggregation: sum without keep_records, or remove spread";
             self.problems.error(&path.key("spread"), message, help);
         }
         if meter.aggregation != Aggregation::TimeWeighted && meter.level != LevelDocument::default() {
-            let message = format!("meter {id} is of aggregation {word} and says how a level is read");
-            self.problems.error(&path.key("level"), message, "drop it, or use aggregation: time_weighted");
+            let message = format!("meter {id} has aggregation {word}, so it does not support gauge settings (level)");
+            self.problems.error(&path.key("level"), message, "remove level, or use aggregation: time_weighted");
         }
         if meter.level.takes_shares() && meter.level.carry {
-            let message = format!("meter {id} adds units for a share of the cycle and carries them into the next");
-            self.problems.error(&path.key("level").key("carry"), message, "drop carry, or use records: change");
+            let message = format!("meter {id} has records: share, so its units cannot carry over to the next cycle");
+            self.problems.error(&path.key("level").key("carry"), message, "remove carry, or use records: change");
         }
     }
 
@@ -154,8 +161,8 @@ impl Compiler<'_> {
         if text.contains('*') {
             self.problems.error(
                 &path.key(kind),
-                format!("{kind} '{text}' of a meter holds *"),
-                "a meter has one service and one usage type; only operation and region may hold *",
+                format!("a meter's {kind} must be an exact name, but '{text}' contains *"),
+                "declare one meter for each service and usage type; only operation and region accept *",
             );
             return None;
         }

@@ -34,8 +34,8 @@ impl Compiler<'_> {
                 let compiled = known.entry(key).or_insert_with(|| self.plan_price(plan, price, &path, lists));
                 let Some((listed, form)) = *compiled else { continue };
                 if own.insert(listed, form).is_some() {
-                    let message = format!("plan {} prices sku {} twice", plan.name, price.id);
-                    self.problems.error(&path.key("id"), message, "keep one");
+                    let message = format!("plan {} has two prices for SKU {}", plan.name, price.id);
+                    self.problems.error(&path.key("id"), message, "remove one of the two prices");
                 }
             }
             all.push(own);
@@ -51,16 +51,25 @@ impl Compiler<'_> {
         lists: &mut Lists<'_>,
     ) -> Option<(SkuIndex, SkuIndex)> {
         let Some(listed) = lists.ids.get(price.id.as_str()).copied() else {
-            let message = format!("plan {} prices sku '{}', which its catalogue does not have", plan.name, price.id);
+            let message =
+                format!("plan {} has a price for SKU '{}', which is not in the catalogue", plan.name, price.id);
             let known = self.document.skus.iter().map(|sku| sku.id.as_str());
-            let help = self.spelling.help(&price.id, known, "give the price the id of its sku");
+            let help =
+                self.spelling.help(&price.id, known, "set the price's id to the id of the SKU that it applies to");
             self.problems.error(&path.key("id"), message, help);
             return None;
         };
         let is_yearly = price.pool.as_ref().is_some_and(|pool| pool.period == PoolPeriod::ContractYear);
         if is_yearly || !price.reached_by.is_empty() {
-            let message = format!("a price of plan {} lasts a contract year, or has reached_by", plan.name);
-            self.problems.error(path, message, "put it in the catalogue, or use an allowance with period: year");
+            let message = format!(
+                "a price in plan {} has period: contract_year or reached_by, which plans do not support",
+                plan.name
+            );
+            self.problems.error(
+                path,
+                message,
+                "move the price to the catalogue, or use an allowance with period: year",
+            );
         }
         self.work.steps(PAIR_STEPS + lists.meters.len()).then_some(())?;
 
@@ -78,8 +87,9 @@ impl Compiler<'_> {
     pub(super) fn plans(&mut self, skus: Vec<PlanSkus>, lists: &mut Lists<'_>) -> BTreeMap<Box<str>, Vec<Plan>> {
         let (document, top) = (self.document, self.top.key("plans"));
         if document.plans.len() > PLANS_MAX {
-            let message = format!("{} versions of plans, at most {PLANS_MAX}", document.plans.len());
-            self.problems.error(&top, message, "give new customers a catalogue of their own");
+            let message =
+                format!("the catalogue has {} plan versions, but the limit is {PLANS_MAX}", document.plans.len());
+            self.problems.error(&top, message, "use a separate catalogue for new customers");
         }
 
         let mut plans: BTreeMap<Box<str>, Vec<Plan>> = BTreeMap::new();
@@ -91,8 +101,13 @@ impl Compiler<'_> {
             match versions.binary_search_by_key(&plan.effective, |version| version.effective) {
                 Err(at) => versions.insert(at, plan),
                 Ok(_) => {
-                    let message = format!("plan {} has two versions from {}", own.name, own.effective.date());
-                    self.problems.error(&path.key("effective"), message, "keep one, or give it a later day");
+                    let message =
+                        format!("plan {} has two versions that take effect on {}", own.name, own.effective.date());
+                    self.problems.error(
+                        &path.key("effective"),
+                        message,
+                        "remove one version, or give it a later effective date",
+                    );
                 }
             }
         }
@@ -103,15 +118,22 @@ impl Compiler<'_> {
     fn check_plan(&mut self, plan: &PlanDocument, path: &DocumentPath) {
         let name = &plan.name;
         if plan.catalogue != self.document.name {
-            let message = format!("plan {name} is of catalogue {}, not of {}", plan.catalogue, self.document.name);
-            self.problems.error(&path.key("catalogue"), message, "correct the name");
+            let message = format!(
+                "plan {name} refers to catalogue {}, but is listed in catalogue {}",
+                plan.catalogue, self.document.name
+            );
+            self.problems.error(&path.key("catalogue"), message, "correct the plan's catalogue field");
         }
         if name.contains(['/', '*']) {
-            self.problems.error(&path.key("name"), format!("the name of plan {name} holds / or *"), "use another");
+            self.problems.error(
+                &path.key("name"),
+                format!("the name of plan {name} contains / or *"),
+                "choose a name without these characters",
+            );
         }
         if plan.effective.0 % DAY != 0 {
-            let message = format!("plan {name} begins at {}, within a day", plan.effective);
-            self.problems.error(&path.key("effective"), message, "write a day, like 2026-09-01");
+            let message = format!("plan {name} takes effect at {}, which is not the start of a day", plan.effective);
+            self.problems.error(&path.key("effective"), message, "use a date without a time, such as 2026-09-01");
         }
         self.count(plan.trial_days, (0, PLAN_DAYS_MAX), "trial_days", path);
         self.count(plan.notice_days, (0, PLAN_DAYS_MAX), "notice_days", path);
@@ -127,25 +149,33 @@ impl Compiler<'_> {
         for (list, ids) in lists {
             let count = if list == "prices" { plan.prices.len() } else { ids.len() };
             if count > PLAN_PARTS_MAX {
-                let message = format!("plan {name} has {count} {list}, at most {PLAN_PARTS_MAX}");
-                self.problems.error(&path.key(list), message, "split it into plans that are taken together");
+                let message = format!("plan {name} has {count} {list}, but the limit is {PLAN_PARTS_MAX}");
+                self.problems.error(
+                    &path.key(list),
+                    message,
+                    "split it into several plans, and subscribe customers to all of them",
+                );
             }
             let mut seen = BTreeSet::new();
             if let Some(index) = ids.iter().position(|id| !seen.insert(id)) {
-                let message = format!("plan {name} has two {list} of id {}", ids[index]);
-                self.problems.error(&path.key(list).index(index).key("id"), message, "give each its own id");
+                let message = format!("plan {name} has two {list} with the id {}", ids[index]);
+                self.problems.error(&path.key(list).index(index).key("id"), message, "give each entry a unique id");
             }
         }
         let is_off = self.document.stages.as_ref().is_some_and(|own| !own.contains(&Stage::CrossServicePercent));
         if is_off && !plan.discounts.is_empty() {
-            let message = format!("plan {name} has discounts, and its catalogue leaves out their stage");
+            let message = format!("plan {name} has discounts, but the catalogue omits the stage that applies them");
             self.problems.error(&path.key("discounts"), message, "add cross_service_percent to stages");
         }
     }
 
     fn count(&mut self, value: u32, (least, most): (u32, u32), field: &str, path: &DocumentPath) {
         if !(least..=most).contains(&value) {
-            self.problems.error(&path.key(field), format!("{field} is {value}"), format!("write {least} to {most}"));
+            self.problems.error(
+                &path.key(field),
+                format!("{field} is {value}, which is out of range"),
+                format!("use a value from {least} to {most}"),
+            );
         }
     }
 
@@ -196,14 +226,18 @@ impl Compiler<'_> {
             number(text, "free_seats", FEE_QUANTITY_MAX, &path.key("free_seats"), &mut self.problems)
         });
         if own.free_seats.is_some() && !own.per_seat {
-            let message = format!("fee {} has free seats and is not charged for each seat", own.id);
-            self.problems.error(&path.key("free_seats"), message, "state per_seat: true, or drop free_seats");
+            let message = format!("fee {} has free_seats, but is not charged per seat", own.id);
+            self.problems.error(&path.key("free_seats"), message, "set per_seat: true, or remove free_seats");
         }
         let unit = if own.per_seat && own.unit == "fee" { "seat".to_owned() } else { own.unit.clone() };
         let named = FeeDocument { id: format!("{plan}/{}", own.id), unit, ..own.clone() };
         if lists.ids.contains_key(named.id.as_str()) {
-            let message = format!("fee {} has the id of a sku", named.id);
-            self.problems.error(&path.key("id"), message, "give it another; bills show both in one column");
+            let message = format!("fee {} has the same id as a SKU", named.id);
+            self.problems.error(
+                &path.key("id"),
+                message,
+                "rename the fee, because bills show fees and SKUs in the same column",
+            );
         }
         let fee = self.add_fee(&named, path, lists.meters, lists.skus, lists.prices)?;
         let sku = lists.skus[fee.sku.0 as usize].id.clone();
@@ -222,8 +256,12 @@ impl Compiler<'_> {
         let units = units(&own.units, "units", &path.key("units"), &mut self.problems);
         self.count(own.carry_over, (0, PLAN_PERIODS_MAX), "carry_over", path);
         if own.period == FeePeriod::Once && (own.carry_over > 0 || own.prorate != Prorate::Days) {
-            let message = format!("allowance {id} is granted once, so it is neither prorated nor carried over");
-            self.problems.error(path, message, "drop prorate and carry_over; months of the plan lets it end");
+            let message = format!("allowance {id} is granted once, so it cannot be prorated or carried over");
+            self.problems.error(
+                path,
+                message,
+                "remove prorate and carry_over; to make the allowance expire, set months on the plan",
+            );
         }
 
         // Every pattern must name a SKU whose price knows free units.
@@ -237,16 +275,19 @@ impl Compiler<'_> {
             let found: Vec<u32> = all.filter(|(_, sku)| pattern.matches(sku.id.as_str())).map(|own| own.0).collect();
             if found.is_empty() && !self.work.is_over() {
                 let known = declared.iter().map(|sku| sku.id.as_str());
-                let help = self.spelling.help(text, known, "list the skus that it is for under skus");
-                self.problems.error(&path.key(field), format!("'{text}' of allowance {id} names no sku"), help);
+                let help = self.spelling.help(text, known, "list the SKUs that the allowance covers under skus");
+                self.problems.error(&path.key(field), format!("'{text}' in allowance {id} matches no SKU"), help);
             }
             skus.extend(found.into_iter().map(SkuIndex));
         }
         let members = || skus.iter().map(|sku| &lists.skus[forms.get(sku).unwrap_or(sku).0 as usize]);
         let is_unfit = |price: &Price| price.records.is_some() || price.prorates || price.is_signed;
         if let Some(sku) = members().find(|sku| is_unfit(&lists.prices[sku.price.0 as usize])) {
-            let message = format!("the price of sku {} has records, prorate or a signed meter", sku.id);
-            self.problems.error(&path.key(field), message, "leave the sku out; no units of such a price are free");
+            let message = format!(
+                "an allowance cannot cover SKU {}, because its price uses records, prorate or a signed meter",
+                sku.id
+            );
+            self.problems.error(&path.key(field), message, "remove the SKU from the allowance");
         }
         self.one_unit(&format!("allowance {id}"), members(), &path.key(field));
 
@@ -274,7 +315,11 @@ impl Compiler<'_> {
                 DiscountSize::Amount(number(text, "amount", CAP_MAX, &path.key("amount"), &mut self.problems))
             }
             _ => {
-                self.problems.error(path, format!("discount {id} needs percent or amount"), "state one of them");
+                self.problems.error(
+                    path,
+                    format!("discount {id} requires either percent or amount"),
+                    "set exactly one of the two",
+                );
                 return None;
             }
         };

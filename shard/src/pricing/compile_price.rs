@@ -34,8 +34,8 @@ impl Compiler<'_> {
         {
             self.problems.error(
                 &path.key("round_units").key("decimals"),
-                format!("rounding units to {} decimals is outside -12 to 12", round.decimals),
-                "state -12 to 12",
+                format!("units cannot be rounded to {} decimals", round.decimals),
+                "use a value from -12 to 12",
             );
         }
         if let Some(round) = &price.round_units {
@@ -55,16 +55,17 @@ impl Compiler<'_> {
         let minimum = money(&price.minimum, "minimum", MINIMUM_MAX).unwrap_or_default();
         let maximum = money(&price.maximum, "maximum", CAP_MAX);
         if let Some(maximum) = maximum.filter(|maximum| *maximum < minimum) {
-            let message = format!("price {} has maximum {maximum} below its minimum {minimum}", price.id);
-            self.problems.error(&path.key("maximum"), message, "raise it, or lower the minimum");
+            let message =
+                format!("price {} has a maximum of {maximum}, which is below its minimum of {minimum}", price.id);
+            self.problems.error(&path.key("maximum"), message, "raise the maximum, or lower the minimum");
         }
         self.prorate_limits(price, path);
         let records = price.records.as_ref().map(|records| self.records(price, records, &path.key("records")));
         if price.flat_when_zero && price.tiers.first().is_none_or(|tier| tier.flat.is_none()) {
             self.problems.error(
                 &path.key("flat_when_zero"),
-                format!("price {} has no flat part in its first tier to be due when nothing is used", price.id),
-                "give the first tier a flat part, or use minimum and a subscription",
+                format!("price {} sets flat_when_zero, but has no flat fee in its first tier", price.id),
+                "set flat on the first tier, or use minimum together with a subscription",
             );
         }
 
@@ -100,10 +101,11 @@ impl Compiler<'_> {
         let is_dear = |rate: Rate| Money::of(step, rate).is_none_or(|cost| cost > CAP_MAX);
         if ladder.tiers.iter().any(|tier| is_dear(tier.rate)) {
             let message = format!(
-                "price {} rounds units to {step}, and so many cost more than {CAP_MAX}, which a bill might not hold",
+                "price {} rounds units to multiples of {step}, and one such step costs more than {CAP_MAX}, which \
+                 could overflow a bill",
                 price.id
             );
-            self.problems.error(&path.key("decimals"), message, "state more decimals, or lower the rate");
+            self.problems.error(&path.key("decimals"), message, "round to more decimals, or lower the rate");
         }
     }
 
@@ -115,25 +117,34 @@ impl Compiler<'_> {
         }
 
         if price.changes.len() > CHANGES_MAX {
-            let message = format!("price {id} changes {} times, at most {CHANGES_MAX}", price.changes.len());
-            self.problems.error(&path, message, "leave those to another version of the catalogue");
+            let message = format!("price {id} has {} changes, but the limit is {CHANGES_MAX}", price.changes.len());
+            self.problems.error(&path, message, "move the later changes to a new catalogue version");
         }
 
         // Only a plain price of units can change within a cycle.
         if matches!(price.model, Model::Percentage | Model::GraduatedPercentage | Model::Dynamic) {
-            let message = format!("price {id} is of money, which changes only with a version of the catalogue");
-            self.problems.error(&path, message, "drop changes, or use a model of units");
+            let message =
+                format!("price {id} has a percentage or dynamic model, which does not support changes within a cycle");
+            self.problems.error(
+                &path,
+                message,
+                "remove changes and use a new catalogue version, or use a model that prices units",
+            );
             return Vec::new();
         }
         let is_whole = price.pool.as_ref().is_none_or(|pool| pool.period == PoolPeriod::Cycle);
         let has = [
             ("prorate", price.prorate != PriceProrate::None),
             ("reached_by", !price.reached_by.is_empty()),
-            ("a period", !is_whole),
+            ("pool.period", !is_whole),
         ];
         for (what, _) in has.iter().filter(|(_, has)| *has) {
-            let message = format!("price {id} changes within a cycle and has {what}");
-            self.problems.error(&path, message, format!("drop {what}, or change it with a version of the catalogue"));
+            let message = format!("price {id} cannot combine changes with {what}");
+            self.problems.error(
+                &path,
+                message,
+                format!("remove {what}, or change the price in a new catalogue version"),
+            );
         }
 
         // Changes take effect at midnight UTC, oldest first.
@@ -145,11 +156,15 @@ impl Compiler<'_> {
             let path = path.index(index);
             let from = change.from;
             if from.0 % DAY != 0 {
-                let message = format!("price {id} changes at {from}, within a day");
-                self.problems.error(&path.key("from"), message, "name the first day, UTC");
+                let message = format!("price {id} changes at {from}, which is not the start of a day");
+                self.problems.error(&path.key("from"), message, "use a date without a time, such as 2026-09-16");
             }
             if let Some((before, _)) = changes.last().filter(|(before, _)| *before >= from) {
-                let message = format!("price {id} changes on {}, not after {}", from.date(), before.date());
+                let message = format!(
+                    "price {id} changes on {}, which is not after the previous change on {}",
+                    from.date(),
+                    before.date()
+                );
                 self.problems.error(&path.key("from"), message, "sort the changes, oldest first");
             }
             let own = PriceDocument { rate: change.rate.clone(), tiers: change.tiers.clone(), ..common.clone() };
@@ -166,8 +181,8 @@ impl Compiler<'_> {
         }
         let (id, path) = (&price.id, path.key("pool").key("period"));
         for key in split_by.0.iter().filter(|key| !matches!(key, SplitKey::Payer | SplitKey::Customer)) {
-            let message = format!("price {id} lasts a contract year and splits its pool by {key}");
-            self.problems.error(&path, message, "split it by payer or customer, and give each sku a price of its own");
+            let message = format!("price {id} has period: contract_year, so its pool cannot be split by {key}");
+            self.problems.error(&path, message, "split only by payer or customer, and give each SKU a separate price");
         }
         let has = [
             ("flat_when_zero", price.flat_when_zero),
@@ -176,19 +191,29 @@ impl Compiler<'_> {
             ("payout", price.payout),
         ];
         for (what, _) in has.iter().filter(|(_, has)| *has) {
-            let message = format!("price {id} lasts a contract year and has {what}");
-            self.problems.error(&path, message, format!("drop {what}, or let the pool last the cycle"));
+            let message = format!("price {id} cannot combine period: contract_year with {what}");
+            self.problems.error(&path, message, format!("remove {what}, or use period: cycle"));
         }
         let is_plain = |tier: &TierDocument| tier.flat.is_none() && tier.block.is_none() && tier.cap.is_none();
         if price.model == Model::Volume && !price.tiers.iter().all(is_plain) {
-            let message = format!("price {id} is of volume over a contract year and has flat parts, blocks or caps");
-            self.problems.error(&path, message, "use rates alone, or model: graduated or stairstep");
+            let message = format!(
+                "price {id} has model volume and period: contract_year, so its tiers cannot have flat, block or cap"
+            );
+            self.problems.error(&path, message, "give the tiers only a rate, or use model: graduated or stairstep");
         }
         let flats = price.tiers.iter().map(|tier| tier.flat.as_ref().and_then(|flat| flat.parse::<Money>().ok()));
         let rise = flats.map(Option::unwrap_or_default).is_sorted();
         if price.model == Model::Stairstep && !rise {
-            let message = format!("price {id} has stairs over a contract year that go down");
-            self.problems.error(&path, message, "a cycle pays what its stair is above the last; let no tier cost less");
+            let message = format!(
+                "price {id} has model stairstep and period: contract_year, so its flat fees cannot decrease from one \
+                 tier to the next"
+            );
+            self.problems.error(
+                &path,
+                message,
+                "each cycle is charged the increase in the flat fee, so make every tier cost at least as much as the \
+                 previous tier",
+            );
         }
     }
 
@@ -199,12 +224,12 @@ impl Compiler<'_> {
         }
         let (id, path) = (&price.id, path.key("prorate_limits"));
         if price.minimum.is_none() && price.maximum.is_none() {
-            let message = format!("price {id} prorates its limits and has neither minimum nor maximum");
-            self.problems.error(&path, message, "state one of them, or drop prorate_limits");
+            let message = format!("price {id} sets prorate_limits, but has no minimum or maximum to prorate");
+            self.problems.error(&path, message, "set minimum or maximum, or remove prorate_limits");
         }
         if price.pool.as_ref().is_some_and(|pool| pool.period != PoolPeriod::Cycle) {
-            let message = format!("price {id} prorates its limits and has a period, to which nobody can subscribe");
-            self.problems.error(&path, message, "drop prorate_limits, or let the pool last the cycle");
+            let message = format!("price {id} sets prorate_limits, which requires a pool period of one billing cycle");
+            self.problems.error(&path, message, "remove prorate_limits, or use period: cycle");
         }
     }
 
@@ -215,8 +240,8 @@ impl Compiler<'_> {
         }
         let (id, path) = (&price.id, path.key("prorate"));
         if price.model != Model::Graduated {
-            let message = format!("price {id} prorates its ladder and is not graduated");
-            self.problems.error(&path, message, "use model: graduated, or drop prorate");
+            let message = format!("price {id} sets prorate: ladder, which requires graduated tiers");
+            self.problems.error(&path, message, "use model: graduated, or remove prorate");
         }
         let is_whole = price.pool.as_ref().is_none_or(|pool| pool.period == PoolPeriod::Cycle);
         let has = [
@@ -224,11 +249,15 @@ impl Compiler<'_> {
             ("caps", price.tiers.iter().any(|tier| tier.cap.is_some())),
             ("free_units", price.free_units.is_some()),
             ("round_units", price.round_units.is_some()),
-            ("a period", !is_whole),
+            ("pool.period", !is_whole),
         ];
         for (what, _) in has.iter().filter(|(_, has)| *has) {
-            let message = format!("price {id} prorates its ladder and has {what}");
-            self.problems.error(&path, message, format!("drop {what}; a tier of rate 0 is free"));
+            let message = format!("price {id} cannot combine prorate: ladder with {what}");
+            self.problems.error(
+                &path,
+                message,
+                format!("remove {what}; to offer free units, use a tier with a rate of 0"),
+            );
         }
     }
 
@@ -242,18 +271,21 @@ impl Compiler<'_> {
         let minimum = money(&records.minimum, "minimum", PER_RECORD_MAX).unwrap_or_default();
         let maximum = money(&records.maximum, "maximum", CAP_MAX);
         if let Some(maximum) = maximum.filter(|maximum| *maximum < minimum) {
-            let message = format!("price {} has records of at most {maximum}, below their minimum {minimum}", price.id);
-            self.problems.error(&path.key("maximum"), message, "raise it, or lower the minimum");
+            let message = format!(
+                "price {} has a per-record maximum of {maximum}, which is below its per-record minimum of {minimum}",
+                price.id
+            );
+            self.problems.error(&path.key("maximum"), message, "raise the maximum, or lower the minimum");
         }
         let is_whole = price.pool.as_ref().is_none_or(|pool| pool.period == PoolPeriod::Cycle);
         if price.free_units.is_some() || price.round_units.is_some() || !is_whole || price.flat_when_zero {
             self.problems.error(
                 path,
                 format!(
-                    "price {} looks at records, and has free_units, round_units, a period or flat_when_zero",
+                    "price {} cannot combine records with free_units, round_units, pool.period or flat_when_zero",
                     price.id
                 ),
-                "use records: {free, free_amount}, or drop records",
+                "remove those fields and set free usage with records: {free, free_amount}, or remove records",
             );
         }
         RecordRule { free: records.free, free_amount, minimum, maximum }

@@ -21,19 +21,25 @@ impl Compiler<'_> {
         let (id, is_whole) = (&meter.id, !meter.keep_records && meter.spread == Spread::None);
         let is_sum = meter.aggregation == Aggregation::Sum;
         if meter.signed && !(is_sum && is_whole && meter.bucket == Bucket::Month && meter.each_record.is_none()) {
-            let message = format!("meter {id} is signed, and is no plain sum of months");
-            let help = "drop its bucket, aggregation, spread, keep_records and each_record";
+            let message = format!("meter {id} sets signed, which requires a plain sum with monthly buckets");
+            let help = "remove bucket, aggregation, spread, keep_records and each_record from the meter";
             self.problems.error(&path.key("signed"), message, help);
         }
 
         let (document, path) = (meter.each_record.as_ref()?, path.key("each_record"));
         let only_sorts = document.minimum.is_none() && document.step.is_none();
         if !is_whole || !(is_sum || meter.aggregation == Aggregation::Count && only_sorts) {
-            let message = format!("meter {id} has rules for each record, and is no sum of whole records");
+            let message = format!(
+                "meter {id} cannot combine these each_record rules with its aggregation, spread or keep_records"
+            );
             self.problems.error(&path, message, "use aggregation: sum without spread and keep_records");
         }
         if meter.bucket == Bucket::FiveMinutes && !document.sizes.is_empty() {
-            self.problems.error(&path, format!("meter {id} has sizes and keeps five minutes"), "use bucket: hour");
+            self.problems.error(
+                &path,
+                format!("meter {id} cannot combine sizes with five-minute buckets"),
+                "use bucket: hour",
+            );
         }
         let rules = each_record_of(meter, &path, &mut self.problems)?;
         self.check_sizes(meter, &rules.sizes, &path.key("sizes"));
@@ -45,15 +51,26 @@ impl Compiler<'_> {
         let names: BTreeSet<&str> = sizes.iter().map(|(name, _)| &**name).collect();
         let rise = sizes.is_sorted_by(|one, next| one.1 < next.1) && *last == i128::MAX;
         if !rise || names.len() < sizes.len() || sizes.len() > SIZES_MAX {
-            let help = format!("list up to {SIZES_MAX} with ids of their own, smallest first; the last without up_to");
-            self.problems.error(path, format!("the sizes of meter {id} do not hold every record once"), help);
+            let help = format!(
+                "list up to {SIZES_MAX} sizes with unique ids in ascending order, and omit up_to from only the last \
+                 size"
+            );
+            self.problems.error(
+                path,
+                format!("the sizes of meter {id} must put every record into exactly one size class"),
+                help,
+            );
         }
         for name in names {
             self.read(check_name("size", name), path);
         }
         if meter.attributes.iter().any(|name| name == SIZE) {
-            let message = format!("meter {id} has sizes, and its records bring an attribute {SIZE} too");
-            self.problems.error(path, message, "drop the attribute; each record's quantity says its size");
+            let message = format!("meter {id} has sizes, so it cannot also declare an attribute named {SIZE}");
+            self.problems.error(
+                path,
+                message,
+                "remove the attribute, because each record's size is derived from its quantity",
+            );
         }
     }
 
@@ -64,8 +81,13 @@ impl Compiler<'_> {
             let (sku, sizes) = (&skus[index], meter.sizes());
             let wanted = sku.matches.attributes.get(SIZE).filter(|_| !sizes.is_empty());
             if let Some(wanted) = wanted.filter(|wanted| !sizes.iter().any(|(name, _)| wanted.matches(name))) {
-                let message = format!("sku {} is for size '{wanted}', which meter {} does not have", sku.id, meter.id);
-                let help = self.spelling.help(wanted.as_str(), sizes.iter().map(|(name, _)| &**name), "correct it");
+                let message =
+                    format!("SKU {} matches size '{wanted}', which meter {} does not define", sku.id, meter.id);
+                let help = self.spelling.help(
+                    wanted.as_str(),
+                    sizes.iter().map(|(name, _)| &**name),
+                    "use one of the meter's sizes",
+                );
                 self.problems.error(&self.sku_path(index).key("match").key("attributes").key(SIZE), message, help);
             }
             if !meter.is_signed {
@@ -78,8 +100,12 @@ impl Compiler<'_> {
                 && (price.free_units.is_zero() && price.per_record.is_zero() && price.minimum.is_zero())
                 && (price.maximum.is_none() && price.round_units.is_none() && price.period == PoolPeriod::Cycle);
             if !is_linear || !sku.pools.is_empty() {
-                let message = format!("meter {} is signed, and price {} is more than one rate", meter.id, price.id);
-                let help = "use per_unit, percentage or dynamic, without free units, limits and per_record";
+                let message = format!(
+                    "meter {} is signed, so price {} must apply a single rate with no other options",
+                    meter.id, price.id
+                );
+                let help = "use model: per_unit, percentage or dynamic, without free units, free pools, minimum, \
+                            maximum, per_record, round_units or pool.period";
                 self.problems.error(&self.price_path(sku.price.0 as usize), message, help);
             }
         }
@@ -97,8 +123,8 @@ pub(super) fn each_record_of(
         let (step, path) = (power_of_ten(SCALE.saturating_sub(meter_scale(meter))), path.key(field));
         let value = units(text.as_ref()?, field, &path, problems);
         if value.0 % step != 0 {
-            let message = format!("{field} {value} has more decimals than meter {id} keeps");
-            problems.error(&path, message, "round it, or raise the meter's scale");
+            let message = format!("{field} {value} has more decimals than the scale of meter {id} allows");
+            problems.error(&path, message, "round the value, or raise the meter's scale");
         }
         Some(value.0 / step)
     };

@@ -77,7 +77,7 @@ fn sources_are_names() {
     let sources = |sources: Value| move |value: &mut Value| value["source"] = sources;
     check(sources(json!(["AmazonS3 20260801000000", "oci-price-list 70af"])), &[]);
     check(sources(json!(["a", ""])), &["source[1]: source is empty"]);
-    check(sources(json!(vec!["a"; 1_001])), &["source: 1001 sources, at most 1000"]);
+    check(sources(json!(vec!["a"; 1_001])), &["source: the catalogue has 1001 sources, but the limit is 1000"]);
     let before = Catalogue::compile(&document(|_| {})).unwrap();
     let after = Catalogue::compile(&document(sources(json!(["list 2"])))).unwrap();
     assert_eq!(before.check_successor(&document(sources(json!(["list 2"])))), []);
@@ -89,22 +89,23 @@ fn ladders_are_checked() {
     let tiers = |tiers: Value| move |value: &mut Value| value["prices"][0]["tiers"] = tiers;
     check(
         tiers(json!([{"up_to": "10", "rate": "1"}, {"up_to": "10", "rate": "2"}, {"rate": "3"}])),
-        &["prices[0].tiers[1].up_to: tier 2 of price s3 ends at 10, not above 10 where it begins; sort"],
+        &["prices[0].tiers[1].up_to: tier 2 of price s3 ends at 10, which is not above its start at 10; sort"],
     );
     check(
         tiers(json!([{"up_to": "10", "rate": "1"}, {"up_to": "20", "rate": "2"}])),
-        &["prices[0].tiers[1].up_to: the last tier of price s3 ends at 20: units beyond it would have no rate; drop"],
+        &["prices[0].tiers[1].up_to: the last tier of price s3 ends at 20, so further units would have no \
+             rate; remove"],
     );
     check(
         tiers(json!([{"rate": "1"}, {"rate": "2"}])),
-        &["prices[0].tiers[0]: tier 1 of price s3 has no up_to, but 1 more follow; state where"],
+        &["prices[0].tiers[0]: tier 1 of price s3 has no up_to, but is followed by 1 more; set up_to"],
     );
     check(tiers(json!([])), &["prices[0].tiers: price s3 has no tiers; list"]);
-    check(tiers(json!([{}])), &["prices[0].tiers[0]: tier 1 of price s3 has neither rate nor flat; state"]);
+    check(tiers(json!([{}])), &["prices[0].tiers[0]: tier 1 of price s3 has neither rate nor flat; set"]);
     check(
         tiers(json!([{"rate": "-1", "flat": "1x3"}])),
         &[
-            "prices[0].tiers[0].rate: rate -1 is below zero; write",
+            "prices[0].tiers[0].rate: rate -1 is below zero; use",
             "prices[0].tiers[0].flat: '1x3' is not a decimal number; write",
         ],
     );
@@ -112,13 +113,16 @@ fn ladders_are_checked() {
         tiers(json!([{"rate": "1000000000.1"}])),
         &["prices[0].tiers[0].rate: rate 1000000000.1 is above 1000000000; write at most 1000000000"],
     );
-    check(|value| value["prices"][0]["rate"] = json!("1"), &["prices[0].rate: price s3 is graduated and has a rate"]);
+    check(
+        |value| value["prices"][0]["rate"] = json!("1"),
+        &["prices[0].rate: price s3 has model graduated, which does not accept a rate"],
+    );
     check(
         |value| value["prices"][0]["model"] = json!("package"),
         &[
-            "prices[0].tiers: price s3 is package, which has no tiers",
-            "prices[0].package: price s3 is package and has no package",
-            "prices[0]: price s3 is package and has no rate",
+            "prices[0].tiers: price s3 has model package, which does not support tiers",
+            "prices[0].package: price s3 has model package, which requires the package field",
+            "prices[0]: price s3 has model package, but no rate",
         ],
     );
 }
@@ -135,10 +139,10 @@ fn all_problems_are_told_at_once() {
             value["stages"] = json!(["usage"]);
         },
         &[
-            "rounding.decimals: rounding to 13 decimals is outside -12 to 12",
-            "stages: the order [usage] does not begin with usage and end with rounding",
-            "meters[0].scale: meter s3-storage has scale 13, at most 12",
-            "meters[1].service: service 'Amazon*' of a meter holds *",
+            "rounding.decimals: amounts cannot be rounded to 13 decimals; use a value from -12 to 12",
+            "stages: the stage order [usage] must start with usage and end with rounding",
+            "meters[0].scale: meter s3-storage has scale 13, but at most 12",
+            "meters[1].service: a meter's service must be an exact name, but 'Amazon*' contains *",
         ],
     );
     check(
@@ -147,9 +151,9 @@ fn all_problems_are_told_at_once() {
             value["skus"][1]["id"] = json!("s3-standard");
         },
         &[
-            "skus[0].price: sku s3-standard names price 's4', which is not declared",
-            "skus[1].id: sku s3-standard is declared twice, first at skus[0]",
-            "prices[0]: price s3 is named by no sku",
+            "skus[0].price: SKU s3-standard refers to price 's4', which is not declared",
+            "skus[1].id: SKU s3-standard is declared twice, first at skus[0]",
+            "prices[0]: price s3 is not used by any SKU",
         ],
     );
 }
@@ -162,7 +166,7 @@ fn what_can_match_twice_is_refused() {
             skus.push(json!({"id": "s3-us", "match": {"service": "AmazonS3", "region": "us-*"}, "unit": "GB-Mo",
                 "rate": "1"}));
         },
-        &["skus[2].match: skus s3-standard (skus[0]) and s3-us can match one series of meter s3-storage; narrow"],
+        &["skus[2].match: SKUs s3-standard (skus[0]) and s3-us can match the same usage of meter s3-storage; narrow"],
     );
     check(
         |value| {
@@ -178,7 +182,7 @@ fn what_can_match_twice_is_refused() {
             meters.push(json!({"id": "box-us", "service": "AmazonEC2", "usage_type": "BoxUsage:m5.large",
                 "region": "us-*"}));
         },
-        &["meters[2]: meters box-us and ec2-box (meters[1]) can match one record; narrow"],
+        &["meters[2]: meters box-us and ec2-box (meters[1]) can match the same record; narrow"],
     );
 }
 
@@ -187,20 +191,20 @@ fn what_can_never_match_is_refused() {
     check(
         |value| value["skus"][0]["match"]["attributes"] = json!({"tier": "x"}),
         &[
-            "skus[0].match: sku s3-standard asks for attribute tier, which its meters do not keep",
-            "meters[0]: no sku prices meter s3-storage",
+            "skus[0].match: SKU s3-standard matches on attribute tier, which its meters do not declare",
+            "meters[0]: meter s3-storage has no SKU",
         ],
     );
     check(
         |value| value["skus"][1]["match"]["usage_type"] = json!("Box"),
         &[
-            "skus[1].match: sku m5-large matches no series of any meter; correct",
-            "meters[1]: no sku prices meter ec2-box: its usage is counted, shown as unpriced and not charged",
+            "skus[1].match: SKU m5-large does not match the usage of any meter; correct",
+            "meters[1]: meter ec2-box has no SKU, so its usage is counted and shown as unpriced, but not charged",
         ],
     );
     check(
         |value| value["pools"][0]["skus"] = json!(["c5-*"]),
-        &["pools[0].skus[0]: 'c5-*' names no sku that pool free-hours does not already have"],
+        &["pools[0].skus[0]: 'c5-*' matches no SKU, or only SKUs that are already in free pool free-hours"],
     );
 }
 
@@ -208,7 +212,8 @@ fn what_can_never_match_is_refused() {
 fn pools_add_up_one_unit_and_sequences_need_time() {
     check(
         |value| value["pools"][0]["skus"] = json!(["*"]),
-        &["pools[0].skus: pool free-hours adds up skus of different units: GB-Mo (s3-standard), Hrs (m5-large)"],
+        &["pools[0].skus: free pool free-hours combines SKUs with different units: GB-Mo (s3-standard), \
+             Hrs (m5-large)"],
     );
     check(
         |value| {
@@ -216,8 +221,8 @@ fn pools_add_up_one_unit_and_sequences_need_time() {
             value["prices"][0]["pool"] = json!({"split_by": ["attribute:colour"]});
         },
         &[
-            "prices[0].pool.split_by: price s3 splits its pool by attribute colour, which none of its meters keeps",
-            "prices[0].attribution: price s3 attributes by sequence, but meter s3-storage keeps no lots by time",
+            "prices[0].pool.split_by: price s3 splits its pool by attribute colour, which none of its meters declares",
+            "prices[0].attribution: price s3 has attribution: sequence, but meter s3-storage does not store daily",
         ],
     );
 }
@@ -229,14 +234,12 @@ fn rates_that_leave_no_room_are_refused() {
             value["skus"][1]["rate"] = json!("1000000000");
             value["skus"][1]["convert"] = json!({"divide": "0.5"});
         },
-        &[
-            "skus[1]: sku m5-large charges up to 1000000000 a unit after dividing by 0.5: a counter of meter ec2-box could \
-           then hold 500000, at least 1000000 are needed; lower",
-        ],
+        &["skus[1]: SKU m5-large charges up to 1000000000 per unit after dividing by 0.5, so to prevent overflow a \
+             counter of meter ec2-box could hold only 500000 units, below the required 1000000; lower"],
     );
     check(
         |value| value["skus"][1]["convert"] = json!({"divide": "0"}),
-        &["skus[1].convert.divide: sku m5-large divides by 0; give a divisor"],
+        &["skus[1].convert.divide: SKU m5-large divides by 0, which is too small; set divide"],
     );
 }
 
@@ -251,9 +254,9 @@ fn a_meter_never_changes() {
     });
     let found: Vec<String> = before.check_successor(&after).iter().map(Problem::to_string).collect();
     let expected = [
-        "currency: the catalogue is in USD, this version says EUR",
-        "meters[0].scale: meter s3-storage has scale '0', this version says '2'",
-        "meters[0].attributes: meter s3-storage has attributes 'class', this version says 'class, owner'",
+        "currency: the catalogue's currency is USD and cannot be changed to EUR",
+        "meters[0].scale: meter s3-storage has scale '0', but this version changes it to '2'",
+        "meters[0].attributes: meter s3-storage has attributes 'class', but this version changes it to 'class, owner'",
         "meters: meter ec2-box is missing from this version",
     ];
     assert_eq!(found.len(), expected.len(), "{found:#?}");
@@ -280,13 +283,13 @@ fn named_hours_divide_a_series_and_need_hours() {
     check(split("hour", json!({"at": [{"from": 19}, {"to": 7}]})), &[]);
     check(
         split("hour", json!({"at": [{"from": 18, "to": 20}]})),
-        &["skus[2].match: skus m5-large (skus[1]) and m5-cheap can match one series of meter ec2-box; narrow"],
+        &["skus[2].match: SKUs m5-large (skus[1]) and m5-cheap can match the same usage of meter ec2-box; narrow"],
     );
     check(
         split("day", rest),
         &[
-            "skus[1].match.hours: sku m5-large names hours, which meter ec2-box does not tell apart; drop hours",
-            "skus[2].match.hours: sku m5-cheap names hours, which meter ec2-box does not tell apart; drop hours",
+            "skus[1].match.hours: SKU m5-large applies only at certain hours, but meter ec2-box cannot split usage",
+            "skus[2].match.hours: SKU m5-cheap applies only at certain hours, but meter ec2-box cannot split usage",
         ],
     );
 }
@@ -306,11 +309,11 @@ fn prorated_ladders_need_levels_of_one_kind() {
     // Proration needs a level meter and graduated tiers without blocks or free units.
     check(
         walk(|value| value["meters"][0]["aggregation"] = json!("latest")),
-        &["prices[0].prorate: price s3 prorates its ladder, but meter s3-storage measures no level; use"],
+        &["prices[0].prorate: price s3 sets prorate: ladder, but meter s3-storage is not a gauge; use"],
     );
     check(
         walk(|value| value["prices"][0]["model"] = json!("volume")),
-        &["prices[0].prorate: price s3 prorates its ladder and is not graduated; use model: graduated"],
+        &["prices[0].prorate: price s3 sets prorate: ladder, which requires graduated tiers; use model: graduated"],
     );
     check(
         walk(|value| {
@@ -318,13 +321,13 @@ fn prorated_ladders_need_levels_of_one_kind() {
             value["prices"][0]["free_units"] = json!("1");
         }),
         &[
-            "prices[0].prorate: price s3 prorates its ladder and has blocks; drop blocks",
-            "prices[0].prorate: price s3 prorates its ladder and has free_units; drop free_units; a tier of rate 0",
+            "prices[0].prorate: price s3 cannot combine prorate: ladder with blocks; remove blocks",
+            "prices[0].prorate: price s3 cannot combine prorate: ladder with free_units; remove free_units; to offer",
         ],
     );
     check(
         walk(|value| value["pools"][0] = json!({"id": "free", "units": "750", "skus": ["s3-*"]})),
-        &["skus[0]: sku s3-standard has free pools, but price s3 prorates its ladder; drop them"],
+        &["skus[0]: SKU s3-standard cannot be in a free pool, because price s3 sets prorate: ladder; remove"],
     );
 
     // Each SKU has ladders of its own, until they share one.
@@ -339,9 +342,7 @@ fn prorated_ladders_need_levels_of_one_kind() {
             walk(cold)(value);
             value["prices"][0]["pool"] = json!({"split_by": ["payer"]});
         },
-        &[
-            "prices[0].prorate: price s3 prorates its ladder over series of different scale, records or convert, as sku s3-cold",
-        ],
+        &["prices[0].prorate: price s3 sets prorate: ladder, but SKU s3-cold on meter s3-storage differs from"],
     );
 }
 
@@ -361,17 +362,18 @@ fn changes_of_a_price_are_on_days_and_need_days() {
     check(
         changing(json!([{"from": "2024-09-16T12:00:00Z", "rate": "2"}, {"from": "2024-09-16", "rate": "3"}])),
         &[
-            "prices[1].changes[0].from: price box changes at 2024-09-16T12:00:00Z, within a day; name the first day",
-            "prices[1].changes[1].from: price box changes on 2024-09-16, not after 2024-09-16; sort the changes",
+            "prices[1].changes[0].from: price box changes at 2024-09-16T12:00:00Z, which is not the start of a day",
+            "prices[1].changes[1].from: price box changes on 2024-09-16, which is not after the previous change on \
+             2024-09-16; sort the changes",
         ],
     );
     check(
         changing(json!([{"from": "2024-09-16"}])),
-        &["prices[1].changes[0]: price box is per_unit and has no rate; state rate"],
+        &["prices[1].changes[0]: price box has model per_unit, but no rate; set rate"],
     );
     check(
         changing(json!([{"from": "2024-09-16", "tiers": [{"rate": "1"}], "rate": "1"}])),
-        &["prices[1].changes[0].tiers: price box is per_unit, which has no tiers; use model"],
+        &["prices[1].changes[0].tiers: price box has model per_unit, which does not support tiers; use model"],
     );
 
     // Daily pools, monthly meters and percentages allow no changes.
@@ -382,9 +384,9 @@ fn changes_of_a_price_are_on_days_and_need_days() {
             value["prices"][0]["pool"] = json!({"period": "day"});
         },
         &[
-            "prices[0].changes: price s3 changes within a cycle and has a period; drop a period, or change it with",
-            "prices[0].pool.period: price s3 begins anew each day, but meter s3-storage keeps longer times; use",
-            "prices[0].changes: price s3 changes on a day, which meter s3-storage does not tell apart; use a meter of",
+            "prices[0].changes: price s3 cannot combine changes with pool.period; remove pool.period, or change the",
+            "prices[0].pool.period: price s3 restarts its pool each day, but the bucket of meter s3-storage does not",
+            "prices[0].changes: price s3 changes on a specific day, but meter s3-storage cannot split usage by day",
         ],
     );
     check(
@@ -392,7 +394,7 @@ fn changes_of_a_price_are_on_days_and_need_days() {
             value["prices"][0] = json!({"id": "s3", "model": "percentage", "percent": "1",
                 "changes": [{"from": "2024-09-16", "rate": "1"}]});
         },
-        &["prices[0].changes: price s3 is of money, which changes only with a version of the catalogue; drop changes"],
+        &["prices[0].changes: price s3 has a percentage or dynamic model, which does not support changes within"],
     );
 
     // A dearer ladder to come leaves less room in the counters now.

@@ -23,8 +23,8 @@ impl Compiler<'_> {
             let listed: Vec<String> = units.iter().map(|(unit, sku)| format!("{unit} ({sku})")).collect();
             self.problems.error(
                 path,
-                format!("{whom} adds up skus of different units: {}", listed.join(", ")),
-                "give them one unit, or split_by sku",
+                format!("{whom} combines SKUs with different units: {}", listed.join(", ")),
+                "give the SKUs the same unit, or keep them apart, for example by adding sku to a pool's split_by",
             );
         }
     }
@@ -55,10 +55,10 @@ impl Compiler<'_> {
                     self.problems.error(
                         &path,
                         format!(
-                            "price {} splits its pool by attribute {name}, which none of its meters keeps",
+                            "price {} splits its pool by attribute {name}, which none of its meters declares",
                             price.id
                         ),
-                        "add the attribute to a new meter, or drop the key",
+                        "declare a new meter with the attribute, or remove the key from split_by",
                     );
                 }
             }
@@ -78,10 +78,11 @@ impl Compiler<'_> {
                     self.problems.error(
                         &path,
                         format!(
-                            "price {} attributes by sequence, but meter {} keeps no lots by time",
+                            "price {} has attribution: sequence, but meter {} does not store daily or hourly sums or \
+                             counts",
                             price.id, meter.id
                         ),
-                        "use attribution: prorata, or a meter of sums or counts with bucket: day or hour",
+                        "use attribution: prorata, or a sum or count meter with bucket: day or hour",
                     );
                 }
                 for pool in sku.pools.iter().take_while(|_| self.work.step()) {
@@ -91,10 +92,11 @@ impl Compiler<'_> {
                         self.problems.error(
                             &path,
                             format!(
-                                "pool {} shares by sequence, but meter {} keeps no lots by time",
+                                "free pool {} has share: sequence, but meter {} does not store daily or hourly sums or \
+                                 counts",
                                 free.id, meter.id
                             ),
-                            "use share: prorata, or a meter of sums or counts with bucket: day or hour",
+                            "use share: prorata, or a sum or count meter with bucket: day or hour",
                         );
                     }
                 }
@@ -117,10 +119,12 @@ impl Compiler<'_> {
                 if !(tells && adds_up) && told.insert(*index) {
                     self.problems.error(
                         &self.sku_path(index.0 as usize).key("match").key("hours"),
-                        format!("sku {} names hours, which meter {} does not tell apart", sku.id, meter.id),
                         format!(
-                            "drop hours, or use a meter of aggregation sum, count or maximum with bucket: {bucket}"
+                            "SKU {} applies only at certain hours, but meter {} cannot split usage at those times of \
+                             day",
+                            sku.id, meter.id
                         ),
+                        format!("remove hours, or use a sum, count or maximum meter with bucket: {bucket}"),
                     );
                 }
             }
@@ -155,7 +159,8 @@ impl Compiler<'_> {
                     self.problems.error(
                         &path,
                         format!(
-                            "price {} begins anew each {period}, but meter {} keeps longer times",
+                            "price {} restarts its pool each {period}, but the bucket of meter {} does not match that \
+                             period",
                             price.id, meter.id
                         ),
                         "use a longer period, or a meter with bucket: hour",
@@ -165,12 +170,13 @@ impl Compiler<'_> {
                     self.problems.error(
                         &path,
                         format!(
-                            "price {} begins anew each {period}, but meter {} is one value a cycle",
+                            "price {} restarts its pool each {period}, but the aggregation of meter {} gives only one \
+                             value per billing cycle",
                             price.id, meter.id
                         ),
                         match is_year {
-                            true => "use period: cycle, or a meter of aggregation sum or count",
-                            false => "use period: cycle, or a meter of aggregation sum, count or maximum",
+                            true => "use period: cycle, or a sum or count meter",
+                            false => "use period: cycle, or a sum, count or maximum meter",
                         },
                     );
                 }
@@ -192,8 +198,11 @@ impl Compiler<'_> {
                 if !meter.keeps_records && told.insert((number, meter.id.clone())) {
                     self.problems.error(
                         &self.price_path(number).key("records"),
-                        format!("price {} looks at records, which meter {} does not keep", price.id, meter.id),
-                        "use a meter with keep_records: true, or drop records",
+                        format!(
+                            "price {} has per-record rules (records), but meter {} does not store individual records",
+                            price.id, meter.id
+                        ),
+                        "use a meter with keep_records: true, or remove records",
                     );
                 }
                 let is_plain =
@@ -201,8 +210,11 @@ impl Compiler<'_> {
                 if !is_plain && told.insert((usize::MAX, meter.id.clone())) {
                     self.problems.error(
                         &self.sku_path(index.0 as usize),
-                        format!("sku {} has convert or free pools, but price {} looks at records", sku.id, price.id),
-                        "drop them; records are charged as they came",
+                        format!(
+                            "SKU {} cannot have convert or free pools, because price {} has per-record rules (records)",
+                            sku.id, price.id
+                        ),
+                        "remove convert and the free pools, because each record is charged as it was sent",
                     );
                 }
             }
@@ -219,10 +231,11 @@ impl Compiler<'_> {
                     self.problems.error(
                         &self.price_path(number).key("per_record"),
                         format!(
-                            "price {} adds something for each record, and meter {} spreads a record over several counters",
+                            "price {} charges a fee per record, but meter {} splits records over time, so one record \
+                             could be charged several times",
                             prices[number].id, meter.id
                         ),
-                        "drop per_record, or count the records by a meter of their own",
+                        "remove per_record, or count the records with a separate meter",
                     );
                 }
             }
@@ -239,10 +252,11 @@ impl Compiler<'_> {
                     self.problems.error(
                         &self.price_path(number).key("changes"),
                         format!(
-                            "price {} changes on a day, which meter {} does not tell apart",
+                            "price {} changes on a specific day, but meter {} cannot split usage by day",
                             prices[number].id, meter.id
                         ),
-                        "use a meter of sums or counts with bucket: day or hour, or a version of the catalogue",
+                        "use a sum or count meter with bucket: day or hour, or change the price in a new catalogue \
+                         version",
                     );
                 }
             }
@@ -268,15 +282,18 @@ impl Compiler<'_> {
                 if meter.aggregation != Aggregation::TimeWeighted && told.insert((number, meter.id.clone())) {
                     self.problems.error(
                         &path,
-                        format!("price {} prorates its ladder, but meter {} measures no level", price.id, meter.id),
-                        "use a meter of aggregation time_weighted, or drop prorate",
+                        format!("price {} sets prorate: ladder, but meter {} is not a gauge", price.id, meter.id),
+                        "use a meter with aggregation: time_weighted, or remove prorate",
                     );
                 }
                 if !sku.pools.is_empty() && told.insert((usize::MAX, meter.id.clone())) {
                     self.problems.error(
                         &self.sku_path(index),
-                        format!("sku {} has free pools, but price {} prorates its ladder", sku.id, price.id),
-                        "drop them; a tier of rate 0 is free",
+                        format!(
+                            "SKU {} cannot be in a free pool, because price {} sets prorate: ladder",
+                            sku.id, price.id
+                        ),
+                        "remove the SKU from its free pools; to offer free units, use a tier with a rate of 0",
                     );
                 }
 
@@ -287,10 +304,12 @@ impl Compiler<'_> {
                     self.problems.error(
                         &path,
                         format!(
-                            "price {} prorates its ladder over series of different scale, records or convert, as sku {} of meter {}",
+                            "price {} sets prorate: ladder, but SKU {} on meter {} differs from the rest of its pool \
+                             in scale, level.records or convert",
                             price.id, sku.id, meter.id
                         ),
-                        "give the meters one scale and kind of records and the skus one convert, or split_by sku",
+                        "use the same scale and level.records for all meters and the same convert for all SKUs, or add \
+                         sku to split_by",
                     );
                 }
             }
@@ -305,14 +324,20 @@ impl Compiler<'_> {
             if !matches!(price.model, Model::Volume | Model::Stairstep) {
                 self.problems.error(
                     &path,
-                    format!("price {} is not volume or stairstep, so its quantity alone climbs its tiers", price.id),
-                    "use model: volume or stairstep, or drop reached_by",
+                    format!(
+                        "price {} has reached_by, but its model does not let other meters select the tier",
+                        price.id
+                    ),
+                    "use model: volume or stairstep, or remove reached_by",
                 );
             }
             if price.reached_by.len() > REACHED_BY_MAX {
-                let message =
-                    format!("price {} names {} meters, at most {REACHED_BY_MAX}", price.id, price.reached_by.len());
-                self.problems.error(&path, message, "name those that matter");
+                let message = format!(
+                    "price {} lists {} meters in reached_by, but the limit is {REACHED_BY_MAX}",
+                    price.id,
+                    price.reached_by.len()
+                );
+                self.problems.error(&path, message, "remove some meters from the list");
             }
 
             let mut seen = BTreeSet::new();
@@ -323,8 +348,8 @@ impl Compiler<'_> {
                 if !seen.insert(&reached.meter) {
                     self.problems.error(
                         &path.key("meter"),
-                        format!("meter {} is named twice", reached.meter),
-                        "name it once",
+                        format!("meter {} is listed twice", reached.meter),
+                        "list it once",
                     );
                 }
                 let meter = ids.get(reached.meter.as_str()).copied();
@@ -332,8 +357,11 @@ impl Compiler<'_> {
                     let known = document.meters.iter().map(|meter| meter.id.as_str());
                     self.problems.error(
                         &path.key("meter"),
-                        format!("price {} is reached by meter '{}', which is not declared", price.id, reached.meter),
-                        self.spelling.help(&reached.meter, known, "declare it under meters"),
+                        format!(
+                            "price {} selects its tier by meter '{}', which is not declared",
+                            price.id, reached.meter
+                        ),
+                        self.spelling.help(&reached.meter, known, "declare the meter under meters"),
                     );
                 }
 
@@ -342,8 +370,12 @@ impl Compiler<'_> {
                 if reached.up_to.len() + 1 != tiers {
                     self.problems.error(
                         &path.key("up_to"),
-                        format!("{} bounds for {tiers} tiers of price {}", reached.up_to.len(), price.id),
-                        "state where each tier ends but the last, which is open",
+                        format!(
+                            "up_to lists {} bounds for the {tiers} tiers of price {}",
+                            reached.up_to.len(),
+                            price.id
+                        ),
+                        "list one upper bound for every tier except the last",
                     );
                 }
                 let mut bounds: Vec<Quantity> = Vec::with_capacity(reached.up_to.len());
@@ -354,11 +386,11 @@ impl Compiler<'_> {
                         self.problems.error(
                             &path,
                             format!(
-                                "tier {} of price {} ends at {bound}, not above where it begins",
+                                "tier {} of price {} ends at {bound}, which is not above its start",
                                 number + 1,
                                 price.id
                             ),
-                            "sort the bounds, lowest first",
+                            "sort the bounds in ascending order",
                         );
                     }
                     bounds.push(bound);
@@ -388,8 +420,8 @@ impl Compiler<'_> {
                     self.problems.error(
                         &self.sku_path(index.0 as usize),
                         format!(
-                            "sku {} charges up to {rate} a unit after dividing by {}: a counter of meter {} could then \
-                             hold {}, at least 1000000 are needed",
+                            "SKU {} charges up to {rate} per unit after dividing by {}, so to prevent overflow a \
+                             counter of meter {} could hold only {} units, below the required 1000000",
                             sku.id,
                             sku.convert.divide,
                             meter.id,

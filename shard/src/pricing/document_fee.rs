@@ -2,81 +2,92 @@
 
 use serde::{Deserialize, Serialize};
 
-/// An amount that is due without any usage, from whom a contract subscribes to it.
+/// A recurring or one-time charge that does not depend on usage. A customer pays the fee if its contract subscribes to
+/// the fee, or to the plan that contains the fee.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct FeeDocument {
-    /// No SKU has the same: a bill shows the fee under it as it shows a SKU.
+    /// The unique id of the fee. Bills show the id in the SKU column, so it must differ from every SKU id.
     pub id: String,
-    /// For people.
+    /// A display name for the fee.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// For scopes of clauses and for subtotals; default `fees`.
+    /// The service that the fee belongs to, for clause scopes and subtotals. Default: `fees`.
     #[serde(default = "fees", skip_serializing_if = "is_fees")]
     pub service: String,
-    /// What one is, where a subscription takes several: `seat`. Default `fee`.
+    /// The name of the unit that a subscription's quantity counts, such as `seat`. Default: `fee`, or `seat` if
+    /// `per_seat` is true.
     #[serde(default = "one_fee", skip_serializing_if = "is_one_fee")]
     pub unit: String,
-    /// For one, for one whole period.
+    /// The price of one unit for one whole period, as a decimal in the catalogue's currency.
     pub amount: String,
+    /// How often the fee is charged. Periods follow the customer's calendar, unless the fee is in a plan with
+    /// `anchor: start`.
     pub period: FeePeriod,
+    /// Whether the fee is charged at the end or at the start of its period. Default: `arrears`.
     #[serde(rename = "in", default, skip_serializing_if = "is_default")]
     pub due: FeeDue,
+    /// How the fee is prorated if the subscription covers only part of a period. Default: `days`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub prorate: Prorate,
-    /// Of `prorate: days`: the days that a broken period is divided by, 1 to 366; default: as many as it has.
+    /// A fixed period length for proration, from 1 to 366 days. For example, `30` charges 1/30 of the fee for each day
+    /// of a partial period. Requires `prorate: days`. Default: the actual number of days in the period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub days: Option<u32>,
-    /// Of a plan's fee: it is due for each of the subscription's seats.
+    /// If true, the fee is charged for each seat of the subscription. Only for the fees of a plan. Default: false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub per_seat: bool,
-    /// With `per_seat`: so many seats owe nothing.
+    /// The number of seats that are not charged. Requires `per_seat: true`. Default: 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub free_seats: Option<String>,
 }
 
-/// What a fee's amount is for: a part of the customer's calendar, unless a plan has an anchor of its own.
+/// The period of a fee or an allowance. Periods follow the customer's calendar, unless a plan has `anchor: start`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FeePeriod {
-    /// Due once, in the cycle that holds the subscription's first day; never prorated.
+    /// Once, in the billing cycle that contains the subscription's first day. Never prorated.
     Once,
-    /// The days of a cycle are one line, in arrears.
+    /// Every day. A daily fee is charged in arrears, as one line for all its days in the billing cycle.
     Day,
-    /// From Monday to Sunday.
+    /// Every week. Calendar weeks run from Monday to Sunday.
     Week,
+    /// Every month. Calendar months are the customer's billing cycles.
     Month,
-    /// From January, April, July and October.
+    /// Every three months. Calendar quarters start in January, April, July and October.
     Quarter,
+    /// Every year. Calendar years start in January.
     Year,
 }
 
-/// In which cycle a period's fee is due.
+/// The billing cycle in which the fee for a period is charged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FeeDue {
-    /// In the cycle in which the period, or the subscription within it, ends.
+    /// The fee is charged in the billing cycle in which the period ends, or in which the subscription ends if that is
+    /// earlier.
     #[default]
     Arrears,
-    /// In the cycle in which the period, or the subscription within it, begins, up to the period's end. Where the
-    /// subscription ends earlier, the cycle of its end takes the unused part back by a line below zero.
+    /// The fee is charged up to the end of the period, in the billing cycle in which the period or the subscription
+    /// starts. If the subscription ends early, the cycle in which it ends gets a proration credit for the unused part.
     Advance,
 }
 
-/// What of a fee, a minimum or a maximum is due for a period that a subscription does not fill.
+/// How a fee, an allowance, a minimum or a maximum is prorated for a partial period.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Prorate {
-    /// All of it, and nothing comes back.
+    /// No proration. The full value applies, and unused time is not credited.
     None,
-    /// Days with the subscription over days of the period; the first day counts, the end day does not.
+    /// The value is multiplied by the active days and divided by the days in the period. The first day counts, and the
+    /// end day does not.
     #[default]
     Days,
-    /// The same by exact time.
+    /// The value is multiplied by the exact active time and divided by the length of the period.
     Time,
 }
 

@@ -6,45 +6,49 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::base::calendar::ZoneOffsetDocument;
 
-/// Hours of the week: those of `at`, or all but those of `except`.
+/// The hours of the week in which a SKU applies. Set either `at` or `except`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct HoursDocument {
-    /// In whose time: one of the catalogue's `zones`, or an offset, `+05:30`, the same all year; default
-    /// `Z`.
+    /// The time zone of the time windows. Use the id of an entry in the catalogue's `zones`, such as `Europe/Berlin`,
+    /// or a fixed UTC offset such as `+05:30`. Default: `Z`, which is UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
+    /// The time windows in which the SKU applies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub at: Vec<WeekSpanDocument>,
+    /// The time windows in which the SKU does not apply. The SKU applies at all other times.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub except: Vec<WeekSpanDocument>,
 }
 
-/// What the clocks of a place are set to, summer time and all. Where a file names an IANA zone in `hours`,
-/// `Europe/Berlin`, and does not list it here, whoever reads the file writes it down from a table of zones: what is
-/// stored and priced by holds its own rules, and no bill depends on which table a node has.
+/// The UTC offsets of a time zone, including its daylight saving time. If `match.hours` names an IANA zone such as
+/// `Europe/Berlin` that is not listed here, the command line adds the zone from its time zone database. The stored
+/// catalogue therefore contains its own rules, and no bill depends on a node's time zone database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ZoneDocument {
+    /// The name of the time zone, which `match.hours.zone` refers to.
     pub id: String,
-    /// Oldest first, the first not after the catalogue's first cycle begins; the last holds on.
+    /// The zone's UTC offsets, oldest first. The first offset must start no later than the first cycle of this
+    /// catalogue version. The last offset applies indefinitely.
     pub offsets: Vec<ZoneOffsetDocument>,
 }
 
-/// The same hours of some weekdays.
+/// A time window that repeats on certain days of the week. A window cannot cross midnight.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct WeekSpanDocument {
-    /// Default: all.
+    /// The days of the week on which the window applies. Default: every day.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub days: Vec<Weekday>,
-    /// When it begins: an hour, `8`, or a quarter of one, `"22:30"`; default 0.
+    /// The start of the window, as a whole hour such as `8` or a quarter hour such as `"22:30"`. Default: 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<TimeOfDay>,
-    /// When it ends, up to 24; default 24.
+    /// The end of the window, in the same format as `from`. The latest end is `24`, which is also the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<TimeOfDay>,
 }

@@ -7,7 +7,7 @@ use super::document_price::PriceDocument;
 use crate::base::id::CatalogueName;
 use crate::base::time::Timestamp;
 
-/// The word `Plan` in the field `kind`.
+/// The document type. Always `Plan`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum PlanKind {
@@ -15,129 +15,153 @@ pub enum PlanKind {
     Plan,
 }
 
-/// One version of what any number of customers subscribe to. Bills name its parts as `<plan>/<id>`.
+/// One version of a plan. A plan is a set of fees, allowances, prices and discounts that any number of customers can
+/// subscribe to. Bills identify each part of a plan as `<plan>/<id>`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PlanDocument {
+    /// The document type.
     pub kind: PlanKind,
-    /// What subscriptions call it.
+    /// The name of the plan, which subscriptions refer to. The name cannot contain `/` or `*`.
     pub name: String,
-    /// The catalogue that has its SKUs and its currency.
+    /// The name of the catalogue that defines the plan's SKUs and currency.
     pub catalogue: CatalogueName,
-    /// The first day of this version: `2026-09-01`.
+    /// The day on which this version takes effect, as a date such as `2026-09-01`.
     pub effective: Timestamp,
-    /// Who gets this version, where there is an earlier one.
+    /// The subscribers that get this version, if the plan has an earlier version. Default: `new`.
     #[serde(rename = "for", default, skip_serializing_if = "is_default")]
     pub audience: Audience,
-    /// Where the periods of its fees and allowances are counted from.
+    /// The day from which the periods of the plan's fees and allowances are counted. Default: `calendar`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub anchor: PlanAnchor,
-    /// A subscription that begins with this plan owes no recurring fee for so many days, 0 to 3,660.
+    /// The length of the free trial in days, from 0 to 3,660. A subscription that starts on this plan pays no recurring
+    /// fees during the trial. Default: 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub trial_days: u32,
-    /// A cancellation takes effect no sooner than so many days later, 0 to 3,660.
+    /// The notice period in days, from 0 to 3,660. A cancellation cannot take effect before the notice period is over.
+    /// Default: 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub notice_days: u32,
-    /// A subscription ends by itself after so many months on this plan, its trial aside; 1 to 120.
+    /// The fixed term in months, from 1 to 120. A subscription ends automatically after this many months on the plan,
+    /// not counting its trial. Default: no fixed term.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub months: Option<u32>,
-    /// A fee that is due once is charged once a subscription, however many of its plans have a fee of that id.
+    /// The plan's recurring and one-time fees. A subscription pays each one-time fee only once, even if it switches
+    /// between plans that have a fee with the same id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fees: Vec<FeeDocument>,
+    /// The free units that are included in the plan.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub allowances: Vec<AllowanceDocument>,
-    /// In place of the catalogue's. The `id` of each is that of the SKU which it prices.
+    /// Prices that replace the catalogue's prices for subscribers. The `id` of each price must be the id of the SKU
+    /// that it applies to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub prices: Vec<PriceDocument>,
+    /// The discounts that subscribers get on the plan's fees or on their usage.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub discounts: Vec<DiscountDocument>,
 }
 
-/// Who gets a version of a plan.
+/// The subscribers that get a new version of a plan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Audience {
-    /// Who comes to the plan from its first day on. The others keep their version.
+    /// Only subscriptions that join the plan on or after the `effective` day. Existing subscribers keep their version.
     #[default]
     New,
-    /// The others too, each with its first period that begins on that day or later.
+    /// New and existing subscribers. An existing subscriber moves to this version with its first period that starts on
+    /// or after the `effective` day.
     Renewal,
-    /// The others too, on that day. Their fees are settled by time.
+    /// New and existing subscribers. Existing subscribers move to this version on the `effective` day, and their fees
+    /// are prorated by time.
     All,
 }
 
-/// Where a plan's periods are counted from.
+/// The day from which the periods of a plan are counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PlanAnchor {
-    /// Months are the customer's cycles, and years begin with January's. A first period is prorated.
+    /// Periods follow the customer's calendar. A month is a billing cycle, and a year starts with the January cycle. A
+    /// partial first period is prorated.
     #[default]
     Calendar,
-    /// From the subscription's first paid day. Where a month lacks that day, its last day stands in.
+    /// Periods are counted from the subscription's first paid day. In a month that does not have that day, the period
+    /// starts on the month's last day.
     Start,
 }
 
-/// Units that come with a subscription and cost nothing.
+/// An allowance is a number of free units that a subscription includes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AllowanceDocument {
-    /// What is left of it can still be used after a switch to a plan with an allowance of the same id.
+    /// The id of the allowance, unique within the plan. Unused units remain available after a switch to a plan that has
+    /// an allowance with the same id.
     pub id: String,
-    /// For each period, in the unit of its SKUs.
+    /// The number of free units for each period, in the priced unit of the allowance's SKUs.
     pub units: String,
-    /// Ids of SKUs; `*` stands for any run of characters. Default: the SKU with the allowance's id.
+    /// The ids of the SKUs that the allowance covers. `*` matches any sequence of characters. Default: the SKU that has
+    /// the same id as the allowance.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skus: Vec<String>,
-    /// How often the units are granted; default `month`. What is granted `once` lasts as long as the subscription.
+    /// How often the units are granted. Units that are granted `once` last as long as the subscription. Default:
+    /// `month`.
     #[serde(default = "month", skip_serializing_if = "is_month")]
     pub period: FeePeriod,
-    /// Each seat brings so many units, and all seats use them together.
+    /// If true, `units` is granted for each seat, and all seats share the total. Default: false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub per_seat: bool,
-    /// `days` (default): a part of a period brings its share; `none`: it brings all.
+    /// How many units a partial period grants. With `days` or `time`, the units are prorated by days. With `none`, all
+    /// units are granted. Default: `days`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub prorate: Prorate,
-    /// Unused units last so many further periods, 0 to 120. Those that lapse first are used first.
+    /// The number of further periods for which unused units remain available, from 0 to 120. The units that expire
+    /// first are used first. Default: 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub carry_over: u32,
-    /// Other accounts of the customer may use what the subscriber leaves.
+    /// If true, the customer's other accounts can use the units that the subscriber does not use. Default: false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub shared: bool,
 }
 
-/// A percentage, or an amount each cycle, off what the subscriber is charged under the plan.
+/// A discount on the subscriber's charges under the plan. The discount is either a percentage or a fixed amount for
+/// each billing cycle.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DiscountDocument {
+    /// The id of the discount, unique within the plan.
     pub id: String,
-    /// 0 to 100,
+    /// The percentage to deduct, from 0 to 100. Set either `percent` or `amount`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub percent: Option<String>,
-    /// or an amount for each cycle, of which the rest lapses.
+    /// The amount to deduct in each billing cycle. An unused remainder does not carry over. Set either `percent` or
+    /// `amount`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub amount: Option<String>,
-    /// What it is taken off.
+    /// The charges that the discount applies to. Default: `all`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub of: DiscountBase,
-    /// It ends so many months after the first paid day on this plan, 1 to 120; default: never.
+    /// The duration of the discount in months, from 1 to 120, counted from the first paid day on this plan. By default,
+    /// the discount does not end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub months: Option<u32>,
 }
 
-/// What a plan's discount is taken off.
+/// The charges that a plan's discount applies to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DiscountBase {
-    /// The plan's fees and the subscriber's usage.
+    /// The plan's fees and the subscriber's usage charges.
     #[default]
     All,
+    /// Only the plan's fees.
     Fees,
+    /// Only the subscriber's usage charges.
     Usage,
 }
 

@@ -14,29 +14,35 @@ pub const SIZES_MAX: usize = 16;
 
 const TIME_BITS: u16 = 10;
 
-/// What holds for each record of a `sum` or `count`, in the meter's unit. A record of zero stays zero. One below zero
-/// takes back what the same record above zero had counted.
+/// Rules that adjust each record before it is counted. A `sum` meter supports all the rules, and a `count` meter
+/// supports only `sizes`. All quantities are in the meter's unit. A record with a quantity of zero stays zero. A
+/// negative record removes the quantity that the same positive record would have added.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct EachRecordDocument {
-    /// The least that a record counts.
+    /// The minimum quantity of a record. A smaller record counts as this quantity. Default: no minimum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub minimum: Option<String>,
-    /// What lies beyond the minimum is rounded up to a multiple of this.
+    /// The billing increment. The part of a record above the minimum is rounded up to a multiple of this quantity.
+    /// Default: no rounding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
-    /// Smallest first; the last without `up_to`. SKUs match them as the attribute `size`.
+    /// Up to 16 size classes, smallest first. The last class must not have `up_to`. SKUs match a record's class as the
+    /// attribute `size`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sizes: Vec<SizeDocument>,
 }
 
-/// The records whose quantity, as it was sent, lies above the size before and up to `up_to`.
+/// A size class. The class contains the records whose quantity, as sent, is above the previous class's `up_to` and at
+/// most its own `up_to`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SizeDocument {
+    /// The name of the class, which becomes the value of the attribute `size`.
     pub id: String,
+    /// The largest quantity in the class, in the meter's unit. Required on every class except the last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub up_to: Option<String>,
 }

@@ -41,9 +41,13 @@ impl WeekHours {
                 (None, None) => {
                     problems.error(
                         &path.key("zone"),
-                        format!("zone '{text}' of sku {sku} is no offset and none of the catalogue's zones"),
-                        "write Z, +01:00 (to +14:00, from -12:00) or Europe/Berlin; of an IANA zone files need \
-                         no more than the name, other senders list its offsets under zones",
+                        format!(
+                            "time zone '{text}' of SKU {sku} is neither a UTC offset nor listed in the catalogue's \
+                             zones"
+                        ),
+                        "use Z, an offset from -12:00 to +14:00 such as +01:00, or an IANA name such as Europe/Berlin; \
+                         the command line adds an IANA zone's offsets for you, but other clients must list them under \
+                         zones",
                     );
                     Clock::steady(0)
                 }
@@ -55,8 +59,8 @@ impl WeekHours {
             (false, true) => (&document.at, "at", true),
             (true, false) => (&document.except, "except", false),
             (one, _) => {
-                let what = if one { "neither at nor except" } else { "both at and except" };
-                problems.error(path, format!("the hours of sku {sku} have {what}"), "state one of them");
+                let what = if one { "neither 'at' nor 'except'" } else { "both 'at' and 'except'" };
+                problems.error(path, format!("the hours of SKU {sku} have {what}"), "set exactly one of the two");
                 return WeekHours { weeks: vec![(Timestamp(i64::MIN), [WHOLE_DAY; 7])] };
             }
         };
@@ -70,7 +74,11 @@ impl WeekHours {
             local.iter_mut().for_each(|day| *day = !*day & WHOLE_DAY);
         }
         if local == [0; 7] && !problems.has_errors() {
-            problems.error(path, format!("the hours of sku {sku} are none of the week"), "leave some of them");
+            problems.error(
+                path,
+                format!("the hours of SKU {sku} exclude the whole week"),
+                "leave at least one time window in which the SKU applies",
+            );
         }
         WeekHours { weeks: clock.offsets.iter().map(|(from, ahead)| (*from, moved(&local, *ahead))).collect() }
     }
@@ -125,8 +133,9 @@ fn add(local: &mut Week, span: &WeekSpanDocument, sku: &str, path: &DocumentPath
     if to.0 > 24 * 60 || from >= to || from.0 % 15 != 0 || to.0 % 15 != 0 {
         problems.error(
             path,
-            format!("sku {sku} names the hours from {from} to {to} of a day"),
-            "write from 0 to 23:45 in quarters and a later to, at most 24; hours over midnight are two spans",
+            format!("SKU {sku} has an invalid time window from {from} to {to}"),
+            "use quarter hours between 0 and 24, with 'to' later than 'from'; split a window that crosses midnight \
+             into two",
         );
         return;
     }
@@ -135,7 +144,7 @@ fn add(local: &mut Week, span: &WeekSpanDocument, sku: &str, path: &DocumentPath
     let days = if span.days.is_empty() { &ALL[..] } else { &span.days };
     for (index, day) in days.iter().enumerate() {
         if days[..index].contains(day) {
-            problems.error(&path.key("days").index(index), "a weekday is listed twice", "list each once");
+            problems.error(&path.key("days").index(index), "a weekday is listed twice", "list each weekday once");
             // There are only seven.
             break;
         }
@@ -252,12 +261,15 @@ mod tests {
             assert_eq!(problems.len(), 1, "{problems:?}");
             assert!(problems[0].starts_with(expected), "{}\ndoes not start with\n{expected}", problems[0]);
         }
-        check(json!({}), "hours: the hours of sku peak have neither at nor except; state one");
-        check(json!({"at": [{"from": 8}], "except": [{"from": 8}]}), "hours: the hours of sku peak have both at");
-        check(json!({"at": [{"from": 20, "to": 8}]}), "hours.at[0]: sku peak names the hours from 20 to 8 of a day");
-        check(json!({"at": [{"to": 25}]}), "hours.at[0]: sku peak names the hours from 0 to 25 of a day");
+        check(json!({}), "hours: the hours of SKU peak have neither 'at' nor 'except'; set exactly one");
+        check(json!({"at": [{"from": 8}], "except": [{"from": 8}]}), "hours: the hours of SKU peak have both 'at'");
+        check(json!({"at": [{"from": 20, "to": 8}]}), "hours.at[0]: SKU peak has an invalid time window from 20 to 8");
+        check(json!({"at": [{"to": 25}]}), "hours.at[0]: SKU peak has an invalid time window from 0 to 25");
         check(json!({"at": [{"days": ["mon", "mon"]}]}), "hours.at[0].days[1]: a weekday is listed twice");
-        check(json!({"zone": "CET", "at": [{"to": 1}]}), "hours.zone: zone 'CET' of sku peak is no offset and none");
-        check(json!({"except": [{}]}), "hours: the hours of sku peak are none of the week; leave some");
+        check(
+            json!({"zone": "CET", "at": [{"to": 1}]}),
+            "hours.zone: time zone 'CET' of SKU peak is neither a UTC offset",
+        );
+        check(json!({"except": [{}]}), "hours: the hours of SKU peak exclude the whole week; leave at least one");
     }
 }

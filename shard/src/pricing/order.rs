@@ -5,41 +5,43 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::problem::{DocumentPath, Problems};
 
-/// A step of the fold. Each derives lines from the lines before it.
+/// A stage in the computation of a bill. Each stage adds lines that are based on the lines of the earlier stages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// Free pools, then public ladders: usage lines. Always first, since it makes what the others read.
+    /// Applies free units, list prices and subscription fees. This stage must be first, because the other stages work
+    /// on its lines.
     Usage,
-    /// A contract's own rates.
+    /// Applies the contract's private rates.
     PrivateRates,
-    /// What lies beyond or below a commitment on usage at its prices.
+    /// Charges the overage and the true-ups of usage commitments.
     UsageCommitment,
-    /// Usage of one thing that makes usage of another cheaper.
+    /// Applies bundled discounts, where using one product makes another product cheaper.
     UsageWaiver,
-    /// Percentages over lines chosen by their attributes.
+    /// Applies percentage discounts to lines that are selected by their attributes.
     AttributePercent,
-    /// Percentages over a service.
+    /// Applies percentage discounts to a service.
     ServicePercent,
-    /// Percentages that grow with what the period brought.
+    /// Applies volume discounts, whose percentage depends on the spend or quantity in the period.
     Volume,
-    /// Credits that come before discounts over several services.
+    /// Applies credits with `stage: before`. By default, these come before cross-service discounts.
     CreditsBefore,
-    /// Percentages over several services.
+    /// Applies discounts that cover several services, including plan discounts and commitment discounts.
     CrossServicePercent,
-    /// Minima and maxima over a scope.
+    /// Applies the contract's minimums and maximums.
     Limits,
-    /// Charges settled from what was paid in advance.
+    /// Pays charges from prepaid balances.
     Prepayment,
-    /// Percent fees, fixed fees and lines by agreement.
+    /// Adds the contract's percentage fees, fixed fees and custom lines.
     Fees,
-    /// Credits that come after all discounts and fees.
+    /// Applies credits with `stage: after`. By default, these come after all discounts and fees.
     CreditsAfter,
-    /// What was committed for a contract year and not spent.
+    /// Charges the unspent part of an annual commitment, and purchases of prepayments.
     Shortfall,
+    /// Adds taxes.
     Tax,
-    /// The payable, at the currency's minor unit. Always last.
+    /// Rounds the payable amount, by default to the currency's minor unit. This stage must be last.
     Rounding,
 }
 
@@ -99,8 +101,8 @@ pub fn check_order(order: &[Stage], path: &DocumentPath, problems: &mut Problems
         let names: Vec<&str> = order.iter().take(DEFAULT_ORDER.len()).map(|stage| stage.name()).collect();
         problems.error(
             path,
-            format!("the order [{}] does not begin with usage and end with rounding", names.join(", ")),
-            "list usage first and rounding last; leave a stage out to switch it off",
+            format!("the stage order [{}] must start with usage and end with rounding", names.join(", ")),
+            "list usage first and rounding last; omit any other stage to disable it",
         );
     }
     for (index, stage) in order.iter().enumerate() {

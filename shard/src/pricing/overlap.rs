@@ -29,8 +29,8 @@ impl Compiler<'_> {
                 {
                     self.problems.error(
                         &self.top.key("meters").index(second),
-                        format!("meters {} and {} (meters[{first}]) can match one record", one.id, other.id),
-                        "narrow operation or region until each record has one meter",
+                        format!("meters {} and {} (meters[{first}]) can match the same record", one.id, other.id),
+                        "narrow operation or region so that each record matches only one meter",
                     );
                 }
             });
@@ -90,10 +90,10 @@ impl Compiler<'_> {
                 continue;
             }
             let why = match missing.first() {
-                Some(name) => format!("sku {} asks for attribute {name}, which its meters do not keep", sku.id),
-                None => format!("sku {} matches no series of any meter", sku.id),
+                Some(name) => format!("SKU {} matches on attribute {name}, which its meters do not declare", sku.id),
+                None => format!("SKU {} does not match the usage of any meter", sku.id),
             };
-            let help = "correct match, or declare a meter for what it prices";
+            let help = "correct the SKU's match field, or declare a meter for this usage";
             self.problems.error(&self.top.key("skus").index(index).key("match"), why, help);
         }
 
@@ -101,8 +101,11 @@ impl Compiler<'_> {
         for (index, meter) in meters.iter().enumerate().filter(|(_, meter)| meter.skus.is_empty()) {
             self.problems.warning(
                 &self.top.key("meters").index(index),
-                format!("no sku prices meter {}: its usage is counted, shown as unpriced and not charged", meter.id),
-                "add a sku for it, with rate \"0\" if it is free",
+                format!(
+                    "meter {} has no SKU, so its usage is counted and shown as unpriced, but not charged",
+                    meter.id
+                ),
+                "add a SKU for the meter, with rate \"0\" if the usage is free",
             );
         }
     }
@@ -128,10 +131,10 @@ impl Compiler<'_> {
                     self.problems.error(
                         &self.top.key("skus").index(second).key("match"),
                         format!(
-                            "skus {} (skus[{first}]) and {} can match one series of meter {}",
+                            "SKUs {} (skus[{first}]) and {} can match the same usage of meter {}",
                             a.id, b.id, meter.id
                         ),
-                        "narrow match of one of them: a series has at most one sku at an hour",
+                        "narrow the match field of one SKU, because a series can have only one SKU at a time",
                     );
                 }
             });

@@ -134,7 +134,7 @@ impl<'de> Deserialize<'de> for PatternTexts {
         impl<'de> Visitor<'de> for Texts {
             type Value = PatternTexts;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a name in quotes or a list of names; * stands for any run of characters")
+                f.write_str("a name in quotes or a list of names, where * matches any sequence of characters")
             }
             fn visit_str<E: de::Error>(self, text: &str) -> Result<PatternTexts, E> {
                 Ok(PatternTexts(vec![text.to_owned()]))
@@ -146,7 +146,9 @@ impl<'de> Deserialize<'de> for PatternTexts {
                 }
                 // A program that finds no names for a discount must not give it on everything.
                 if texts.is_empty() {
-                    return Err(de::Error::custom("the list is empty; name something, or write '*' for everything"));
+                    return Err(de::Error::custom(
+                        "the list is empty; add at least one name, or use '*' to match everything",
+                    ));
                 }
                 Ok(PatternTexts(texts))
             }

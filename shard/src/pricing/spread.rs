@@ -34,8 +34,10 @@ pub fn parts(
     let length = i128::from(until.0) - i128::from(from.0);
     if length > i128::from(SPREAD_TIME_MAX) {
         let days = SPREAD_TIME_MAX / DAY;
-        let detail =
-            format!("the record lasts from {from} to {until}, at most {days} days are spread; send it as several");
+        let detail = format!(
+            "the record lasts from {from} to {until}, but its meter can spread a record over at most {days} days; \
+             split it into several records"
+        );
         return Err(Refusal::new(Reason::InvalidValue, detail));
     }
 

@@ -20,13 +20,15 @@ impl Catalogue {
         let (own, start) = (self.plan_versions(), effective.start());
         let names: BTreeSet<&str> = next.iter().map(|(name, ..)| *name).collect();
         if let Some((name, ..)) = own.iter().find(|(name, ..)| !names.contains(name)) {
-            return Some(format!("plan {name} is missing from this version; keep it, for customers may have it"));
+            return Some(format!(
+                "plan {name} is missing from this version; keep the plan, because customers may be subscribed to it"
+            ));
         }
         let is_past = |(name, from, _): &&PlanVersion<'_>| *from < start && !self.plan(name).is_empty();
         let (name, from, _) = own.symmetric_difference(next).find(is_past)?;
         Some(format!(
-            "plan {name} would change from {} on, which lies before {effective}; leave that as it is, and write a \
-             version with effective: {} or later",
+            "plan {name} would change from {}, which is before this catalogue version starts in {effective}; leave the \
+             plan's earlier versions unchanged, and add a version with effective: {} or later",
             from.date(),
             start.date()
         ))
@@ -40,8 +42,8 @@ impl Catalogue {
         let has_begun = |from: &Timestamp| from.0 - 14 * HOUR <= now.0;
         for (name, from, _) in self.plan_versions().difference(&kept).filter(|(_, from, _)| has_begun(from)) {
             let message =
-                format!("plan {name} has been in force since {}, and that version never changes", from.date());
-            let help = "write it once more with a later effective day, and say whom it is for: new, renewal or all";
+                format!("plan {name} has been in force since {}, so that version cannot be changed", from.date());
+            let help = "add a version of the plan with a later effective date, and set 'for' to new, renewal or all";
             problems.error(&DocumentPath::top().key("plans"), message, help);
         }
         problems.into_vec()
@@ -58,8 +60,8 @@ impl Catalogue {
         if next.currency != self.currency {
             problems.error(
                 &top.key("currency"),
-                format!("the catalogue is in {}, this version says {}", self.currency, next.currency),
-                "a catalogue keeps its currency; give the other currency a catalogue of its own",
+                format!("the catalogue's currency is {} and cannot be changed to {}", self.currency, next.currency),
+                "create a separate catalogue for the other currency",
             );
         }
 
@@ -68,8 +70,11 @@ impl Catalogue {
         if let Some(meter) = next.meters.iter().find(is_new).filter(|_| !next.not_for.is_empty()) {
             problems.error(
                 &top.key("not_for"),
-                format!("meter {} is new, and customers that stay on the version before would not have it", meter.id),
-                "declare it first, in a version for all, without a sku",
+                format!(
+                    "meter {} is new, so the customers in not_for, who stay on the previous version, would not have it",
+                    meter.id
+                ),
+                "first declare the meter, without a SKU, in a version that applies to all customers",
             );
         }
 
@@ -83,11 +88,11 @@ impl Catalogue {
             attributes.extend(each_record.iter().filter(|own| !own.sizes.is_empty()).map(|_| SIZE.to_owned()));
             attributes.sort();
             if before.each_record != each_record {
-                let message = format!("meter {} treats each record otherwise in this version", before.id);
+                let message = format!("this version changes the each_record rules of meter {}", before.id);
                 problems.error(
                     &path.key("each_record"),
                     message,
-                    "a meter never changes; declare a new meter under another id",
+                    "a meter cannot be changed, so declare a new meter with another id",
                 );
             }
             let scale = meter_scale(after);
@@ -110,8 +115,8 @@ impl Catalogue {
                 if was != is {
                     problems.error(
                         &path.key(field),
-                        format!("meter {} has {field} '{was}', this version says '{is}'", before.id),
-                        "a meter never changes; declare a new meter under another id",
+                        format!("meter {} has {field} '{was}', but this version changes it to '{is}'", before.id),
+                        "a meter cannot be changed, so declare a new meter with another id",
                     );
                 }
             }
@@ -120,7 +125,7 @@ impl Catalogue {
             problems.error(
                 &top.key("meters"),
                 format!("meter {id} is missing from this version"),
-                "keep it: its counters may still be billed; without a sku it is unpriced",
+                "keep the meter, because its usage may still be billed; to stop charging for it, remove only its SKUs",
             );
         }
 
@@ -132,8 +137,9 @@ impl Catalogue {
             if !next.fees.iter().filter(|fee| fee.id == id).any(same) {
                 problems.error(
                     &top.key("fees"),
-                    format!("fee {id} is missing from this version, or has another period"),
-                    "keep it as it was, with an amount of 0 if it is to end: contracts may subscribe to it",
+                    format!("fee {id} is missing from this version, or its 'period' or 'in' field has changed"),
+                    "keep the fee and its schedule, because contracts may subscribe to it; to stop charging it, set \
+                     its amount to 0",
                 );
             }
         }

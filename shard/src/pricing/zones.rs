@@ -34,8 +34,8 @@ pub type Zones = BTreeMap<String, Clock>;
 pub fn compile(documents: &[ZoneDocument], effective: CycleId, path: &DocumentPath, problems: &mut Problems) -> Zones {
     let mut zones = Zones::new();
     if documents.len() > ZONES_MAX {
-        let message = format!("{} zones, at most {ZONES_MAX}", documents.len());
-        problems.error(path, message, "list those that hours name");
+        let message = format!("the catalogue has {} time zones, but the limit is {ZONES_MAX}", documents.len());
+        problems.error(path, message, "list only the zones that SKUs use in match.hours");
     }
     for (index, document) in documents.iter().enumerate() {
         let (id, path) = (&document.id, path.index(index));
@@ -43,12 +43,12 @@ pub fn compile(documents: &[ZoneDocument], effective: CycleId, path: &DocumentPa
             problems.refuse(&path.key("id"), error);
         }
         if offset(id).is_some() {
-            let message = format!("zone '{id}' is an offset, which needs no zone");
-            problems.error(&path.key("id"), message, "give it a name");
+            let message = format!("zone '{id}' is a UTC offset, which does not need an entry in zones");
+            problems.error(&path.key("id"), message, "use the offset directly in match.hours, or give the zone a name");
         }
         let clock = clock(document, effective, &path.key("offsets"), problems);
         if zones.insert(id.clone(), clock).is_some() {
-            problems.error(&path.key("id"), format!("zone {id} is listed twice"), "list each once");
+            problems.error(&path.key("id"), format!("zone {id} is listed twice"), "list each zone once");
         }
     }
     zones
@@ -59,7 +59,7 @@ fn clock(document: &ZoneDocument, effective: CycleId, path: &DocumentPath, probl
     let count = document.offsets.len();
     if count == 0 || count > ZONE_OFFSETS_MAX {
         let message = format!("zone {id} has {count} offsets");
-        problems.error(path, message, format!("list 1 to {ZONE_OFFSETS_MAX}, oldest first"));
+        problems.error(path, message, format!("list 1 to {ZONE_OFFSETS_MAX} offsets, oldest first"));
         return Clock::steady(0);
     }
     let mut offsets: Vec<(Timestamp, i32)> = Vec::with_capacity(count);
@@ -67,23 +67,26 @@ fn clock(document: &ZoneDocument, effective: CycleId, path: &DocumentPath, probl
         let path = path.index(index);
         let from = own.from;
         if from.0 % QUARTER != 0 {
-            let message = format!("zone {id} changes its clocks at {from}, within a quarter of an hour");
-            problems.error(&path.key("from"), message, "name a quarter of an hour");
+            let message = format!("zone {id} changes its offset at {from}, which is not on a quarter hour");
+            problems.error(&path.key("from"), message, "use a time at 00, 15, 30 or 45 minutes past the hour");
         }
         let starts = effective.start();
         if index == 0 && from > starts {
-            let message = format!("zone {id} is known from {from} on, the catalogue begins at {starts}");
-            problems.error(&path.key("from"), message, "list the offset that holds then");
+            let message = format!(
+                "the first offset of zone {id} starts at {from}, after the catalogue version starts at {starts}"
+            );
+            problems.error(&path.key("from"), message, "add the offset that is in force when the version starts");
         }
         let before = index.checked_sub(1).map(|before| document.offsets[before].from);
         if let Some(before) = before.filter(|before| *before >= from) {
-            let message = format!("zone {id} changes its clocks at {from}, not after {before}");
+            let message =
+                format!("zone {id} changes its offset at {from}, which is not after the previous change at {before}");
             problems.error(&path.key("from"), message, "sort the offsets, oldest first");
         }
         let quarters = offset(&own.offset).unwrap_or_else(|| {
             let message =
-                format!("offset '{}' of zone {id} is none of quarter hours from -12:00 to +14:00", own.offset);
-            problems.error(&path.key("offset"), message, "write Z, +01:00 or +05:30");
+                format!("offset '{}' of zone {id} must be a multiple of 15 minutes from -12:00 to +14:00", own.offset);
+            problems.error(&path.key("offset"), message, "use a value such as Z, +01:00 or +05:30");
             0
         });
         offsets.push((if index == 0 { Timestamp(i64::MIN) } else { from }, quarters));
@@ -135,7 +138,7 @@ mod tests {
         let steady = json!([{"from": "2026-01-01", "offset": "+03:00"}]);
         check(json!([{"id": "Europe/Moscow", "offsets": steady}]), &[]);
         check(json!([{"id": "a", "offsets": []}]), &["zones[0].offsets: zone a has 0 offsets"]);
-        check(json!([{"id": "+01:00", "offsets": steady}]), &["zones[0].id: zone '+01:00' is an offset"]);
+        check(json!([{"id": "+01:00", "offsets": steady}]), &["zones[0].id: zone '+01:00' is a UTC offset"]);
         check(
             json!([{"id": "a", "offsets": steady}, {"id": "a", "offsets": steady}]),
             &["zones[1].id: zone a is listed twice"],
@@ -145,10 +148,10 @@ mod tests {
         check(
             json!([{"id": "a", "offsets": wrong}]),
             &[
-                "zones[0].offsets[0].from: zone a is known from 2026-01-02T00:00:00Z on",
-                "zones[0].offsets[0].offset: offset '+05:20' of zone a is none of quarter hours",
-                "zones[0].offsets[1].from: zone a changes its clocks at 2026-01-02T00:00:00Z, not after",
-                "zones[0].offsets[2].from: zone a changes its clocks at 2026-03-02T01:20:00Z, within a quarter",
+                "zones[0].offsets[0].from: the first offset of zone a starts at 2026-01-02T00:00:00Z, after",
+                "zones[0].offsets[0].offset: offset '+05:20' of zone a must be a multiple of 15 minutes",
+                "zones[0].offsets[1].from: zone a changes its offset at 2026-01-02T00:00:00Z, which is not after",
+                "zones[0].offsets[2].from: zone a changes its offset at 2026-03-02T01:20:00Z, which is not on a",
             ],
         );
     }

@@ -251,7 +251,8 @@ impl SideTable {
             return Ok(());
         }
         let detail = format!(
-            "the slot keeps {lots_max} such counters, which is all it may; use a coarser meter, or close the months that are over"
+            "the slot has reached its limit of {lots_max} counters for time buckets or late usage; use a meter with \
+             longer buckets, or close the billing cycles that have ended"
         );
         Err(Refusal::new(Reason::LimitReached, detail))
     }
@@ -341,8 +342,8 @@ pub fn raise(value: i128, quantity: i128, ceiling: i128) -> Result<i128, Refusal
 #[cold]
 fn too_large(quantity: i128, ceiling: i128) -> Refusal {
     let detail = format!(
-        "adding {quantity} (at the meter's scale) would take the counter past {ceiling}, beyond which no charge can be \
-         computed exactly; check the quantity's unit"
+        "adding {quantity} (at the meter's scale) would take the counter past {ceiling}, the largest value that can be \
+         billed exactly; check the quantity's unit"
     );
     Refusal::new(Reason::QuantityTooLarge, detail)
 }

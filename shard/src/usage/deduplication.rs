@@ -124,8 +124,9 @@ impl Deduplication {
             let is_full = !by_id && known.is_none() && self.producers.len() >= PRODUCERS_MAX;
             return if is_full { Err(full()) } else { Ok(()) };
         }
-        let (is, sends) = if by_id { ("numbers", "ids") } else { ("ids", "numbers") };
-        let detail = format!("producer '{name}' has sent {is} here and now sends {sends}; use another producer name");
+        let (is, sends) = if by_id { ("sequence numbers", "record ids") } else { ("record ids", "sequence numbers") };
+        let detail =
+            format!("producer '{name}' has already sent {is} and cannot switch to {sends}; use another producer name");
         Err(Refusal::new(Reason::ProducerKind, detail))
     }
 
@@ -161,8 +162,8 @@ impl Deduplication {
 
 fn full() -> Refusal {
     let detail = format!(
-        "the slot knows {PRODUCERS_MAX} producers, which is all it may; they leave once their months are closed, and one name may \
-         serve many processes"
+        "the slot has reached its limit of {PRODUCERS_MAX} producers; share one producer name among several processes, \
+         or wait until old producers are removed after their billing cycles close"
     );
     Refusal::new(Reason::LimitReached, detail)
 }
@@ -194,8 +195,8 @@ impl Producer {
         if seen == NumberStatus::Counted && known.is_some_and(|(_, own)| *own != content) {
             let last = self.numbers.last().unwrap_or_default();
             let detail = format!(
-                "number {number} of producer '{}' was another record, which counts; a number is used once, and the last one here was \
-                 {last}",
+                "sequence number {number} of producer '{}' was already used for a different record, which remains \
+                 counted; use each number only once (the last number in this slot was {last})",
                 self.name
             );
             return Err(Refusal::new(Reason::IdReused, detail));

@@ -105,13 +105,15 @@ impl ObservationTable {
         let known = if join == Join::Collect { self.get(key).map_or(0, Observation::len) } else { 0 };
         if known >= AT_ONCE_MAX {
             let detail = format!(
-                "{known} records of this series and instant are kept, at most {AT_ONCE_MAX} are; give them times of their own"
+                "this series already has {known} records with the same timestamp, and the limit is {AT_ONCE_MAX}; give \
+                 the records distinct timestamps"
             );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         if self.len >= OBSERVATIONS_MAX && (join == Join::Collect || self.get(key).is_none()) {
             let detail = format!(
-                "the slot keeps {OBSERVATIONS_MAX} times and values of such meters, which is all it may; use fewer of them"
+                "the slot has reached its limit of {OBSERVATIONS_MAX} stored values for meters that track individual \
+                 records, such as gauges and unique counts; use fewer such meters"
             );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
@@ -211,8 +213,8 @@ pub fn addition_key(start: Timestamp, share: Option<i128>) -> Result<i128, Refus
     if !(0..=one).contains(&share) || share % (one / SHARE_PARTS) != 0 {
         let share = print_scaled(share, SCALE);
         let detail = format!(
-            "the record is to count for a share of {share} of its cycle; write 0 to 1 with at most 9 decimals as its \
-             amount"
+            "the record's amount specifies an invalid share of {share} of its cycle; use a value from 0 to 1 with at \
+             most 9 decimals"
         );
         return Err(Refusal::new(Reason::InvalidValue, detail));
     }
@@ -420,7 +422,7 @@ mod tests {
         for bad in ["-0.000000001", "1.000000001", "0.3333333333"] {
             let refusal = key(bad).unwrap_err();
             assert_eq!(refusal.reason, Reason::InvalidValue);
-            assert!(refusal.detail.contains(&format!("a share of {bad} of its cycle")), "{}", refusal.detail);
+            assert!(refusal.detail.contains(&format!("invalid share of {bad} of its cycle")), "{}", refusal.detail);
         }
     }
 

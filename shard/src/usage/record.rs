@@ -16,7 +16,7 @@ use crate::base::wide::{Rounding, power_of_ten};
 /// Longest time of one record, ten years: what is longer than any reservation has a wrong date.
 pub const RECORD_TIME_MAX: i64 = 3_653 * DAY;
 
-const ROUND_IT: &str = "round it, or give the meter round: half_even";
+const ROUND_IT: &str = "round the value, or set round: half_even on the meter";
 
 /// What one account used of one thing, at one time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,10 +59,10 @@ impl UsageRecord {
     pub fn check(&self) -> Result<(), Refusal> {
         let invalid = |detail: String| Err(Refusal::new(Reason::InvalidValue, detail));
         if self.id.len() > NAME_BYTES_MAX {
-            return invalid(format!("id has {} bytes, at most {NAME_BYTES_MAX} are kept; shorten it", self.id.len()));
+            return invalid(format!("id has {} bytes, but the limit is {NAME_BYTES_MAX}; shorten it", self.id.len()));
         }
         if self.corrects.as_ref().is_some_and(|id| id.is_empty() || id.len() > NAME_BYTES_MAX) {
-            return invalid(format!("corrects must name a record in 1 to {NAME_BYTES_MAX} bytes"));
+            return invalid(format!("corrects must be a record id of 1 to {NAME_BYTES_MAX} bytes"));
         }
         let attributes: Vec<(&str, &str)> = self.attributes.iter().map(|(k, v)| (k.as_str(), v.as_str())).collect();
         check_dimensions(&self.service, &self.usage_type, &self.operation, &self.region, &attributes)?;
@@ -106,7 +106,8 @@ impl UsageRecord {
 pub fn scaled(quantity: Quantity, scale: u32) -> Result<i128, Refusal> {
     let step = power_of_ten(SCALE.saturating_sub(scale));
     if quantity.0 % step != 0 {
-        let detail = format!("quantity {quantity} has more decimals than the {scale} that its meter keeps; {ROUND_IT}");
+        let detail =
+            format!("quantity {quantity} has more decimals than the {scale} that its meter allows; {ROUND_IT}");
         return Err(Refusal::new(Reason::QuantityTooFine, detail));
     }
     Ok(quantity.0 / step)
@@ -130,7 +131,10 @@ pub fn check_dimensions(
         }
     }
     if attributes.len() > ATTRIBUTES_MAX {
-        let detail = format!("{} attributes, at most {ATTRIBUTES_MAX} are kept; leave some out", attributes.len());
+        let detail = format!(
+            "the record has {} attributes, but the limit is {ATTRIBUTES_MAX}; remove some attributes",
+            attributes.len()
+        );
         return Err(Refusal::new(Reason::InvalidValue, detail));
     }
     for (key, value) in attributes {
@@ -151,7 +155,7 @@ pub fn check_times(start: Timestamp, end: Option<Timestamp>) -> Result<(), Refus
         let (first, until) = (YEARS.start(), YEARS.end());
         let of = if start < Timestamp::FIRST || start >= Timestamp::END { start } else { last };
         return invalid(format!(
-            "usage of {of} lies outside the years {first} to {until} that are kept; check the clock"
+            "usage time {of} is outside the supported years {first} to {until}; check the producer's clock"
         ));
     }
     if last < start {
@@ -160,7 +164,8 @@ pub fn check_times(start: Timestamp, end: Option<Timestamp>) -> Result<(), Refus
     if last.0 - start.0 > RECORD_TIME_MAX {
         let days = RECORD_TIME_MAX / DAY;
         return invalid(format!(
-            "the record lasts from {start} to {last}, at most {days} days are taken; send it as several"
+            "the record lasts from {start} to {last}, but a record can span at most {days} days; split it into several \
+             records"
         ));
     }
     Ok(())
@@ -169,7 +174,8 @@ pub fn check_times(start: Timestamp, end: Option<Timestamp>) -> Result<(), Refus
 /// Only a correction takes back.
 pub fn check_sign(quantity: i128, corrects: bool) -> Result<(), Refusal> {
     if quantity < 0 && !corrects {
-        let detail = "quantity is below zero and the record corrects none; name the record that it corrects";
+        let detail = "quantity is below zero, but the record is not a correction; set corrects to the id of the record \
+                      that it corrects";
         return Err(Refusal::new(Reason::NegativeQuantity, detail));
     }
     Ok(())
@@ -218,11 +224,11 @@ mod tests {
             check(observations, Some(observations), "");
         }
         check(end - 1, Some(end), "");
-        check(first - 1, None, "usage of 1969-12-31T23:59:59.999999999Z lies outside");
-        check(end, None, "usage of 2201-01-01T00:00:00Z lies outside");
-        check(end - 1, Some(end + 1), "usage of 2201-01-01T00:00:00.000000001Z lies outside");
-        check(i64::MAX, Some(i64::MAX), "usage of 2262-04-11T23:47:16.854775807Z lies outside");
-        check(i64::MIN, Some(i64::MAX), "usage of 1677-09-21T00:12:43.145224192Z lies outside");
+        check(first - 1, None, "usage time 1969-12-31T23:59:59.999999999Z is outside");
+        check(end, None, "usage time 2201-01-01T00:00:00Z is outside");
+        check(end - 1, Some(end + 1), "usage time 2201-01-01T00:00:00.000000001Z is outside");
+        check(i64::MAX, Some(i64::MAX), "usage time 2262-04-11T23:47:16.854775807Z is outside");
+        check(i64::MIN, Some(i64::MAX), "usage time 1677-09-21T00:12:43.145224192Z is outside");
         check(first, Some(end), "at most 3653 days");
         check(first + 1, Some(first), "is before start");
         check(first, Some(i64::MIN), "is before start");

@@ -258,12 +258,12 @@ impl<'a> Batch<'a> {
         }
         let mut reader = Reader { rest: bytes };
         if !formats::USAGE_BATCH.reads(reader.byte()?) {
-            return Err(malformed("its first byte is not a format that this version reads"));
+            return Err(malformed("the format number in its first byte is not supported by this version"));
         }
         let count = reader.count("strings", bytes.len())?;
         let mut strings = Vec::with_capacity(count);
         for _ in 0..count {
-            let length = reader.count("bytes of a string", NAME_BYTES_MAX)?;
+            let length = reader.count("bytes in a string", NAME_BYTES_MAX)?;
             let text = std::str::from_utf8(reader.take(length)?).map_err(|_| malformed("a string is not UTF-8"))?;
             strings.push(text);
         }
@@ -303,7 +303,7 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn take(&mut self, count: usize) -> Result<&'a [u8], Refusal> {
-        let (taken, rest) = self.rest.split_at_checked(count).ok_or_else(|| malformed("it ends early"))?;
+        let (taken, rest) = self.rest.split_at_checked(count).ok_or_else(|| malformed("it is truncated"))?;
         self.rest = rest;
         Ok(taken)
     }
@@ -333,13 +333,13 @@ impl<'a> Reader<'a> {
         usize::try_from(count)
             .ok()
             .filter(|count| *count <= max)
-            .ok_or_else(|| malformed(&format!("it has {count} {what}, at most {max} fit")))
+            .ok_or_else(|| malformed(&format!("it has {count} {what}, but the limit is {max}")))
     }
 
     fn text(&mut self, strings: &[&'a str]) -> Result<&'a str, Refusal> {
         let index = self.varint()?;
         let found = usize::try_from(index).ok().and_then(|index| strings.get(index));
-        found.copied().ok_or_else(|| malformed(&format!("string {index} is not in its table")))
+        found.copied().ok_or_else(|| malformed(&format!("string {index} is not in its string table")))
     }
 
     fn segment(&mut self, strings: &[&'a str], before: &mut Before) -> Result<Segment<'a>, Refusal> {
@@ -348,14 +348,15 @@ impl<'a> Reader<'a> {
         let widths = [self.byte()?, self.byte()?, self.byte()?];
         let unit = self.byte()?;
         if flags > 0b1111 || unit > 9 {
-            return Err(malformed("a segment has unknown flags or a time unit above seconds"));
+            return Err(malformed("a segment has unknown flags or a time unit longer than a second"));
         }
         let slot = self.varint()?;
         if slot >= u64::from(SLOTS) {
-            return Err(malformed(&format!("slot {slot} does not exist, the last is {}", SLOTS - 1)));
+            return Err(malformed(&format!("slot {slot} is above the highest slot, {}", SLOTS - 1)));
         }
         let producer = self.text(strings)?;
-        let generation = u32::try_from(self.varint()?).map_err(|_| malformed("a generation has more than 32 bits"))?;
+        let generation =
+            u32::try_from(self.varint()?).map_err(|_| malformed("a generation number has more than 32 bits"))?;
         let mode = self.mode(flags, before)?;
         let records = self.count("records in a segment", BATCH_RECORDS_MAX)?;
         let count = self.count("definitions in a segment", BATCH_DEFINITIONS_MAX)?;
@@ -376,7 +377,10 @@ impl<'a> Reader<'a> {
         for (name, column, max) in [("series", &series, 5), ("step", &step, 8), ("start", &start, 8), ("end", &end, 8)]
         {
             if column.width > max {
-                return Err(malformed(&format!("its {name} column is {} bytes wide, at most {max} fit", column.width)));
+                return Err(malformed(&format!(
+                    "its {name} column is {} bytes wide, but the limit is {max}",
+                    column.width
+                )));
             }
         }
 
@@ -413,7 +417,7 @@ impl<'a> Reader<'a> {
     fn mode(&mut self, flags: u8, before: &Before) -> Result<Mode, Refusal> {
         let has_previous = flags & 0b100 != 0;
         if flags & 0b11 != 0 && has_previous {
-            return Err(malformed("only a sequenced segment names a previous number"));
+            return Err(malformed("only a sequenced segment can have a previous sequence number"));
         }
         if flags & 0b11 == 1 {
             return Ok(Mode::ById);
@@ -428,7 +432,9 @@ impl<'a> Reader<'a> {
                     true => {
                         let distance = self.varint()?;
                         let previous = first.checked_sub(distance).filter(|_| distance > 0);
-                        Some(previous.ok_or_else(|| malformed("a previous number is not below the first"))?)
+                        Some(previous.ok_or_else(|| {
+                            malformed("a segment's previous sequence number is not below its first sequence number")
+                        })?)
                     }
                 };
                 Ok(Mode::Sequenced { epoch, previous, first })
@@ -452,13 +458,15 @@ impl<'a> Reader<'a> {
             [self.text(strings)?, self.text(strings)?, self.text(strings)?, self.text(strings)?, self.text(strings)?];
         let count = usize::from(self.byte()?);
         if count > ATTRIBUTES_MAX {
-            return Err(malformed(&format!("a definition has {count} attributes, at most {ATTRIBUTES_MAX} fit")));
+            return Err(malformed(&format!(
+                "a series definition has {count} attributes, but the limit is {ATTRIBUTES_MAX}"
+            )));
         }
         let mut attributes: Vec<(&str, &str)> = Vec::with_capacity(count);
         for _ in 0..count {
             let (key, value) = (self.text(strings)?, self.text(strings)?);
             if attributes.last().is_some_and(|(last, _)| *last >= key) {
-                return Err(malformed("a definition's attributes are not sorted by key"));
+                return Err(malformed("the attributes of a series definition are not sorted by key"));
             }
             attributes.push((key, value));
         }
@@ -469,7 +477,7 @@ impl<'a> Reader<'a> {
         let width = match nibble {
             0..=8 => usize::from(nibble),
             9 => 16,
-            _ => return Err(malformed("a column's width is unknown")),
+            _ => return Err(malformed("a column has an unsupported width")),
         };
         Ok(Column { bytes: self.take(records * width)?, width })
     }
@@ -477,7 +485,7 @@ impl<'a> Reader<'a> {
     fn texts(&mut self, records: usize, shortest: u8) -> Result<Texts<'a>, Refusal> {
         let lengths = self.take(records)?;
         if lengths.iter().any(|length| *length < shortest || usize::from(*length) > NAME_BYTES_MAX) {
-            return Err(malformed(&format!("an id has not {shortest} to {NAME_BYTES_MAX} bytes")));
+            return Err(malformed(&format!("a record id is not {shortest} to {NAME_BYTES_MAX} bytes long")));
         }
         let total = lengths.iter().map(|length| usize::from(*length)).sum();
         Ok(Texts { lengths, bytes: self.take(total)? })
@@ -492,23 +500,26 @@ impl Segment<'_> {
             return Ok(None);
         }
         if !self.step.is_absent() && self.step.get(0) != 0 {
-            return Err(malformed("the first record of a segment has a step"));
+            return Err(malformed("the first record of a segment has a non-zero sequence number step"));
         }
         let last = u128::from(first) + u128::from(self.records - 1) + self.step.sum(self.records as usize);
         // The number after the last must exist too.
         let last = u64::try_from(last).ok().filter(|last| *last < u64::MAX);
-        last.map(Some).ok_or_else(|| malformed("a number has more than 64 bits"))
+        last.map(Some).ok_or_else(|| malformed("a sequence number has more than 64 bits"))
     }
 }
 
 fn malformed(what: &str) -> Refusal {
-    Refusal::new(Reason::Malformed, format!("the batch cannot be read: {what}; check its writer"))
+    Refusal::new(
+        Reason::Malformed,
+        format!("the batch cannot be read: {what}; check the program that encoded the batch"),
+    )
 }
 
 fn too_large(what: &str, count: usize, max: usize) -> Refusal {
     Refusal::new(
         Reason::BatchTooLarge,
-        format!("the batch has {count} {what}, at most {max} are taken; send smaller ones"),
+        format!("the batch has {count} {what}, but the limit is {max}; send smaller batches"),
     )
 }
 

@@ -16,5 +16,7 @@ pub mod guard;
 mod pages;
 pub mod server;
 #[cfg(test)]
+mod services_test;
+#[cfg(test)]
 mod strangers_test;
 mod wire;

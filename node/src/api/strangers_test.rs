@@ -26,7 +26,7 @@ use crate::tables::command as meta;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-async fn cluster() -> LocalCluster {
+pub(super) async fn cluster() -> LocalCluster {
     let cluster = LocalCluster::start(LocalConfig { shards: 1, ..LocalConfig::default() }).await.unwrap();
     cluster.ready(PATIENCE).await.unwrap();
     cluster
@@ -87,7 +87,7 @@ async fn requests_that_are_no_calls_are_turned_away() {
     cluster.stop().await;
 }
 
-fn channel(cluster: &LocalCluster, credentials: Credentials) -> Stub {
+pub(super) fn channel(cluster: &LocalCluster, credentials: Credentials) -> Stub {
     let endpoints = cluster.endpoints();
     Client::lazy(&endpoints, credentials.into()).unwrap().routes().stub(&endpoints[0]).unwrap()
 }

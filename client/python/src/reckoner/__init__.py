@@ -1,4 +1,4 @@
-"""Send usage to Reckoner and read what is owed."""
+"""Send usage to Reckoner, and read estimates and bills."""
 
 from .client import AsyncReckoner, Customer, Estimate, Reckoner
 from .errors import BufferFull, ReckonerError, Refusal, Unavailable

@@ -1,4 +1,4 @@
-"""The client: records usage in the background, and makes all other calls while its caller waits."""
+"""The client. It sends usage in the background, and all other calls block."""
 
 import asyncio
 import atexit
@@ -29,11 +29,11 @@ OnRefused = Callable[[Refusal], None]
 
 
 class Reckoner:
-    """A connection to a cluster; threads may share it.
+    """A connection to a cluster. It is safe to share between threads.
 
-    `url` and `token` come from RECKONER_URL (else RECKONER_ENDPOINT) and RECKONER_TOKEN where they are left out, or from
-    `reckoner env`. Ids of records are unique within `producer`. A call is tried again for `patience` seconds; records
-    are, until they have a verdict.
+    `url` defaults to RECKONER_URL or RECKONER_ENDPOINT, and `token` to RECKONER_TOKEN. The variables that `reckoner env`
+    sets work too. Record ids must be unique within `producer`. API calls are retried for `patience` seconds. Usage
+    records are retried until the cluster accepts or rejects them.
     """
 
     def __init__(
@@ -74,7 +74,7 @@ class Reckoner:
         on_refused: OnRefused | None = None,
         **data,
     ) -> str:
-        """Takes a record and returns its id at once. `data`: operation, region, end, amount, corrects, attributes."""
+        """Queue a usage record and return its id. `data`: operation, region, end, amount, corrects, attributes."""
         event = {
             "specversion": "1.0",
             "id": uuid.uuid4().hex if id is None else str(id),
@@ -91,13 +91,13 @@ class Reckoner:
         return event["id"]
 
     def flush(self, timeout: float | None = None):
-        """Waits until all that was recorded has its verdict. After `timeout` seconds it raises; the records stay."""
+        """Wait until all queued records are acknowledged. Raises after `timeout` seconds; the records stay queued."""
         buffer = self._own_buffer()
         if missing := buffer.flush(timeout):
             raise Unavailable(503, "UNAVAILABLE", f"{missing} records are not yet acknowledged: {buffer.failure}")
 
     def close(self, timeout: float = EXIT_PATIENCE):
-        """Flushes for so many seconds, and ends the thread."""
+        """Flush for up to `timeout` seconds, then stop the background thread."""
         if buffer := self._buffer:
             if missing := buffer.flush(timeout):
                 fate = "remain in the spool" if self._settings[1] else "are lost"
@@ -107,11 +107,11 @@ class Reckoner:
             _running.discard(self)
 
     def customer(self, customer: str) -> "Customer":
-        """A handle; nobody is asked."""
+        """Return a handle for a customer, without calling the cluster."""
         return Customer(self.api, customer)
 
     def signup(self, customer: str, *, catalogue: str, accounts: list[str] | None = None, **fields) -> "Customer":
-        """Makes or changes a customer; what is left out stays. `fields` are those of a document of kind Hierarchy."""
+        """Create or update a customer. `fields` are those of a Hierarchy document; omitted fields keep their values."""
         if accounts is not None:
             fields["accounts"] = [{"id": own} if isinstance(own, str) else own for own in accounts]
         answer = self.api.documents_put_customer(customer, {"catalogue": catalogue, **fields})
@@ -148,13 +148,13 @@ class Reckoner:
 
 @dataclass(frozen=True)
 class Estimate:
-    """The bills that will be issued if no more usage arrives, one a payer and currency."""
+    """The bills that will be issued if no more usage arrives, one per payer and currency."""
 
     bills: list[BillDetail]
 
     @property
     def payable(self) -> Decimal:
-        """Their sum."""
+        """The total payable amount of the bills."""
         if len({bill.currency for bill in self.bills}) > 1:
             raise ValueError("the bills are in several currencies; read the amount of each item in `bills` instead")
         return sum((bill.payable for bill in self.bills), Decimal(0))
@@ -162,25 +162,25 @@ class Estimate:
 
 @dataclass(frozen=True)
 class Customer:
-    """What is asked about one customer. Reads see all that was flushed before them."""
+    """Queries about one customer. They include all usage that has been flushed."""
 
     _api: Api
     id: str
 
     def estimate(self, cycle: str | None = None, payer: str | None = None) -> Estimate:
-        """Of a cycle such as "2026-09"; by default of the oldest that still counts."""
+        """Estimate the bills of a cycle such as "2026-09". The default is the oldest open cycle."""
         return Estimate([bill.detail for bill in self._api.bills_estimate(self.id, cycle=cycle, payer=payer).bills])
 
     def allowance(self, sku: str | None = None) -> list[AllowanceRow]:
-        """What is left this month of a SKU's free units, and of credits and prepayments."""
+        """Return this month's remaining free units of a SKU, and the remaining credits and prepayments."""
         return self._api.bills_allowance(self.id, sku=sku).allowances
 
     def usage(self, meter: str, **query) -> list[UsageWindow]:
-        """`query`: from_, to, window, zone, group_by and filters."""
+        """Return the usage of a meter. `query` accepts from_, to, window, zone, group_by and filters."""
         return self._api.bills_query_usage(self.id, meter=meter, **query).rows
 
     def bills(self) -> list[BillSummary]:
-        """All that were issued, newest cycle first."""
+        """Return all issued bills, newest cycle first."""
         bills, token = [], None
         while token != "":
             page = self._api.bills_list(self.id, page_token=token)
@@ -205,7 +205,7 @@ class _InThreads:
 
 
 class AsyncReckoner(_InThreads):
-    """The same for asyncio. `record` and `customer` are not awaited, and a full buffer raises rather than waits."""
+    """The asyncio client. Do not await `record` or `customer`. A full buffer raises instead of blocking."""
 
     def __init__(self, *arguments, **named):
         super().__init__(Reckoner(*arguments, **{"when_full": "raise", **named}))

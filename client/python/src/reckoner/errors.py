@@ -1,10 +1,10 @@
-"""What can go wrong."""
+"""Exceptions, and the details of a rejected record."""
 
 from dataclasses import dataclass
 
 
 class ReckonerError(Exception):
-    """The cluster says no; the same call would be refused again. `reason` is a stable code, such as CYCLE_RUNNING."""
+    """The cluster rejected the call; a retry will not help. `reason` is a stable code, such as CYCLE_RUNNING."""
 
     def __init__(self, status: int, reason: str, detail: str, invalid: list | None = None):
         super().__init__(status, reason, detail, invalid)
@@ -15,16 +15,16 @@ class ReckonerError(Exception):
 
 
 class Unavailable(ReckonerError):
-    """Nobody could do it in time. The call may have been carried out; repeating it is safe."""
+    """The call timed out or reached no node. It may have taken effect, and it is safe to retry."""
 
 
 class BufferFull(Exception):
-    """Too many records wait for their verdicts; this one was not taken."""
+    """The record was not queued, because too many records are waiting to be acknowledged."""
 
 
 @dataclass(frozen=True)
 class Refusal:
-    """A record that does not count. Once its cause is mended it may be recorded again under the same id."""
+    """A rejected record. After you fix the cause, you can send it again with the same id."""
 
     event: dict
     reason: str

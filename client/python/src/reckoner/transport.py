@@ -57,7 +57,7 @@ class Transport:
 
     def __init__(self, urls: list[str], token: str, authority_file: str | None):
         if token.startswith("rk_") and not authority_of(token):
-            raise ValueError("the token is cut off or has a typing error; copy it again")
+            raise ValueError("the token is truncated or mistyped; copy it again")
         self._urls = [urlsplit(url if "://" in url else f"https://{url}") for url in urls]
         self._token, self._authority_file = token, authority_file
         self._turn, self._process, self._pools = 0, None, {}

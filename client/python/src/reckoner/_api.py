@@ -12,7 +12,7 @@ from .values import decode
 
 @dataclass(frozen=True, kw_only=True)
 class Event:
-    """Something that happened."""
+    """An event in the feed, such as an issued bill or a received payment."""
 
     id: str
     number: int
@@ -26,7 +26,7 @@ class Event:
 
 @dataclass(frozen=True, kw_only=True)
 class FileMark:
-    """Of a file that is pushed under a name."""
+    """A checkpoint that records how much of an append-only file has been sent."""
 
     lines: int
     digest: str
@@ -34,7 +34,7 @@ class FileMark:
 
 @dataclass(frozen=True, kw_only=True)
 class OpenProducerReply:
-    """The epoch to write under."""
+    """The epoch in which the producer sends its records."""
 
     epoch: int
     file: FileMark | None = None
@@ -42,7 +42,7 @@ class OpenProducerReply:
 
 @dataclass(frozen=True, kw_only=True)
 class RefusedRecords:
-    """Neighbouring records that were refused for one reason."""
+    """Consecutive usage records that were rejected for the same reason."""
 
     at: datetime
     producer: str
@@ -54,7 +54,7 @@ class RefusedRecords:
 
 @dataclass(frozen=True, kw_only=True)
 class ListRefusalsReply:
-    """Refusals."""
+    """A list of recently rejected usage records."""
 
     refusals: list[RefusedRecords]
     silent: list[int]
@@ -62,7 +62,7 @@ class ListRefusalsReply:
 
 @dataclass(frozen=True, kw_only=True)
 class Version:
-    """Names one version of a catalogue or contract by content."""
+    """Identifies one version of a catalogue or contract."""
 
     name: str
     version: int
@@ -71,7 +71,7 @@ class Version:
 
 @dataclass(frozen=True, kw_only=True)
 class Attribute:
-    """One attribute of a series or record."""
+    """An attribute of a series or a usage record."""
 
     name: str
     value: str
@@ -79,7 +79,7 @@ class Attribute:
 
 @dataclass(frozen=True, kw_only=True)
 class BillTier:
-    """A slice of a ladder: quantities above `begin`, up to and including `end`."""
+    """A price tier. It covers quantities above `begin`, up to and including `end`."""
 
     index: int
     begin: Decimal
@@ -88,7 +88,7 @@ class BillTier:
 
 @dataclass(frozen=True, kw_only=True)
 class BillLine:
-    """One line of a bill."""
+    """One line item of a bill."""
 
     id: int
     kind: str
@@ -114,7 +114,7 @@ class BillLine:
 
 @dataclass(frozen=True, kw_only=True)
 class UnpricedUsage:
-    """Usage that no price covers."""
+    """Usage that was counted but has no price."""
 
     account: str
     meter: str
@@ -128,7 +128,7 @@ class UnpricedUsage:
 
 @dataclass(frozen=True, kw_only=True)
 class BillExchange:
-    """How an exact total became a payable in another currency."""
+    """The conversion of a bill's unrounded total into the currency in which it is payable."""
 
     clause: str
     from_: str
@@ -138,7 +138,7 @@ class BillExchange:
 
 @dataclass(frozen=True, kw_only=True)
 class BillRefund:
-    """What is paid back of which bill."""
+    """The bill that a credit note applies to, and the amount requested."""
 
     number: int
     body_hash: str
@@ -150,7 +150,7 @@ class BillRefund:
 
 @dataclass(frozen=True, kw_only=True)
 class BillDetail:
-    """What is owed and why."""
+    """The body of a bill: its lines, its totals and the document versions that priced it."""
 
     customer: str
     payer: str
@@ -171,7 +171,7 @@ class BillDetail:
 
 @dataclass(frozen=True, kw_only=True)
 class Bill:
-    """A bill: a body, and the envelope around it."""
+    """An issued or estimated bill, consisting of a body and its metadata."""
 
     number: str
     status: str
@@ -184,14 +184,14 @@ class Bill:
 
 @dataclass(frozen=True, kw_only=True)
 class BillsReply:
-    """Bills, one a payer and currency."""
+    """A list of bills, one for each payer and currency."""
 
     bills: list[Bill]
 
 
 @dataclass(frozen=True, kw_only=True)
 class BillSummary:
-    """A bill in one row."""
+    """A summary of a bill."""
 
     number: str
     customer: str
@@ -208,7 +208,7 @@ class BillSummary:
 
 @dataclass(frozen=True, kw_only=True)
 class CloseReply:
-    """The cycle is closed and its bills are issued."""
+    """The bills that were issued, and the state of their billing cycle."""
 
     state: str
     bills: list[BillSummary]
@@ -217,7 +217,7 @@ class CloseReply:
 
 @dataclass(frozen=True, kw_only=True)
 class Refusal:
-    """The domain says no: stable code and a sentence that says what, why with values, and what next."""
+    """A rejection under a business rule, with a stable error code and a human-readable message."""
 
     reason: str
     detail: str
@@ -225,7 +225,7 @@ class Refusal:
 
 @dataclass(frozen=True, kw_only=True)
 class CloseLeft:
-    """Customers that are not closed."""
+    """One or more customers whose billing cycle was not closed."""
 
     customer: str
     refusal: Refusal | None = None
@@ -234,7 +234,7 @@ class CloseLeft:
 
 @dataclass(frozen=True, kw_only=True)
 class CloseProgress:
-    """How far a bill run is; the last message has `done`."""
+    """The progress of a billing run. The last message in the stream has `done` set."""
 
     customers: int
     issued: int
@@ -247,7 +247,7 @@ class CloseProgress:
 
 @dataclass(frozen=True, kw_only=True)
 class SubscriptionPhase:
-    """A time in which nothing of a subscription changes."""
+    """A period during which a subscription's plan, seats and status do not change."""
 
     id: str
     account: str
@@ -261,7 +261,7 @@ class SubscriptionPhase:
 
 @dataclass(frozen=True, kw_only=True)
 class SubscriptionReply:
-    """What comes of it."""
+    """The result of a subscription request."""
 
     verdict: str
     effective: str
@@ -276,14 +276,14 @@ class SubscriptionReply:
 
 @dataclass(frozen=True, kw_only=True)
 class ListSubscriptionsReply:
-    """The course of all its subscriptions to plans, by its newest contract."""
+    """The phases of all of a customer's subscriptions, according to the newest contract version."""
 
     phases: list[SubscriptionPhase]
 
 
 @dataclass(frozen=True, kw_only=True)
 class ListBillsReply:
-    """Bills in short."""
+    """A page of bill summaries."""
 
     bills: list[BillSummary]
     next_page_token: str
@@ -291,7 +291,7 @@ class ListBillsReply:
 
 @dataclass(frozen=True, kw_only=True)
 class ExplainEntry:
-    """A price or clause as it was written."""
+    """The definition of a price or contract clause."""
 
     kind: str
     id: str
@@ -301,7 +301,7 @@ class ExplainEntry:
 
 @dataclass(frozen=True, kw_only=True)
 class UsageBehind:
-    """A counter behind a line."""
+    """A usage counter that contributed to a bill line."""
 
     line: int
     account: str
@@ -316,7 +316,7 @@ class UsageBehind:
 
 @dataclass(frozen=True, kw_only=True)
 class ExplainReply:
-    """The bill, and the entries that its lines name."""
+    """A bill, with the prices, clauses and usage counters behind its lines."""
 
     bill: Bill | None = None
     entries: list[ExplainEntry]
@@ -326,7 +326,7 @@ class ExplainReply:
 
 @dataclass(frozen=True, kw_only=True)
 class UsageCounter:
-    """The exact sum of a series in a bucket."""
+    """The exact total of one usage series in one time bucket."""
 
     account: str
     service: str
@@ -343,7 +343,7 @@ class UsageCounter:
 
 @dataclass(frozen=True, kw_only=True)
 class GetUsageReply:
-    """A page of counters."""
+    """A page of usage counters."""
 
     counters: list[UsageCounter]
     next_page_token: str
@@ -352,7 +352,7 @@ class GetUsageReply:
 
 @dataclass(frozen=True, kw_only=True)
 class UsageWindow:
-    """What a group used in a window."""
+    """One group's usage in one time window."""
 
     from_: str
     to: str
@@ -369,7 +369,7 @@ class UsageWindow:
 
 @dataclass(frozen=True, kw_only=True)
 class QueryUsageReply:
-    """Usage by windows and groups."""
+    """Usage aggregated by time window and group."""
 
     from_: str
     to: str
@@ -379,7 +379,7 @@ class QueryUsageReply:
 
 @dataclass(frozen=True, kw_only=True)
 class AllowanceRow:
-    """One thing that may run out."""
+    """The granted and remaining amounts of an allowance, free units, a credit or a prepayment."""
 
     kind: str
     id: str
@@ -391,7 +391,7 @@ class AllowanceRow:
 
 @dataclass(frozen=True, kw_only=True)
 class AllowanceReply:
-    """What is left."""
+    """A customer's remaining allowances, free units, credits and prepayments."""
 
     cycle: str
     allowances: list[AllowanceRow]
@@ -399,7 +399,7 @@ class AllowanceReply:
 
 @dataclass(frozen=True, kw_only=True)
 class PartiesReply:
-    """Who stands on a customer's next bill."""
+    """The names that will appear on a customer's next invoice."""
 
     issuer: str
     name: str
@@ -407,7 +407,7 @@ class PartiesReply:
 
 @dataclass(frozen=True, kw_only=True)
 class OverviewRow:
-    """What one payer's cycle comes to."""
+    """One payer's totals for a billing cycle."""
 
     customer: str
     payer: str
@@ -423,7 +423,7 @@ class OverviewRow:
 
 @dataclass(frozen=True, kw_only=True)
 class OverviewReply:
-    """A page of payers."""
+    """A page of payer totals for a billing cycle."""
 
     rows: list[OverviewRow]
     next_page_token: str
@@ -443,7 +443,7 @@ class JobStep:
 
 @dataclass(frozen=True, kw_only=True)
 class JobReply:
-    """How far it is."""
+    """The status of a job."""
 
     state: str
     steps: list[JobStep]
@@ -452,7 +452,7 @@ class JobReply:
 
 @dataclass(frozen=True, kw_only=True)
 class EffectCause:
-    """A price or clause that comes to something else."""
+    """A price or contract clause whose total changes under the proposed documents."""
 
     what: str
     difference: Decimal
@@ -460,7 +460,7 @@ class EffectCause:
 
 @dataclass(frozen=True, kw_only=True)
 class EffectRow:
-    """What documents change for one payer."""
+    """The effect of the proposed documents on one payer."""
 
     customer: str
     payer: str
@@ -474,7 +474,7 @@ class EffectRow:
 
 @dataclass(frozen=True, kw_only=True)
 class EffectReply:
-    """A page of payers that the documents concern."""
+    """A page of the payers that the documents apply to."""
 
     rows: list[EffectRow]
     next_page_token: str
@@ -482,7 +482,7 @@ class EffectReply:
 
 @dataclass(frozen=True, kw_only=True)
 class Cycle:
-    """Where a cycle of a hierarchy stands."""
+    """The state of one of a customer's billing cycles."""
 
     cycle: str
     state: str
@@ -492,7 +492,7 @@ class Cycle:
 
 @dataclass(frozen=True, kw_only=True)
 class Hierarchy:
-    """A hierarchy in short."""
+    """A summary of a customer and its account hierarchy."""
 
     customer: str
     catalogue: str
@@ -508,7 +508,7 @@ class Hierarchy:
 
 @dataclass(frozen=True, kw_only=True)
 class PutCustomerReply:
-    """What came of a sign-up."""
+    """The result of creating or updating a customer."""
 
     verdict: str
     job: str
@@ -517,7 +517,7 @@ class PutCustomerReply:
 
 @dataclass(frozen=True, kw_only=True)
 class SignUpVerdict:
-    """What came of one line."""
+    """The result for one row or line."""
 
     line: int
     customer: str
@@ -527,7 +527,7 @@ class SignUpVerdict:
 
 @dataclass(frozen=True, kw_only=True)
 class SignUpReply:
-    """What came of many sign-ups."""
+    """The results of creating or updating customers in bulk."""
 
     customers: list[SignUpVerdict]
     refused: int
@@ -535,7 +535,7 @@ class SignUpReply:
 
 @dataclass(frozen=True, kw_only=True)
 class JobSummary:
-    """A job in one row."""
+    """A summary of a job."""
 
     job: str
     state: str
@@ -548,14 +548,14 @@ class JobSummary:
 
 @dataclass(frozen=True, kw_only=True)
 class ListJobsReply:
-    """Jobs."""
+    """A list of recent jobs."""
 
     jobs: list[JobSummary]
 
 
 @dataclass(frozen=True, kw_only=True)
 class Account:
-    """A membership as the hierarchy's document states it."""
+    """An account as defined in its customer's hierarchy document."""
 
     id: str
     payer: str
@@ -566,7 +566,7 @@ class Account:
 
 @dataclass(frozen=True, kw_only=True)
 class ListAccountsReply:
-    """A page of hierarchies or of accounts."""
+    """A page of customers, or of one customer's accounts."""
 
     customers: list[Hierarchy]
     accounts: list[Account]
@@ -575,7 +575,7 @@ class ListAccountsReply:
 
 @dataclass(frozen=True, kw_only=True)
 class AccountMembership:
-    """A membership with the hierarchy it is in."""
+    """An account's membership in one hierarchy."""
 
     hierarchy: Hierarchy | None = None
     account: Account | None = None
@@ -583,14 +583,14 @@ class AccountMembership:
 
 @dataclass(frozen=True, kw_only=True)
 class ShowAccountReply:
-    """One account."""
+    """An account and the customers that it has belonged to."""
 
     memberships: list[AccountMembership]
 
 
 @dataclass(frozen=True, kw_only=True)
 class ContractText:
-    """A contract version as it was written."""
+    """One version of a contract, with its document."""
 
     version: Version | None = None
     effective: str
@@ -600,7 +600,7 @@ class ContractText:
 
 @dataclass(frozen=True, kw_only=True)
 class BalanceBefore:
-    """What was used of a lasting balance before a cycle."""
+    """The amount used from a balance that carries over between bills, such as a credit."""
 
     name: str
     used: Decimal
@@ -608,7 +608,7 @@ class BalanceBefore:
 
 @dataclass(frozen=True, kw_only=True)
 class YearTerms:
-    """A price list of earlier cycles within the contract year."""
+    """A catalogue version that priced earlier billing cycles of the contract year."""
 
     catalogue: Version | None = None
     brought: list[BalanceBefore]
@@ -617,7 +617,7 @@ class YearTerms:
 
 @dataclass(frozen=True, kw_only=True)
 class PostedBefore:
-    """What all bills had posted when a refund was made."""
+    """The amounts that all bills had posted to balances when a credit note was issued."""
 
     body_hash: str
     posted: list[BalanceBefore]
@@ -625,7 +625,7 @@ class PostedBefore:
 
 @dataclass(frozen=True, kw_only=True)
 class DocumentsReply:
-    """The documents of a hierarchy."""
+    """A customer's hierarchy and contract documents."""
 
     hierarchy: Any
     contracts: list[ContractText]
@@ -638,7 +638,7 @@ class DocumentsReply:
 
 @dataclass(frozen=True, kw_only=True)
 class CatalogueVersion:
-    """A version in one row."""
+    """A summary of one catalogue version."""
 
     version: Version | None = None
     effective: str
@@ -651,14 +651,14 @@ class CatalogueVersion:
 
 @dataclass(frozen=True, kw_only=True)
 class ListCataloguesReply:
-    """Sorted by name, then version."""
+    """A list of catalogue versions."""
 
     versions: list[CatalogueVersion]
 
 
 @dataclass(frozen=True, kw_only=True)
 class ShowCatalogueReply:
-    """One version."""
+    """One catalogue version, with its document."""
 
     version: CatalogueVersion | None = None
     document: Any
@@ -666,7 +666,7 @@ class ShowCatalogueReply:
 
 @dataclass(frozen=True, kw_only=True)
 class NodeStatus:
-    """One node."""
+    """The status of one node."""
 
     id: int
     address: str
@@ -680,7 +680,7 @@ class NodeStatus:
 
 @dataclass(frozen=True, kw_only=True)
 class ReplicaStatus:
-    """One replica of a shard."""
+    """The status of one replica of a shard."""
 
     node: int
     role: str
@@ -689,7 +689,7 @@ class ReplicaStatus:
 
 @dataclass(frozen=True, kw_only=True)
 class CheckDifference:
-    """Where a replica is different from the others."""
+    """The parts of one replica that differ from the other replicas."""
 
     node: int
     slots: list[int]
@@ -698,7 +698,7 @@ class CheckDifference:
 
 @dataclass(frozen=True, kw_only=True)
 class ShardCheck:
-    """A comparison of a shard's replicas."""
+    """A consistency check that compares a shard's replicas."""
 
     index: int
     at: datetime
@@ -711,7 +711,7 @@ class ShardCheck:
 
 @dataclass(frozen=True, kw_only=True)
 class ShardStatus:
-    """One shard."""
+    """The status of one shard."""
 
     id: int
     leader_node: int
@@ -732,7 +732,7 @@ class ShardStatus:
 
 @dataclass(frozen=True, kw_only=True)
 class StatusReply:
-    """The cluster as the answering node sees it."""
+    """The status of the cluster, as seen by the responding node."""
 
     health: str
     reasons: list[str]
@@ -749,7 +749,7 @@ class StatusReply:
 
 @dataclass(frozen=True, kw_only=True)
 class PlannedMove:
-    """One shard on its way."""
+    """A planned change to one shard's replicas or leader."""
 
     shard: int
     from_: list[int]
@@ -759,7 +759,7 @@ class PlannedMove:
 
 @dataclass(frozen=True, kw_only=True)
 class PlanReply:
-    """What will change, or would."""
+    """The planned changes to replicas and leaders."""
 
     moves: list[PlannedMove]
     risks: list[str]
@@ -769,7 +769,7 @@ class PlanReply:
 
 @dataclass(frozen=True, kw_only=True)
 class PlannedSlots:
-    """Neighbouring slots on their way."""
+    """A planned move of a contiguous range of slots."""
 
     first: int
     last: int
@@ -780,7 +780,7 @@ class PlannedSlots:
 
 @dataclass(frozen=True, kw_only=True)
 class LayoutReply:
-    """What will change, or would."""
+    """The planned changes to shards and slots."""
 
     moves: list[PlannedSlots]
     created: list[int]
@@ -791,7 +791,7 @@ class LayoutReply:
 
 @dataclass(frozen=True, kw_only=True)
 class ShardChecking:
-    """One of them."""
+    """The start of a consistency check on one shard."""
 
     shard: int
     index: int
@@ -800,21 +800,21 @@ class ShardChecking:
 
 @dataclass(frozen=True, kw_only=True)
 class CheckShardsReply:
-    """Comparisons have begun."""
+    """The consistency checks that were requested."""
 
     shards: list[ShardChecking]
 
 
 @dataclass(frozen=True, kw_only=True)
 class DemoNode:
-    """What is desired of the demo's node."""
+    """The desired state of the demo node."""
 
     runs: bool
 
 
 @dataclass(frozen=True, kw_only=True)
 class Grant:
-    """What a token may do. An empty list and a rate of 0 restrict nothing."""
+    """The permissions of a token. An empty list or a rate limit of 0 means no restriction."""
 
     roles: list[str]
     customers: list[str]
@@ -827,7 +827,7 @@ class Grant:
 
 @dataclass(frozen=True, kw_only=True)
 class Token:
-    """A token without its secret part."""
+    """An API token, without its secret."""
 
     id: str
     name: str
@@ -839,7 +839,7 @@ class Token:
 
 @dataclass(frozen=True, kw_only=True)
 class WhoAmIReply:
-    """The caller."""
+    """The caller's identity and basic information about the cluster."""
 
     token: Token | None = None
     authority: str
@@ -850,7 +850,7 @@ class WhoAmIReply:
 
 @dataclass(frozen=True, kw_only=True)
 class NewToken:
-    """A token that was made."""
+    """A newly created token, including its secret."""
 
     text: str
     token: Token | None = None
@@ -858,14 +858,14 @@ class NewToken:
 
 @dataclass(frozen=True, kw_only=True)
 class TokensReply:
-    """Tokens."""
+    """A list of tokens."""
 
     tokens: list[Token]
 
 
 @dataclass(frozen=True, kw_only=True)
 class Link:
-    """A link that was made."""
+    """A newly created link to a customer's self-service page."""
 
     path: str
     token: Token | None = None
@@ -873,7 +873,7 @@ class Link:
 
 @dataclass(frozen=True, kw_only=True)
 class AuditReply:
-    """A part of the audit log."""
+    """A page of the audit log."""
 
     lines: list[str]
     first: int
@@ -882,7 +882,7 @@ class AuditReply:
 
 @dataclass(frozen=True, kw_only=True)
 class Balance:
-    """What a payer owes in one currency."""
+    """A payer's balance in one currency."""
 
     currency: str
     balance: Decimal
@@ -894,7 +894,7 @@ class Balance:
 
 @dataclass(frozen=True, kw_only=True)
 class Item:
-    """Something that a payer owes or has."""
+    """An item in a payer's receivables ledger, such as a bill, a payment or a credit."""
 
     name: str
     kind: str
@@ -908,7 +908,7 @@ class Item:
 
 @dataclass(frozen=True, kw_only=True)
 class Instrument:
-    """How a payer pays."""
+    """A payer's payment method: a card or a bank account."""
 
     name: str
     kind: str
@@ -921,7 +921,7 @@ class Instrument:
 
 @dataclass(frozen=True, kw_only=True)
 class Payment:
-    """Money that comes or goes."""
+    """An incoming payment or an outgoing cash refund."""
 
     id: str
     customer: str
@@ -946,7 +946,7 @@ class Payment:
 
 @dataclass(frozen=True, kw_only=True)
 class Hold:
-    """A pause of collection."""
+    """A hold that pauses collection and dunning for a payer."""
 
     name: str
     by: str
@@ -956,7 +956,7 @@ class Hold:
 
 @dataclass(frozen=True, kw_only=True)
 class Payer:
-    """One payer's books."""
+    """A payer's receivables ledger, payment methods and dunning status."""
 
     customer: str
     payer: str
@@ -973,14 +973,14 @@ class Payer:
 
 @dataclass(frozen=True, kw_only=True)
 class PayersReply:
-    """The books of some payers, from one view."""
+    """The receivables ledgers of a customer's payers, read at a single point in time."""
 
     payers: list[Payer]
 
 
 @dataclass(frozen=True, kw_only=True)
 class PayerReply:
-    """A payer after a change."""
+    """A payer's receivables ledger after a change."""
 
     verdict: str
     payer: Payer | None = None
@@ -996,7 +996,7 @@ class ListPaymentsReply:
 
 @dataclass(frozen=True, kw_only=True)
 class Opening:
-    """A bill that was taken over from another system."""
+    """An unpaid bill that was migrated from another system."""
 
     customer: str
     payer: str
@@ -1007,7 +1007,7 @@ class Opening:
 
 @dataclass(frozen=True, kw_only=True)
 class ListOpeningsReply:
-    """A page of bills that were taken over."""
+    """A page of unpaid bills that were migrated from another system."""
 
     openings: list[Opening]
     next_page_token: str
@@ -1015,7 +1015,7 @@ class ListOpeningsReply:
 
 @dataclass(frozen=True, kw_only=True)
 class Task:
-    """Something that only a person can do."""
+    """A payment or webhook exception that needs manual action."""
 
     kind: str
     customer: str
@@ -1026,7 +1026,7 @@ class Task:
 
 @dataclass(frozen=True, kw_only=True)
 class ListWorkReply:
-    """A page of work."""
+    """A page of the exception queue."""
 
     tasks: list[Task]
     next_page_token: str
@@ -1034,7 +1034,7 @@ class ListWorkReply:
 
 @dataclass(frozen=True, kw_only=True)
 class ReconcileReply:
-    """What a reconciliation found."""
+    """The result of a reconciliation."""
 
     read: int
     taken_in: int
@@ -1044,7 +1044,7 @@ class ReconcileReply:
 
 @dataclass(frozen=True, kw_only=True)
 class BankFile:
-    """A SEPA file."""
+    """A SEPA file to submit to your bank."""
 
     name: str
     kind: str
@@ -1057,7 +1057,7 @@ class BankFile:
 
 @dataclass(frozen=True, kw_only=True)
 class BankEntry:
-    """One movement on our bank account."""
+    """One transaction on your bank statement."""
 
     id: str
     day: str
@@ -1070,7 +1070,7 @@ class BankEntry:
 
 @dataclass(frozen=True, kw_only=True)
 class ImportStatementReply:
-    """What came of it."""
+    """The result of importing a bank statement."""
 
     known: int
     entries: list[BankEntry]
@@ -1078,7 +1078,7 @@ class ImportStatementReply:
 
 @dataclass(frozen=True, kw_only=True)
 class JournalPosting:
-    """One line of the journal."""
+    """One debit or credit in the accounting journal."""
 
     account: str
     amount: Decimal
@@ -1087,7 +1087,7 @@ class JournalPosting:
 
 @dataclass(frozen=True, kw_only=True)
 class ListEventsReply:
-    """A page of the feed."""
+    """A page of events."""
 
     events: list[Event]
     next_page_token: str
@@ -1095,7 +1095,7 @@ class ListEventsReply:
 
 @dataclass(frozen=True, kw_only=True)
 class Endpoint:
-    """A receiver of webhooks."""
+    """A webhook endpoint."""
 
     name: str
     url: str
@@ -1109,14 +1109,14 @@ class Endpoint:
 
 @dataclass(frozen=True, kw_only=True)
 class EndpointsReply:
-    """Some endpoints."""
+    """A list of webhook endpoints."""
 
     endpoints: list[Endpoint]
 
 
 @dataclass(frozen=True, kw_only=True)
 class UsageWatch:
-    """Something that is watched."""
+    """An alert rule on a customer's usage."""
 
     name: str
     kind: str
@@ -1128,7 +1128,7 @@ class UsageWatch:
 
 @dataclass(frozen=True, kw_only=True)
 class WatchesReply:
-    """A customer's watches."""
+    """A customer's alert rules."""
 
     watches: list[UsageWatch]
 
@@ -1140,343 +1140,368 @@ class Api:
         self._call = call
 
     def usage_open_producer(self, producer: str | int, *, epoch: int | None = None, file: dict | None = None) -> OpenProducerReply:
-        """Opens an epoch of a sequenced producer and so fences older writers of the same name. Roles: producer."""
+        """Opens a new epoch for a producer that uses sequence numbers. This fences off older writers with the same
+        producer name. Roles: producer."""
         return decode(OpenProducerReply, self._call("POST", "/v1/producers/{producer}/epochs", {"producer": producer}, {}, {"epoch": epoch, "file": file}))
 
     def usage_list_refusals(self, *, producer: str | None = None) -> ListRefusalsReply:
-        """The latest records that were refused, 1,024 a node. A node forgets its own when it stops. Roles: producer,
-        reader, billing, operator, auditor."""
+        """Lists recently rejected usage records. Each node keeps its latest 1,024 rejections until it stops. Roles:
+        producer, reader, billing, operator, auditor."""
         return decode(ListRefusalsReply, self._call("GET", "/v1/refusals", {}, {"producer": producer}))
 
     def bills_estimate(self, customer: str | int, *, payer: str | None = None, cycle: str | None = None, pro_forma: str | None = None) -> BillsReply:
-        """The bills that will be issued if no more usage arrives. Roles: reader, billing, auditor, customer."""
+        """Returns the bills that would be issued if no more usage arrived. Roles: reader, billing, auditor,
+        customer."""
         return decode(BillsReply, self._call("GET", "/v1/customers/{customer}/estimate", {"customer": customer}, {"payer": payer, "cycle": cycle, "pro_forma": pro_forma}))
 
     def bills_close(self, customer: str | int, cycle: str | int) -> CloseReply:
-        """Closes a cycle of one hierarchy; answers once its bills are issued. Safe to repeat. Roles: billing."""
+        """Closes a billing cycle for one customer. The call returns when the cycle's bills are issued. It is
+        idempotent. Roles: billing."""
         return decode(CloseReply, self._call("POST", "/v1/customers/{customer}/cycles/{cycle}/close", {"customer": customer, "cycle": cycle}, {}, {}))
 
     def bills_issue(self, customer: str | int, cycle: str | int) -> CloseReply:
-        """Bills now what is known of a cycle and has no bill yet: an interim bill while the cycle counts, a correction
-        where usage came late. Safe to repeat: what is billed is never billed again. Roles: billing."""
+        """Issues a bill for a billing cycle's unbilled charges. The result is an interim bill if the cycle is not yet
+        closed, or a correction for late usage if it is. The call is idempotent and never bills a charge twice. Roles:
+        billing."""
         return decode(CloseReply, self._call("POST", "/v1/customers/{customer}/cycles/{cycle}/issue", {"customer": customer, "cycle": cycle}, {}, {}))
 
     def bills_refund(self, customer: str | int, number: str | int, *, amount: Decimal | None = None, reason: str | None = None, reference: str | None = None) -> CloseReply:
-        """Pays back of a bill: a document of its own, cut to what the bill leaves. Safe to repeat by its reference.
-        Without a bill in the answer nothing is left to be paid back. Roles: billing."""
+        """Issues a credit note against a bill. The amount is capped at the part of the bill that has not been credited
+        yet. If nothing remains to credit, the response contains no bill. Requests with the same `reference` are
+        idempotent. Roles: billing."""
         return decode(CloseReply, self._call("POST", "/v1/customers/{customer}/bills/{number}/refunds", {"customer": customer, "number": number}, {}, {"amount": amount, "reason": reason, "reference": reference}))
 
     def bills_change_subscription(self, customer: str | int, id: str | int, *, action: str | None = None, from_: str | None = None, plan: str | None = None, seats: str | None = None, settle: str | None = None, account: str | None = None, trial_until: str | None = None, at_once: bool | None = None, expect: Decimal | None = None, dry_run: bool | None = None, after_payment: bool | None = None) -> SubscriptionReply:
-        """Starts, changes, pauses, resumes, cancels or ends a subscription to a plan, or tells what that would cost.
-        The same again changes nothing. Roles: billing."""
+        """Starts, changes, pauses, resumes, cancels or ends a subscription to a plan. Set `dry_run` to preview the
+        cost. Repeating a request has no further effect. Roles: billing."""
         return decode(SubscriptionReply, self._call("POST", "/v1/customers/{customer}/subscriptions/{id}", {"customer": customer, "id": id}, {}, {"action": action, "from": from_, "plan": plan, "seats": seats, "settle": settle, "account": account, "trial_until": trial_until, "at_once": at_once, "expect": expect, "dry_run": dry_run, "after_payment": after_payment}))
 
     def bills_list_subscriptions(self, customer: str | int) -> ListSubscriptionsReply:
-        """Which plans a customer has when. Roles: reader, billing, auditor, customer."""
+        """Lists a customer's subscriptions and the plan in effect during each period. Roles: reader, billing, auditor,
+        customer."""
         return decode(ListSubscriptionsReply, self._call("GET", "/v1/customers/{customer}/subscriptions", {"customer": customer}, {}))
 
     def bills_show(self, customer: str | int, number: str | int, *, payer: str | None = None) -> BillsReply:
-        """Issued bills. Roles: reader, billing, auditor, customer."""
+        """Retrieves issued bills by bill number or by billing cycle. Roles: reader, billing, auditor, customer."""
         return decode(BillsReply, self._call("GET", "/v1/customers/{customer}/bills/{number}", {"customer": customer, "number": number}, {"payer": payer}))
 
     def bills_show_2(self, customer: str | int, cycle: str | int, *, payer: str | None = None) -> BillsReply:
-        """Issued bills. Roles: reader, billing, auditor, customer."""
+        """Retrieves issued bills by bill number or by billing cycle. Roles: reader, billing, auditor, customer."""
         return decode(BillsReply, self._call("GET", "/v1/customers/{customer}/cycles/{cycle}/bills", {"customer": customer, "cycle": cycle}, {"payer": payer}))
 
     def bills_list(self, customer: str | int, *, payer: str | None = None, cycle: str | None = None, page_size: int | None = None, page_token: str | None = None) -> ListBillsReply:
-        """Bills in short. Roles: reader, billing, auditor, customer."""
+        """Lists summaries of a customer's issued bills. Roles: reader, billing, auditor, customer."""
         return decode(ListBillsReply, self._call("GET", "/v1/customers/{customer}/bills", {"customer": customer}, {"payer": payer, "cycle": cycle, "page_size": page_size, "page_token": page_token}))
 
     def bills_explain(self, customer: str | int, number: str | int, line: str | int, *, payer: str | None = None, cycle: str | None = None) -> ExplainReply:
-        """Why a bill or a line is what it is. Roles: reader, billing, auditor, customer."""
+        """Explains how a bill or one of its lines was computed. Roles: reader, billing, auditor, customer."""
         return decode(ExplainReply, self._call("GET", "/v1/customers/{customer}/bills/{number}/lines/{line}", {"customer": customer, "number": number, "line": line}, {"payer": payer, "cycle": cycle}))
 
     def bills_explain_2(self, customer: str | int, line: str | int, *, payer: str | None = None, cycle: str | None = None) -> ExplainReply:
-        """Why a bill or a line is what it is. Roles: reader, billing, auditor, customer."""
+        """Explains how a bill or one of its lines was computed. Roles: reader, billing, auditor, customer."""
         return decode(ExplainReply, self._call("GET", "/v1/customers/{customer}/estimate/lines/{line}", {"customer": customer, "line": line}, {"payer": payer, "cycle": cycle}))
 
     def bills_get_usage(self, customer: str | int, *, cycle: str | None = None, account: str | None = None, page_size: int | None = None, page_token: str | None = None) -> GetUsageReply:
-        """The counters of a hierarchy. Roles: reader, billing, auditor, customer."""
+        """Lists a customer's usage counters for a billing cycle. Roles: reader, billing, auditor, customer."""
         return decode(GetUsageReply, self._call("GET", "/v1/customers/{customer}/counters", {"customer": customer}, {"cycle": cycle, "account": account, "page_size": page_size, "page_token": page_token}))
 
     def bills_query_usage(self, customer: str | int, *, meter: str | None = None, from_: str | None = None, to: str | None = None, window: str | None = None, zone: str | None = None, group_by: list[str] | None = None, account: list[str] | None = None, payer: list[str] | None = None, group: list[str] | None = None, operation: list[str] | None = None, region: list[str] | None = None, attribute: list[str] | None = None) -> QueryUsageReply:
-        """What a meter counted, by windows of time and by groups. Roles: reader, billing, auditor, customer."""
+        """Aggregates a meter's usage by time window and group. Roles: reader, billing, auditor, customer."""
         return decode(QueryUsageReply, self._call("GET", "/v1/customers/{customer}/usage", {"customer": customer}, {"meter": meter, "from": from_, "to": to, "window": window, "zone": zone, "group_by": group_by, "account": account, "payer": payer, "group": group, "operation": operation, "region": region, "attribute": attribute}))
 
     def bills_allowance(self, customer: str | int, *, sku: str | None = None, payer: str | None = None, cycle: str | None = None, account: str | None = None) -> AllowanceReply:
-        """May this customer still? Tells what is left of free units, credits and prepayments, by the estimate of a
-        cycle. Roles: reader, billing, auditor, customer."""
+        """Returns a customer's remaining allowances, free units, credits and prepayments. The amounts are based on the
+        estimate for a billing cycle. Roles: reader, billing, auditor, customer."""
         return decode(AllowanceReply, self._call("GET", "/v1/customers/{customer}/allowance", {"customer": customer}, {"sku": sku, "payer": payer, "cycle": cycle, "account": account}))
 
     def bills_parties(self, customer: str | int) -> PartiesReply:
-        """The names of a customer and of the issuer of its bills. Roles: reader, billing, auditor, customer."""
+        """Returns the customer name and the issuer name that appear on a customer's invoices. Roles: reader, billing,
+        auditor, customer."""
         return decode(PartiesReply, self._call("GET", "/v1/customers/{customer}/parties", {"customer": customer}, {}))
 
     def bills_overview(self, cycle: str | int, *, page_size: int | None = None, page_token: str | None = None) -> OverviewReply:
-        """What a cycle comes to for each payer, billed and estimated, beside the cycle before. Roles: reader, billing,
-        auditor."""
+        """Lists each payer's billed and estimated totals for a billing cycle, with the previous cycle's total for
+        comparison. Roles: reader, billing, auditor."""
         return decode(OverviewReply, self._call("GET", "/v1/cycles/{cycle}", {"cycle": cycle}, {"page_size": page_size, "page_token": page_token}))
 
     def documents_apply_text(self, document: dict | list | str, *, job: str | None = None) -> JobReply:
-        """Applies the documents of one text, JSON or YAML, and waits for the job. Roles: billing."""
+        """Applies one or more JSON or YAML documents and waits for the job to finish. Roles: billing."""
         return decode(JobReply, self._call("POST", "/v1/documents", {}, {"job": job}, document, "application/json"))
 
     def documents_effect(self, document: dict | list | str, *, cycle: str | None = None, page_size: int | None = None, page_token: str | None = None) -> EffectReply:
-        """Tells what the documents of a text would make of the usage that customers really had in a cycle. Nothing is
-        applied. Roles: billing."""
+        """Previews how documents would change customers' bills, using their actual usage in a billing cycle. The
+        documents are not applied. Roles: billing."""
         return decode(EffectReply, self._call("POST", "/v1/documents/effect", {}, {"cycle": cycle, "page_size": page_size, "page_token": page_token}, document, "application/json"))
 
     def documents_put_catalogue(self, name: str | int, document: dict | list | str, *, job: str | None = None) -> JobReply:
-        """Applies a version of a catalogue. `kind` and `name` may be left out. Roles: billing."""
+        """Applies a new version of a catalogue. The document can omit `kind` and `name`. Roles: billing."""
         return decode(JobReply, self._call("PUT", "/v1/catalogues/{name}", {"name": name}, {"job": job}, document, "application/json"))
 
     def documents_show_catalogue(self, name: str | int, *, version: int | None = None) -> ShowCatalogueReply:
-        """One version as it was written. Roles: reader, billing, auditor."""
+        """Retrieves the document of a catalogue version. Roles: reader, billing, auditor."""
         return decode(ShowCatalogueReply, self._call("GET", "/v1/catalogues/{name}", {"name": name}, {"version": version}))
 
     def documents_put_contract(self, customer: str | int, document: dict | list | str, *, job: str | None = None) -> JobReply:
-        """Applies a version of a customer's contract. `kind` and `customer` may be left out. Roles: billing."""
+        """Applies a new version of a customer's contract. The document can omit `kind` and `customer`. Roles:
+        billing."""
         return decode(JobReply, self._call("PUT", "/v1/customers/{customer}/contract", {"customer": customer}, {"job": job}, document, "application/json"))
 
     def documents_put_customer(self, customer: str | int, document: dict | list | str, *, job: str | None = None) -> PutCustomerReply:
-        """Signs a customer up, or changes it: a field that is left out stays, and a list that is stated replaces the
-        old one. Only `catalogue` is needed: a new customer's first cycle is this month. Roles: billing."""
+        """Creates or updates a customer. Omitted fields keep their values, and a list that you provide replaces the
+        existing list. Only `catalogue` is required. A new customer's first billing cycle defaults to the current month.
+        Roles: billing."""
         return decode(PutCustomerReply, self._call("PUT", "/v1/customers/{customer}", {"customer": customer}, {"job": job}, document, "application/json"))
 
     def documents_list_accounts_2(self, customer: str | int, *, page_size: int | None = None, page_token: str | None = None) -> ListAccountsReply:
-        """Customers, or the accounts of one. Roles: reader, billing, auditor."""
+        """Lists all customers, or the accounts of one customer. Roles: reader, billing, auditor."""
         return decode(ListAccountsReply, self._call("GET", "/v1/customers/{customer}", {"customer": customer}, {"page_size": page_size, "page_token": page_token}))
 
     def documents_sign_up(self, document: dict | list | str, *, job: str | None = None) -> SignUpReply:
-        """The same for up to 1,000 customers, one JSON object a line. Each line has its own verdict. Roles: billing."""
+        """Creates or updates up to 1,000 customers. Send one JSON object per line, with the same fields as for a single
+        customer. The response has a result for each line. Roles: billing."""
         return decode(SignUpReply, self._call("POST", "/v1/customers", {}, {"job": job}, document, "application/x-ndjson"))
 
     def documents_list_accounts(self, *, page_size: int | None = None, page_token: str | None = None) -> ListAccountsReply:
-        """Customers, or the accounts of one. Roles: reader, billing, auditor."""
+        """Lists all customers, or the accounts of one customer. Roles: reader, billing, auditor."""
         return decode(ListAccountsReply, self._call("GET", "/v1/customers", {}, {"page_size": page_size, "page_token": page_token}))
 
     def documents_import(self, *, catalogue: str | None = None, since: str | None = None, close: str | None = None, grace: str | None = None, contracts: list[str] | None = None, rows: list[dict] | None = None) -> SignUpReply:
-        """Creates up to 10,000 customers of one account each, on standard contracts. Each row has its own verdict, and
-        the same rows again change nothing. Roles: billing."""
+        """Creates up to 10,000 single-account customers on standard contracts. The response has a result for each row.
+        Importing the same rows again has no effect. Roles: billing."""
         return decode(SignUpReply, self._call("POST", "/v1/imports", {}, {}, {"catalogue": catalogue, "since": since, "close": close, "grace": grace, "contracts": contracts, "rows": rows}))
 
     def documents_move_account(self, account: str | int, *, to: str | None = None, at: datetime | None = None, payer: str | None = None, group: str | None = None, job: str | None = None) -> JobReply:
-        """Moves an account to another customer, from an instant on. Roles: billing."""
+        """Moves an account to another customer, effective at a given time. Roles: billing."""
         return decode(JobReply, self._call("POST", "/v1/accounts/{account}/move", {"account": account}, {}, {"to": to, "at": at, "payer": payer, "group": group, "job": job}))
 
     def documents_job(self, job: str | int) -> JobReply:
-        """How far a job is. Roles: billing."""
+        """Retrieves the status of a job. Roles: billing."""
         return decode(JobReply, self._call("GET", "/v1/jobs/{job}", {"job": job}, {}))
 
     def documents_list_jobs(self) -> ListJobsReply:
-        """The jobs that the cluster remembers. Roles: billing, operator, auditor."""
+        """Lists recent jobs. Roles: billing, operator, auditor."""
         return decode(ListJobsReply, self._call("GET", "/v1/jobs", {}, {}))
 
     def documents_show_account(self, account: str | int) -> ShowAccountReply:
-        """One account and its hierarchy. Roles: reader, billing, auditor."""
+        """Retrieves an account and the hierarchies that it has belonged to. Roles: reader, billing, auditor."""
         return decode(ShowAccountReply, self._call("GET", "/v1/accounts/{account}", {"account": account}, {}))
 
     def documents_show_documents(self, customer: str | int, *, cycle: str | None = None, as_billed: bool | None = None) -> DocumentsReply:
-        """A hierarchy and its contracts as documents that can be applied again; of a cycle, all that its bills follow
-        from. Roles: reader, billing, auditor."""
+        """Retrieves a customer's hierarchy and contracts as documents that can be applied again. If you specify a
+        billing cycle, returns the inputs to that cycle's bills. Roles: reader, billing, auditor."""
         return decode(DocumentsReply, self._call("GET", "/v1/customers/{customer}/documents", {"customer": customer}, {"cycle": cycle, "as_billed": as_billed}))
 
     def documents_list_catalogues(self) -> ListCataloguesReply:
-        """All versions of all catalogues, or of one. Roles: reader, billing, auditor."""
+        """Lists the versions of all catalogues, or of one catalogue. Roles: reader, billing, auditor."""
         return decode(ListCataloguesReply, self._call("GET", "/v1/catalogues", {}, {}))
 
     def documents_list_catalogues_2(self, name: str | int) -> ListCataloguesReply:
-        """All versions of all catalogues, or of one. Roles: reader, billing, auditor."""
+        """Lists the versions of all catalogues, or of one catalogue. Roles: reader, billing, auditor."""
         return decode(ListCataloguesReply, self._call("GET", "/v1/catalogues/{name}/versions", {"name": name}, {}))
 
     def cluster_status(self) -> StatusReply:
-        """Health of nodes and shards. Roles: operator, auditor."""
+        """Returns the health of the cluster's nodes and shards. Roles: operator, auditor."""
         return decode(StatusReply, self._call("GET", "/v1/cluster", {}, {}))
 
     def cluster_set_node(self, name: str | int, *, state: str | None = None, replacement: str | None = None, plan: bool | None = None) -> PlanReply:
-        """Says what is desired of a node, or only what would come of it. Roles: operator."""
+        """Drains, reactivates or removes a node. Set `plan` to preview the change. Roles: operator."""
         return decode(PlanReply, self._call("POST", "/v1/cluster/nodes/{name}", {"name": name}, {}, {"state": state, "replacement": replacement, "plan": plan}))
 
     def cluster_balance_leaders(self, *, plan: bool | None = None) -> PlanReply:
-        """Gives every shard to the node that should lead it, or only says which. Roles: operator."""
+        """Transfers the leadership of each shard to its preferred node. Set `plan` to preview the change. Roles:
+        operator."""
         return decode(PlanReply, self._call("POST", "/v1/cluster/leaders", {}, {}, {"plan": plan}))
 
     def cluster_set_layout(self, *, scale: int | None = None, split: int | None = None, merge: dict | None = None, move: dict | None = None, stop: dict | None = None, plan: bool | None = None, id: str | None = None) -> LayoutReply:
-        """Says which shards should have which slots, or only what would come of it. Roles: operator."""
+        """Changes the number of shards or the assignment of slots to shards. Set `plan` to preview the change. Roles:
+        operator."""
         return decode(LayoutReply, self._call("POST", "/v1/cluster/layout", {}, {}, {"scale": scale, "split": split, "merge": merge, "move": move, "stop": stop, "plan": plan, "id": id}))
 
     def cluster_check_shards(self, *, shards: list[int] | None = None) -> CheckShardsReply:
-        """Begins to compare the replicas of shards; what came of it is in their status. Roles: operator."""
+        """Starts a consistency check that compares the replicas of each shard. The result appears in the shard's
+        status. Roles: operator."""
         return decode(CheckShardsReply, self._call("POST", "/v1/cluster/checks", {}, {}, {"shards": shards}))
 
     def cluster_switch_demo_node(self, *, runs: bool | None = None) -> DemoNode:
-        """In `reckoner demo --stay`, kills a node or starts it again. Any other cluster answers NOT_FOUND. Roles:
-        operator."""
+        """Stops or restarts a node of the demo cluster (`reckoner demo --stay`). Any other cluster returns `NOT_FOUND`.
+        Roles: operator."""
         return decode(DemoNode, self._call("POST", "/v1/demo/node", {}, {}, {"runs": runs}))
 
     def access_who_am_i(self) -> WhoAmIReply:
-        """Tells who the caller is and what it may do. Roles: producer, reader, billing, operator, auditor, grant,
+        """Returns the caller's identity and permissions. Roles: producer, reader, billing, operator, auditor, grant,
         customer."""
         return decode(WhoAmIReply, self._call("GET", "/v1/me", {}, {}))
 
     def access_create_token(self, *, name: str | None = None, grant: dict | None = None, lifetime: str | None = None) -> NewToken:
-        """Makes a token. Its text is in this answer and nowhere else. Roles: grant."""
+        """Creates an API token. The token's secret is returned only in this response. Roles: grant."""
         return decode(NewToken, self._call("POST", "/v1/tokens", {}, {}, {"name": name, "grant": grant, "lifetime": lifetime}))
 
     def access_list_tokens(self) -> TokensReply:
-        """Lists the tokens that may do no more than the caller. Roles: grant."""
+        """Lists the tokens whose permissions do not exceed the caller's. Roles: grant."""
         return decode(TokensReply, self._call("GET", "/v1/tokens", {}, {}))
 
     def access_rotate_token(self, name: str | int, *, overlap: str | None = None) -> NewToken:
-        """Makes another token of the same name and grant; the old one ends after the overlap. Roles: grant."""
+        """Creates a replacement token with the same name and permissions. The old token expires after the overlap
+        period. Roles: grant."""
         return decode(NewToken, self._call("POST", "/v1/tokens/{name}/rotate", {"name": name}, {}, {"overlap": overlap}))
 
     def access_revoke_token(self, name: str | int) -> TokensReply:
-        """Ends all tokens of a name, also on their open streams. A name without a token is NOT_FOUND, also in a repeat.
-        Roles: grant."""
+        """Revokes all tokens with the given name and ends their open streams. Returns `NOT_FOUND` if no token has that
+        name, including when you repeat a successful request. Roles: grant."""
         return decode(TokensReply, self._call("DELETE", "/v1/tokens/{name}", {"name": name}, {}))
 
     def access_create_link(self, customer: str | int, *, days: int | None = None) -> Link:
-        """Makes a link to a customer's own page: a token that reads its bills and usage, of all its payers, and nothing
-        else. Roles: billing."""
+        """Creates a link to a customer's self-service page. The link contains a token that can read only that
+        customer's bills, usage and balances, for all of its payers, and pay its open bills. Roles: billing."""
         return decode(Link, self._call("POST", "/v1/customers/{customer}/links", {"customer": customer}, {}, {"days": days}))
 
     def access_revoke_links(self, customer: str | int) -> TokensReply:
-        """Ends all links of a customer. Roles: billing."""
+        """Revokes all of a customer's links. Roles: billing."""
         return decode(TokensReply, self._call("DELETE", "/v1/customers/{customer}/links", {"customer": customer}, {}))
 
     def access_read_audit(self, *, after: int | None = None, page_size: int | None = None) -> AuditReply:
-        """Reads the audit log, oldest first. Roles: auditor."""
+        """Lists audit log entries, oldest first. Roles: auditor."""
         return decode(AuditReply, self._call("GET", "/v1/audit", {}, {"after": after, "page_size": page_size}))
 
     def payments_list_payers(self, customer: str | int) -> PayersReply:
-        """The books of a customer's payers: what is open, what was paid, what comes next. Roles: reader, billing,
-        auditor, customer."""
+        """Retrieves the receivables ledgers of a customer's payers. Each ledger includes balances, open items, payments
+        and the dunning level. Roles: reader, billing, auditor, customer."""
         return decode(PayersReply, self._call("GET", "/v1/customers/{customer}/payers", {"customer": customer}, {}))
 
     def payments_list_payers_2(self, customer: str | int, payer: str | int) -> PayersReply:
-        """The books of a customer's payers: what is open, what was paid, what comes next. Roles: reader, billing,
-        auditor, customer."""
+        """Retrieves the receivables ledgers of a customer's payers. Each ledger includes balances, open items, payments
+        and the dunning level. Roles: reader, billing, auditor, customer."""
         return decode(PayersReply, self._call("GET", "/v1/customers/{customer}/payers/{payer}", {"customer": customer, "payer": payer}, {}))
 
     def payments_set_payer(self, customer: str | int, payer: str | int, *, terms: str | None = None, step: str | None = None) -> PayerReply:
-        """Gives a payer other terms of its catalogue, or takes it to a step that its terms leave to a person. Roles:
-        billing."""
+        """Changes a payer's collection policy, or advances the payer to a dunning level that requires manual action.
+        Roles: billing."""
         return decode(PayerReply, self._call("PUT", "/v1/customers/{customer}/payers/{payer}", {"customer": customer, "payer": payer}, {}, {"terms": terms, "step": step}))
 
     def payments_put_instrument(self, customer: str | int, payer: str | int, name: str | int, *, kind: str | None = None, token: str | None = None, iban: str | None = None, holder: str | None = None, mandate: str | None = None, signed: str | None = None) -> PayerReply:
-        """Says how a payer pays. Instruments are tried in the order in which they were added. Roles: billing."""
+        """Adds a payment method to a payer. Payment methods are tried in the order in which they were added. Roles:
+        billing."""
         return decode(PayerReply, self._call("PUT", "/v1/customers/{customer}/payers/{payer}/instruments/{name}", {"customer": customer, "payer": payer, "name": name}, {}, {"kind": kind, "token": token, "iban": iban, "holder": holder, "mandate": mandate, "signed": signed}))
 
     def payments_remove_instrument(self, customer: str | int, payer: str | int, name: str | int) -> PayerReply:
-        """Removes an instrument. Payments that have left with it go on. Roles: billing."""
+        """Removes a payment method. Payments that were already submitted with it are not cancelled. Roles: billing."""
         return decode(PayerReply, self._call("DELETE", "/v1/customers/{customer}/payers/{payer}/instruments/{name}", {"customer": customer, "payer": payer, "name": name}, {}))
 
     def payments_put_hold(self, customer: str | int, payer: str | int, name: str | int, *, reason: str | None = None, until: str | None = None) -> PayerReply:
-        """Stops collection and steps for a while. The days of overdue bills go on counting. Roles: billing."""
+        """Places a hold that pauses collection and dunning for a payer. Overdue bills continue to age during the hold.
+        Roles: billing."""
         return decode(PayerReply, self._call("PUT", "/v1/customers/{customer}/payers/{payer}/holds/{name}", {"customer": customer, "payer": payer, "name": name}, {}, {"reason": reason, "until": until}))
 
     def payments_remove_hold(self, customer: str | int, payer: str | int, name: str | int) -> PayerReply:
-        """Ends a hold before its day. Roles: billing."""
+        """Releases a hold before its end date. Roles: billing."""
         return decode(PayerReply, self._call("DELETE", "/v1/customers/{customer}/payers/{payer}/holds/{name}", {"customer": customer, "payer": payer, "name": name}, {}))
 
     def payments_pay(self, customer: str | int, payer: str | int, *, reference: str | None = None, items: list[str] | None = None) -> PayerReply:
-        """Collects open bills now from the payer's instrument, whether they are due or not. Roles: billing,
-        customer."""
+        """Collects open bills immediately with the payer's payment method, even if they are not yet due. Roles:
+        billing, customer."""
         return decode(PayerReply, self._call("POST", "/v1/customers/{customer}/payers/{payer}/payments", {"customer": customer, "payer": payer}, {}, {"reference": reference, "items": items}))
 
     def payments_receive(self, customer: str | int, payer: str | int, *, reference: str | None = None, amount: Decimal | None = None, currency: str | None = None, items: list[str] | None = None, bank: bool | None = None) -> PayerReply:
-        """Books money that has come by itself, such as cash or a cheque. Roles: billing."""
+        """Records a payment that was received outside Reckoner, such as cash or a cheque. Roles: billing."""
         return decode(PayerReply, self._call("POST", "/v1/customers/{customer}/payers/{payer}/receipts", {"customer": customer, "payer": payer}, {}, {"reference": reference, "amount": amount, "currency": currency, "items": items, "bank": bank}))
 
     def payments_pay_back(self, customer: str | int, payer: str | int, *, reference: str | None = None, amount: Decimal | None = None, currency: str | None = None, by_hand: bool | None = None, bank: bool | None = None) -> PayerReply:
-        """Pays free money back the way it came, and never more than came. Roles: billing."""
+        """Refunds unapplied cash to the original payment method. A cash refund never exceeds the amount that was
+        received. Roles: billing."""
         return decode(PayerReply, self._call("POST", "/v1/customers/{customer}/payers/{payer}/paybacks", {"customer": customer, "payer": payer}, {}, {"reference": reference, "amount": amount, "currency": currency, "by_hand": by_hand, "bank": bank}))
 
     def payments_report_payment(self, customer: str | int, payer: str | int, payment: str | int, *, outcome: str | None = None, code: str | None = None, fee: Decimal | None = None) -> PayerReply:
-        """Says what became of a payment, where a person knows it and no provider or bank tells it. Roles: billing."""
+        """Records the outcome of a payment manually. Use this call when neither the payment provider nor a bank
+        statement reports the outcome. Roles: billing."""
         return decode(PayerReply, self._call("POST", "/v1/customers/{customer}/payers/{payer}/payments/{payment}", {"customer": customer, "payer": payer, "payment": payment}, {}, {"outcome": outcome, "code": code, "fee": fee}))
 
     def payments_write_off(self, customer: str | int, payer: str | int, *, items: list[str] | None = None) -> PayerReply:
-        """Writes off what is open of some items. Money that comes later and finds nothing open undoes that. Roles:
-        billing."""
+        """Writes off the open amount of the given items. A later payment reverses the write-off if the payer has no
+        other open items. Roles: billing."""
         return decode(PayerReply, self._call("POST", "/v1/customers/{customer}/payers/{payer}/write-offs", {"customer": customer, "payer": payer}, {}, {"items": items}))
 
     def payments_uphold(self, customer: str | int, payer: str | int, *, items: list[str] | None = None) -> PayerReply:
-        """Decides that contested items are owed, so that they are collected again. Roles: billing."""
+        """Confirms that disputed items are owed, so that collection resumes. Roles: billing."""
         return decode(PayerReply, self._call("POST", "/v1/customers/{customer}/payers/{payer}/uphold", {"customer": customer, "payer": payer}, {}, {"items": items}))
 
     def payments_put_opening(self, customer: str | int, payer: str | int, name: str | int, *, amount: Decimal | None = None, currency: str | None = None, due: str | None = None) -> PayerReply:
-        """Takes over an open item, or free money, from another system. Its name may draw anybody's transfer, so a token
-        that is held to customers is refused. Roles: billing."""
+        """Creates an opening balance for an unpaid bill or unapplied cash migrated from another system. A token that is
+        restricted to specific customers cannot make this call, because the item's name could match another customer's
+        bank transfer. Roles: billing."""
         return decode(PayerReply, self._call("PUT", "/v1/customers/{customer}/payers/{payer}/openings/{name}", {"customer": customer, "payer": payer, "name": name}, {}, {"amount": amount, "currency": currency, "due": due}))
 
     def payments_list_payments(self, *, state: str | None = None, file: str | None = None, page_token: str | None = None, id: str | None = None) -> ListPaymentsReply:
-        """The payments of all customers. A page may be empty before the last. Roles: reader, billing, auditor."""
+        """Lists the payments of all customers. A page can be empty even if more pages follow. Roles: reader, billing,
+        auditor."""
         return decode(ListPaymentsReply, self._call("GET", "/v1/payments", {}, {"state": state, "file": file, "page_token": page_token, "id": id}))
 
     def payments_list_openings(self, *, page_token: str | None = None) -> ListOpeningsReply:
-        """The bills of all customers that were taken over from another system and are not paid. A page may be empty
-        before the last. Roles: reader, billing, auditor."""
+        """Lists the unpaid bills of all customers that were migrated from another system. A page can be empty even if
+        more pages follow. Roles: reader, billing, auditor."""
         return decode(ListOpeningsReply, self._call("GET", "/v1/openings", {}, {"page_token": page_token}))
 
     def payments_list_work(self, *, page_token: str | None = None) -> ListWorkReply:
-        """Everything that needs a person. A page may be empty before the last. Roles: reader, billing, auditor."""
+        """Lists the exception queue: the payment and webhook exceptions that need manual action. A page can be empty
+        even if more pages follow. Roles: reader, billing, auditor."""
         return decode(ListWorkReply, self._call("GET", "/v1/work", {}, {"page_token": page_token}))
 
     def payments_reconcile(self, *, bank_files: list[str] | None = None, resume: bool | None = None, despite: bool | None = None) -> ReconcileReply:
-        """After a restore or a recovery: takes in what was paid since, and on request lets money move again. Roles:
-        billing."""
+        """Recovers the payments that are missing after a restore or a recovery. Set `resume` to resume payments and
+        webhooks afterwards. Roles: billing."""
         return decode(ReconcileReply, self._call("POST", "/v1/reconciliations", {}, {}, {"bank_files": bank_files, "resume": resume, "despite": despite}))
 
     def payments_put_bank_file(self, name: str | int, *, kind: str | None = None, creditor: str | None = None, iban: str | None = None, bic: str | None = None, creditor_id: str | None = None) -> BankFile:
-        """Puts the planned direct debits, or the money that goes back, into a SEPA file. The same name gives the same
-        file. Roles: billing."""
+        """Creates a SEPA file with the planned direct debits or cash refunds. Repeating the request with the same name
+        returns the same file. Roles: billing."""
         return decode(BankFile, self._call("PUT", "/v1/bank/files/{name}", {"name": name}, {}, {"kind": kind, "creditor": creditor, "iban": iban, "bic": bic, "creditor_id": creditor_id}))
 
     def payments_import_statement(self, *, xml: str | None = None, new_account: bool | None = None, further: bool | None = None) -> ImportStatementReply:
-        """Books a bank statement, camt.053. Entries that were booked before are passed over. Roles: billing."""
+        """Imports a bank statement in camt.053 format. Entries that were already imported are skipped. Roles:
+        billing."""
         return decode(ImportStatementReply, self._call("POST", "/v1/bank/statements", {}, {}, {"xml": xml, "new_account": new_account, "further": further}))
 
     def payments_place_entry(self, entry: str | int, *, customer: str | None = None, payer: str | None = None, items: list[str] | None = None, other: bool | None = None, provider: bool | None = None, payments: list[str] | None = None, file: str | None = None, undo: bool | None = None) -> BankEntry:
-        """Says whose money an entry of a statement is, or that it is no payer's. Roles: billing."""
+        """Matches a bank statement entry to a payer, payment or bank file, or marks it as unrelated to any payer.
+        Roles: billing."""
         return decode(BankEntry, self._call("PUT", "/v1/bank/entries/{entry}", {"entry": entry}, {}, {"customer": customer, "payer": payer, "items": items, "other": other, "provider": provider, "payments": payments, "file": file, "undo": undo}))
 
     def events_list_events(self, customer: str | int, *, after: int | None = None, types: list[str] | None = None, from_: str | None = None, until: str | None = None, page_token: str | None = None) -> ListEventsReply:
-        """The feed of one customer, in the order of its numbers. A page may be empty before the last. Roles: reader,
-        billing, auditor."""
+        """Lists a customer's events, ordered by event number. A page can be empty even if more pages follow. Roles:
+        reader, billing, auditor."""
         return decode(ListEventsReply, self._call("GET", "/v1/customers/{customer}/feed", {"customer": customer}, {"after": after, "types": types, "from": from_, "until": until, "page_token": page_token}))
 
     def events_list_all_events(self, *, customer: str | None = None, after: int | None = None, types: list[str] | None = None, from_: str | None = None, until: str | None = None, page_token: str | None = None) -> ListEventsReply:
-        """The same of all customers and of the bank, slot by slot. Roles: reader, billing, auditor."""
+        """Lists the events of all customers and all bank events, grouped by slot. A page can be empty even if more
+        pages follow. Roles: reader, billing, auditor."""
         return decode(ListEventsReply, self._call("GET", "/v1/feed", {}, {"customer": customer, "after": after, "types": types, "from": from_, "until": until, "page_token": page_token}))
 
     def events_put_endpoint(self, name: str | int, *, url: str | None = None, types: list[str] | None = None, customer: str | None = None, round: int | None = None, off: bool | None = None) -> Endpoint:
-        """Lets events be sent to an address from now on, or gives an endpoint another address. The answer has its
-        secret. Roles: billing."""
+        """Creates or updates a webhook endpoint. A new endpoint receives events from the time of its creation. The
+        response includes the signing secret. Roles: billing."""
         return decode(Endpoint, self._call("PUT", "/v1/endpoints/{name}", {"name": name}, {}, {"url": url, "types": types, "customer": customer, "round": round, "off": off}))
 
     def events_remove_endpoint(self, name: str | int) -> EndpointsReply:
-        """Removes an endpoint. Roles: billing."""
+        """Deletes a webhook endpoint. Roles: billing."""
         return decode(EndpointsReply, self._call("DELETE", "/v1/endpoints/{name}", {"name": name}, {}))
 
     def events_replay(self, name: str | int, *, from_: str | None = None) -> Endpoint:
-        """Sends an endpoint the events of a customer's slot again, from a number on. Roles: billing."""
+        """Resends events to a webhook endpoint. The endpoint receives the given event and all later events in the same
+        slot. Roles: billing."""
         return decode(Endpoint, self._call("POST", "/v1/endpoints/{name}/replay", {"name": name}, {}, {"from": from_}))
 
     def events_list_endpoints(self) -> EndpointsReply:
-        """All endpoints, without their secrets. Roles: reader, billing, auditor."""
+        """Lists all webhook endpoints, without their signing secrets. Roles: reader, billing, auditor."""
         return decode(EndpointsReply, self._call("GET", "/v1/endpoints", {}, {}))
 
     def events_put_watch(self, customer: str | int, name: str | int, *, kind: str | None = None, meter: str | None = None, amount: Decimal | None = None) -> WatchesReply:
-        """Watches a customer's usage, and tells the feed what it sees. No usage is ever refused for it. Roles:
-        billing."""
+        """Creates or replaces an alert rule on a customer's usage. Alerts appear in the event feed. An alert rule never
+        causes usage to be rejected. Roles: billing."""
         return decode(WatchesReply, self._call("PUT", "/v1/customers/{customer}/watches/{name}", {"customer": customer, "name": name}, {}, {"kind": kind, "meter": meter, "amount": amount}))
 
     def events_remove_watch(self, customer: str | int, name: str | int) -> WatchesReply:
-        """Ends a watch. Roles: billing."""
+        """Deletes an alert rule. Roles: billing."""
         return decode(WatchesReply, self._call("DELETE", "/v1/customers/{customer}/watches/{name}", {"customer": customer, "name": name}, {}))
 
     def events_list_watches(self, customer: str | int) -> WatchesReply:
-        """What is watched of a customer. Roles: reader, billing, auditor."""
+        """Lists a customer's alert rules. Roles: reader, billing, auditor."""
         return decode(WatchesReply, self._call("GET", "/v1/customers/{customer}/watches", {"customer": customer}, {}))

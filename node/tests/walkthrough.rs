@@ -13,7 +13,7 @@ use session::{Comparison, check_page};
 #[test]
 fn a_cluster_loses_a_node_and_grows() {
     // Ids of clusters, versions, clocks and the order of leaders differ from run to run.
-    let unstable = &["cluster ", "NODE ", "SHARD ", "SLOTS ", "1  ", "128-255", "degraded", "healthy"];
+    let unstable = &["initialized ", "cluster ", "NODE ", "SHARD ", "SLOTS ", "1  ", "128-255", "degraded", "healthy"];
     check_page("docs/operate/cluster.md", Comparison::Fragments { unstable });
 }
 
@@ -70,6 +70,16 @@ fn curl_alone_signs_a_customer_up_and_sees_its_amount() {
 #[test]
 fn tokens_are_made_used_revoked_and_audited() {
     check_page("docs/operate/access.md", Comparison::Lines);
+}
+
+#[test]
+fn llm_tokens_become_a_paid_invoice() {
+    check_page("docs/guides/llm-tokens.md", Comparison::Lines);
+}
+
+#[test]
+fn an_enterprise_deal_is_simulated_signed_and_billed() {
+    check_page("docs/guides/enterprise-deal.md", Comparison::Lines);
 }
 
 #[test]

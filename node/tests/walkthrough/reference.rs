@@ -64,15 +64,15 @@ fn quoted_words(path: &str) -> Vec<String> {
 
 #[test]
 fn commands_are_those_of_the_help() {
-    let opening = "# All commands\n\nThis is the `--help` of every command. The global options hold for all.\n\
-                   [Command line](command-line.md) has an overview and the exit codes.\n";
+    let opening = "# Command reference\n\nThis page shows the `--help` of every command. The global options apply to all \
+                   commands.\n[Command line](command-line.md) describes the conventions and exit codes.\n";
     check_generated("docs/reference/commands.md", &format!("{opening}{}", help(&[])));
 }
 
 #[test]
 fn fields_are_those_of_the_schemas() {
-    let opening = "# All fields\n\nThis is what `reckoner schema` says of each kind of document. The \
-                   [recipes](recipes.md) show the fields at work.\n";
+    let opening = "# Field reference\n\nThis page lists every field of each kind of document, as `reckoner schema` \
+                   describes it.\n[Model common prices](recipes.md) has examples.\n";
     let kinds = ["Catalogue", "Plan", "Hierarchy", "Contract"]
         .map(|kind| fields::chapter(kind, &serde_json::from_str(&reckoner(&["schema", kind])).expect("JSON")));
     check_generated("docs/pricing/fields.md", &format!("{opening}{}", kinds.concat()));

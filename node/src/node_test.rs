@@ -244,7 +244,7 @@ async fn a_job_with_one_wrong_document_applies_nothing() {
     assert!(refused.to_string().contains("nobody"), "{refused}");
     assert!(client.list_catalogues(None).await.unwrap().versions.is_empty());
     let alone = client.apply("alone", vec![hierarchy(&[])]).await.unwrap_err();
-    assert!(alone.to_string().contains("catalogue 'public' is not known"), "{alone}");
+    assert!(alone.to_string().contains("catalogue 'public' does not exist"), "{alone}");
     cluster.stop().await;
 }
 

@@ -118,7 +118,7 @@ fn exit_codes_and_words() {
     check(&["nonsense"], 64, "unrecognized subcommand");
     check(&["bills", "estimate"], 64, "--customer");
     check(&["validate", "-f", &misspelt], 1, "did you mean 'scale'?");
-    check(&["validate", "-f", &at("none.yaml")], 1, "cannot be read");
+    check(&["validate", "-f", &at("none.yaml")], 1, "cannot read");
     check(&["serve", "--data-dir", &at("open"), "--listen", "192.0.2.1:1", "--join", "a:1"], 1, "--secret");
     // A port on which nobody listens any more.
     let nobody = std::net::TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a port");
@@ -295,7 +295,7 @@ fn a_log_that_was_cut_short_stops_a_lone_node_until_somebody_says_so() {
     };
     refused();
     let told = run(&["node", "recover", "--data-dir", &location]);
-    assert!(told.code == 2 && told.stderr.contains("cut short"), "{} {}", told.code, told.stderr);
+    assert!(told.code == 2 && told.stderr.contains("is truncated"), "{} {}", told.code, told.stderr);
     refused();
     assert_eq!(run(&["node", "recover", "--data-dir", &location, "--apply", "--accept-loss"]).code, 0);
     let server = Server::start(&data);
@@ -336,7 +336,7 @@ fn work_on_a_directory_that_is_not_what_it_should_be_is_refused() {
         assert!(came.stderr.contains(words), "{arguments:?}: {}", came.stderr);
     };
     check(&["node", "recover", "--data-dir", &at("d"), "--apply"], 64, "--accept-loss");
-    check(&["node", "recover", "--data-dir", &at("d")], 1, "is not of a node");
+    check(&["node", "recover", "--data-dir", &at("d")], 1, "is not a node's data directory");
     check(&["cluster", "backup", "verify", &at("d")], 1, "no backup");
     check(&["node", "restore", "--from", &at("d"), "--data-dir", &at("e")], 1, "no backup");
     assert!(!folder.path().join("d").exists() && !folder.path().join("e").exists(), "nothing was made");
@@ -369,7 +369,7 @@ fn deals_cost_what_their_sellers_mean() {
         let usage = ["usage.jsonl", "usage.csv"].map(file).into_iter().find(|path| Path::new(path).exists());
         let usage = usage.expect("each deal has usage");
         let came = run(&["-o", "json", "simulate", "-f", &file("documents.yaml"), "--usage", &usage, "--cycle", cycle]);
-        assert_eq!(came.code == 1, came.stderr.contains("this one has none"), "{deal}: {}", came.stderr);
+        assert_eq!(came.code == 1, came.stderr.contains("the record has no amount"), "{deal}: {}", came.stderr);
 
         let bills: serde_json::Value = serde_json::from_str(&came.stdout).expect("JSON");
         assert_eq!(bills["bills"][0]["payable"], due, "{deal}");

@@ -38,7 +38,7 @@ class Deployment(unittest.TestCase):
             ]:
                 answer = curl(protocol, "-w", "%{http_code}", f"{scheme}://{address}{path}", body=body)
                 self.assertEqual(answer[-3:], status, (protocol, scheme, path))
-                self.assertEqual(b"waits for its cluster" in answer, status == b"503")
+                self.assertEqual(b"is not part of a cluster yet" in answer, status == b"503")
 
     def test_both_versions_of_reflection_list_the_services(self):
         self.reckoner.serve("data", flags="--shards 1")

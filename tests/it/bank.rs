@@ -58,7 +58,7 @@ async fn debits_go_out_and_statements_come_in() -> anyhow::Result<()> {
     let orders = pain::read(&file.xml).map_err(anyhow::Error::msg)?.2;
     assert!(orders.iter().all(|own| own.day.to_string() == "2026-10-19"));
     let refused = shop.client.put_bank_file(PutBankFileRequest { creditor: "Other".into(), ..request.clone() }).await;
-    assert!(refused.expect_err("the file has its creditor").to_string().contains("made with 'Shop'"));
+    assert!(refused.expect_err("the file has its creditor").to_string().contains("details ('Shop')"));
     let other = shop.client.put_bank_file(PutBankFileRequest { name: "oct-2".into(), ..Default::default() }).await?;
     assert_eq!((other.payments, shop.work().await?.len()), (0, 0));
 
@@ -291,7 +291,7 @@ async fn equal_transfers_without_references_are_told_apart_by_their_statements()
     // The account is emptied, so the same transfer may have come once more.
     shop.client.import_statement(statement(("02", 500), &[("1", -500, "")], 0)).await?;
     let refusal = shop.client.import_statement(second.clone()).await.expect_err("it is a twin").to_string();
-    assert!(refusal.contains("another id") && refusal.contains("--further"), "{refusal}");
+    assert!(refusal.contains("a different ID") && refusal.contains("--further"), "{refusal}");
     shop.client.import_statement(ImportStatementRequest { further: true, ..second.clone() }).await?;
     for again in [first, second] {
         assert_eq!(shop.client.import_statement(again).await?.known, 1);

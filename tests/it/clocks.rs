@@ -107,7 +107,8 @@ async fn a_wrong_clock_cuts_nothing_and_is_named() -> anyhow::Result<()> {
         status.health == "degraded" && status.reasons.iter().any(|why| why.contains(&named))
     })
     .await?;
-    let doubt = |status: &proto::StatusReply| status.reasons.iter().any(|why| why.contains("no majority of clocks"));
+    let doubt =
+        |status: &proto::StatusReply| status.reasons.iter().any(|why| why.contains("no majority of the nodes' clocks"));
     assert!(!doubt(&client.status().await?), "two of three agree");
 
     // A second one is wrong the other way, and by the only right one the cycle is over: nobody can know that.

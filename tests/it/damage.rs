@@ -65,7 +65,7 @@ async fn an_older_log_under_the_same_directory_is_noticed() -> anyhow::Result<()
     assert!(counted(&hasty).await.is_err(), "what is left must not be served as complete");
     let node = cluster.node(2).expect("it runs");
     let findings: Vec<String> = node.context().findings().iter().map(ToString::to_string).collect();
-    assert!(findings.iter().any(|finding| finding.contains("maybe old")), "{findings:?}");
+    assert!(findings.iter().any(|finding| finding.contains("may be stale")), "{findings:?}");
 
     cluster.restart(3).await?;
     cluster.ready(PATIENCE).await?;
@@ -120,7 +120,7 @@ async fn a_month_that_is_deleted_under_a_running_node_is_named_and_holds_up_no_o
     assert_eq!(client.close(&root, "2024-10".parse()?).await?.state, "issued");
     let named = async {
         let findings = || cluster.node(1).expect("it runs").context().findings();
-        while !findings().iter().any(|finding| finding.to_string().contains("(2024-09) are not on node")) {
+        while !findings().iter().any(|finding| finding.to_string().contains("(2024-09) are missing on node")) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };

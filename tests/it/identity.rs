@@ -78,7 +78,7 @@ async fn nobody_comes_back_under_an_identity_that_is_not_its_own() -> anyhow::Re
     // An emptied directory, as a founder and as one that joins.
     cluster.stop_node(2).await;
     std::fs::remove_dir_all(&second.data_dir)?;
-    refused(second.clone(), &["node 2", "at work before"]).await?;
+    refused(second.clone(), &["node 2", "has run before"]).await?;
     let joins = Config {
         data_dir: at("joins"),
         listen: second.listen.clone(),

@@ -83,7 +83,7 @@ async fn a_version_begins_when_all_support_it() -> anyhow::Result<()> {
         ensure!(begin.elapsed() < PATIENCE, "its replica is open");
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
-    let expected = format!("version {NEWER} of the machine, this program knows up to {MACHINE_VERSION}");
+    let expected = format!("version {NEWER}, but this binary supports only versions up to {MACHINE_VERSION}");
     ensure!(told.contains(&expected), "{told}");
     producer.push(51..=100).await?;
     producer.flush().await?;

@@ -13,11 +13,11 @@ use crate::soak::SoakResult;
 const TREES: [&str; 4] = ["shard", "raft", "node", "client"];
 
 /// What stands before the first row.
-const HEAD: &str = "# What was soaked
+const HEAD: &str = "# Soak tests
 
-Each row is one `cargo run --release -p reckoner-tests -- soak --log`: seeded runs under faults in virtual time, crash points one by
-one, and injected faults that had to be found; with `--processes` real ones. *Trees* is a hash of `shard`, `raft`, `node` and `client` at
-that commit: rows with the hash of now count for this version (`soak --sum` adds them up), `-dirty` ones count for none.
+Each row records one run of `cargo run --release -p reckoner-tests -- soak --log`, in simulation or with real processes.
+The `trees` column is a hash of the `shard`, `raft`, `node` and `client` folders. `soak --sum` adds up the rows whose hash
+matches the current commit. Rows with a `-dirty` hash do not count for any commit.
 
 | date | commit | trees | what | minutes | runs | failed | simulated s | records checked | crash points | injected found | faults |
 |---|---|---|---|---|---|---|---|---|---|---|---|

@@ -80,7 +80,7 @@ impl Credentials {
 }
 
 /// What is said of a token whose check fails.
-pub const MISTYPED: &str = "the token is cut off or has a typing error; copy it again";
+pub const MISTYPED: &str = "the token is truncated or mistyped; copy it again";
 
 /// How a caller speaks TLS.
 #[derive(Clone)]

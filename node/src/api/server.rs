@@ -98,7 +98,8 @@ pub fn serve(context: &Arc<Context>, listener: Listener) -> Server {
     let watching = Arc::downgrade(&gate);
     listener.failures.get_or_init(|| {
         Box::new(move |from, why| {
-            let error = ApiError::unauthenticated(format!("{why}; a node with another secret gets no further"));
+            let error =
+                ApiError::unauthenticated(format!("{why}; check that the other node uses the same cluster secret"));
             watching.upgrade().inspect(|gate| gate.refuse_stranger(from, "TLS", &error));
         })
     });

@@ -203,7 +203,7 @@ async fn connect(addresses: &[SocketAddr]) -> Result<TcpStream, String> {
             return Ok(stream);
         }
     }
-    TcpStream::connect(last).await.map_err(|error| format!("{last} takes no connection: {error}"))
+    TcpStream::connect(last).await.map_err(|error| format!("cannot connect to {last}: {error}"))
 }
 
 async fn secure(stream: TcpStream, host: &str) -> Result<Box<dyn Transport>, String> {
@@ -211,7 +211,8 @@ async fn secure(stream: TcpStream, host: &str) -> Result<Box<dyn Transport>, Str
     static CONNECTOR: OnceCell<TlsConnector> = OnceCell::const_new();
     let connector = CONNECTOR.get_or_try_init(|| async { system_connector() }).await?;
 
-    let name = ServerName::try_from(host.to_owned()).map_err(|_| format!("no certificate can name {host}"))?;
+    let name = ServerName::try_from(host.to_owned())
+        .map_err(|_| format!("{host} is not a valid name for a TLS certificate"))?;
     let stream = connector.connect(name, stream).await.map_err(|error| format!("TLS with {host} failed: {error}"))?;
     Ok(Box::new(stream))
 }
@@ -248,7 +249,7 @@ async fn exchange(
     request: Request<Full<Bytes>>,
     reads_body: bool,
 ) -> Result<Response<Bytes>, String> {
-    let broken = |error: hyper::Error| format!("no answer came: {error}");
+    let broken = |error: hyper::Error| format!("no response was received: {error}");
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
     let answer = async {
         let (head, body) = sender.send_request(request).await.map_err(broken)?.into_parts();
@@ -256,7 +257,7 @@ async fn exchange(
             return Ok(Response::from_parts(head, Bytes::new()));
         }
         let body = Limited::new(body, BODY_BYTES_MAX).collect().await;
-        Ok(Response::from_parts(head, body.map_err(|error| format!("the answer cannot be read: {error}"))?.to_bytes()))
+        Ok(Response::from_parts(head, body.map_err(|error| format!("cannot read the response: {error}"))?.to_bytes()))
     };
 
     // The connection runs inside this future and ends with it. Its errors reach `answer`.

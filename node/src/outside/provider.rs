@@ -180,7 +180,7 @@ impl HttpProvider {
         if let Some(authorization) = &self.authorization {
             request = request.header(AUTHORIZATION, authorization);
         }
-        let request = request.body(body).map_err(|error| format!("the request cannot be made: {error}"))?;
+        let request = request.body(body).map_err(|error| format!("cannot build the request: {error}"))?;
 
         let response = Outbound::trusted().call(request, PATIENCE).await?;
         if response.status() != StatusCode::OK {
@@ -227,7 +227,7 @@ impl Provider for HttpProvider {
                     Ok(entry) => page.entries.push(entry),
                     Err(error) => page
                         .unreadable
-                        .push(format!("entry {number} of the provider's book: {:.200}", error.to_string())),
+                        .push(format!("entry {number} of the provider's transaction log: {:.200}", error.to_string())),
                 }
             }
             Ok(page)

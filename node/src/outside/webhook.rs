@@ -52,7 +52,7 @@ pub async fn deliver(
 ) -> Delivery {
     let failed = |why: String| Delivery::Failed { why, retry_after: None };
     if keys.is_empty() {
-        return failed("there is no key to sign with".to_owned());
+        return failed("the endpoint has no signing key".to_owned());
     }
 
     let signatures: Vec<String> = keys.iter().map(|key| signature(key, id, now_seconds, &body)).collect();
@@ -65,7 +65,7 @@ pub async fn deliver(
         .body(body);
     match request {
         Ok(request) => outbound.call(request, PATIENCE).await.map_or_else(failed, |own| classify(&own, now_seconds)),
-        Err(error) => failed(format!("the request cannot be made: {error}")),
+        Err(error) => failed(format!("cannot build the request: {error}")),
     }
 }
 

@@ -1,5 +1,5 @@
 //! Reads the payments that have left the memory of their payers. The rules are in the shard's
-//! `books/stored_payments.rs`.
+//! `books/storage/stored_payments.rs`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -247,7 +247,7 @@ impl Folds {
         let FoldUnavailable::Content(id) = missing else { return None };
         contents::read_unless_lost(&self.resources, *id).await.ok()?.is_none().then(|| {
             let why = format!(
-                "its earlier bills or counters are lost on every node, until bills/{}.packs is put back",
+                "the customer's earlier bills or counters are lost on every node; restore bills/{}.packs",
                 id.cycle
             );
             FoldOutcome { lacks_input: true, ..failed(task, why) }
@@ -409,8 +409,8 @@ fn check_size(billed: &BilledRoot) -> Result<(), String> {
     let bytes = if bills + postings < ROWS_UNMEASURED { 0 } else { encode_command(&command()).len() };
     if bytes > BILLED_BYTES_MAX {
         return Err(format!(
-            "{bills} bills post to {postings} balances, which take {bytes} bytes, and {BILLED_BYTES_MAX} are the limit; \
-             each payer has balances of its own for every yearly price and every fee in advance, so have fewer of these"
+            "{bills} bills post to {postings} balances, which take {bytes} bytes, but the limit is {BILLED_BYTES_MAX}; \
+             use fewer annual prices or prepaid fees, because each has its own balances for every payer"
         ));
     }
     Ok(())
@@ -418,7 +418,7 @@ fn check_size(billed: &BilledRoot) -> Result<(), String> {
 
 /// A panic in one fold is a failure of that one alone.
 fn computed<T>(compute: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
-    let panicked = |_| Err("an error of the program ends the computation; a newer program may not have it".to_owned());
+    let panicked = |_| Err("an internal error stopped the bill computation; a newer version may fix it".to_owned());
     catch_unwind(AssertUnwindSafe(compute)).unwrap_or_else(panicked)
 }
 

@@ -186,7 +186,7 @@ async fn eight_groups_on_three_nodes_and_one_restarts() {
     }
 }
 
-/// Entries a second, for the table in the README: `cargo test --release -p reckoner-raft -- --ignored --nocapture`.
+/// Entries a second: `cargo test --release -p reckoner-raft -- --ignored --nocapture`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a measurement, not a test"]
 async fn measure_entries_a_second() {

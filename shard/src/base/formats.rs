@@ -8,7 +8,8 @@ use std::fmt;
 /// The newest version of the state machine's behaviour and billing rules. This program also has every older one, since
 /// a stored log, cycle or bill can name it. The tests replay a golden log of each.
 ///
-/// Version 2 limits a refund by the gross amounts that later bills have paid back (`billing/refund/charges.rs`).
+/// Version 2 limits a refund by the gross amounts that later bills have paid back
+/// (`billing/adjustments/refund/charges.rs`).
 pub const MACHINE_VERSION: u32 = 2;
 
 /// The versions of one encoding that released programs have written.

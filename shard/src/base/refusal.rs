@@ -128,7 +128,7 @@ impl Reason {
         code
     }
 
-    /// Whether sending the same thing again can succeed; such a refusal consumes nothing (ARCHITECTURE.md, "Once").
+    /// Whether sending the same thing again can succeed; such a refusal consumes nothing (docs/inside/ingest.md).
     pub fn heals(self) -> bool {
         use Reason::*;
         match self {

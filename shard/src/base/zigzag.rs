@@ -6,7 +6,7 @@ pub fn encode(value: i128) -> u128 {
     ((value << 1) ^ (value >> 127)) as u128
 }
 
-/// The inverse of [`encode`].
+/// Maps 0, 1, 2, 3 back to 0, -1, 1, -2.
 #[inline(always)]
 pub fn decode(value: u128) -> i128 {
     (value >> 1) as i128 ^ -((value & 1) as i128)

@@ -159,7 +159,8 @@ impl<'a> Draft<'a> {
         }
         line.id = self.lines.len() as u32 + 1;
         line.item = Some(item as u32);
-        self.count(item, &line).ok_or_else(|| FoldError::Overflow { what: format!("the net of {}", self.payer) })?;
+        self.count(item, &line)
+            .ok_or_else(|| FoldError::Overflow { what: format!("the net amount of payer {}", self.payer) })?;
         if matches!(line.source, Source::Price { .. } | Source::PricePart { .. } | Source::Fee { .. }) {
             self.charged[item].push(line.id);
         }

@@ -77,7 +77,7 @@ fn fold_under<'a>(
     charged.add(charges);
 
     // What earlier bills charged comes back as it was paid.
-    let overflow = || FoldError::Overflow { what: "what comes back of earlier charges".to_owned() };
+    let overflow = || FoldError::Overflow { what: "the credit for earlier charges".to_owned() };
     let taken_back = std::mem::take(&mut charged.taken_back);
     let YearReturns { charges, parts, draws } =
         year_returns(input, &used, taken_back, &mut tallies).ok_or_else(overflow)?;
@@ -99,7 +99,7 @@ fn fold_under<'a>(
     }
     let mut drafts = drafts(&used, &mut charged, unpriced.keys().copied())?;
     take_back(input, tallies.returned, &mut drafts).ok_or_else(overflow)?;
-    let paid_overflow = || FoldError::Overflow { what: "what was paid for what may come back".to_owned() };
+    let paid_overflow = || FoldError::Overflow { what: "the amount paid for creditable charges".to_owned() };
     let notes = |terms| PaymentNotes { input, used: &used, year: context.year, terms };
     if let Some(contract) = contract {
         let terms = Terms {

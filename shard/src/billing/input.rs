@@ -84,14 +84,15 @@ pub struct Counter<'a> {
 /// Why there is no bill. The limits at push and apply keep overflow out of every fold.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FoldError {
-    #[error("{what} does not fit 128 bits; a counter must have passed its meter's ceiling")]
+    #[error("{what} overflows 128 bits; a usage counter has probably exceeded its meter's limit")]
     Overflow { what: String },
     #[error(
-        "the cycle's earlier bills of payer '{payer}' are in another currency or at another rate; fold with what they settled"
+        "the cycle's earlier bills of payer '{payer}' use a different currency or exchange rate; compute the bill with \
+         the currency and rate of those bills"
     )]
     OtherCurrency { payer: AccountId },
     #[error(
-        "the bill of payer '{payer}' has more than {LINES_MAX} lines, which is the limit; join clauses, or give them narrower scopes"
+        "the bill of payer '{payer}' exceeds the limit of {LINES_MAX} lines; merge clauses, or narrow their scopes"
     )]
     TooManyLines { payer: AccountId },
     #[error("account '{0}' has usage but does not belong to the hierarchy")]

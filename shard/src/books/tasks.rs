@@ -47,65 +47,99 @@ impl Task<'_> {
     /// Its kind, its subject, and what to do.
     pub fn words(&self, payer: &AccountId) -> (&'static str, String, String) {
         let of_payment = |kind, own: &Payment, what: &str| {
-            (kind, own.id.to_string(), format!("{} of {} {what}", own.amount.in_currency(own.currency), own.day))
+            (
+                kind,
+                own.id.to_string(),
+                format!("the payment of {} dated {} {what}", own.amount.in_currency(own.currency), own.day),
+            )
         };
         match self {
-            Task::Provider(own) => of_payment("provider", own, "have not left; check the setting payment_provider"),
+            Task::Provider(own) => of_payment("provider", own, "has not been sent; check the setting payment_provider"),
             Task::UnclearPayment(own) if own.is_unshown() => {
-                let what = "are on no statement; use 'bank place --payment', after --undo if the entry is booked too";
+                let what = "is not on any bank statement; match it with 'bank place --payment', after --undo if the \
+                            bank entry was also booked";
                 of_payment("unclear_payment", own, what)
             }
-            Task::UnclearPayment(own) if own.route == Route::Bank => {
-                of_payment("unclear_payment", own, "are on no statement; import it, or use 'payments report'")
-            }
-            Task::UnclearPayment(own) => {
-                of_payment("unclear_payment", own, "have no answer; ask the provider, then use 'payments report'")
-            }
+            Task::UnclearPayment(own) if own.route == Route::Bank => of_payment(
+                "unclear_payment",
+                own,
+                "is not on any bank statement; import the statement, or use 'payments report'",
+            ),
+            Task::UnclearPayment(own) => of_payment(
+                "unclear_payment",
+                own,
+                "has no result from the provider; ask the provider, then use 'payments report'",
+            ),
             Task::UnshownReturn(own) => {
-                let what = "came back on no statement; import it, or use 'payments report --outcome not_returned'";
+                let what = "was reported as returned, but no bank statement shows the return; import the statement, or \
+                            use 'payments report --outcome not_returned'";
                 of_payment("unclear_payment", own, what)
             }
-            Task::Dispute(own) => of_payment("dispute", own, "are disputed; give the provider your evidence"),
+            Task::Dispute(own) => of_payment("dispute", own, "is disputed; send your evidence to the payment provider"),
             Task::LostItem(own, item) => {
-                let what = format!("paid {}, which was lost in a restore; issue or import it again", item.name(payer));
+                let what =
+                    format!("paid {}, which was lost in a restore; issue or import that item again", item.name(payer));
                 of_payment("reconcile", own, &what)
             }
             Task::LostPurchase(own, day) => {
                 let name = own.reference.as_ref().map(Reference::to_string).unwrap_or_default();
-                let next = format!("if it was made, repeat it alone before {day}, when the money becomes free");
-                of_payment("reconcile", own, &format!("paid a change of {name}, which was lost in a restore; {next}"))
+                let next = format!(
+                    "if the change had been made, repeat only that change before {day}, when the payment becomes \
+                     unapplied cash"
+                );
+                of_payment(
+                    "reconcile",
+                    own,
+                    &format!("paid for a change to {name}, which was lost in a restore; {next}"),
+                )
             }
             Task::LostCredit(item) => {
-                let next =
-                    "enter that money or refund again; if you have, another bill has taken it: use 'payers uphold'";
+                let next = "enter that payment or credit note again, or use 'payers uphold' if you already have and it \
+                            was applied to another bill";
                 let amount = item.rest.in_currency(item.currency);
-                ("reconcile", item.key.name(payer), format!("{amount} went back of what a restore has lost; {next}"))
+                (
+                    "reconcile",
+                    item.key.name(payer),
+                    format!("{amount} was refunded from a payment or credit note that was lost in a restore; {next}"),
+                )
             }
             Task::Contested(item) => {
-                let refund = if matches!(item, ItemKey::Bill(_)) { ", or refund what is not refunded yet" } else { "" };
-                let detail = format!("the payer objects; use 'payers uphold' or 'payers write-off'{refund}");
+                let refund = if matches!(item, ItemKey::Bill(_)) {
+                    ", or issue a credit note for the amount not yet credited"
+                } else {
+                    ""
+                };
+                let detail = format!("the payer disputes this item; use 'payers uphold' or 'payers write-off'{refund}");
                 ("contested", item.name(payer), detail)
             }
             Task::Uncollected(item) => {
-                let detail =
-                    "its payments failed and no try is left or helps; use 'payments pay' or 'payers write-off'";
+                let detail = "collection failed and no useful retry remains; use 'payments pay' or 'payers write-off'";
                 ("uncollected", item.name(payer), detail.to_owned())
             }
-            Task::Step(step, false) => {
-                ("step", (*step).to_owned(), format!("the step is due; take it with 'payers set --step {step}'"))
-            }
-            Task::Step(step, true) => {
-                ("step", (*step).to_owned(), "the payer is given up; use 'payers write-off' or a hold".to_owned())
-            }
-            Task::Terms("") => {
-                ("terms", String::new(), "a bill is due, and its catalogue has no terms now; add `terms`".to_owned())
-            }
-            Task::Terms(name) => {
-                ("terms", (*name).to_owned(), "its catalogue no longer has them; use 'payers set --terms'".to_owned())
-            }
+            Task::Step(step, false) => (
+                "step",
+                (*step).to_owned(),
+                format!("a manual dunning level is due; apply it with 'payers set --step {step}'"),
+            ),
+            Task::Step(step, true) => (
+                "step",
+                (*step).to_owned(),
+                "the payer has reached the last dunning level; use 'payers write-off' or put the payer on hold"
+                    .to_owned(),
+            ),
+            Task::Terms("") => (
+                "terms",
+                String::new(),
+                "a bill is due, but the catalogue has no collection policy; add `terms`".to_owned(),
+            ),
+            Task::Terms(name) => (
+                "terms",
+                (*name).to_owned(),
+                "the payer's collection policy is missing from the catalogue; use 'payers set --terms'".to_owned(),
+            ),
             Task::Payback => {
-                let detail =
-                    "free money could not go back; see the payer's account and disputes, then use 'payments pay-back'";
+                let detail = "unapplied cash could not be refunded; check the payer's bank account and disputes, then \
+                              use 'payments pay-back'";
                 ("payback", String::new(), detail.to_owned())
             }
         }

@@ -1,5 +1,5 @@
 //! A hierarchy's own terms, one mechanism a file: data and arithmetic over amounts that it is handed. Which lines it is
-//! handed, and what lines it makes, is decided in `billing/stage.rs` and its kin.
+//! handed, and what lines it makes, is decided in `billing/clauses/stage.rs` and its kin.
 
 mod accounts;
 pub mod balance;

@@ -1,5 +1,5 @@
 //! The stages of a bill by name, and the order that a catalogue or contract may give them (BILLING.md decision 12).
-//! What a stage does lives in `billing/stage.rs`.
+//! What a stage does lives in `billing/clauses/stage.rs`.
 
 use serde::{Deserialize, Serialize};
 

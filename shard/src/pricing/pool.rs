@@ -1,5 +1,5 @@
 //! Which counters climb one ladder together: the keys that split a pool, and free pools (BILLING.md decision 4).
-//! The ladder's arithmetic lives in `rate.rs`, the division among accounts in `billing/attribute.rs`.
+//! The ladder's arithmetic lives in `rate.rs`, the division among accounts in `billing/rating/attribute.rs`.
 
 use std::fmt;
 use std::sync::Arc;

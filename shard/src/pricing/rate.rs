@@ -1,5 +1,5 @@
 //! The charge models: a quantity in, slices with amounts out. Who used a slice is no matter here; see
-//! `billing/attribute.rs`.
+//! `billing/rating/attribute.rs`.
 
 use super::document_price::{Model, PackageRounding, TierBound};
 use crate::base::money::{Money, Quantity, Rate};

@@ -1,5 +1,5 @@
 //! Records by id: what a slot remembers of them, by producer and hour of usage time, within the memory that a shard has
-//! for ids. Which hours are forgotten when that is full is decided in `machine/id_memory.rs`.
+//! for ids. Which hours are forgotten when that is full is decided in `machine/metering/id_memory.rs`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! Records recognised by id within a stated room: when it is full, whoever has most, as one producer and one customer,
-//! forgets its oldest hour first (ARCHITECTURE.md).
+//! forgets its oldest hour first (docs/inside/ingest.md).
 
 use std::collections::BTreeMap;
 

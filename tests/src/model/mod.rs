@@ -1,5 +1,5 @@
 //! The reference model of the product, to compare with: naive lists and rationals of any size, written from BILLING.md
-//! and ARCHITECTURE.md alone. It shares no code with the engine and reads documents as plain JSON.
+//! and docs/inside/ingest.md alone. It shares no code with the engine and reads documents as plain JSON.
 
 pub mod balance;
 pub mod bill;

@@ -149,7 +149,7 @@ fn choose(placed: &[SourceDocument], customer: &AccountId, cycle: CycleId, out: 
     let second = |kind: &str| Error::invalid(format!("the files contain two documents of kind {kind}; pass only one"));
     let other = |kind: &str, name: &AccountId| {
         Error::invalid(format!(
-            "the {kind} in the files belongs to '{name}', not to '{customer}'; pass the {kind} of '{customer}'"
+            "the {kind} in the files is for customer '{name}', not to '{customer}'; pass the {kind} of '{customer}'"
         ))
     };
     for placed in placed {

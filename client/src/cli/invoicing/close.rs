@@ -122,7 +122,9 @@ async fn close(customer: &AccountId, cycle: CycleId, client: &Client, out: &Out)
         }
     }
     if reply.state == "issued" && reply.bills.is_empty() {
-        out.say(&format!("{cycle} is closed; no bill was issued because {customer} had no unbilled charges"));
+        out.say(&format!(
+            "{cycle} is closed; {customer} had no unbilled charges in this cycle, so no bill was issued for it"
+        ));
         out.next(&format!("reckoner bills list --customer {customer}"));
         return Ok(Exit::Ok);
     }

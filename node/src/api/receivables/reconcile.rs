@@ -82,10 +82,10 @@ async fn take_in_file(
 
     // The tables remember a file until all of it is in, since the call that resumes need not name it.
     let note = async |why: Option<String>| {
-        let problem = why.map(|why| format!("file {name} {why}, and has to be given again with --bank-file"));
+        let problem = why.map(|why| format!("file {name} {why}, so pass it again with --bank-file"));
         change_tables(context, &CommerceChange::FileRead(name.clone(), problem)).await
     };
-    note(Some("was not read to its end".to_owned())).await?;
+    note(Some("was not read completely".to_owned())).await?;
     let before = reply.problems.len();
     for (order, result) in orders.iter().zip(books::change_all(context, changes).await?) {
         reply.read += 1;
@@ -93,7 +93,9 @@ async fn take_in_file(
         reply.problems.extend(result.err().map(|why| format!("file {name}, {}: {}", order.holder, why.detail)));
     }
     let (missing, all) = (reply.problems.len() - before, orders.len());
-    note((missing > 0).then(|| format!("has payments that the books lack ({missing} of {all})"))).await.map(drop)
+    note((missing > 0).then(|| format!("has payments that are missing from the ledger ({missing} of {all})")))
+        .await
+        .map(drop)
 }
 
 fn take_in(file: &str, kind: FileKind, order: &BankOrder) -> anyhow::Result<BooksChange> {

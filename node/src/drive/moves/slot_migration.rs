@@ -2,7 +2,7 @@
 //! that the desired layout asks for; the leader of the shard that slots leave freezes them, carries them over and asks
 //! for the decision; then each shard's leader makes its shard settle by it. Every step is safe to repeat, so whoever
 //! leads next goes on. What moves is decided in [`crate::tables::layout`], what a step does in
-//! `machine/slot_migration.rs` of the shard.
+//! `machine/moves/slot_migration.rs` of the shard.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -86,7 +86,7 @@ pub async fn read_page(context: &Arc<Context>, after: u64) -> Result<BookProgres
         match known {
             Ok(_) => {
                 check_fee_of(entry)
-                    .unwrap_or_else(|why| problem(entry, &format!("it is booked without its fee: {why}")));
+                    .unwrap_or_else(|why| problem(entry, &format!("the payment was recorded without its fee: {why}")));
                 reports.push((entry, report));
             }
             Err(refusal) => problem(entry, &refusal.detail),

@@ -89,12 +89,12 @@ pub async fn turn(
             Delivery::Accepted => continue,
             Delivery::Failed { why, retry_after } => (why, retry_after, false),
             Delivery::Rejected(status) => {
-                (format!("it answers {status}"), None, takes_ping(&context, endpoint, now).await)
+                (format!("the endpoint returned status {status}"), None, takes_ping(&context, endpoint, now).await)
             }
             Delivery::Gone => {
                 let gone = CommerceChange::EndpointGone { id, url: endpoint.url.clone() };
                 provider_book::change_tables(&context, &gone).await.map_err(|error| error.words().1)?;
-                ("it answers 410".to_owned(), None, false)
+                ("the endpoint returned status 410".to_owned(), None, false)
             }
         };
 

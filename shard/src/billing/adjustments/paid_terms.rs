@@ -120,7 +120,7 @@ impl Terms<'_> {
 /// Gives back the taxes of what comes back.
 pub(in crate::billing) fn return_taxes(draft: &mut Draft<'_>, rounding: &RoundingRule) -> Result<(), FoldError> {
     let mut bases: BTreeMap<(PaidTax, Box<str>, Rate), Money> = BTreeMap::new();
-    let overflow = || FoldError::Overflow { what: "the taxes of what comes back".to_owned() };
+    let overflow = || FoldError::Overflow { what: "the tax on proration credits and rebates".to_owned() };
     for ReturnedCharge { service, amount, taxes, .. } in std::mem::take(&mut draft.returned) {
         let included = Rate(taxes.iter().map(|tax| (-tax.share.0).max(0)).sum());
         for tax in taxes {

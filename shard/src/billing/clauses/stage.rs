@@ -226,7 +226,7 @@ impl<'a> Terms<'a> {
     fn triggered(&self, trigger: Option<&Trigger>, drafts: &[Draft<'_>]) -> Result<Vec<bool>, FoldError> {
         let Some(trigger) = trigger else { return Ok(vec![true; drafts.len()]) };
         let sums: Option<Vec<(Money, Quantity)>> = drafts.iter().map(|draft| self.reach(trigger, draft)).collect();
-        let overflow = || FoldError::Overflow { what: "what a trigger counts".to_owned() };
+        let overflow = || FoldError::Overflow { what: "the total that a trigger counts".to_owned() };
         let sums = sums.ok_or_else(overflow)?;
         Ok(match trigger.per {
             Per::Payer => sums.iter().map(|(spend, quantity)| trigger.is_reached(*spend, *quantity)).collect(),

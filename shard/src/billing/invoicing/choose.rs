@@ -27,7 +27,7 @@ pub fn purchases(input: &FoldInput<'_>, bodies: Vec<BillBody>, until: Timestamp)
     for body in bodies {
         let lines: Vec<&Line> = body.lines.iter().filter(|line| is_bought(line, contract, until)).collect();
         if !lines.is_empty() {
-            let overflow = || FoldError::Overflow { what: format!("the purchases of payer {}", body.payer) };
+            let overflow = || FoldError::Overflow { what: format!("the purchase total of payer {}", body.payer) };
             let taxes = taxes_of_prepayments(input, contract, &body, &lines).ok_or_else(overflow)?;
             bought.push(only(input, &body, &lines, taxes).ok_or_else(overflow)?);
         }

@@ -62,7 +62,7 @@ pub fn further(input: &FoldInput<'_>, bodies: Vec<BillBody>, earlier: &[BillBody
             own.before = input.balances.get(&own.key).copied().unwrap_or_default();
         }
         if let Some(refunds) = refunds.get(&body.payer) {
-            let overflow = || FoldError::Overflow { what: format!("what payer {} has to pay", body.payer) };
+            let overflow = || FoldError::Overflow { what: format!("the amount due from payer {}", body.payer) };
             let payable = beside_refunds(&further, billed, refunds).ok_or_else(overflow)?;
             further.already_refunded = payable.checked_sub(further.payable).ok_or_else(overflow)?;
             further.payable = payable;

@@ -53,7 +53,7 @@ pub fn charged_ahead(input: &FoldInput<'_>, subscription: &str, day: Timestamp) 
     let payable = |contract: &Contract| {
         let bills =
             fold(&FoldInput { contract: Some(contract), counters: Vec::new(), interim: true, until, ..input.clone() })?;
-        let what = || FoldError::Overflow { what: format!("what subscription {subscription} is charged") };
+        let what = || FoldError::Overflow { what: format!("the charge for subscription {subscription}") };
         checked_sum(bills.iter().map(|body| body.payable)).ok_or_else(what)
     };
 

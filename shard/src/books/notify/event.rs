@@ -1,5 +1,5 @@
-//! What happened, as the feed keeps it. Variants and fields are only ever appended, for events are kept as long as
-//! bills. Their words are in `event_text.rs`, their postings in `journal.rs`.
+//! What happened, as the feed keeps it. Events are kept as long as bills, in postcard, so a variant can be appended
+//! but cannot gain a field. Their texts are in `event_text.rs`, their postings in `journal.rs`.
 
 use serde::{Deserialize, Serialize};
 

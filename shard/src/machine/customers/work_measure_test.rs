@@ -85,7 +85,7 @@ fn contracts_that_are_made_to_take_long_do_not() {
         let checking = processor_time() - begin;
         assert_eq!(compiled.is_some(), is_good, "{name}: {done} steps\n{problems}");
         assert!(
-            is_good || problems.contains("steps of comparing, which is the limit"),
+            is_good || problems.contains("is too complex to validate within the limit"),
             "{name}: {done} steps\n{problems}"
         );
         assert!(done < STEPS + STEPS / 10, "{name}: {done} steps, {STEPS} were allowed");
@@ -185,7 +185,7 @@ fn catalogues_that_are_made_to_take_long_do_not() {
         assert!(is_as_expected, "{name}: {done} steps\n{}", &problems[..problems.len().min(2_000)]);
         assert!(done < STEPS + STEPS / 10, "{name}: {done} steps, {STEPS} were allowed");
     };
-    const LIMIT: &str = "steps of comparing, which is the limit";
+    const LIMIT: &str = "is too complex to validate within the limit";
     let sku = |id: usize, matches: Value| json!({"id": format!("k{id}"), "match": matches, "unit": "GB", "rate": "1"});
     let attribute = |id: usize| sku(id, json!({"service": "s", "attributes": {"a": format!("v{id}")}}));
 
@@ -221,12 +221,12 @@ fn catalogues_that_are_made_to_take_long_do_not() {
         price.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         json!({"prices": [price], "skus": [{"id": "k", "match": {"service": "s"}, "unit": "GB", "price": "p"}]})
     };
-    check("changes", "changes 100000 times, at most 1000", price(json!({"changes": list(100_000, day)})));
+    check("changes", "has 100000 changes, but the limit is 1000", price(json!({"changes": list(100_000, day)})));
     let key = |i: usize| json!(format!("attribute:a{i}"));
     check("keys of a pool", "split_by has 200000 keys", price(json!({"pool": {"split_by": list(200_000, key)}})));
     let names = list(400_000, |i| json!(format!("a{i}")));
     let many = json!({"id": "m", "service": "s", "usage_type": "u", "attributes": names});
-    check("attributes", "keeps 400000 attributes, at most 16", json!({"meters": [many]}));
+    check("attributes", "has 400000 attributes, but the limit is 16", json!({"meters": [many]}));
     let stage = |i: usize| json!(if i == 0 { "usage" } else { "tax" });
     check("stages", "stage tax is listed twice", json!({"stages": list(500_000, stage)}));
     let fee = |i: usize| json!({"id": format!("f{i}"), "amount": "1", "period": "month"});

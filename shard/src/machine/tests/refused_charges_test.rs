@@ -26,20 +26,28 @@ fn charges_that_make_no_sense_are_refused() {
     check(
         json!({}),
         with(json!({"minimum": "5", "maximum": "4"})),
-        &["prices[0].maximum: price p has maximum 4 below"],
+        &["prices[0].maximum: price p has a maximum of 4, which is below"],
     );
     check(json!({}), with(json!({"per_record": "1000001"})), &["prices[0].per_record: per_record 1000001 is above"]);
-    check(json!({}), with(json!({"flat_when_zero": true})), &["prices[0].flat_when_zero: price p has no flat part"]);
-    check(json!({}), with(json!({"percent": "3"})), &["prices[0].percent: price p is per_unit and has percent"]);
+    check(
+        json!({}),
+        with(json!({"flat_when_zero": true})),
+        &["prices[0].flat_when_zero: price p sets flat_when_zero, but has no flat fee"],
+    );
+    check(
+        json!({}),
+        with(json!({"percent": "3"})),
+        &["prices[0].percent: price p has model per_unit, which does not support percent"],
+    );
     check(
         json!({}),
         with(json!({"pool": {"period": "day"}})),
-        &["prices[0].pool.period: price p begins anew each day"],
+        &["prices[0].pool.period: price p restarts its pool each day, but the bucket"],
     );
     check(
         json!({}),
         with(json!({"prorate_limits": "days", "pool": {"period": "cycle"}})),
-        &["prices[0].prorate_limits: price p prorates its limits and has neither minimum nor maximum"],
+        &["prices[0].prorate_limits: price p sets prorate_limits, but has no minimum or maximum"],
     );
 
     // A pool of a contract year supports only some prices and meters.
@@ -52,89 +60,97 @@ fn charges_that_make_no_sense_are_refused() {
     check(
         json!({}),
         year(json!({"pool": {"period": "contract_year", "split_by": ["region"]}})),
-        &["prices[0].pool.period: price p lasts a contract year and splits its pool by region"],
+        &["prices[0].pool.period: price p has period: contract_year, so its pool cannot be split by region"],
     );
     check(
         json!({}),
         year(json!({"flat_when_zero": true, "tiers": [{"flat": "1"}]})),
-        &["prices[0].pool.period: price p lasts a contract year and has flat_when_zero"],
+        &["prices[0].pool.period: price p cannot combine period: contract_year with flat_when_zero"],
     );
     check(
         json!({}),
         year(json!({"model": "volume", "tiers": [{"rate": "1", "flat": "1"}]})),
-        &["prices[0].pool.period: price p is of volume over a contract year and has flat"],
+        &["prices[0].pool.period: price p has model volume and period: contract_year, so its tiers cannot have flat"],
     );
     check(
         json!({}),
         year(json!({"model": "stairstep", "tiers": [{"up_to": "5", "flat": "9"}, {"flat": "5"}]})),
-        &["prices[0].pool.period: price p has stairs over a contract year that go down"],
+        &["prices[0].pool.period: price p has model stairstep and period: contract_year, so its flat fees cannot"],
     );
     check(
         json!({"aggregation": "maximum", "bucket": "hour"}),
         year(json!({})),
-        &["prices[0].pool.period: price p begins anew each contract year, but meter m is one value a cycle"],
+        &["prices[0].pool.period: price p restarts its pool each contract year, but the aggregation of meter m"],
     );
 
     // Each model has its own rules for tiers and records.
     let stairs = json!({"model": "stairstep", "tiers": [{"flat": "1", "rate": "2"}]});
-    check(json!({}), stairs, &["prices[0].tiers[0]: tier 1 of price p is a stair"]);
+    check(json!({}), stairs, &["prices[0].tiers[0]: tier 1 of price p is a stairstep tier"]);
     let blocks = json!({"model": "volume", "tiers": [{"rate": "1", "block": "0"}]});
-    check(json!({}), blocks, &["prices[0].tiers[0].block: tier 1 of price p has blocks of no unit"]);
+    check(json!({}), blocks, &["prices[0].tiers[0].block: tier 1 of price p has a block size of zero"]);
     let reached = json!({"model": "volume", "reached_by": [{"meter": "n", "up_to": ["5", "5"]}],
         "tiers": [{"up_to": "3", "rate": "1"}, {"rate": "1"}]});
     check(
         json!({}),
         reached,
         &[
-            "prices[0].tiers[0].up_to: tier 1 of price p ends at a quantity",
-            "prices[0].reached_by[0].meter: price p is reached by meter 'n'",
-            "prices[0].reached_by[0].up_to: 2 bounds for 2 tiers",
+            "prices[0].tiers[0].up_to: tier 1 of price p has up_to, but the meters in reached_by",
+            "prices[0].reached_by[0].meter: price p selects its tier by meter 'n'",
+            "prices[0].reached_by[0].up_to: up_to lists 2 bounds for the 2 tiers",
             "prices[0].reached_by[0].up_to[1]: tier 2 of price p ends at 5",
         ],
     );
     let looks = json!({"model": "percentage", "percent": "3", "records": {}});
-    check(json!({}), looks, &["prices[0].records: price p looks at records, which meter m does not keep"]);
+    check(json!({}), looks, &["prices[0].records: price p has per-record rules (records), but meter m does not store"]);
 
     // A meter's options must fit its aggregation and its price.
     check(
         json!({"aggregation": "unique"}),
         flat(),
-        &["meters[0].of: meter m is of aggregation unique and does not say"],
+        &["meters[0].of: meter m has aggregation unique, so it must specify"],
     );
     check(
         json!({"aggregation": "latest", "bucket": "day"}),
         flat(),
-        &["meters[0].bucket: meter m is of aggregation latest"],
+        &["meters[0].bucket: meter m has aggregation latest"],
     );
     check(
         json!({"aggregation": "percentile_95"}),
         flat(),
-        &["meters[0].bucket: meter m is of aggregation percentile_95"],
+        &["meters[0].bucket: meter m has aggregation percentile_95"],
     );
     check(json!({"bucket": "five_minutes"}), flat(), &[]);
     check(
         json!({"aggregation": "count", "spread": "time"}),
         flat(),
-        &["meters[0].spread: meter m spreads its records and is no sum"],
+        &["meters[0].spread: meter m cannot combine spread: time with keep_records or an aggregation other than sum"],
     );
     check(
         json!({"keep_records": true, "spread": "time"}),
         flat(),
-        &["meters[0].spread: meter m spreads its records and is no sum, or keeps them whole"],
+        &["meters[0].spread: meter m cannot combine spread: time with keep_records"],
     );
     let mut each = flat();
     each["per_record"] = json!("0.30");
+    check(json!({"spread": "time"}), each, &["prices[0].per_record: price p charges a fee per record, but meter m"]);
     check(
-        json!({"spread": "time"}),
-        each,
-        &["prices[0].per_record: price p adds something for each record, and meter m"],
+        json!({"level": {"carry": true}}),
+        flat(),
+        &["meters[0].level: meter m has aggregation sum, so it does not support gauge"],
     );
-    check(json!({"level": {"carry": true}}), flat(), &["meters[0].level: meter m is of aggregation sum and says"]);
-    check(json!({"keep_records": true, "bucket": "day"}), flat(), &["meters[0].keep_records: meter m keeps records"]);
+    check(
+        json!({"keep_records": true, "bucket": "day"}),
+        flat(),
+        &["meters[0].keep_records: meter m sets keep_records"],
+    );
     check(json!({"of": "amount", "scale": 2}), flat(), &["meters[0].scale: meter m counts amounts"]);
     let mut peaks = flat();
     peaks["attribution"] = json!("sequence");
-    check(json!({"aggregation": "maximum", "bucket": "day"}), peaks, &["prices[0].attribution: price p attributes by"]);
+    check(
+        json!({"aggregation": "maximum", "bucket": "day"}),
+        peaks,
+        &["prices[0].attribution: price p has attribution: sequence"],
+    );
 
     // A fee needs its own id, and its proration must fit its period.
     let shop = Shop::new(json!({}), flat());
@@ -143,8 +159,11 @@ fn charges_that_make_no_sense_are_refused() {
         {"id": "f", "amount": "1", "period": "month", "prorate": "time", "days": 30}]);
     let document: crate::pricing::document::CatalogueDocument = serde_json::from_value(with_fees).unwrap();
     let found: Vec<String> = document.check().iter().map(ToString::to_string).collect();
-    let expected =
-        ["fees[0].id: fee m has the id of a sku", "fees[0]: fee m is due once", "fees[1].days: fee f divides by 30"];
+    let expected = [
+        "fees[0].id: fee m has the same id as a SKU",
+        "fees[0]: fee m is a one-time fee",
+        "fees[1].days: fee f cannot be prorated over a fixed period of 30",
+    ];
     assert!(found.len() == 3 && found.iter().zip(expected).all(|(own, start)| own.starts_with(start)), "{found:#?}");
 }
 
@@ -168,12 +187,15 @@ fn subscriptions_that_make_no_sense_are_refused() {
     check(json!({"account": "a", "fee": "fee"}), &[]);
     check(json!({"payer": "a", "group": "g", "fee": "fee", "quantity": "2.5"}), &[]);
     check(json!({"fee": "fee"}), &[]);
-    check(json!({"group": "g", "fee": "fee"}), &["subscriptions[0]: subscription s does not say who"]);
-    check(json!({"account": "a"}), &["subscriptions[0]: subscription s does not say what"]);
-    check(json!({"account": "a", "fee": "x"}), &["subscriptions[0].fee: subscription s takes fee 'x'"]);
+    check(json!({"group": "g", "fee": "fee"}), &["subscriptions[0]: subscription s does not identify"]);
+    check(json!({"account": "a"}), &["subscriptions[0]: subscription s does not name exactly one plan"]);
+    check(json!({"account": "a", "fee": "x"}), &["subscriptions[0].fee: subscription s refers to fee 'x'"]);
     check(
         json!({"account": "a", "sku": "m"}),
-        &["subscriptions[0].sku: subscription s takes sku m, whose price p has no"],
+        &["subscriptions[0].sku: subscription s to SKU m has no effect, because price p has no"],
     );
-    check(json!({"account": "a", "fee": "fee", "to": "2026-09-10"}), &["subscriptions[0].to: subscription s begins"]);
+    check(
+        json!({"account": "a", "fee": "fee", "to": "2026-09-10"}),
+        &["subscriptions[0].to: subscription s would never be active"],
+    );
 }

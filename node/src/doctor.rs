@@ -164,7 +164,7 @@ fn limits(config: &Config) -> impl Iterator<Item = Check> {
             bytes > config.ids_bytes_max,
             "memory",
             found,
-            "event ids alone (ids_bytes_max) could fill that much; add memory, or lower ids_bytes_max",
+            "the record ids kept for deduplication can fill all of this memory; add memory, or lower `ids_bytes_max`",
         )
     });
     let files =

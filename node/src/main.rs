@@ -51,9 +51,10 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Verb {
-    /// Run a demo that bills real usage on three in-process nodes, kills a leader and verifies the bills.
+    /// Run a demo that starts a three-node cluster, sends it real usage data, kills one node and verifies the bills.
     Demo {
-        /// Serve the web console with sample customers, months of history and live usage until you press Ctrl-C
+        /// Keep the demo running until you press Ctrl-C, and serve the web console with sample customers, months of
+        /// history and live usage
         #[arg(long)]
         stay: bool,
         /// Number of sample customers to create with --stay, from 10 to 1000
@@ -68,10 +69,12 @@ enum Verb {
     /// Inspect the settings of a node.
     #[command(subcommand)]
     Config(ConfigVerb),
-    /// Restore a backup, or recover a cluster that has lost its majority, in a stopped node's data directory
+    /// Restore a backup, or recover a cluster that has lost most of its nodes. These commands work directly on a data
+    /// directory while the node is stopped
     #[command(subcommand)]
     Node(NodeCommand),
-    /// Check that this machine is ready to run a node: settings, secret, disk, limits, other nodes and their clocks
+    /// Check that this machine is ready to run a node. Checks the settings, cluster secret, disk, memory and open-file
+    /// limits, and the latency and clocks of the nodes listed in --join
     Doctor(Serve),
     /// Run a mock payment provider for testing, with its own transaction log and optional fault injection
     Sandbox(SandboxArguments),
@@ -115,8 +118,8 @@ struct Serve {
     /// Settings file in TOML format.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Addresses of nodes in the cluster to join. For a new cluster, list the nodes that are also waiting for
-    /// `cluster init`. Used for joining only at the node's first start.
+    /// Join a cluster through the nodes at these addresses. To form a new cluster, list its other nodes here, then run
+    /// 'cluster init' once. A node joins only the first time it starts.
     #[arg(long, value_name = "SEED,...", value_delimiter = ',')]
     join: Vec<String>,
 }

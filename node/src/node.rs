@@ -278,7 +278,8 @@ async fn become_original(context: Arc<Context>, data: Weak<DataDir>) {
     if let Some(Err(error)) = data.upgrade().map(|data| data.write_fingerprint()) {
         tracing::warn!(
             %error,
-            "could not mark the data directory as up to date; the next start will treat it as an older copy again"
+            "could not mark the data directory as up to date; at its next start, the node will again treat the \
+             directory as a possibly outdated copy"
         );
     }
 }
@@ -322,23 +323,23 @@ fn identity(known: Option<Identity>, config: &Config, data: &DataDir, address: &
     };
     if let Some(shards) = config.shards.filter(|shards| *shards != known.shards) {
         let message = format!(
-            "{shards} shards were requested, but this cluster was created with {}; remove the setting, or start a new \
-             cluster in an empty --data-dir",
+            "{shards} shards were requested, but this cluster was created with {} shards; remove the setting, or \
+             start a new cluster in an empty --data-dir",
             known.shards
         );
         return Err(bad("--shards", message));
     }
     if let Some(id) = config.node_id.filter(|id| *id != known.node_id) {
-        let message = format!("the value is {id}, but the data directory belongs to node {}", known.node_id);
+        let message = format!("this setting is {id}, but the data directory belongs to node {}", known.node_id);
         return Err(bad("node_id", message));
     }
     if !config.members.is_empty() {
         let mut asked = config.members.clone();
         asked.sort_by_key(|member| member.id);
         if asked != known.members {
-            let message =
-                "the list differs from the members that this cluster was created with; restore the original list"
-                    .to_owned();
+            let message = "this setting differs from the list of members that the cluster was created with; restore \
+                the original list"
+                .to_owned();
             return Err(bad("members", message));
         }
     }

@@ -371,7 +371,8 @@ impl Host {
         if group.is_in_doubt() {
             tracing::warn!(
                 group = %id,
-                "the replica's log may be incomplete; checking with all other voters before it rejoins"
+                "the replica's log may be incomplete; the replica will check it against all other voting replicas \
+                 before rejoining"
             );
             self.end_doubt(&group, founders);
         } else if let Some(members) = founders {
@@ -428,8 +429,8 @@ fn usable(
     if purged > reach {
         return Err(Error::StateLost {
             reason: format!(
-                "the log of group {id} starts after entry {}, and no snapshot covers the earlier entries; newest \
-                 valid snapshot: {}{}",
+                "the state of Raft group {id} cannot be rebuilt: its log starts after entry {}, and no snapshot \
+                 covers the earlier entries; newest valid snapshot: {}{}",
                 purged.unwrap_or_default(),
                 reach.map_or("none".to_owned(), |index| format!("at entry {index}")),
                 if bad.is_empty() { String::new() } else { format!(" (damaged: {})", bad.join("; ")) }

@@ -79,7 +79,8 @@ pub fn standing(group: GroupId, journal: &dyn Journal, snapshots: &dyn SnapshotS
         let begins = purged.map_or(0, |at| at.index);
         let damaged = found.bad.join("; ");
         let why = format!(
-            "group {group}: the log starts after entry {begins}, and no snapshot covers the earlier entries: {damaged}"
+            "the log of Raft group {group} starts after entry {begins}, and no snapshot covers the earlier entries: \
+             {damaged}"
         );
         return Err(io::Error::new(io::ErrorKind::InvalidData, why));
     }

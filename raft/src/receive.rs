@@ -93,7 +93,7 @@ impl Host {
         let (known, asked) = (group.status().term, term_of(&call));
         if asked.is_some_and(|asked| asked > known.saturating_add(TERMS_AHEAD_MAX)) {
             let message = format!(
-                "the request's term {} is too far ahead; group {id} is in term {known}",
+                "the request has Raft term {}, which is too far ahead of the current term {known} of group {id}",
                 asked.unwrap_or_default()
             );
             return Err(RefusedCall(RefusalCode::Malformed, message));
@@ -103,7 +103,8 @@ impl Host {
         }
         if group.is_in_doubt() {
             let message = format!(
-                "the log of group {id} may be incomplete on this node, which is still checking with the other voters"
+                "this node's log for Raft group {id} may be incomplete, and the node is still checking it against the \
+                 other voting replicas"
             );
             return Err(RefusedCall(RefusalCode::NoGroup, message));
         }
@@ -141,8 +142,8 @@ impl Host {
                 return Err(RefusedCall(
                     RefusalCode::NoGroup,
                     format!(
-                        "the replica of group {id} on this node has not caught up with the log entries that it \
-                         acknowledged earlier"
+                        "this node's replica of Raft group {id} is still fetching log entries that it acknowledged \
+                         earlier and then lost"
                     ),
                 ));
             }
@@ -178,8 +179,8 @@ impl Host {
             return Err(RefusedCall(
                 RefusalCode::Malformed,
                 format!(
-                    "received {} pages starting at page {} with {} checksums, but expected page {} and one checksum \
-                     per page",
+                    "part of a snapshot is malformed: received {} pages starting at page {} with {} checksums, but \
+                     expected a start at page {} and one checksum per page",
                     part.pages.len(),
                     part.first,
                     part.checksums.len(),

@@ -226,8 +226,8 @@ fn check_cluster(context: &Context, path: &str, headers: &HeaderMap) -> Result<(
     let is_former = |meant| context.meta.state().former(meant) == Some(Former::Recovered);
     let Some(other) = meant.filter(|meant| *meant != context.cluster && !is_former(*meant)) else { return Ok(()) };
     let message = format!(
-        "this is cluster {:032x}, but the client first connected to cluster {other:032x}; \
-         reconnect, and resend any data that is missing from this cluster",
+        "this node belongs to cluster {:032x}, but the client first connected to cluster {other:032x}; reconnect, and \
+         resend any data that is missing from this cluster",
         context.cluster
     );
     Err(Status::failed_precondition(message))

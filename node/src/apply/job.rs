@@ -292,7 +292,8 @@ async fn check_members(
                     "account '{account}' {} during a period in which this hierarchy also lists it",
                     belongs_to(&other.root)
                 ),
-                "end the account's membership in the other hierarchy first, or set from and until",
+                "end the account's membership in the other hierarchy first, or set `from` and `until` so that the \
+                 periods do not overlap",
             ));
         }
         if problems.is_empty() {
@@ -323,7 +324,8 @@ async fn check_payers(context: &Arc<Context>, hierarchy: &HierarchyDocument) -> 
                 Ok(_) => (),
             }
             let message = format!(
-                "payer '{payer}' {} as a payer, and bill numbers are based on the payer's name",
+                "payer '{payer}' {} as a payer; two customers cannot share a payer name, because the name is part of \
+                 bill numbers",
                 belongs_to(other)
             );
             problems.push(unknown("payers", message, "give this payer another name"));
@@ -389,8 +391,8 @@ async fn check_transfer(context: &Arc<Context>, transfer: &AccountTransferDocume
         None => format!("account '{}' does not belong to any customer at {}", transfer.account, transfer.at),
     };
     let help = format!(
-        "run 'reckoner accounts show {}' to see which customer has the account on that date, and move it from that \
-         customer",
+        "run 'reckoner accounts show {}' to find the customer that owns the account on that date, then move the \
+         account from that customer",
         transfer.account
     );
     Ok(vec![unknown("from", message, &help)])

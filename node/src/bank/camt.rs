@@ -186,8 +186,8 @@ fn read_statement(statement: &Element, file: &mut StatementFile) -> Result<(), S
     if opening + sum != closing {
         let [opening, sum, result, closing] = [opening, sum, opening + sum, closing].map(amount_text);
         return Err(format!(
-            "the opening balance {opening} plus entries of {sum} equals {result} {currency}, but the closing balance \
-             is {closing}"
+            "the statement does not add up: the opening balance {opening} plus entries of {sum} equals {result} \
+             {currency}, but the closing balance is {closing}"
         ));
     }
 

@@ -113,10 +113,11 @@ impl<'s> DayLayout<'s> {
             (Some((start, known)), false) if !is_further || known.contains(&false) => laid(start, known),
             (None, false) if self.leads(own.closing, first.1) => beside(first.0 - own.turnover),
             _ => {
-                let next = "import that day's statements in order, and skip any that only repeats part of them";
+                let next = "import that day's statements in order, and skip any statement that only repeats entries \
+                    of the others";
                 Err(format!(
-                    "{name} does not line up with the statements already imported for that day (balance {from} to \
-                     {to}); {next}"
+                    "{name} does not line up with the statements already imported for that day, which take the \
+                     balance from {from} to {to}; {next}"
                 ))
             }
         }

@@ -281,7 +281,7 @@ fn read_file(xml: &str) -> Result<(String, FileKind, Vec<BankOrder>), String> {
         let ours = batch_of(id).is_some_and(|(own, _)| batch_id(name.get_or_insert(own), day) == id);
         if !ours {
             return Err(format!(
-                "the batch ID `{}` does not match the file's name and the date {day}",
+                "the batch ID `{}` (`PmtInfId`) does not match the SEPA file's name and the batch date {day}",
                 super::values::cut(id, 40)
             ));
         }

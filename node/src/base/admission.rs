@@ -91,16 +91,21 @@ impl Full {
     /// What a caller is told.
     pub fn message(&self) -> String {
         match self.scarce {
-            Scarce::Room => "the node has reached its limit of in-flight records or bytes".to_owned(),
-            Scarce::Share(slot) => {
-                format!("slot {slot} has reached its share (1/{SLOT_SHARE}) of the node's limit of in-flight records")
+            Scarce::Room => {
+                "the node has reached its limit of records or bytes that are waiting to be processed".to_owned()
             }
-            Scarce::Memory => "the node has reached its memory limit; raise memory_max_bytes or add nodes".to_owned(),
+            Scarce::Share(slot) => {
+                format!(
+                    "the customers in slot (partition) {slot} have too many records waiting to be processed; one slot \
+                     may use only 1/{SLOT_SHARE} of the node's limit"
+                )
+            }
+            Scarce::Memory => "the node has reached its memory limit; raise `memory_max_bytes` or add nodes".to_owned(),
             Scarce::Disk { free, free_min } => {
                 let (free, free_min) = (Bytes(free), Bytes(free_min));
                 format!(
-                    "the node's disk has only {free} free, and the node accepts no new data below {free_min}; free up \
-                     disk space"
+                    "the node's disk has only {free} free, and the node needs at least {free_min} free to accept new \
+                     data; free up disk space"
                 )
             }
             Scarce::Disks { have_room, voters } => {

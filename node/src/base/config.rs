@@ -317,20 +317,21 @@ impl Config {
         if self.tls_cert_file.is_some() != self.tls_key_file.is_some() {
             return Err(bad(
                 "tls_cert_file",
-                "this setting must be used together with tls_key_file; set both or neither",
+                "this setting must be used together with `tls_key_file`; set both or neither",
             ));
         }
         let jwt = [&self.jwt_issuer, &self.jwt_audience, &self.jwt_keys].map(Option::is_some);
         if jwt.contains(&true) && jwt.contains(&false) {
             return Err(bad(
                 "jwt_issuer",
-                "this setting must be used together with jwt_audience and jwt_keys; set all three or none",
+                "this setting must be used together with `jwt_audience` and `jwt_keys`; set all three or none",
             ));
         }
         if self.jwt_keys.as_ref().is_some_and(|keys| keys.starts_with("http://")) {
             return Err(bad(
                 "jwt_keys",
-                "keys fetched over plain http could be altered in transit; use https or a file",
+                "signing keys fetched over unencrypted http could be altered in transit; use an https URL or a file \
+                 path",
             ));
         }
         Ok(())
@@ -347,8 +348,8 @@ impl Config {
             return Ok(());
         }
         if !self.members.is_empty() || self.node_id.is_some() {
-            let message =
-                "a joining node gets its id from the cluster; remove either --join, or both members and node_id";
+            let message = "--join cannot be combined with the `members` or `node_id` setting, because a joining node \
+                gets its id from the cluster; remove either --join or those settings";
             return Err(bad("--join", message));
         }
         if let Some(seed) = self.join.iter().find(|seed| !seed.contains(':')) {
@@ -370,15 +371,24 @@ impl Config {
                 None | Some(1) => Ok(()),
                 Some(id) => Err(bad(
                     "node_id",
-                    format!("the value is {id}, but members is empty; list the cluster's initial nodes in members"),
+                    format!(
+                        "this setting is {id}, but the `members` setting is empty; list the cluster's initial nodes \
+                         in `members`"
+                    ),
                 )),
             };
         }
         let id = self.node_id.ok_or_else(|| {
-            bad("node_id", "this setting is required when members is set; set it to this node's id in members")
+            bad(
+                "node_id",
+                "this setting is required when `members` is set; set it to the id that this node has in `members`",
+            )
         })?;
         if !self.members.iter().any(|member| member.id == id) {
-            return Err(bad("node_id", format!("{id} is not listed in members; use one of the ids listed there")));
+            return Err(bad(
+                "node_id",
+                format!("node id {id} is not listed in the `members` setting; use one of the ids listed there"),
+            ));
         }
         for (at, member) in self.members.iter().enumerate() {
             if member.id == 0 {
@@ -390,7 +400,8 @@ impl Config {
             let duplicate = self.members[..at].iter().find(|m| m.id == member.id || m.address == member.address);
             if let Some(duplicate) = duplicate {
                 let message = format!(
-                    "members {} at {} and {} at {} share an id or an address; give each member a unique id and address",
+                    "two members have the same id or address: node {} at {} and node {} at {}; give each member a \
+                     unique id and address",
                     duplicate.id, duplicate.address, member.id, member.address
                 );
                 return Err(bad("members", message));

@@ -99,13 +99,14 @@ pub enum DataDirError {
     #[error("--data-dir: {path}: {source}")]
     Io { path: PathBuf, source: io::Error },
     #[error(
-        "--data-dir: identity.json is damaged: {what}; restore any copy of that file (it never changes), or remove \
-         the node from the cluster (reckoner cluster nodes remove) and start it in an empty directory with --join"
+        "--data-dir: identity.json is damaged: {what}; restore that file from any earlier copy (it never changes); if \
+         you have no copy, remove the node from the cluster (reckoner cluster nodes remove) and start it in an empty \
+         directory with --join"
     )]
     Damaged { what: String },
     #[error(
-        "--data-dir: {path} contains a node's data, but identity.json, which identifies the node, is missing; restore \
-         any copy of that file (it never changes), or restore a backup; if other nodes of the cluster are running, \
+        "--data-dir: {path} contains a node's data, but the node's identity.json file is missing; restore that file \
+         from any earlier copy (it never changes), or restore a backup; if other nodes of the cluster are running, \
          you can instead remove this node (reckoner cluster nodes remove) and start it in an empty directory with \
          --join"
     )]
@@ -113,27 +114,29 @@ pub enum DataDirError {
     #[error("--data-dir: {path} is incomplete, because {what} was interrupted; {next}")]
     Unfinished { path: PathBuf, what: String, next: &'static str },
     #[error(
-        "--data-dir: {path}: {source}; no other node has a copy of this log; restore a backup, or move that folder \
-         away and run `reckoner node recover` to continue from the latest snapshots, if there are any"
+        "--data-dir: the log in {path} cannot be opened: {source}; no other node has a copy of this log, so restore a \
+         backup; alternatively, move the log folder away and run `reckoner node recover` to continue from the latest \
+         snapshots, if there are any"
     )]
     Log { path: PathBuf, source: io::Error },
     #[error(
-        "--data-dir: {path}: {lost}, and this node knows of no other node that has the missing entries; in a \
-         single-node cluster, put back the newest copy of the directory, restore a backup, or run `reckoner node \
-         recover` to continue from the remaining data; if other nodes of the cluster are running, remove this node \
-         (reckoner cluster nodes remove) and start it in an empty directory with --join"
+        "--data-dir: {path}: {lost}, and this node knows of no other node that has the missing log entries; if other \
+         nodes of the cluster are running, remove this node (reckoner cluster nodes remove) and start it in an empty \
+         directory with --join; in a single-node cluster, put back the newest copy of the directory, restore a \
+         backup, or run `reckoner node recover` to continue from the remaining data"
     )]
     LogCut { path: PathBuf, lost: String },
     #[error(
-        "--data-dir: {path}: {lost}, and peers.json, which lists the other nodes, is damaged; if other nodes of the \
-         cluster are running, remove this node (reckoner cluster nodes remove) and start it in an empty directory \
-         with --join; in a single-node cluster, run `reckoner node recover`"
+        "--data-dir: {path}: {lost}; this node cannot fetch the missing log entries, because its list of other nodes \
+         (peers.json) is damaged; if other nodes of the cluster are running, remove this node (reckoner cluster nodes \
+         remove) and start it in an empty directory with --join; in a single-node cluster, run `reckoner node \
+         recover`"
     )]
     LogAndPeers { path: PathBuf, lost: String },
     #[error(
-        "--data-dir: the log and the snapshots are both missing from {path}, so the writes that this node \
-         acknowledged are unknown; remove the node from the cluster (reckoner cluster nodes remove) and start it in \
-         an empty directory with --join"
+        "--data-dir: the log and the snapshots are both missing from {path}, so this node cannot tell which writes it \
+         has acknowledged; remove the node from the cluster (reckoner cluster nodes remove) and start it in an empty \
+         directory with --join"
     )]
     Emptied { path: PathBuf },
     #[error(

@@ -124,7 +124,8 @@ impl ApiError {
             Error::TooLarge { bytes, bytes_max } => ApiError::Refused(Refusal::new(
                 Reason::BatchTooLarge,
                 format!(
-                    "the request needs a log entry of {bytes} bytes, but the limit is {bytes_max}; split the request"
+                    "the request is too large: it needs a log entry of {bytes} bytes, but the limit is {bytes_max}; \
+                     split the request"
                 ),
             )),
             Error::Stopped { .. }

@@ -146,11 +146,11 @@ impl Caller {
 
     /// A producer's epochs and numbers are shared by all customers, so a caller that is held to some needs its own.
     pub fn check_numbering(&self) -> Result<(), ApiError> {
-        let next = "send record IDs instead, or use a token that is also restricted to its own producers";
+        let next = "identify the records by `id` instead, or use a token that is also restricted to specific producers";
         let shared = || {
             ApiError::forbidden(format!(
-                "a token restricted to specific customers cannot use a producer's sequence numbers, which all \
-                 customers share; {next}"
+                "this token is restricted to specific customers, so it cannot send records with sequence numbers, \
+                 because all customers share a producer's sequence; {next}"
             ))
         };
         (!self.is_confined() || !self.grant().producers.is_empty()).then_some(()).ok_or_else(shared)

@@ -48,7 +48,8 @@ pub fn excess(own: &Grant, other: &Grant) -> Option<&'static str> {
 /// What is wrong with a grant that somebody asks for.
 pub fn check(grant: &Grant) -> Result<(), String> {
     if grant.roles.is_empty() || !grant.roles.iter().all(|role| ROLES.iter().any(|known| *known as i32 == *role)) {
-        return Err("a token requires one or more of the roles producer, reader, billing, operator, auditor and grant"
+        return Err("a token requires at least one role; the valid roles are `producer`, `reader`, `billing`, \
+            `operator`, `auditor` and `grant`"
             .to_owned());
     }
     let is_bad = |name: &&String| name.is_empty() || name.strip_suffix('*').unwrap_or(name).contains('*');
@@ -69,7 +70,8 @@ pub fn check_size(grant: &Grant) -> Result<(), String> {
     match prost::Message::encoded_len(grant) {
         ..=BYTES_MAX => Ok(()),
         bytes => Err(format!(
-            "the token's grant has {bytes} bytes, but the limit is {BYTES_MAX}; use patterns such as acme-*"
+            "the token's permissions take {bytes} bytes, but the limit is {BYTES_MAX}; replace long lists of names \
+             with patterns such as acme-*"
         )),
     }
 }

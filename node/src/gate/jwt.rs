@@ -97,15 +97,15 @@ impl Provider {
 
 fn token_of(config: &Config, claims: &Value, now: Timestamp) -> Result<Token, String> {
     let (now, seconds) = (now.0 / 1_000_000_000, |name: &str| claims[name].as_f64().map(|seconds| seconds as i64));
-    let end = seconds("exp").ok_or("it has no expiry time (exp)")?;
+    let end = seconds("exp").ok_or("it has no expiry time (`exp`)")?;
     if end <= now {
         return Err(format!("it expired at {end}, and the current time is {now}; get a new JWT"));
     }
     let minutes = config.jwt_lifetime_max_minutes;
     if end > now + i64::from(minutes) * 60 + LEEWAY {
         return Err(format!(
-            "it expires in {} minutes, but the maximum is {minutes}; \
-             issue JWTs with a shorter lifetime, or raise the node setting jwt_lifetime_max_minutes",
+            "it expires in {} minutes, but the maximum lifetime is {minutes} minutes; issue JWTs with a shorter \
+             lifetime, or raise the node setting `jwt_lifetime_max_minutes`",
             (end - now) / 60
         ));
     }
@@ -125,7 +125,11 @@ fn token_of(config: &Config, claims: &Value, now: Timestamp) -> Result<Token, St
         None => Vec::new(),
         Some([all]) if all == "*" => Vec::new(),
         Some(own) if own.is_empty() || own.iter().any(|name| name.contains('*')) => {
-            return Err("its customers claim must contain customer IDs, or a single *".to_owned());
+            return Err(
+                "its `customers` claim must be a list of customer IDs without wildcards, or a single * for all \
+                 customers"
+                    .to_owned(),
+            );
         }
         Some(own) => own.to_vec(),
     };
@@ -135,7 +139,7 @@ fn token_of(config: &Config, claims: &Value, now: Timestamp) -> Result<Token, St
     let subject = claims["sub"]
         .as_str()
         .filter(|subject| subject.len() <= 255)
-        .ok_or("its subject (sub) must be a string of at most 255 bytes")?;
+        .ok_or("its subject (`sub`) must be a string of at most 255 bytes")?;
     let (id, expires_at_ns) = (format!("jwt:{subject}"), Some(end.saturating_mul(1_000_000_000)));
     Ok(Token { id, name: subject.to_owned(), grant: Some(grant), expires_at_ns, ..Token::default() })
 }

@@ -122,7 +122,8 @@ pub async fn push(context: &Arc<Context>, caller: &Caller, parts: &Parts, body: 
     }
     if by_source.len() > SOURCES_MAX {
         let detail = format!(
-            "the batch has {} different sources, but the limit is {SOURCES_MAX}; split it into smaller batches",
+            "the batch of events has {} different `source` values, but the limit is {SOURCES_MAX}; split it into \
+             smaller batches",
             by_source.len()
         );
         return Err(Refusal::new(Reason::BatchTooLarge, detail).into());
@@ -229,12 +230,12 @@ fn record_of(
             let value: Value = serde_json::from_str(raw.get())
                 .map_err(|_| invalid(format!("{name}: expected a string or a number")))?;
             if data.insert(name.as_str(), value.0).is_some() {
-                return Err(invalid(format!("{name} appears twice in the event's data; include it only once")));
+                return Err(invalid(format!("`{name}` appears twice in the event's `data`; include it only once")));
             }
         } else if is_strict {
             return Err(Refusal::new(
                 Reason::UnknownAttribute,
-                format!("meter {} has no attribute '{name}'; remove it from the event's data", meter.id),
+                format!("meter {} has no attribute '{name}'; remove the attribute from the event's `data`", meter.id),
             ));
         } else {
             ignored.push(name.clone());
@@ -267,8 +268,8 @@ fn record_of(
     if counted.ok().is_none_or(|index| catalogue.meter(index).id != meter.id) {
         let (operation, region) = (meter.operation.as_str(), meter.region.as_str());
         let detail = format!(
-            "meter {} counts only operation '{operation}' in region '{region}'; \
-             set a matching operation and region in the event's data",
+            "meter {} counts only operation '{operation}' in region '{region}'; set `operation` and `region` in the \
+             event's `data` to match",
             meter.id
         );
         return Err(Refusal::new(Reason::UnknownMeter, detail));
@@ -294,7 +295,7 @@ fn meter_of<'c>(event: &Event<'_>, catalogues: &'c Catalogues) -> Result<(&'c Ca
         )));
     }
     if event.data_base64.is_some() {
-        return Err(invalid("data_base64 is not supported; send `data` as a JSON object".to_owned()));
+        return Err(invalid("`data_base64` is not supported; send `data` as a JSON object".to_owned()));
     }
     ProducerId::new(&event.source).map_err(|why| invalid(format!("source: {why}")))?;
     let time = Timestamp::parse(&event.time).map_err(|why| invalid(why.to_string()))?;

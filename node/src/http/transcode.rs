@@ -192,7 +192,8 @@ fn set_from_headers(
             faults.add(
                 "idempotency-key",
                 format!(
-                    "the header differs from `{}`, which has the same purpose; set only one of the two",
+                    "this header and the field `{}` have the same purpose but different values; set only one of the \
+                     two",
                     field.name
                 ),
             );
@@ -217,7 +218,8 @@ fn set_from_headers(
         let Some(positions) = body::at_least(parts) else {
             return faults.add(
                 "reckoner-at-least",
-                "expected log positions from the reckoner-position response header, such as 5.1.10.1",
+                "the value is not valid; copy it from the `reckoner-position` header of an earlier response, such as \
+                 5.1.10.1",
             );
         };
         let slot = request.get_field_by_name("customer").and_then(|customer| Some(slot_of(customer.as_str()?)));

@@ -16,7 +16,8 @@ use crate::base::config::LISTEN;
 /// `node ...`
 #[derive(Subcommand, Clone, Debug)]
 pub enum NodeCommand {
-    /// Restore a backup into the data directory of a new cluster's first node. Start that node with 'serve' afterwards
+    /// Restore a backup into an empty data directory. Then run 'serve' on that directory to start the first node of a
+    /// new cluster
     Restore {
         /// Backup directory written by 'cluster backup'
         #[arg(long, value_name = "DIR")]
@@ -24,21 +25,23 @@ pub enum NodeCommand {
         /// Data directory of the new node. It must be empty or not exist yet
         #[arg(long, value_name = "DIR")]
         data_dir: PathBuf,
-        /// Address that other nodes and clients will use to reach the new node. It is updated automatically if the
-        /// node starts alone with a different address
+        /// Address that other nodes and clients will use to reach the new node. If you start the node at a different
+        /// address while it is the only node, the cluster records that address instead
         #[arg(long, default_value = LISTEN, value_name = "ADDR")]
         advertise: String,
     },
-    /// Recover a cluster from this node after a majority of nodes is permanently lost. Without --apply, only reports
-    /// the node's data and the possible data loss, and exits with 2 if recovery would change anything
+    /// Recover a cluster from one surviving node after a majority of its nodes is permanently lost. Without --apply,
+    /// this is a dry run that reports the node's data and the possible data loss. A dry run exits with code 2 if
+    /// recovery would change anything
     Recover {
         /// Data directory of the surviving node, which must be stopped
         #[arg(long, value_name = "DIR")]
         data_dir: PathBuf,
-        /// Perform the recovery. This node becomes the only voter of every Raft group, and the cluster gets a new id
+        /// Perform the recovery. This node becomes the cluster's only member, and the cluster gets a new id
         #[arg(long, requires = "accept_loss")]
         apply: bool,
-        /// Accept the loss of data that only the lost nodes stored, including acknowledged writes. Required by --apply
+        /// Confirm that you accept losing any data that was stored only on the lost nodes, including acknowledged
+        /// writes. Required with --apply
         #[arg(long)]
         accept_loss: bool,
     },
@@ -69,8 +72,8 @@ fn restore_into(from: &Path, data_dir: &Path, address: &str, out: &Out) -> anyho
         out.json(&restored);
     } else {
         out.say(&format!(
-            "restored cluster {} from a backup of cluster {}: {} customers in {} shards, {} bills and archives; its \
-             first node has id {}",
+            "restored cluster {} from a backup of cluster {}, with {} customers in {} shards and {} bills and \
+             archives; the new cluster's first node has id {}",
             restored.cluster, restored.from, restored.customers, restored.shards, restored.contents, restored.node
         ));
         out.next(&format!("reckoner serve --data-dir {} --listen {address}", data_dir.display()));
@@ -87,7 +90,7 @@ fn tell(data_dir: &Path, out: &Out) -> anyhow::Result<Exit> {
     }
     if !report.changes {
         out.say(
-            "no recovery is needed, because this node is already the only voter of every Raft group; start the node",
+            "no recovery is needed, because this node does not depend on any other node for a majority; start the node",
         );
         return Ok(Exit::Ok);
     }
@@ -110,19 +113,23 @@ fn show(report: &Report, out: &Out) {
         report.node, report.cluster, report.others
     ));
     out.say(
-        "recover on the surviving node with the highest (last term, last index) in every group; later writes that \
-         only other nodes acknowledged will be lost, and uncertain log entries will become committed",
+        "run the recovery on the surviving node that has the newest log in every group (compare LAST TERM first, then \
+         LAST INDEX); recovery commits the log entries counted under UNCERTAIN, and loses any later writes that only \
+         other nodes acknowledged",
     );
     for group in report.groups.iter().filter(|group| !group.votes) {
-        out.warn(&format!("this node's replica of group {} is not a voter, so it may be far behind", group.shard));
+        out.warn(&format!(
+            "this node's replica of Raft group {} is not a voting member, so its data may be far behind",
+            group.shard
+        ));
     }
     for damaged in report.groups.iter().flat_map(|group| &group.damaged) {
         out.warn(damaged);
     }
     if let Some(lost) = &report.lost {
         out.warn(&format!(
-            "{lost}; later writes that this node acknowledged are lost, including any bills that it issued, and the \
-             numbers of those bills will be reused"
+            "{lost}; writes that this node acknowledged after that point are lost, including any issued bills, whose \
+             numbers will be reused"
         ));
     }
     if !report.missing.is_empty() {

@@ -86,8 +86,8 @@ pub enum RecoverError {
     #[error("--data-dir: {path}: {source}")]
     Io { path: PathBuf, source: io::Error },
     #[error(
-        "--data-dir: {path}: {source}; recover on another node, or move the folder `log` away and run this command \
-         again to continue from the latest snapshots, if there are any"
+        "--data-dir: the data in {path} is damaged: {source}; recover on another node; alternatively, move the \
+         folder `log` away and run this command again to continue from the latest snapshots, if there are any"
     )]
     Damaged { path: PathBuf, source: io::Error },
     #[error(
@@ -102,8 +102,8 @@ pub enum RecoverError {
     )]
     Missing { shards: Vec<u32> },
     #[error(
-        "slots moved between the latest snapshot of shard {shard} and the latest snapshot of the cluster metadata, \
-         and the log that recorded the move is lost; recover on another node, or restore a backup"
+        "the latest snapshots of shard {shard} and of the cluster metadata disagree about which slots (partitions) \
+         the shard holds, and the log that recorded the move is lost; recover on another node, or restore a backup"
     )]
     Disagree { shard: u32 },
 }

@@ -48,7 +48,7 @@ POST /payments/ID/events    add a notification, such as {"outcome": "returned", 
 PUT  /faults                set the simulated faults for the first three routes, such as {"lose_answers": 20}
 GET  /faults                show the simulated faults
 
-Test tokens: tok_no_funds (soft decline), tok_stolen (hard decline), tok_objects (the payer objects),
+Test tokens: tok_no_funds (soft decline), tok_stolen (hard decline), tok_objects (disputed by the payer),
 tok_limit (too many attempts), tok_slow (succeeds after 2 s). A payment with any other token succeeds immediately.
 "#;
 
@@ -203,7 +203,7 @@ impl SandboxState {
                 let order: Order = parse(&body)?;
                 check_id(&order.id).map_err(malformed)?;
                 if head.headers.get("idempotency-key").is_some_and(|key| *key != order.id) {
-                    return Err(malformed("the idempotency key must equal the order's id"));
+                    return Err(malformed("the idempotency key must equal the `id` of the payment order"));
                 }
                 self.with_faults(|book, now| json(&book.send(order, now))).await
             }

@@ -30,31 +30,32 @@ const LOCK_INTERVAL: Duration = Duration::from_millis(20);
 #[derive(clap::Args, Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Faults {
-    /// Return 502 for this percentage of requests without processing them
+    /// Simulate lost requests: return HTTP 502 for this percentage of requests without processing them
     #[arg(long, value_name = "PERCENT", default_value_t, value_parser = percent())]
     pub lose_requests: u32,
-    /// Process this percentage of requests, but return 502 instead of the result
+    /// Simulate lost responses: for this percentage of requests, process the request but return HTTP 502
     #[arg(long, value_name = "PERCENT", default_value_t, value_parser = percent())]
     pub lose_answers: u32,
-    /// Process this percentage of requests, but delay the response by --delay-ms
+    /// Simulate slow responses: for this percentage of requests, delay the response by --delay-ms
     #[arg(long, value_name = "PERCENT", default_value_t, value_parser = percent())]
     pub delay_answers: u32,
     /// Length of the delay that --delay-answers adds to a response
     #[arg(long, value_name = "MILLISECONDS", default_value_t)]
     pub delay_ms: u64,
-    /// List this percentage of payment notifications twice
+    /// Simulate duplicates: send this percentage of payment notifications twice
     #[arg(long, value_name = "PERCENT", default_value_t, value_parser = percent())]
     pub double_notices: u32,
-    /// After this percentage of notifications, repeat an older notification for the same payment
+    /// Simulate out-of-order delivery: this percentage of payment notifications is followed by a copy of an older
+    /// notification for the same payment
     #[arg(long, value_name = "PERCENT", default_value_t, value_parser = percent())]
     pub shuffle: u32,
-    /// Fail this percentage of valid payments with a soft decline
+    /// Decline this percentage of valid payments with a soft (retryable) decline
     #[arg(long, value_name = "PERCENT", default_value_t, value_parser = percent())]
     pub refuse: u32,
     /// Expire idempotency keys after this time, so that resending a payment charges it again [default: never]
     #[arg(long, value_name = "SECONDS")]
     pub forget_keys_seconds: Option<u64>,
-    /// Return 503 for every payment provider request
+    /// Simulate an outage: return HTTP 503 for every payment provider request
     #[arg(long)]
     pub down: bool,
     /// Random seed. The same seed and the same sequence of requests produce the same faults
@@ -200,9 +201,11 @@ impl Book {
         let SandboxPayment { order, outcome: latest, .. } = &self.payments.get(id).ok_or_else(unknown)?.summary;
         let follows: &[Outcome] = match answer.outcome {
             Accepted | Received | Refused => {
-                return Err("accepted, received and refused are outcomes of an order and cannot be added as events; \
-                     add a return or a dispute"
-                    .to_owned());
+                return Err(
+                    "`accepted`, `received` and `refused` cannot be added as events, because the sandbox sets these \
+                     outcomes itself; add a return or a dispute instead"
+                        .to_owned(),
+                );
             }
             Returned | DisputeTaken => &[Received, DisputeAsked, DisputeWon],
             DisputeAsked => &[Received, DisputeWon],
@@ -217,7 +220,8 @@ impl Book {
             let (event, latest) = (outcome_name(&answer.outcome), outcome_name(latest));
             let follows: Vec<String> = follows.iter().map(outcome_name).collect();
             return Err(format!(
-                "payment {id} has the outcome {latest}, but {event} can only follow {}",
+                "the event {event} cannot be added to payment {id}, whose latest outcome is {latest}; this event can \
+                 only follow {}",
                 follows.join(" or ")
             ));
         }

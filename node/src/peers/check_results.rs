@@ -57,14 +57,15 @@ impl Check {
         let (locations, index) = (locations.join(", "), self.index);
         Some(match self.end {
             End::Split => format!(
-                "no majority of the replicas of shard {shard} agrees at log entry {index} (differences {locations}), \
-                 so every replica has stopped; keep their data directories and restore the shard from a backup"
+                "no majority of the replicas of shard {shard} has the same state at log entry {index} (they differ \
+                 {locations}), so every replica has stopped; keep their data directories and restore the shard from a \
+                 backup"
             ),
             // It is not said what may be otherwise in a moment.
             End::Running => return None,
             End::Untold => format!(
-                "replicas of shard {shard} differ at log entry {index} ({locations}), and too few responded to \
-                 determine which is correct; start the nodes that are down"
+                "replicas of shard {shard} differ at log entry {index} ({locations}), and too few replicas responded \
+                 to determine which is correct; start the nodes that are down"
             ),
             End::Equal | End::Wrong => format!(
                 "a replica of shard {shard} differed from the majority at log entry {index} ({locations}); it is \

@@ -78,8 +78,8 @@ impl TimeReading {
         let off: Vec<String> = self.off.iter().map(|(node, ahead)| off_words(*node, *ahead)).collect();
         let off = if off.is_empty() { "too few nodes are responding".to_owned() } else { off.join(", ") };
         Some(format!(
-            "no majority of the nodes' clocks agrees to within {apart} s ({off}); billing cycles will not close until \
-             the clocks are synchronised"
+            "billing cycles cannot close, because no majority of the nodes' clocks are within {apart} s of each other \
+             ({off}); synchronise the clocks"
         ))
     }
 }

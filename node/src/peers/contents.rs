@@ -85,7 +85,9 @@ pub async fn named_or_lost(
     let named = named(resources, view, cycle).await?;
     for page in &named.lost_pages {
         if read_unless_lost(resources, *page).await?.is_some() {
-            return Err(format!("an archive page of {cycle} has only just become available; try again"));
+            return Err(format!(
+                "the archived data of cycle {cycle} became available while this request was running; try again"
+            ));
         }
     }
     Ok(named)

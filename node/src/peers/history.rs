@@ -106,7 +106,10 @@ pub async fn stored(
             return Ok(stored);
         }
     }
-    Err(Refusal::new(Reason::NotFound, format!("no archive page contains billing cycle {cycle} of '{root}'")))
+    Err(Refusal::new(
+        Reason::NotFound,
+        format!("billing cycle {cycle} of customer '{root}' was not found in the archive"),
+    ))
 }
 
 fn pages(view: &View, slot: Slot, cycle: CycleId) -> Vec<ContentId> {

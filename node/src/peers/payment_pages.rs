@@ -32,7 +32,8 @@ pub async fn read(
     for (id, keys) in by_page {
         let Some(hash) = data.books.pages.get(&id) else { continue };
         let missing = |why| {
-            let detail = format!("payments before {} cannot be read: {why}; check 'cluster status'", id.0);
+            let detail =
+                format!("archived payments from before {} cannot be read: {why}; check 'cluster status'", id.0);
             Refusal::new(Reason::ResourceExhausted, detail)
         };
         let content = ContentId { cycle: id.0.start().cycle(), slot: data.slot, hash: *hash };

@@ -214,7 +214,8 @@ impl Folds {
                 .map_err(Doubt::Failed)?;
             if own.digest != digest(agreed) && !own.lacks_input {
                 return Err(Doubt::Differs(format!(
-                    "the bills of {} for {} differ: the majority agreed on hash {}, but this node computed {}",
+                    "the bills of customer {} for cycle {} differ between replicas: the majority agreed on hash {}, \
+                     but this node computed hash {}",
                     agreed.root,
                     agreed.cycle,
                     hex(&digest(agreed)),
@@ -409,8 +410,9 @@ fn check_size(billed: &BilledRoot) -> Result<(), String> {
     let bytes = if bills + postings < ROWS_UNMEASURED { 0 } else { encode_command(&command()).len() };
     if bytes > BILLED_BYTES_MAX {
         return Err(format!(
-            "{bills} bills post to {postings} balances, which take {bytes} bytes, but the limit is {BILLED_BYTES_MAX}; \
-             use fewer annual prices or prepaid fees, because each has its own balances for every payer"
+            "the customer's {bills} bills are too large to store: they update {postings} balances and need {bytes} \
+             bytes, but the limit is {BILLED_BYTES_MAX}; use fewer annual prices or prepaid fees, because each of them \
+             carries balances between bills for every payer"
         ));
     }
     Ok(())

@@ -134,7 +134,8 @@ impl PlainFolds {
             Some(bill) => {
                 let root = data.roots[bill.number].name();
                 Err(Doubt::Differs(format!(
-                    "the bill of {root} for {cycle} that this node computed differs from the majority's"
+                    "this node and the majority of replicas computed different bills for customer {root} in cycle \
+                     {cycle}"
                 )))
             }
         }
@@ -215,7 +216,7 @@ fn fold_all(
             let bills = fold.differences.len();
             tracing::error!(
                 %cycle, bills, %example,
-                "internal error: the fast path for plain customers and the general bill computation produced \
+                "internal error: the bulk computation for plain customers and the general bill computation produced \
                  different bills"
             );
         }

@@ -66,7 +66,9 @@ pub async fn check_verdict(
     writers.dedup();
     match tell_of(context, shard, &writers).await? {
         0 => Ok(()),
-        _ => Err(ApiError::unavailable("the shard had to reload a producer's epoch; send the batch again")),
+        _ => Err(ApiError::unavailable(
+            "the shard had to reload the producer's session number (`epoch`); send the batch again",
+        )),
     }
 }
 
@@ -92,7 +94,8 @@ pub async fn check(context: &Arc<Context>, commands: &[Command]) -> Result<(), A
     if confirmed(context, &told).await?.len() == told.len() {
         return Ok(());
     }
-    let detail = "this epoch is not the latest one opened for the producer; open the producer again";
+    let detail = "this session number (`epoch`) is not the producer's latest; open the producer again to start a new \
+        session";
     Err(Refusal::new(Reason::UnknownEpoch, detail).into())
 }
 
@@ -150,14 +153,15 @@ pub async fn fence(context: &Arc<Context>, producer: &ProducerId, epoch: u64) ->
     try_join_all(told).await.map(drop).map_err(|error| {
         if matches!(&error, ApiError::Refused(refusal) if refusal.reason == Reason::UnknownEpoch) {
             let detail = format!(
-                "producer '{producer}' was reopened before epoch {epoch} reached every shard; open it again, or leave \
-                 it to the client that reopened it"
+                "another client opened producer '{producer}' before this session (epoch {epoch}) was registered on \
+                 every shard; open the producer again, unless the other client should take over"
             );
             return Refusal::new(Reason::StaleEpoch, detail).into();
         }
         let why = error.failure().message;
         ApiError::unavailable(format!(
-            "epoch {epoch} of producer '{producer}' did not reach every shard: {why}; open the producer again"
+            "the new session (epoch {epoch}) of producer '{producer}' could not be registered on every shard: {why}; \
+             open the producer again"
         ))
     })
 }

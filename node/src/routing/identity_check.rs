@@ -98,9 +98,9 @@ pub async fn at_start(
     match ask(&client, &others, cluster, node).await {
         MembershipAnswer::Removed(why) | MembershipAnswer::Outlived(why) => Err(Fenced(why)),
         MembershipAnswer::Member { seen: true, .. } if known.is_none() => Err(Fenced(format!(
-            "node {node} of cluster {cluster:032x} has run before, but its --data-dir is empty; the writes that it \
-             acknowledged were lost with the directory, so it cannot rejoin with the same id; remove it (reckoner \
-             cluster nodes remove {node} --apply) and start this node with --join"
+            "node {node} of cluster {cluster:032x} has run before, but its --data-dir is empty; a node that has lost \
+             its data cannot rejoin with the same id; remove the node (reckoner cluster nodes remove {node} --apply), \
+             then start it with --join"
         ))),
         MembershipAnswer::Member { address: recorded, .. } if known.is_some() && recorded != address => {
             refuse_duplicate(&client, &recorded, cluster, node, None).await
@@ -187,7 +187,7 @@ pub async fn refuse_duplicate(
     }
     Err(Fenced(format!(
         "another process is running as node {node} of cluster {cluster:032x} at {address}, so this --data-dir was \
-         copied or moved; two processes cannot share one node identity; delete the copy"
+         copied or moved; delete the copied directory, because two processes cannot run as the same node"
     )))
 }
 
@@ -210,16 +210,16 @@ fn word(reply: CheckIdentityReply, at: &str, cluster: u128, node: u64) -> Member
     match reply.standing {
         MEMBER => MembershipAnswer::Member { address: reply.address, seen: reply.seen },
         REMOVED => MembershipAnswer::Removed(format!(
-            "{at} reports that node {node} was removed from cluster {cluster:032x}; {anew}"
+            "the node at {at} reports that node {node} was removed from cluster {cluster:032x}; {anew}"
         )),
         RECOVERED => MembershipAnswer::Outlived(format!(
-            "{at} reports that cluster {cluster:032x} lost its majority and was recovered without node {node} as \
-             cluster {}; {anew}",
+            "the node at {at} reports that cluster {cluster:032x} lost its majority and was recovered as the new \
+             cluster {}, which does not include node {node}; {anew}",
             reply.cluster
         )),
         RESTORED => MembershipAnswer::Outlived(format!(
-            "{at} reports that cluster {cluster:032x} was restored from a backup as cluster {}, which does not \
-             include node {node}; {anew}",
+            "the node at {at} reports that cluster {cluster:032x} was restored from a backup as the new cluster {}, \
+             which does not include node {node}; {anew}",
             reply.cluster
         )),
         _ => MembershipAnswer::Nothing,

@@ -140,7 +140,8 @@ fn check_numbers(rows: &[Row]) -> Result<(), ApiError> {
     let Some(at) = rows.windows(2).position(|pair| pair[1].sequence <= pair[0].sequence) else { return Ok(()) };
     let (one, next) = (rows[at].sequence, rows[at + 1].sequence);
     Err(ApiError::invalid(format!(
-        "row {} has sequence {next} after {one}; sequence numbers must increase within a request",
+        "row {} has sequence number {next}, but the previous row has {one}; sequence numbers must increase within a \
+         request",
         at + 1
     )))
 }
@@ -154,8 +155,8 @@ async fn send<'r>(batcher: &Batcher, is_sequenced: bool, rows: &'r [Row]) -> Res
             Err(refusal) => Dispatch::Refused(refusal.clone()),
             Ok(_) if is_sequenced => Dispatch::Pushed,
             Ok(record) if record.id.is_empty() => {
-                let detail = "the row has no id, and its producer has no epoch; give the row an id, or open an epoch \
-                    and give each row a sequence number";
+                let detail = "the row has no `id`, and the request has no producer session number (`epoch`); give the \
+                    row an `id`, or open the producer to get an `epoch` and give each row a sequence number";
                 Dispatch::Refused(Refusal::new(Reason::InvalidValue, detail))
             }
             // The same id twice in one call: one verdict could not serve two bodies.

@@ -154,8 +154,9 @@ async fn founded(
     };
     if let Some(member) = member_of_a_cluster(seeds, connector).await {
         let message = format!(
-            "{member} already belongs to a cluster, which this node will join automatically; if that cluster has lost \
-             the majority of its nodes, stop {member} and run `reckoner node recover` on its data directory"
+            "cannot create a cluster, because {member} already belongs to a cluster, which this node will join \
+             automatically; if that cluster has lost the majority of its nodes, stop {member} and run `reckoner node \
+             recover` on its data directory"
         );
         return Err(Refusal::new(Reason::VersionConflict, message).into());
     }
@@ -223,7 +224,7 @@ struct JoiningService {
 fn waiting(address: &str) -> Status {
     let message = format!(
         "{address} is not part of a cluster yet; to create the cluster, run `reckoner cluster init --endpoint \
-         {address}` once, for one node only"
+         {address}`, and do not repeat it for the other nodes"
     );
     ApiError::Unavailable { reason: NO_CLUSTER, message, retry_after: UNAVAILABLE_RETRY }.into()
 }

@@ -161,7 +161,7 @@ impl CommerceState {
         };
         let next = "if both accounts are yours, import the statement with --new-account";
         let detail =
-            format!("the statement is for account {}, but the known bank account is {own}; {next}", other.iban());
+            format!("the statement is for bank account {}, but the account on record is {own}; {next}", other.iban());
         Err(Refusal::new(Reason::InvalidValue, detail))
     }
 
@@ -236,7 +236,8 @@ impl CommerceState {
         };
         if (1..known.round).contains(&row.round) {
             let detail = format!(
-                "the secret of endpoint '{name}' is already at round {}, and the round cannot be lowered",
+                "the signing secret of webhook endpoint '{name}' is already at version (`round`) {}; to rotate the \
+                 secret, use a higher `round`",
                 known.round
             );
             return Err(Refusal::new(Reason::VersionConflict, detail));

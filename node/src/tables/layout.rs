@@ -86,7 +86,8 @@ impl MetaState {
         let follow = layout.shards.iter().zip(last + 1..).all(|(row, id)| row.shard == id);
         if !follow || layout.shards.iter().any(|row| row.nodes.is_empty()) {
             return Err(invalid(format!(
-                "new shards must have consecutive ids from {} and at least one node each; plan the change again",
+                "the shard plan is not valid: new shards must have consecutive ids starting at {}, and each needs at \
+                 least one node; plan the change again",
                 last + 1
             )));
         }
@@ -102,7 +103,7 @@ impl MetaState {
             let is_known = self.has_shard(range.shard) || layout.shards.iter().any(|row| row.shard == range.shard);
             if range.first != next || range.last < range.first || !is_known {
                 return Err(invalid(format!(
-                    "slots {} to {} are not assigned to a valid shard; plan the change again",
+                    "the shard plan does not assign slots {} to {} to a valid shard; plan the change again",
                     range.first, range.last
                 )));
             }
@@ -110,7 +111,7 @@ impl MetaState {
         }
         if !layout.ranges.is_empty() && next != SLOTS {
             return Err(invalid(format!(
-                "slots from {next} onwards are not assigned to a shard; plan the change again"
+                "the shard plan leaves slot {next} and all later slots without a shard; plan the change again"
             )));
         }
 
@@ -139,7 +140,10 @@ impl MetaState {
         let conflict = |detail: String| Refusal::new(Reason::VersionConflict, detail);
         let StartMove { first, last, from, to } = *start;
         if let Some(job) = self.jobs().iter().find(|job| !job.ended()) {
-            return Err(conflict(format!("job {} is being applied; slots can move after it finishes", job.id)));
+            return Err(conflict(format!(
+                "slots cannot move between shards while job {} is being applied; try again after the job finishes",
+                job.id
+            )));
         }
         let busy = |row: &MoveRow| [row.from, row.to].iter().any(|shard| [from, to].contains(shard));
         if let Some(row) = self.moves().iter().find(|row| busy(row)) {
@@ -156,7 +160,9 @@ impl MetaState {
         // Planned for a request that another one has taken the place of since.
         let then = owners(self.desired());
         if !(first..=last).all(|slot| then[slot as usize] == to) {
-            return Err(conflict(format!("slots {first} to {last} are no longer planned to move to shard {to}")));
+            return Err(conflict(format!(
+                "the current shard plan does not move slots {first} to {last} to shard {to}"
+            )));
         }
         self.tables.last_move += 1;
         let (id, state) = (self.tables.last_move, MoveState::Carrying as i32);

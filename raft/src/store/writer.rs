@@ -375,7 +375,7 @@ impl<F: FileSystem> Writer<F> {
                     }
                     if first.index != extent.next {
                         return Err(io::Error::other(format!(
-                            "log entry {} of group {group} does not follow entry {}",
+                            "log entry {} of Raft group {group} is out of order: the previous entry is {}",
                             first.index,
                             extent.next.wrapping_sub(1)
                         )));

@@ -174,7 +174,7 @@ impl Access for AccessService {
         grant::check(&grant).map_err(ApiError::invalid)?;
         if let Some(what) = grant::excess(caller.grant(), &grant) {
             return Err(ApiError::forbidden(format!(
-                "{} cannot grant more access than it has: the requested {what} would exceed its own",
+                "{} cannot create a token with more access than it has itself; narrow the new token's `{what}`",
                 caller.name()
             ))
             .into());

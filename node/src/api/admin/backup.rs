@@ -203,7 +203,7 @@ pub async fn contents(context: &Arc<Context>, request: ContentsRequest) -> Resul
     let (asked, max) = (request.ids.len(), contents::ASKED_MAX);
     if asked > max {
         return Err(ApiError::invalid(format!(
-            "the request asks for {asked} bills and archives, but the limit is {max}"
+            "the request asks for {asked} bills and archive pages, but the limit is {max}"
         )));
     }
     let ids = request.ids.iter().map(|id| wire::content_in(id)).collect::<Result<Vec<ContentId>, ApiError>>()?;

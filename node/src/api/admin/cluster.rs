@@ -148,7 +148,7 @@ impl Cluster for ClusterService {
         let no_demo = || {
             ApiError::from(Refusal::new(
                 Reason::NotFound,
-                "nodes can be stopped and started this way only in a cluster run by 'reckoner demo --stay'",
+                "this call can stop and start nodes only in a demo cluster, which is run by 'reckoner demo --stay'",
             ))
         };
         self.0.demo_node.get().ok_or_else(no_demo)?.1.send_replace(request.get_ref().runs);

@@ -206,7 +206,8 @@ pub fn of_node(facts: &NodeFacts) -> Vec<Finding> {
             .add_text(Severity::NotReady, format!("no reachable node has the document of catalogue {name}; {next}"));
     }
     if facts.is_short_of_memory {
-        let why = "is throttling usage because it exceeds memory_max_bytes; give it more memory, or move shards away";
+        let why = "is throttling usage because its memory use exceeds `memory_max_bytes`; give it more memory, or \
+            move shards to other nodes";
         findings.add_text(Severity::Warning, format!("node {node} {why}"));
     }
 
@@ -303,7 +304,8 @@ fn words_of(state: &ReplicaState) -> Option<String> {
         ReplicaState::Stopped(why) => return Some(format!("has stopped ({why})")),
         ReplicaState::HasNoMajority => "is the leader, but cannot serve requests without a majority of voters",
         ReplicaState::IsInDoubt => {
-            "may be stale (its --data-dir is a copy or was damaged) and is waiting for all other voters to start"
+            "may be stale, because its --data-dir is a copy or was damaged; it is waiting for all other voting \
+             replicas to start"
         }
         ReplicaState::HasNoLeader => "has no leader",
         ReplicaState::HasNoSlots => "has not been assigned its slots yet",

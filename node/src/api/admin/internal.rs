@@ -279,7 +279,7 @@ impl Internal for InternalService {
         if ids.len() > contents::ASKED_MAX {
             let (asked, max) = (ids.len(), contents::ASKED_MAX);
             return Err(ApiError::invalid(format!(
-                "the request asks for {asked} bills and archives, but the limit is {max}"
+                "the request asks for {asked} bills and archive pages, but the limit is {max}"
             ))
             .into());
         }

@@ -121,7 +121,7 @@ fn cluster(page: &mut Page, context: &Context) {
     let mut set = |name, help, value| page.set(name, help, &[], value);
     set(
         "reckoner_map_epoch",
-        "Version of the cluster map; increases when slots, replicas or nodes change",
+        "Version of the cluster's shard map; increases whenever slots, replicas or nodes change",
         state.epoch() as f64,
     );
     set("reckoner_nodes", "Nodes in the cluster", state.nodes().count() as f64);
@@ -148,7 +148,8 @@ fn cluster(page: &mut Page, context: &Context) {
     let Some(reading) = clock_sync::read(context, &context.voters()) else { return };
     set("reckoner_clocks_trusted", "1 if a majority of the nodes' clocks agree", number(reading.is_trusted));
     for (node, ahead) in reading.off {
-        let help = "Seconds by which a node's clock is ahead of the median; present only if the offset exceeds 5 s";
+        let help = "Seconds by which a node's clock is ahead of the median of all nodes' clocks; reported only if the \
+            offset exceeds 5 s";
         page.set("reckoner_clock_off_seconds", help, &[("node", &node.to_string())], ahead as f64 / 1e9);
     }
 }
@@ -169,7 +170,11 @@ fn reach(page: &mut Page, context: &Context) {
         "Nodes that have not responded to this node for 5 s",
         state.nodes().filter(|node| !answers(node.id)).count(),
     );
-    set("reckoner_shards_short_of_replicas", "Shards on this node with too few reachable voters", short.count());
+    set(
+        "reckoner_shards_short_of_replicas",
+        "Shards on this node that have too few reachable voting replicas",
+        short.count(),
+    );
     set("reckoner_shards_without_leader", "Shards on this node that have no reachable leader", leaderless.count());
 }
 
@@ -198,7 +203,7 @@ fn access(page: &mut Page, context: &Context) {
     if let Some(soonest) = ends.into_values().filter(|end| (now..i64::MAX).contains(end)).min() {
         set(
             "reckoner_token_expires_seconds",
-            "Seconds until the next expiry of a token that has not been rotated",
+            "Seconds until the next access token expires, ignoring tokens that have been rotated",
             seconds(soonest - now),
         );
     }
@@ -219,7 +224,7 @@ fn survey(page: &mut Page, shard: &str, survey: &Survey) {
     set("reckoner_series", "Usage series in the shard (leader only)", survey.totals.counters);
     set(
         "reckoner_customers_plain",
-        "Plain customers, which are stored as rows and closed in bulk (leader only)",
+        "Plain customers, which have a single account on shared terms and are billed in bulk (leader only)",
         survey.totals.plain,
     );
     set(
@@ -227,9 +232,13 @@ fn survey(page: &mut Page, shard: &str, survey: &Survey) {
         "Memory used by record IDs for deduplication (leader only)",
         survey.totals.ids_bytes_used,
     );
-    set("reckoner_unpriced_series", "Usage series that no SKU prices (leader only)", survey.unpriced);
+    set(
+        "reckoner_unpriced_series",
+        "Usage series that match no SKU and so are not charged (leader only)",
+        survey.unpriced,
+    );
     for (state, customers) in STATES.into_iter().zip(survey.cycles) {
-        let help = "Customers by the state of their oldest unbilled cycle (leader only)";
+        let help = "Number of customers, grouped by the state of their oldest unbilled cycle (leader only)";
         page.set("reckoner_cycles", help, &[("shard", shard), ("state", state)], customers as f64);
     }
 }
@@ -246,7 +255,7 @@ fn group(page: &mut Page, group: &Group) {
     set("reckoner_group_elections_total", "Elections and leadership transfers", group.elections() as f64);
     set(
         "reckoner_group_committed_index",
-        "Highest log index stored on a majority of voters",
+        "Index of the latest log entry that a majority of voting replicas has stored",
         status.committed.unwrap_or(0) as f64,
     );
     set("reckoner_group_applied_index", "Highest log index applied on this node", applied as f64);
@@ -278,10 +287,14 @@ fn shard(page: &mut Page, context: &Context, shard: &Shard) {
     let mut set = |name, help, value| page.set(name, help, &[("shard", &id)], value);
     set(
         "reckoner_bills_waiting",
-        "Closes and billing runs whose bills are pending (leader only)",
+        "Cycle closes and billing runs whose bills have not been issued yet (leader only)",
         waiting.tasks as f64,
     );
-    set("reckoner_bills_waiting_seconds", "Seconds that the oldest pending close or billing run has waited", waited);
+    set(
+        "reckoner_bills_waiting_seconds",
+        "Seconds that the oldest pending cycle close or billing run has been waiting",
+        waited,
+    );
     set("reckoner_machine_version", "Version of the billing rules in effect", shard.machine_version().into());
     set("reckoner_bills_missing", "Bills and archives missing from this node's disk", missing as f64);
     set("reckoner_customers_halted", "Customers halted by a software bug", shard.halted().len() as f64);
@@ -298,11 +311,16 @@ fn shard(page: &mut Page, context: &Context, shard: &Shard) {
         let labels = [("shard", &*id), ("limit", name)];
         page.set(
             "reckoner_limit_used",
-            "Current use of a limit by the shard or by its fullest slot",
+            "Amount of a capacity limit that is in use, by the whole shard or by its fullest slot",
             &labels,
             *used as f64,
         );
-        page.set("reckoner_limit_max", "Value of a limit; usage that exceeds it is rejected", &labels, *max as f64);
+        page.set(
+            "reckoner_limit_max",
+            "Maximum that a capacity limit allows; usage that would exceed it is rejected",
+            &labels,
+            *max as f64,
+        );
     }
 }
 

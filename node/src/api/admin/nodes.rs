@@ -84,8 +84,8 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
     }
     if after.nodes().filter(|node| node.state() == NodeState::Active).count() == 2 {
         risks.push(
-            "with only two active nodes, a single node controls the cluster metadata, and the cluster cannot tolerate \
-             the loss of either node"
+            "with only two active nodes, the cluster cannot tolerate the loss of either node, and the cluster \
+             metadata depends on a single node"
                 .to_owned(),
         );
     }
@@ -95,7 +95,7 @@ pub async fn set_node(context: &Arc<Context>, request: SetNodeRequest) -> Result
     });
     for row in majority_lost {
         risks.push(format!(
-            "shard {} has no majority without node {}; bring the node back online first",
+            "shard {} would have no majority of replicas without node {}; bring the node back online first",
             row.shard, node.id
         ));
     }

@@ -59,7 +59,8 @@ async fn plan_layout(context: &Arc<Context>, request: &SetLayoutRequest) -> Resu
         Some(Change::Stop(_)) => LayoutChange::Stop,
         None => {
             return Err(unplanned(ApiError::invalid(
-                "the request specifies no change; use scale, split, merge, move or stop",
+                "the request does not say how to change the shards; set one of `scale`, `split`, `merge`, `move` or \
+                 `stop`",
             )));
         }
     };
@@ -179,8 +180,8 @@ fn risks(after: &MetaState, moves: &[PlannedSlots]) -> Vec<String> {
     let mut risks = Vec::new();
     if !moves.is_empty() {
         risks.push(format!(
-            "usage and reads are paused for up to {MOVE_SLOTS_MAX} slots at a time while those slots move; \
-             clients retry, and documents are applied between moves"
+            "customers move between shards in groups of up to {MOVE_SLOTS_MAX} slots (partitions); while a group \
+             moves, its usage and reads are paused and clients retry; documents are applied between moves"
         ));
     }
     for node in after.nodes() {

@@ -128,7 +128,7 @@ fn cycles_of(request: &ImportRequest) -> Result<(Close, Grace), ApiError> {
         "manual" => Close::Manual,
         other => {
             return Err(ApiError::invalid(format!(
-                "'{other:.32}' is not a valid value for `close`; use automatic or manual"
+                "'{other:.32}' is not a valid value for `close`; use `automatic` or `manual`"
             )));
         }
     };
@@ -163,7 +163,8 @@ async fn enrolment_of(
     let Some(document) = contracts.get(contract).cloned() else {
         let known: Vec<&str> = contracts.keys().map(String::as_str).collect();
         let detail = format!(
-            "contract '{contract:.128}' was not sent with the rows; the contracts sent are [{:.200}]",
+            "the row refers to contract '{contract:.128}', which the import request does not include; the request \
+             includes the contracts [{:.200}]",
             known.join(", ")
         );
         return Ok(Err(Refusal::new(Reason::NotFound, detail)));

@@ -170,7 +170,8 @@ async fn wait_here(context: &Arc<Context>, request: JobRequest) -> Result<JobRep
         let state = seen.borrow_and_update().clone();
         let Some(job) = state.job(&request.job) else {
             let detail = format!(
-                "job '{:.JOB_ID_BYTES_MAX$}' does not exist, or finished too long ago to be on record",
+                "job '{:.JOB_ID_BYTES_MAX$}' does not exist, or it finished so long ago that its record has been \
+                 deleted",
                 request.job
             );
             return Err(Refusal::new(Reason::NotFound, detail).into());

@@ -182,7 +182,8 @@ async fn prepare(
         let is_at_once = amendment.contract.plans().any(|(own, _)| own.id.as_str() == id && own.at_once);
         if is_paid_first && !(is_at_once && day == today) {
             return Err(ApiError::invalid(
-                "after_payment requires a subscription with at_once and a change that takes effect today",
+                "`after_payment` can be used only if the subscription has `at_once` set and the change takes effect \
+                 today",
             ));
         }
         let late = (is_over && is_at_once)
@@ -291,7 +292,7 @@ fn request_in(wanted: &WireRequest, day: Timestamp) -> Result<SubscriptionReques
     }
 
     let settle = text(&wanted.settle).map(|own| serde_json::from_value::<Settle>(own.into())).transpose();
-    let settle = settle.map_err(|_| ApiError::invalid("settle must be time, difference, full or next"))?;
+    let settle = settle.map_err(|_| ApiError::invalid("`settle` must be `time`, `difference`, `full` or `next`"))?;
     let (plan, seats) = (text(&wanted.plan), text(&wanted.seats));
     let status = match action {
         "start" if plan.is_none() => return Err(ApiError::invalid("a plan is required to start a subscription")),
@@ -316,7 +317,11 @@ fn request_in(wanted: &WireRequest, day: Timestamp) -> Result<SubscriptionReques
         "resume" => Some(SubscriptionStatus::Active),
         "reinstate" => Some(SubscriptionStatus::Reinstated),
         "cancel" => Some(SubscriptionStatus::Cancelled),
-        _ => return Err(ApiError::invalid("action must be start, change, pause, resume, cancel, reinstate or end")),
+        _ => {
+            return Err(ApiError::invalid(
+                "`action` must be `start`, `change`, `pause`, `resume`, `cancel`, `reinstate` or `end`",
+            ));
+        }
     };
     Ok(SubscriptionRequest::Change(id, ChangeDocument { from: day, plan, seats, status, settle }))
 }

@@ -89,8 +89,8 @@ fn read_draft(
     for (field, expected) in [("kind", kind), (key, name)] {
         if let Some(other) = draft.text(field).filter(|stated| *stated != expected) {
             let detail = format!(
-                "the document's {field} is '{other:.128}', but this request requires '{expected}'; \
-                 correct or omit the field"
+                "the document's `{field}` is '{other:.128}', but this request requires '{expected}'; correct or omit \
+                 the field"
             );
             return Err(Refusal::new(Reason::InvalidDocument, detail));
         }

@@ -120,8 +120,8 @@ pub async fn pro_forma(
     let folded = folded.await.map_err(|lost| ApiError::unavailable(lost.to_string()))?;
     let Some(body) = folded else {
         let detail = format!(
-            "the contract of '{root}' has no pro forma pricing for billing group '{group}' in {cycle}; \
-             add the group under pro_forma"
+            "the contract of '{root}' has no pro forma pricing for billing group '{group}' in {cycle}; add the group \
+             under `pro_forma` in the contract"
         );
         return Err(Refusal::new(Reason::NotFound, detail).into());
     };

@@ -240,7 +240,7 @@ impl Usage for UsageService {
             }
             Some(CommandOutcome::Refused(refusal)) => Err(ApiError::Refused(refusal).into()),
             other => Err(ApiError::unavailable(format!(
-                "unexpected response from the shard when opening the producer: {other:?}"
+                "unexpected response from the shard when starting a producer session: {other:?}"
             ))
             .into()),
         }

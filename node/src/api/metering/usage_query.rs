@@ -220,7 +220,7 @@ fn bounds_of(request: &QueryUsageRequest, calendar: &Calendar, now: Timestamp) -
             "day" => last.tomorrow().and_then(|day| day.start_of_day()),
             "week" => last.nth_weekday(1, jiff::civil::Weekday::Monday).and_then(|day| day.start_of_day()),
             "month" => next_month(last),
-            _ => return Err(ApiError::invalid("`window` must be hour, day, week or month")),
+            _ => return Err(ApiError::invalid("`window` must be `hour`, `day`, `week` or `month`")),
         };
         bounds.push(next.map_err(invalid)?.min(to.clone()));
     }
@@ -241,8 +241,8 @@ fn check_buckets(meter: &Meter, calendar: &Calendar, bounds: &[Zoned]) -> Result
     let Some(within) = bounds.iter().find(|bound| !begins_one(instant(bound))) else { return Ok(()) };
     let (id, at, zone) = (&meter.id, text(within), calendar.zone().unwrap_or("UTC"));
     Err(ApiError::window_too_fine(format!(
-        "meter {id} stores usage in {name} buckets ({zone}), and {at} is not on a bucket boundary; \
-         request wider windows, or use a meter with a finer `bucket`"
+        "meter {id} stores usage in {name} buckets (time zone {zone}), and the window boundary {at} falls inside a \
+         bucket; request wider windows, or use a meter with a finer `bucket`"
     )))
 }
 

@@ -38,7 +38,7 @@ pub async fn put(context: &Arc<Context>, request: PutBankFileRequest) -> Result<
     let (kind, direction) = match word.as_str() {
         "debits" => (FileKind::Debits, Direction::In),
         "paybacks" => (FileKind::Paybacks, Direction::Out),
-        _ => return Err(ApiError::invalid("kind must be debits or paybacks")),
+        _ => return Err(ApiError::invalid("`kind` must be `debits` (direct debits) or `paybacks` (cash refunds)")),
     };
     if !(1..=20).contains(&name.len()) || !name.bytes().all(|own| own.is_ascii_alphanumeric() || own == b'-') {
         return Err(ApiError::invalid(
@@ -56,8 +56,8 @@ pub async fn put(context: &Arc<Context>, request: PutBankFileRequest) -> Result<
     }
     if Day::of(row.made_at).plus(MEMORY_DAYS - 1) <= Day::of(caller::now(context)) {
         return conflict(
-            "is too old to generate again, because its payments may no longer be on record; \
-             use your saved copy, or choose another name",
+            "is too old to generate again, because its payments may no longer be on record; use your saved copy of \
+             the file, or create a new file with another name",
         );
     }
     let (mut more, mut again) = (false, true);
@@ -129,7 +129,8 @@ async fn register(
     let creditor = if stated.iter().all(String::is_empty) { before } else { Some(stated) };
     let missing = || {
         ApiError::invalid(
-            "the first SEPA file requires your company's details: creditor, iban and, for direct debits, creditor_id",
+            "the first SEPA file requires your company's details; set `creditor` (the company name) and `iban`, and \
+             for direct debits also `creditor_id`",
         )
     };
     let [name, iban, bic, id] = creditor.filter(|own| own.iter().all(|text| text.len() <= 140)).ok_or_else(missing)?;
@@ -142,7 +143,7 @@ async fn register(
     let row = BankFileRow { is_paybacks, made_at, creditor, is_complete: false };
     change_tables(context, &CommerceChange::PutFile(request.name.clone(), row)).await?;
     let row = context.meta.state().commerce().files.get(&request.name).cloned();
-    row.ok_or_else(|| ApiError::unavailable("the file's record has not reached this node yet; try again"))
+    row.ok_or_else(|| ApiError::unavailable("the record of this SEPA file has not reached this node yet; try again"))
 }
 
 /// Marks what waits for a file; answers how many these are, and whether it became full.

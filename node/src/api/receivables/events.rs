@@ -93,7 +93,8 @@ impl Events for EventsService {
     async fn put_endpoint(&self, request: Request<PutEndpointRequest>) -> Reply<Endpoint> {
         let PutEndpointRequest { name, url, types, customer, round, off } = request.into_inner();
         if !is_word(&name) || url.len() > 2_048 {
-            let rule = "an endpoint name must have 1 to 64 letters, digits, - and _; its URL is limited to 2,048 bytes";
+            let rule = "the webhook endpoint's name or URL is not valid; the name must have 1 to 64 letters, digits, \
+                hyphens and underscores, and the URL at most 2,048 bytes";
             return Err(ApiError::invalid(rule).into());
         }
         check_types(&types)?;
@@ -151,14 +152,15 @@ impl Events for EventsService {
         let amount: Option<Money> = optional("amount", &own.amount)?;
         let rule = match (own.kind.as_str(), optional("meter", &own.meter)?, amount) {
             (_, _, Some(amount)) if amount <= Money::ZERO => {
-                return Err(ApiError::invalid("amount must be greater than zero").into());
+                return Err(ApiError::invalid("`amount` must be greater than zero").into());
             }
             ("limit", Some(meter), Some(amount)) => WatchRule::Limit { meter, quantity: Quantity(amount.0) },
             ("budget", None, Some(amount)) => WatchRule::Budget { amount },
             ("burst", None, floor) => WatchRule::Burst { floor: floor.unwrap_or(BURST_FLOOR) },
             _ => {
                 return Err(ApiError::invalid(
-                    "kind must be limit (with meter and amount), budget (with amount) or burst",
+                    "an alert rule's `kind` must be `limit` (requires `meter` and `amount`), `budget` (requires \
+                     `amount`) or `burst`",
                 )
                 .into());
             }
@@ -194,7 +196,8 @@ async fn list(context: &Arc<Context>, request: ListEventsRequest) -> Result<List
         }
         None if request.after > 0 => {
             return Err(ApiError::invalid(
-                "`after` requires a customer, because event numbers are sequential only within a slot",
+                "`after` can be used only together with `customer`, because events are not numbered in one sequence \
+                 across all customers",
             ));
         }
         None => slots_from(context, first).await?,

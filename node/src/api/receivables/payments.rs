@@ -97,7 +97,7 @@ impl Payments for PaymentsService {
         let latest = reckoner_shard::books::day::Day::of(caller::now(&self.0)).plus(1);
         means.check(latest).map_err(ApiError::invalid)?;
         if Route::of(&means) == Route::Provider && self.0.provider.is_none() {
-            let next = "set payment_provider on every node (for testing, use 'reckoner sandbox')";
+            let next = "set `payment_provider` on every node (for testing, use 'reckoner sandbox')";
             return Err(ApiError::invalid(format!(
                 "cannot add a card because no payment provider is configured; {next}"
             ))
@@ -174,7 +174,7 @@ impl Payments for PaymentsService {
             }
             _ => {
                 let words = "received, refused, returned, lost, not_returned or disputed";
-                return Err(ApiError::invalid(format!("outcome must be {words}")).into());
+                return Err(ApiError::invalid(format!("`outcome` must be {words}")).into());
             }
         };
         let notice = Notice { code, fee: optional("fee", &own.fee)?, ..Notice::of(outcome) };
@@ -272,8 +272,8 @@ fn means_in(own: &PutInstrumentRequest) -> Result<Means, ApiError> {
         ("debit", false, ..) => account(Some((name_in("mandate", &own.mandate)?, needed("signed", &own.signed)?))),
         ("transfer", false, _, false) => account(None),
         _ => Err(ApiError::invalid(
-            "kind must be card (with token), debit (with iban, holder, mandate, signed) or transfer (with iban, \
-             holder)",
+            "a payment method's `kind` must be `card` (requires `token`), `debit` (requires `iban`, `holder`, \
+             `mandate` and `signed`) or `transfer` (requires `iban` and `holder`)",
         )),
     }
 }

@@ -58,8 +58,11 @@ pub async fn run(context: &Arc<Context>, request: ReconcileRequest) -> Result<Re
     reply.problems.truncate(PROBLEMS_MAX);
     reply.problems.extend(state.commerce().problems().cloned());
     reply.problems.extend(state.commerce().book_awaited.filter(|least| *least > 0).map(|least| {
-        let (read, next) = (state.commerce().book_read, "check the payment_provider setting on every node");
-        format!("the payment provider had {least} records before the restore, but only {read} have been read; {next}")
+        let (read, next) = (state.commerce().book_read, "check the `payment_provider` setting on every node");
+        format!(
+            "the payment provider's transaction log had {least} records before the cluster was restored, but only \
+             {read} have been read since; {next}"
+        )
     }));
     if request.resume && (reply.problems.is_empty() || request.despite) {
         change_tables(context, &CommerceChange::Resume).await?;

@@ -162,7 +162,8 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
     let booking = match named.iter().position(|is_named| *is_named).filter(|at| !named[at + 1..].contains(&true)) {
         Some(0) if entry.amount <= Money::ZERO => {
             return Err(ApiError::invalid(
-                "an outgoing entry cannot be matched to a customer; match it to a payment, or mark it as other",
+                "this bank statement entry is money going out, so it cannot be matched to a customer; match it to a \
+                 payment, or mark it as `other`",
             ));
         }
         Some(0) => to_payer(entry, (payer_in(&customer, &payer)?, items)),
@@ -171,7 +172,8 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
         Some(2) => {
             let no_sum = || {
                 ApiError::invalid(format!(
-                    "no single day's payments in file {file:.20} add up to the entry's amount; list the file's payments"
+                    "the amount of the bank statement entry does not equal any one day's total of the payments in \
+                     file {file:.20}; list the file's payments to compare the amounts"
                 ))
             };
             to_batch(context, &entry, &file, None).await?.ok_or_else(no_sum)?
@@ -180,7 +182,9 @@ pub async fn place(context: &Arc<Context>, request: PlaceEntryRequest) -> Result
         Some(4) => without_payer(entry, Some(Placement::Other)),
         Some(_) => return undo_placement(context, entry).await,
         None => {
-            return Err(ApiError::invalid("specify exactly one of customer, payments, file, provider, other and undo"));
+            return Err(ApiError::invalid(
+                "specify exactly one of `customer`, `payments`, `file`, `provider`, `other` and `undo`",
+            ));
         }
     };
 
@@ -214,7 +218,9 @@ async fn undo_placement(context: &Arc<Context>, entry: BankEntry) -> Result<prot
         books::change(context, (slot_of(&entry.id), action))
     };
     if step(UndoStep::Begin).await? == Done::Unchanged {
-        return Err(ApiError::unavailable("another request has just changed this entry; check its current state"));
+        return Err(ApiError::unavailable(
+            "another request has just changed this bank statement entry; check the entry's current state",
+        ));
     }
     let results = books::change_all(context, changes).await?;
     if let Some(refusal) = results.iter().find_map(|own| own.clone().err()) {
@@ -311,7 +317,8 @@ async fn to_payments(context: &Context, entry: BankEntry, ids: &[String]) -> Res
     if sum.abs() != (entry.amount.0 + fee.0).abs() {
         let [sum, own] = [Money(sum), entry.amount].map(|amount| amount.in_currency(entry.currency));
         return Err(ApiError::invalid(format!(
-            "the payments total {sum}, but the entry's amount is {own}; specify all payments that make up the entry"
+            "the payments total {sum}, but the bank statement entry is for {own}; specify all payments that make up \
+             the entry"
         )));
     }
 

@@ -57,7 +57,7 @@ pub async fn payments(
     let ListPaymentsRequest { state, file, page_token, id } = request;
     let id: Option<PaymentId> = optional("id", &id)?;
     if !state.is_empty() && !PaymentState::WORDS.contains(&state.as_str()) {
-        return Err(ApiError::invalid(format!("state must be one of {}", PaymentState::WORDS.join(", "))));
+        return Err(ApiError::invalid(format!("`state` must be one of {}", PaymentState::WORDS.join(", "))));
     }
     let shows_accounts =
         !file.is_empty() && caller.grant().roles.contains(&Role::Billing.into()) && caller.grant().documents.is_empty();
@@ -206,15 +206,18 @@ fn task(kind: &str, subject: impl Into<String>, detail: impl Into<String>) -> Ta
 fn of_cluster(commerce: &CommerceState) -> Vec<Task> {
     let held =
         "payments and webhooks are paused because the cluster was restored from a backup; run 'payments reconcile'";
-    let problems = commerce
-        .problems()
-        .map(|own| format!("{own}; fix the cause and run 'payments reconcile', or ignore it with --resume --despite"));
+    let problems = commerce.problems().map(|own| {
+        format!(
+            "{own}; fix the cause and run 'payments reconcile', or add --resume --despite to resume payments anyway"
+        )
+    });
     let gone = commerce.endpoints.iter().filter(|(_, own)| own.status == EndpointStatus::Gone);
     (commerce.is_held.then(|| held.to_owned()).into_iter().chain(problems))
         .map(|detail| task("reconcile", "", detail))
         .chain(span::gaps(&commerce.statements).into_iter().map(|own| {
             let detail = format!(
-                "no imported statement ends at the opening balance of {}; import the missing earlier statement",
+                "a bank statement is missing before {}: no imported statement closes with that opening balance; \
+                 import the missing earlier statement",
                 own.name()
             );
             task("statement", &own.account, detail)
@@ -288,9 +291,12 @@ fn of_slot(commerce: &CommerceState, data: &SlotData, now: Timestamp) -> Vec<(Op
                 tasks.push((Some("import".to_owned()), task("statement", &*entry.id, detail)));
                 continue;
             }
-            (_, EntryStage::Undoing) => "undoing the match was interrupted; use 'bank place --undo' again".to_owned(),
+            (_, EntryStage::Undoing) => {
+                "a request to undo this entry's match was interrupted; run 'bank place --undo' again".to_owned()
+            }
             (Some(own), _) => format!(
-                "matching was interrupted; import the statement again, or use 'bank place' to match the entry to {own}"
+                "the matching of this entry was interrupted; import the statement again, or use 'bank place' to match \
+                 the entry to {own}"
             ),
             (None, _) => "use 'bank place'".to_owned(),
         };

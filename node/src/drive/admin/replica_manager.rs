@@ -44,8 +44,9 @@ const OPENING_MAX: usize = 8;
 const MAP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What to do where the only replica of a shard is damaged.
-const NO_OTHER: &str = "no other node has a replica of this shard; restore a backup, or move the folder `log` away \
-    and run `reckoner node recover` to continue from the latest snapshots, if there are any";
+const NO_OTHER: &str = "no other node has a replica of this shard, so restore a backup; alternatively, move the \
+    folder `log` out of the data directory and run `reckoner node recover` to continue from the latest snapshots, if \
+    there are any";
 
 pub enum Message {
     /// Compare what is open with the map.

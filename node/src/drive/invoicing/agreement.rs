@@ -95,8 +95,8 @@ impl Agreement {
     pub fn doubt(&self, task: &DueBills) -> Option<String> {
         let [without, different] = self.own.contains_key(task).then(|| self.doubters(task))?;
         Some(format!(
-            "a majority of replicas has not computed the same bills; nodes without a result: {without:?}, nodes with \
-             a different result: {different:?}"
+            "waiting for a majority of replicas to compute the same bills; nodes without a result: {without:?}, nodes \
+             with a different result: {different:?}"
         ))
     }
 

@@ -29,7 +29,7 @@ pub async fn carry(context: Arc<Context>, shard: Shard, records: Vec<LevelRecord
         Ok(Err(error)) => {
             return tracing::info!(
                 shard = %shard.id(), ?error,
-                "could not transfer the gauges of moved accounts; retrying"
+                "could not transfer the gauge values of moved accounts to their new customers; retrying"
             );
         }
         Err(_) => {
@@ -47,7 +47,8 @@ pub async fn carry(context: Arc<Context>, shard: Shard, records: Vec<LevelRecord
             tracing::warn!(
                 account = %record.account, usage_type = record.usage_type, at = %record.start, reason,
                 detail = refusal.detail,
-                "the new customer of a moved account rejected its gauge, so the gauge ends at the move"
+                "an account moved to another customer, but its gauge value was rejected there, so the gauge is billed \
+                 only until the move"
             );
         }
         settled.entry(own.slot).or_default().push(own.number);
@@ -57,6 +58,7 @@ pub async fn carry(context: Arc<Context>, shard: Shard, records: Vec<LevelRecord
     if !forget.is_empty()
         && let Err(error) = shard.command(&forget).await
     {
-        tracing::info!(shard = %shard.id(), %error, "could not mark gauges as transferred; they will be sent again");
+        tracing::info!(shard = %shard.id(), %error, "could not record that the gauge values of moved accounts were \
+            transferred; the values will be sent again");
     }
 }

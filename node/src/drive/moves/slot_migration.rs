@@ -90,7 +90,7 @@ impl SlotMigrator {
         let retired = layout::next_retired(state).into_iter().map(|shard| meta::Command::Retire(Retire { shard }));
         for command in starts.chain(retired) {
             if let Err(error) = self.context.meta.propose(command).await {
-                tracing::debug!(%error, "could not record a step towards the desired shard layout; retrying");
+                tracing::debug!(%error, "could not record the next step of the planned shard change; retrying");
                 return;
             }
         }

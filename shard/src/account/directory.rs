@@ -64,16 +64,16 @@ impl Directory {
         for period in periods {
             if period.from >= period.until {
                 let detail = format!(
-                    "the membership of account '{account}' in '{root}' does not end after it starts; set 'until' to a \
-                     later time than 'from'"
+                    "account '{account}' has an empty membership period in hierarchy '{root}'; set `until` to a later \
+                     time than `from`"
                 );
                 return Err(Refusal::new(Reason::InvalidDocument, detail));
             }
             let other = old.iter().find(|entry| entry.root != *root && entry.period.overlaps(period));
             if let Some(other) = other {
                 let detail = format!(
-                    "account '{account}' already {} during a period in which '{root}' lists it; end the existing \
-                     membership first",
+                    "account '{account}' already {} during part of the requested period, so it cannot join '{root}'; \
+                     end the existing membership first",
                     belongs_to(&other.root)
                 );
                 return Err(Refusal::new(Reason::VersionConflict, detail));

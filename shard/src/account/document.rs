@@ -50,9 +50,9 @@ pub struct HierarchyDocument {
     /// The name of the catalogue that prices the customer's usage. The customer cannot switch to another catalogue
     /// later.
     pub catalogue: CatalogueName,
-    /// An optional check of the catalogue's currency, as an ISO 4217 code. The document is rejected if the catalogue
-    /// has a different currency. The field cannot be changed later. To bill in another currency, use a `currency`
-    /// clause in the contract.
+    /// The currency that you expect the catalogue to have, as an ISO 4217 code. This field is an optional check. The
+    /// document is rejected if the catalogue has a different currency. The field cannot be changed later. To bill in
+    /// another currency, use a `currency` clause in the contract.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub currency: Option<Currency>,
     /// The ids of the accounts that receive bills. Default: only the root account.
@@ -87,16 +87,16 @@ pub struct AccountDocument {
     /// The billing group of this account, which must be listed in `groups`. Default: no group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupName>,
-    /// The time at which the membership starts, as an RFC 3339 timestamp or a date. A date means midnight UTC. By
-    /// default, the account is a member from the beginning.
+    /// The time at which the account joins the hierarchy, as an RFC 3339 timestamp or a date. A date means midnight
+    /// UTC. By default, the account is a member from the beginning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<Timestamp>,
-    /// The time at which the membership ends, in the same format as `from`. This time itself is not included. By
+    /// The time at which the account leaves the hierarchy, in the same format as `from`. The end time is exclusive. By
     /// default, the membership does not end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Timestamp>,
-    /// The first billing cycle to which a changed `payer` or `group` applies, as a month such as `2024-09`. Default:
-    /// the current cycle.
+    /// When you change the account's `payer` or `group`, the billing cycle in which the change takes effect. Give a
+    /// month such as `2024-09`. Default: the current cycle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<CycleId>,
 }
@@ -119,8 +119,8 @@ pub struct CyclesDocument {
     /// Whether billing cycles are closed manually or automatically.
     #[serde(default)]
     pub close: Close,
-    /// The grace period after the end of a cycle, during which usage for that cycle still arrives on time. Give whole
-    /// days or hours, such as `5d` or `36h`, up to 90 days.
+    /// The grace period after a billing cycle ends. Usage for the cycle that arrives in this period is not treated as
+    /// late. Give whole days or hours, such as `5d` or `36h`, up to 90 days.
     #[serde(default)]
     pub grace: Grace,
     /// The triggers for automatic interim bills. Default: no automatic interim bills.
@@ -130,8 +130,8 @@ pub struct CyclesDocument {
     /// after the month in which it starts. The day cannot be changed later. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub day: Option<u8>,
-    /// The time zone in which days and cycles start at midnight. Use an IANA name such as `Asia/Tokyo`, or a fixed UTC
-    /// offset such as `+05:30`. The zone cannot be changed later. Default: UTC.
+    /// The customer's time zone. Days and billing cycles start at midnight in this zone. Use an IANA name such as
+    /// `Asia/Tokyo`, or a fixed UTC offset such as `+05:30`. The zone cannot be changed later. Default: UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
     /// The UTC offsets of a named `zone`, oldest first. The command line fills in 30 years of offsets when it reads the
@@ -145,14 +145,17 @@ impl CyclesDocument {
     pub fn calendar(&self) -> Result<Calendar, String> {
         let calendar = Calendar::new(self.day, self.zone.as_deref(), &self.offsets)?;
         if !calendar.is_default() && self.first == CycleId::FIRST {
-            return Err(format!("with a custom day or zone, the first cycle must be later than {}", CycleId::FIRST));
+            return Err(format!(
+                "`cycles.first` must be later than {} when `cycles.day` or `cycles.zone` is set",
+                CycleId::FIRST
+            ));
         }
         Ok(calendar)
     }
 }
 
-/// The triggers for automatic interim bills, which charge the usage so far before a billing cycle ends. Only the oldest
-/// cycle that is not closed gets these bills, and only until it ends.
+/// The triggers for automatic interim bills, which charge the usage so far before a billing cycle ends. Automatic
+/// interim bills are issued only for the customer's oldest open cycle, and they stop when that cycle ends.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -285,7 +288,7 @@ impl HierarchyDocument {
             problems.error(
                 &top.key("cycles"),
                 why,
-                "use a day from 1 to 31, and a zone such as Europe/Berlin or +05:30",
+                "set `day` to a number from 1 to 31, and `zone` to a time zone such as Europe/Berlin or +05:30",
             );
         }
         problems.into_vec()
@@ -298,12 +301,12 @@ impl HierarchyDocument {
         problems.error(
             &DocumentPath::top().key("currency"),
             format!(
-                "catalogue '{}' is in {catalogue}, but the hierarchy specifies {wanted} and has no exchange rate",
+                "catalogue '{}' is priced in {catalogue}, but the hierarchy's `currency` is {wanted}",
                 self.catalogue
             ),
             format!(
-                "remove currency; to bill in {wanted}, add a contract clause with mechanism: currency and its exchange \
-                 rates"
+                "remove `currency`; to bill in {wanted}, put the exchange rates in a contract clause with `mechanism: \
+                 currency`"
             ),
         );
         problems.into_vec().pop()
@@ -318,7 +321,8 @@ impl HierarchyDocument {
                 problems.error(
                     &path.key("days").index(index),
                     message,
-                    "choose a day in that range, because day 1 has no usage yet and some months have only 28 days",
+                    "choose a day from 2 to 28, because a cycle has no usage to bill on day 1 and some months have \
+                     only 28 days",
                 );
             }
         }
@@ -371,32 +375,34 @@ impl HierarchyDocument {
 
             // A row may name only declared payers and groups.
             if let Some(payer) = account.payer.as_ref().filter(|payer| !payers.contains(payer)) {
-                let message = format!("payer '{payer}' of account '{}' is not a payer in this hierarchy", account.id);
+                let message =
+                    format!("payer '{payer}' of account '{}' is not listed in the hierarchy's `payers`", account.id);
                 let known = payers.iter().map(AccountId::as_str);
-                problems.error(&path.key("payer"), message, spelling.help(payer.as_str(), known, "add it to payers"));
+                problems.error(&path.key("payer"), message, spelling.help(payer.as_str(), known, "add it to `payers`"));
             }
             if payers.contains(&account.id) && account.payer.as_ref().is_some_and(|payer| *payer != account.id) {
-                let message = format!("account '{}' is a payer, so it cannot have another payer", account.id);
+                let message =
+                    format!("account '{}' is itself a payer, so it cannot be billed to another payer", account.id);
                 problems.error(
                     &path.key("payer"),
                     message,
-                    "remove the account's payer field, or remove the account from payers",
+                    "remove the account's `payer` field, or remove the account from `payers`",
                 );
             }
             if let Some(group) = account.group.as_ref().filter(|group| !groups.contains(group)) {
                 let message = format!("group '{group}' of account '{}' is not declared", account.id);
                 let known = groups.iter().map(|group| group.as_str());
-                problems.error(&path.key("group"), message, spelling.help(group.as_str(), known, "add it to groups"));
+                problems.error(&path.key("group"), message, spelling.help(group.as_str(), known, "add it to `groups`"));
             }
 
             // Its dates must be in order, and a change cannot precede the first cycle.
             let period = account.period();
             if period.from >= period.until {
-                let message = format!("the membership of account '{}' does not end after it starts", account.id);
-                problems.error(&path.key("until"), message, "set 'until' to a later time than 'from'");
+                let message = format!("account '{}' has an empty membership period", account.id);
+                problems.error(&path.key("until"), message, "set `until` to a later time than `from`");
             }
             if account.since.is_some_and(|since| since < self.cycles.first) {
-                let message = format!("the cycle is before the hierarchy's first cycle, {}", self.cycles.first);
+                let message = format!("`since` is before the hierarchy's first cycle, {}", self.cycles.first);
                 problems.error(&path.key("since"), message, "use the first cycle or a later one");
             }
 
@@ -411,7 +417,7 @@ impl HierarchyDocument {
                 problems.error(
                     &path,
                     message,
-                    "remove one entry, or set 'from' and 'until' so that the periods do not overlap",
+                    "remove one entry, or set `from` and `until` so that the periods do not overlap",
                 );
             }
             if earlier.first().is_some_and(|row| (&row.payer, &row.group) != (&account.payer, &account.group)) {
@@ -419,8 +425,8 @@ impl HierarchyDocument {
                 problems.error(
                     &path,
                     message,
-                    "use the same payer and group in every entry; to change them from the start of a cycle, set \
-                     'since'",
+                    "use the same `payer` and `group` in all of the account's entries; to schedule a change, set \
+                     `since` to the first cycle that it applies to",
                 );
             }
             earlier.push(account);

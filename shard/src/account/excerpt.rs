@@ -10,7 +10,7 @@ use crate::base::time::CycleId;
 /// The answer to a partial document whose customer is not there.
 pub fn nobody_to_change(document: &HierarchyDocument) -> Refusal {
     let detail = format!(
-        "there is no customer '{}' to update; to create the customer, apply the document without partial",
+        "there is no customer '{}' to update; to create the customer, apply the document without `partial: true`",
         document.root
     );
     Refusal::new(Reason::UnknownCustomer, detail)
@@ -28,8 +28,8 @@ impl Hierarchy {
         named.sort();
         if payers != named {
             let detail = format!(
-                "a partial document cannot change the payers of '{}', which are {:.200}; list exactly these payers, or \
-                 apply the complete hierarchy",
+                "a document with `partial: true` cannot change the payers of '{}', which are {:.200}; list exactly \
+                 these in `payers`, or apply the complete hierarchy",
                 self.root,
                 format!("{payers:?}")
             );

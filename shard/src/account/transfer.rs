@@ -46,7 +46,10 @@ impl Hierarchy {
         let index = self.index_of(id)?;
         let mut periods = self.accounts[index].periods().map_or_else(|| vec![ALWAYS], <[Period]>::to_vec);
         let Some(last) = periods.last_mut().filter(|last| last.until == OPEN && last.from < at) else {
-            let detail = format!("account '{id}' has no open-ended membership in '{root}' that starts before {at}");
+            let detail = format!(
+                "account '{id}' cannot leave '{root}' at {at}, because it is not a member before that time or its \
+                 membership already has an end date"
+            );
             return Err(Refusal::new(Reason::VersionConflict, format!("{detail}; see 'accounts show {id}'")));
         };
         if let Some(free_from) = free_from.filter(|free_from| at < *free_from) {
@@ -91,7 +94,8 @@ impl Hierarchy {
         let since = self.calendar.cycle_at(at);
         if since < self.first {
             let detail = format!(
-                "the first billing cycle of '{root}' is {}; the earliest possible date is {}",
+                "an account cannot join '{root}' before that customer's first billing cycle, {}; the earliest possible \
+                 date is {}",
                 self.first,
                 self.calendar.instants(self.first).from
             );

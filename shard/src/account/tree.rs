@@ -142,8 +142,8 @@ impl Hierarchy {
         for (what, count) in [("payers", next.payers.len()), ("groups", next.groups.len())] {
             if count > NAMES_EVER_MAX {
                 let detail = format!(
-                    "customer '{}' would have {count} current and former {what}, but the limit is {NAMES_EVER_MAX}; \
-                     create a new customer",
+                    "customer '{}' would have {count} {what} including removed ones, but the limit is \
+                     {NAMES_EVER_MAX}; create a new customer",
                     self.root
                 );
                 return Err(Refusal::new(Reason::LimitReached, detail));
@@ -189,7 +189,7 @@ impl Hierarchy {
         let calendar = document.cycles.calendar().unwrap_or_default();
         if !self.calendar.agrees_until(&calendar, running.next().next().end()) {
             let name = |own: &Calendar| format!("day {} in {}", own.day(), own.zone().unwrap_or("UTC"));
-            let offsets = if name(&calendar) == name(&self.calendar) { " with other offsets" } else { "" };
+            let offsets = if name(&calendar) == name(&self.calendar) { " with different UTC offsets" } else { "" };
             return fixed("calendar", name(&self.calendar), name(&calendar) + offsets);
         }
         if document.currency != self.currency {
@@ -480,8 +480,8 @@ fn check_removed(account: &Account, counted: &CountedUsage<'_>) -> Result<(), Re
         return Ok(());
     };
     let detail = format!(
-        "account '{}' has recorded usage and cannot be removed; keep its entry and end its membership by setting \
-         'until' to {free_from} or later",
+        "account '{}' has recorded usage and cannot be removed; keep the account in `accounts`, and end its membership \
+         by setting `until` to {free_from} or later",
         account.id
     );
     Err(Refusal::new(Reason::VersionConflict, detail))
@@ -502,8 +502,8 @@ fn check_periods(account: &Account, next: Option<&[Period]>, counted: &CountedUs
                 Some(period) => at = period.until,
                 None => {
                     let detail = format!(
-                        "account '{}' may have recorded usage between {at} and {free_from}, which its new membership \
-                         periods do not cover; the earliest possible end is {free_from}",
+                        "account '{}' must remain a member between {at} and {free_from}, because it may have recorded \
+                         usage in that time; the earliest possible end is {free_from}",
                         account.id
                     );
                     return Err(Refusal::new(Reason::EffectiveTooEarly, detail));

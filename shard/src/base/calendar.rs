@@ -78,7 +78,8 @@ impl Calendar {
             (Some(name), None, ..=ZONE_OFFSETS_MAX) if name.len() <= 64 => read_offsets(listed)?,
             _ => {
                 return Err(format!(
-                    "offsets requires a zone name of at most 64 bytes, and can have at most {ZONE_OFFSETS_MAX} entries"
+                    "`offsets` can have at most {ZONE_OFFSETS_MAX} entries, and requires `zone` to be a time zone name \
+                     of at most 64 bytes"
                 ));
             }
         };
@@ -189,7 +190,7 @@ fn is_bounded(at: Timestamp) -> bool {
 fn read_offsets(listed: &[ZoneOffsetDocument]) -> Result<Vec<(Timestamp, i64)>, String> {
     if let Some(pair) = listed[1..].windows(2).find(|pair| pair[1].from.0 - pair[0].from.0 < CHANGES_APART_MIN) {
         return Err(format!(
-            "the offset changes at {}, less than three days after the previous change at {}",
+            "the time zone's UTC offset changes at {}, less than three days after the previous change at {}",
             pair[1].from, pair[0].from
         ));
     }

@@ -120,7 +120,7 @@ pub struct IssuerDocument {
     /// `svg+xml`, and the image can be up to 64 kB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logo: Option<String>,
-    /// Translations of the labels on invoices. Each language maps English labels to their translations, such as
+    /// Translations of the labels on invoices. For each language, map the English labels to their translations, such as
     /// `de: { Invoice: Rechnung }`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub words: BTreeMap<String, BTreeMap<String, String>>,
@@ -189,8 +189,8 @@ impl IssuerDocument {
         check.lines([("address", &self.address), ("payment", &self.payment)]);
         check.terms(self.country.as_deref(), self.payment_days);
         if self.logo.as_deref().is_some_and(|logo| !is_logo(logo)) {
-            let help =
-                "use a PNG, JPEG or SVG image of at most 64 kB, written on one line as data:image/png;base64,...";
+            let help = "use a PNG, JPEG or SVG image of at most 64 kB, written as a one-line data URL such as \
+                        `data:image/png;base64,...`";
             problems.error(&path.key("logo"), "the logo is not a supported image, or is too large", help);
         }
         if self.words.len() > LANGUAGES_MAX {
@@ -224,7 +224,7 @@ impl BillToDocument {
                 problems.error(
                     &path,
                     "an earlier entry is for the same payer",
-                    "set a different payer, or merge the two entries",
+                    "set a different `payer`, or merge the two entries",
                 );
             }
             let mut check = FieldCheck { path: &path, problems };

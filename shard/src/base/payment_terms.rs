@@ -44,31 +44,33 @@ pub struct PaymentTerms {
     /// If true, one payment collects all bills that are due. If false, each bill is collected by a separate payment.
     #[serde(default = "yes")]
     pub bundle: bool,
-    /// If true, a payment that does not reference a bill first settles the one open bill with exactly the same amount.
-    /// If false, such a payment settles the oldest bills first.
+    /// How to apply a payment that does not name a bill. If true, and exactly one open bill has the same amount as the
+    /// payment, the payment settles that bill. Failing that, a payment that equals the total of all due bills settles
+    /// those bills. Otherwise, the payment settles the oldest bills first.
     #[serde(default = "yes")]
     pub exact: bool,
     /// The dunning levels for overdue bills, in order. A payer moves up one level at a time. A policy can have up to 16
     /// levels.
     #[serde(default)]
     pub steps: Vec<CollectionStep>,
-    /// The minimum overdue amount for dunning. An overdue total below this amount in a currency does not trigger a
-    /// dunning level.
+    /// The minimum overdue amount for dunning. A payer's overdue bills are totalled for each currency, and a total
+    /// below this amount does not trigger dunning.
     #[serde(default)]
     pub ignore_below: Money,
-    /// The underpayment tolerance for bank transfers. A transfer that is short by at most this amount still settles its
-    /// bill, provided that it pays at least half. The difference is booked as a bank charge.
+    /// The underpayment tolerance for bank transfers. If a transfer falls short of its bill by at most this amount, and
+    /// covers at least half of the bill, the bill is settled. The difference is booked as a bank charge.
     #[serde(default)]
     pub short_by: Money,
     /// How unapplied cash is handled. Unapplied cash is any payment or credit that does not settle a bill.
     #[serde(default)]
     pub credit: FreeMoney,
-    /// Raises an alert when an account that is at least this old uses a service or a region for the first time. Only
-    /// the setting in the catalogue's first policy is used. Default: no alert.
+    /// The minimum account age for first-use alerts, such as `30d`. An alert is raised when an account of at least this
+    /// age uses a service or a region for the first time. This setting is read only from the catalogue's first
+    /// collection policy. Default: no alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_use: Option<Days>,
-    /// Raises an alert when a new customer spends too much. Only the setting in the catalogue's first policy is used.
-    /// Default: no alert.
+    /// Raises an alert when a new customer spends too much. This setting is read only from the catalogue's first
+    /// collection policy. Default: no alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newcomer: Option<NewcomerRule>,
 }
@@ -78,13 +80,14 @@ pub struct PaymentTerms {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CollectionStep {
-    /// The name of the level in events, such as `reminded`. The name must be unique within the policy, and `clear` is
-    /// reserved.
+    /// The name of the dunning level, such as `reminded`. Events show this name. The name must be unique within the
+    /// collection policy and cannot be `clear`.
     pub id: String,
-    /// The number of days after the due date of the oldest overdue item at which the payer reaches this level, such as
-    /// `16d`. The value must be greater than that of the previous level.
+    /// The payer reaches this dunning level when its oldest unpaid item is this many days overdue, such as `16d`. The
+    /// value must be greater than the previous level's `after`.
     pub after: Days,
-    /// The minimum time between the event for the previous level and this level. The value must be at least `1d`.
+    /// The minimum wait before the payer can reach this dunning level, counted from the event that announced the
+    /// previous level. The value must be at least `1d`.
     #[serde(default = "one_day")]
     pub least: Days,
     /// If true, the payer does not reach this level automatically. An operator must set the level with
@@ -167,7 +170,8 @@ impl PaymentTerms {
             }
             if own.retry.len() > RETRIES_MAX || !own.retry.is_sorted_by(|one, next| one < next) {
                 let help = format!(
-                    "list up to {RETRIES_MAX} retries as days after the due date, each later than the previous one"
+                    "list up to {RETRIES_MAX} retries in ascending order, each as a number of days after the due date, \
+                     such as [3d, 15d]"
                 );
                 problems.error(&path.key("retry"), "the retry schedule is too long or not in ascending order", help);
             }
@@ -202,14 +206,16 @@ impl PaymentTerms {
             }
             if step.after <= before {
                 let help = format!(
-                    "use more than {before}, because each level must come after the due date and the previous level"
+                    "set `after` to more than {before}, because each dunning level must start later than the due date \
+                     and the previous level"
                 );
                 problems.error(&path.key("after"), format!("{} is too early for this dunning level", step.after), help);
             }
             if step.least.0 == 0 {
                 problems.error(
                     &path.key("least"),
-                    "with a gap of 0d, two dunning levels could be reached at the same time",
+                    "`least` (the minimum time between dunning levels) is 0d, so a payer could reach two levels at \
+                     once",
                     "use 1d or more",
                 );
             }

@@ -123,7 +123,8 @@ pub fn check_correction(
     let of_records = (aggregation == Aggregation::Sum && keeps_records).then_some("individual records");
     if let Some(keeps) = aggregation.rules().irreversible.or(of_records).filter(|_| corrects) {
         let detail = format!(
-            "meter {meter} does not accept corrections, because it stores {keeps}; send the record without corrects"
+            "meter {meter} does not accept corrections, because it stores {keeps}; send the record without the \
+             `corrects` field"
         );
         return Err(Refusal::new(Reason::InvalidValue, detail));
     }
@@ -137,11 +138,11 @@ pub fn counted_of<T>(of_amount: bool, meter: &str, quantity: T, amount: Option<T
     match (of_amount, amount) {
         (true, Some(amount)) => Ok(amount),
         (true, None) => {
-            invalid(format!("meter {meter} counts amounts of money, but the record has no amount; add one"))
+            invalid(format!("meter {meter} counts amounts of money, but the record has no `amount`; add one"))
         }
         (false, None) => Ok(quantity),
         (false, Some(_)) => {
-            invalid(format!("the record has an amount, but meter {meter} does not count amounts; remove it"))
+            invalid(format!("the record has an `amount`, but meter {meter} does not count money; remove `amount`"))
         }
     }
 }

@@ -74,7 +74,8 @@ pub fn compile(document: &CatalogueDocument, work: &Work) -> (Option<Catalogue>,
     let mut compiler = Compiler { document, top, zones, work, spelling, problems, plan_paths: Vec::new() };
     let catalogue = compiler.run();
     let what = format!("this catalogue of {} meters and {} SKUs", document.meters.len(), document.skus.len());
-    let help = "replace the * patterns in match with exact names, or split the catalogue by service";
+    let help =
+        "replace the `*` patterns in the SKUs' `match` fields with exact names, or split the catalogue by service";
     work.check_limit(&what, help, &mut compiler.problems);
     let good = !compiler.problems.has_errors();
     (catalogue.filter(|_| good), compiler.problems.into_vec())
@@ -206,7 +207,7 @@ impl Compiler<'_> {
             self.problems.error(
                 &self.top.key("rounding").key("decimals"),
                 format!("amounts cannot be rounded to {decimals} decimals"),
-                "use a value from -12 to 12, or omit decimals to round to the currency's minor unit",
+                "use a value from -12 to 12, or omit `decimals` to round to the currency's minor unit",
             );
         }
         RoundingRule { at: document.at, mode: document.mode, decimals }
@@ -239,7 +240,7 @@ impl Compiler<'_> {
             self.problems.warning(
                 &self.top.key("zones").index(index),
                 message,
-                "use the zone in a SKU's match.hours, or remove it",
+                "use the zone in a SKU's `match.hours`, or remove it",
             );
         }
 
@@ -248,22 +249,27 @@ impl Compiler<'_> {
         let count = document.prices.iter().filter(yearly).count();
         if count > YEARLY_PRICES_MAX {
             let message = format!(
-                "the catalogue has {count} prices with period: contract_year, but the limit is {YEARLY_PRICES_MAX}"
+                "the catalogue has {count} prices with `period: contract_year`, but the limit is {YEARLY_PRICES_MAX}"
             );
             self.problems.error(
                 &self.top.key("prices"),
                 message,
-                "let several SKUs share a price, or use period: cycle",
+                "let several SKUs share a price, or use `period: cycle`",
             );
         }
         let path = self.top.key("source");
         if document.source.len() > SOURCES_MAX {
             let message =
                 format!("the catalogue has {} sources, but the limit is {SOURCES_MAX}", document.source.len());
-            self.problems.error(&path, message, "list each imported price list once, not its individual parts");
+            self.problems.error(
+                &path,
+                message,
+                "use one `source` entry for each imported price list, rather than one for each part of a list",
+            );
         }
         if document.not_for.len() > NOT_FOR_MAX {
-            let message = format!("not_for lists {} customers, but the limit is {NOT_FOR_MAX}", document.not_for.len());
+            let message =
+                format!("`not_for` lists {} customers, but the limit is {NOT_FOR_MAX}", document.not_for.len());
             self.problems.error(&self.top.key("not_for"), message, "use a separate catalogue for these customers");
         }
         for (index, source) in document.source.iter().enumerate() {
@@ -340,7 +346,7 @@ impl Compiler<'_> {
                         Some(*index)
                     }
                     None => {
-                        let help = "declare the price under prices, or give the SKU a rate instead";
+                        let help = "declare the price under `prices`, or give the SKU a `rate` instead";
                         self.problems.error(
                             &path.key("price"),
                             format!("SKU {} refers to price '{price}', which is not declared", sku.id),
@@ -355,7 +361,7 @@ impl Compiler<'_> {
                     Some(PriceIndex(prices.len() as u32 - 1))
                 }
                 (price, _) => {
-                    let what = if price.is_some() { "both price and rate" } else { "neither price nor rate" };
+                    let what = if price.is_some() { "both `price` and `rate`" } else { "neither `price` nor `rate`" };
                     self.problems.error(&path, format!("SKU {} has {what}", sku.id), "set exactly one of the two");
                     None
                 }
@@ -418,9 +424,15 @@ impl Compiler<'_> {
             let path = path.key("divide");
             divide = compile_ladder::number(text, "divide", DIVISOR_MAX, &path, &mut self.problems);
             if divide < DIVISOR_MIN {
-                let help =
-                    format!("set divide to the number of metered units in one priced unit, at least {DIVISOR_MIN}");
-                self.problems.error(&path, format!("SKU {id} divides by {divide}, which is too small"), help);
+                let help = format!(
+                    "set `divide` to the number of metered units in one priced unit, which must be at least \
+                     {DIVISOR_MIN}"
+                );
+                self.problems.error(
+                    &path,
+                    format!("SKU {id} has a `convert.divide` of {divide}, which is too small"),
+                    help,
+                );
                 divide = Quantity::ONE;
             }
         }
@@ -451,8 +463,11 @@ impl Compiler<'_> {
                     }
                 }
                 if members.len() == before && !self.work.is_over() {
-                    let message =
-                        format!("'{text}' matches no SKU, or only SKUs that are already in free pool {}", pool.id);
+                    let message = format!(
+                        "'{text}' adds no SKU to free pool {}, because it matches no SKU or only SKUs that are already \
+                         listed",
+                        pool.id
+                    );
                     let known = skus.iter().map(|sku| sku.id.as_str()).filter(|sku| sku != text);
                     let help = self.spelling.help(text, known, "use the id of a declared SKU, or remove the entry");
                     self.problems.error(&path, message, help);

@@ -36,12 +36,14 @@ impl Compiler<'_> {
                 );
             }
             if fee.per_seat || fee.free_seats.is_some() {
-                let message =
-                    format!("fee {} sets per_seat or free_seats, which only the fees of a plan support", fee.id);
+                let message = format!(
+                    "fee {} sets `per_seat` or `free_seats`, but these fields are allowed only on a plan's fees",
+                    fee.id
+                );
                 self.problems.error(
                     &path,
                     message,
-                    "move the fee to a plan, or remove these fields and subscribe with a quantity",
+                    "move the fee to a plan, or remove these fields and set a `quantity` on the subscription",
                 );
             }
             let Some(own) = self.add_fee(fee, &path, meters, skus, prices) else { continue };
@@ -83,7 +85,7 @@ impl Compiler<'_> {
         // The options for proration must fit the period.
         if fee.period == FeePeriod::Once && (fee.due != FeeDue::Arrears || fee.prorate != Prorate::Days) {
             let message = format!("fee {} is a one-time fee, so it cannot be charged in advance or prorated", fee.id);
-            self.problems.error(path, message, "remove the fields 'in' and 'prorate', or use a recurring period");
+            self.problems.error(path, message, "remove the fields `in` and `prorate`, or use a recurring `period`");
         }
         if fee.period == FeePeriod::Day
             && (fee.due != FeeDue::Arrears || fee.prorate == Prorate::None || fee.days.is_some())
@@ -92,7 +94,7 @@ impl Compiler<'_> {
                 "fee {} is a daily fee, so it is always charged in arrears for the days that it was active",
                 fee.id
             );
-            self.problems.error(path, message, "remove the fields 'in', 'prorate' and 'days'");
+            self.problems.error(path, message, "remove the fields `in`, `prorate` and `days`");
         }
         if let Some(days) = fee.days
             && (!(1..=366).contains(&days) || fee.prorate != Prorate::Days || fee.period == FeePeriod::Once)
@@ -101,7 +103,7 @@ impl Compiler<'_> {
             self.problems.error(
                 &path.key("days"),
                 message,
-                "days must be from 1 to 366, and requires a recurring period with prorate: days",
+                "set `days` to a value from 1 to 366, and use it only on a recurring fee with `prorate: days`",
             );
         }
 

@@ -44,7 +44,7 @@ where
     match text.parse::<N>() {
         Err(error) => problems.refuse(path, error),
         Ok(value) if value < N::default() => {
-            let payout = if field == "rate" { "; to pay the customer, set payout: true on the price" } else { "" };
+            let payout = if field == "rate" { "; to pay the customer, set `payout: true` on the price" } else { "" };
             problems.error(
                 path,
                 format!("{field} {value} is below zero"),
@@ -52,7 +52,7 @@ where
             );
         }
         Ok(value) if value > max => {
-            let help = format!("write at most {max}, so that bills can be computed exactly");
+            let help = format!("use a value of at most {max}, so that bills can be computed exactly");
             problems.error(path, format!("{field} {value} is above {max}"), help);
         }
         Ok(value) => return value,
@@ -80,29 +80,29 @@ pub fn compile(price: &PriceDocument, path: &DocumentPath, problems: &mut Proble
     if tiered && price.rate.is_some() {
         problems.error(
             &path.key("rate"),
-            format!("price {id} has model {model}, which does not accept a rate outside its tiers"),
-            "remove rate from the price, and give each tier its own rate",
+            format!("price {id} has `model: {model}`, which does not accept a `rate` outside its tiers"),
+            "remove `rate` from the price, and give each tier its own `rate`",
         );
     }
     if !tiered && !price.tiers.is_empty() {
         problems.error(
             &path.key("tiers"),
-            format!("price {id} has model {model}, which does not support tiers"),
-            "use model: graduated, volume or stairstep, or replace tiers with a single rate",
+            format!("price {id} has `model: {model}`, which does not support `tiers`"),
+            "set `model` to `graduated`, `volume` or `stairstep`, or replace `tiers` with a single `rate`",
         );
     }
     if (price.model == Model::Package) != price.package.is_some() {
         let (message, help) = match price.package {
-            None => ("requires the package field", "add package: {size: ...}"),
-            Some(_) => ("does not support the package field", "use model: package, or remove package"),
+            None => ("requires the `package` field", "add `package: {size: ...}`"),
+            Some(_) => ("does not support the `package` field", "use `model: package`, or remove `package`"),
         };
-        problems.error(&path.key("package"), format!("price {id} has model {model}, which {message}"), help);
+        problems.error(&path.key("package"), format!("price {id} has `model: {model}`, which {message}"), help);
     }
     if !tiered && price.bound != TierBound::Upper {
         problems.error(
             &path.key("bound"),
-            format!("price {id} has model {model}, which has no tier boundaries"),
-            "remove bound, which only decides the tier of a quantity that is exactly on a boundary",
+            format!("price {id} has `model: {model}`, which has no tier boundaries"),
+            "remove `bound`, which applies only to prices with tiers",
         );
     }
     let own = [
@@ -112,8 +112,8 @@ pub fn compile(price: &PriceDocument, path: &DocumentPath, problems: &mut Proble
     ];
     for (field, _, of) in own.into_iter().filter(|(_, is_given, of)| *is_given && price.model != *of) {
         let word = if of == Model::Dynamic { "dynamic" } else { "percentage" };
-        let message = format!("price {id} has model {model}, which does not support {field}");
-        problems.error(&path.key(field), message, format!("use model: {word}, or remove {field}"));
+        let message = format!("price {id} has `model: {model}`, which does not support `{field}`");
+        problems.error(&path.key(field), message, format!("use `model: {word}`, or remove `{field}`"));
     }
 
     if tiered {
@@ -124,10 +124,10 @@ pub fn compile(price: &PriceDocument, path: &DocumentPath, problems: &mut Proble
     // The other models have one rate, given as rate, percent or multiplier.
     let one = match (&price.rate, price.model) {
         (Some(_), Model::Percentage | Model::Dynamic) => {
-            let help = "remove rate, and set percent for model percentage or multiplier for model dynamic";
+            let help = "replace `rate` with `percent` (for `model: percentage`) or `multiplier` (for `model: dynamic`)";
             problems.error(
                 &path.key("rate"),
-                format!("price {id} has model {model}, which does not support rate"),
+                format!("price {id} has `model: {model}`, which does not support `rate`"),
                 help,
             );
             Rate::ZERO
@@ -139,13 +139,13 @@ pub fn compile(price: &PriceDocument, path: &DocumentPath, problems: &mut Proble
         (None, Model::Percentage) => match &price.percent {
             Some(text) => share(text, &path.key("percent"), problems),
             None => {
-                problems.error(path, format!("price {id} has model percentage, but no percent"), "set percent");
+                problems.error(path, format!("price {id} has `model: percentage`, but no `percent`"), "set `percent`");
                 Rate::ZERO
             }
         },
         (Some(text), _) => rate(text, &path.key("rate"), problems),
         (None, _) => {
-            problems.error(path, format!("price {id} has model {model}, but no rate"), "set rate");
+            problems.error(path, format!("price {id} has `model: {model}`, but no `rate`"), "set `rate`");
             Rate::ZERO
         }
     };
@@ -168,7 +168,7 @@ fn tiers(price: &PriceDocument, path: &DocumentPath, problems: &mut Problems) ->
         problems.error(
             &path,
             format!("price {id} has no tiers"),
-            "list the tiers in ascending order, and omit up_to from the last tier",
+            "list the tiers in ascending order, and omit `up_to` from the last tier",
         );
     }
     if price.tiers.len() > TIERS_MAX {
@@ -191,16 +191,16 @@ fn tiers(price: &PriceDocument, path: &DocumentPath, problems: &mut Problems) ->
             problems.error(
                 &path,
                 format!(
-                    "tier {} of price {id} is a stairstep tier, so it must have flat and cannot have rate, block or \
-                     cap",
+                    "tier {} of price {id} must set `flat` and cannot set `rate`, `block` or `cap`, because the price \
+                     has `model: stairstep`",
                     index + 1
                 ),
-                "price the tier with flat only, or use model: volume",
+                "give the tier only a flat fee (`flat`), or use `model: volume`",
             );
         } else if tier.rate.is_none() && tier.flat.is_none() && tier.percent.is_none() {
             problems.error(
                 &path,
-                format!("tier {} of price {id} has neither rate nor flat", index + 1),
+                format!("tier {} of price {id} has neither `rate` nor `flat`", index + 1),
                 "set at least one of the two",
             );
         }
@@ -208,8 +208,8 @@ fn tiers(price: &PriceDocument, path: &DocumentPath, problems: &mut Problems) ->
         if is_share && tier.rate.is_some() || !is_share && tier.percent.is_some() {
             let (field, other) = if is_share { ("rate", "percent") } else { ("percent", "rate") };
             let message =
-                format!("tier {} of price {id} has a {field}, which the price's model does not support", index + 1);
-            problems.error(&path.key(field), message, format!("set {other} instead, or use another model"));
+                format!("tier {} of price {id} sets `{field}`, which the price's `model` does not support", index + 1);
+            problems.error(&path.key(field), message, format!("set `{other}` instead, or use another `model`"));
         }
 
         let rate = match (&tier.rate, &tier.percent) {
@@ -239,8 +239,12 @@ fn tiers(price: &PriceDocument, path: &DocumentPath, problems: &mut Problems) ->
             if end.is_some() {
                 problems.error(
                     &path.key("up_to"),
-                    format!("tier {} of price {id} has up_to, but the meters in reached_by select the tier", index + 1),
-                    "move the bound to up_to under reached_by, or remove reached_by",
+                    format!(
+                        "tier {} of price {id} cannot have `up_to`, because this price takes its tier boundaries from \
+                         `reached_by`",
+                        index + 1
+                    ),
+                    "move the value to the `up_to` list under `reached_by`, or remove `reached_by`",
                 );
             }
             tiers.push(Tier { begin, end: None, rate, flat, block, cap });
@@ -252,16 +256,17 @@ fn tiers(price: &PriceDocument, path: &DocumentPath, problems: &mut Problems) ->
             Some(end) if last => problems.error(
                 &path.key("up_to"),
                 format!("the last tier of price {id} ends at {end}, so further units would have no rate"),
-                "remove up_to from the last tier; for a limited number of free units, use a free pool",
+                "remove `up_to` from the last tier; to offer a limited number of free units, add a free pool under \
+                 `pools`",
             ),
             None if !last => problems.error(
                 &path,
                 format!(
-                    "tier {} of price {id} has no up_to, but is followed by {} more",
+                    "tier {} of price {id} has no `up_to`, but it is not the last tier ({} more after it)",
                     index + 1,
                     price.tiers.len() - index - 1
                 ),
-                "set up_to on every tier except the last",
+                "set `up_to` on every tier except the last",
             ),
             Some(end) if end <= begin => problems.error(
                 &path.key("up_to"),

@@ -33,7 +33,7 @@ impl Compiler<'_> {
             if scale > SCALE {
                 self.problems.error(
                     &path.key("scale"),
-                    format!("meter {} has scale {scale}, but at most {SCALE} decimals are supported", meter.id),
+                    format!("meter {} has `scale: {scale}`, but at most {SCALE} decimals are supported", meter.id),
                     "use a value from 0 to 12",
                 );
             }
@@ -41,8 +41,11 @@ impl Compiler<'_> {
             if is_number && scale != 0 {
                 self.problems.error(
                     &path.key("scale"),
-                    format!("meter {} has scale {scale}, but its aggregation counts in whole numbers", meter.id),
-                    "remove scale",
+                    format!(
+                        "meter {} has `scale: {scale}`, but its `aggregation` produces a count, which has no decimals",
+                        meter.id
+                    ),
+                    "remove `scale`",
                 );
             }
             self.aggregation(meter, &path);
@@ -111,48 +114,61 @@ impl Compiler<'_> {
         if !allowed.contains(&meter.bucket) {
             self.problems.error(
                 &path.key("bucket"),
-                format!("meter {id} has aggregation {word}, so its bucket must be {buckets}"),
-                format!("use bucket: {}", buckets.rsplit(' ').next().unwrap_or("month")),
+                format!("meter {id} has `aggregation: {word}`, so its `bucket` must be {buckets}"),
+                format!("use `bucket: {}`", buckets.rsplit(' ').next().unwrap_or("month")),
             );
         }
 
         // The other options each need a certain aggregation.
         let wrong = match (meter.aggregation, meter.of) {
             (Aggregation::Unique, Some(CountedOf::Quantity)) | (Aggregation::Sum, _) => None,
-            (Aggregation::Unique, _) => Some(("must specify which values to count", "add 'of: quantity'")),
+            (Aggregation::Unique, _) => Some(("must specify which values to count", "add `of: quantity`")),
             (_, Some(_)) => {
-                Some(("does not support the field 'of'", "remove the field, or use aggregation: sum or unique"))
+                Some(("does not support the field `of`", "remove the field, or set `aggregation` to `sum` or `unique`"))
             }
             (_, None) => None,
         };
         if let Some((message, help)) = wrong {
-            self.problems.error(&path.key("of"), format!("meter {id} has aggregation {word}, so it {message}"), help);
+            self.problems.error(
+                &path.key("of"),
+                format!("meter {id} has `aggregation: {word}`, so it {message}"),
+                help,
+            );
         }
         if meter.of == Some(CountedOf::Amount) && meter_scale(meter) != SCALE {
             let message = format!("meter {id} counts amounts of money, which always have {SCALE} decimals");
-            self.problems.error(&path.key("scale"), message, "remove scale");
+            self.problems.error(&path.key("scale"), message, "remove `scale`");
         }
         if meter.keep_records && (meter.aggregation != Aggregation::Sum || meter.bucket != Bucket::Month) {
-            let message = format!("meter {id} sets keep_records, which requires a sum with monthly buckets");
+            let message = format!("meter {id} sets `keep_records`, which requires a `sum` meter with monthly buckets");
             self.problems.error(
                 &path.key("keep_records"),
                 message,
-                "use aggregation: sum and bucket: month, or remove keep_records",
+                "use `aggregation: sum` and `bucket: month`, or remove `keep_records`",
             );
         }
         if meter.spread == Spread::Time && (meter.aggregation != Aggregation::Sum || meter.keep_records) {
-            let message =
-                format!("meter {id} cannot combine spread: time with keep_records or an aggregation other than sum");
-            let help = "use aggregation: sum without keep_records, or remove spread";
+            let message = format!(
+                "meter {id} cannot combine `spread: time` with `keep_records` or with an `aggregation` other than \
+                 `sum`"
+            );
+            let help = "use `aggregation: sum` without `keep_records`, or remove `spread`";
             self.problems.error(&path.key("spread"), message, help);
         }
         if meter.aggregation != Aggregation::TimeWeighted && meter.level != LevelDocument::default() {
-            let message = format!("meter {id} has aggregation {word}, so it does not support gauge settings (level)");
-            self.problems.error(&path.key("level"), message, "remove level, or use aggregation: time_weighted");
+            let message =
+                format!("meter {id} has `aggregation: {word}`, so it does not support gauge settings (`level`)");
+            self.problems.error(&path.key("level"), message, "remove `level`, or use `aggregation: time_weighted`");
         }
         if meter.level.takes_shares() && meter.level.carry {
-            let message = format!("meter {id} has records: share, so its units cannot carry over to the next cycle");
-            self.problems.error(&path.key("level").key("carry"), message, "remove carry, or use records: change");
+            let message = format!(
+                "meter {id} has `level.records: share`, so its value cannot carry over to the next billing cycle"
+            );
+            self.problems.error(
+                &path.key("level").key("carry"),
+                message,
+                "remove `level.carry`, or use `level.records: change`",
+            );
         }
     }
 
@@ -161,8 +177,9 @@ impl Compiler<'_> {
         if text.contains('*') {
             self.problems.error(
                 &path.key(kind),
-                format!("a meter's {kind} must be an exact name, but '{text}' contains *"),
-                "declare one meter for each service and usage type; only operation and region accept *",
+                format!("a meter's `{kind}` must be an exact name, but '{text}' contains `*`"),
+                "declare one meter for each service and usage type; only `operation` and `region` accept the wildcard \
+                 `*`",
             );
             return None;
         }

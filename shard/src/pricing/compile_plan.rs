@@ -55,20 +55,21 @@ impl Compiler<'_> {
                 format!("plan {} has a price for SKU '{}', which is not in the catalogue", plan.name, price.id);
             let known = self.document.skus.iter().map(|sku| sku.id.as_str());
             let help =
-                self.spelling.help(&price.id, known, "set the price's id to the id of the SKU that it applies to");
+                self.spelling.help(&price.id, known, "set the price's `id` to the id of the SKU that it applies to");
             self.problems.error(&path.key("id"), message, help);
             return None;
         };
         let is_yearly = price.pool.as_ref().is_some_and(|pool| pool.period == PoolPeriod::ContractYear);
         if is_yearly || !price.reached_by.is_empty() {
             let message = format!(
-                "a price in plan {} has period: contract_year or reached_by, which plans do not support",
+                "a price in plan {} uses `period: contract_year` or `reached_by`, but only catalogue prices support \
+                 these settings",
                 plan.name
             );
             self.problems.error(
                 path,
                 message,
-                "move the price to the catalogue, or use an allowance with period: year",
+                "move the price to the catalogue, or use an allowance with `period: year`",
             );
         }
         self.work.steps(PAIR_STEPS + lists.meters.len()).then_some(())?;
@@ -106,7 +107,7 @@ impl Compiler<'_> {
                     self.problems.error(
                         &path.key("effective"),
                         message,
-                        "remove one version, or give it a later effective date",
+                        "remove one version, or give it a later `effective` date",
                     );
                 }
             }
@@ -122,12 +123,12 @@ impl Compiler<'_> {
                 "plan {name} refers to catalogue {}, but is listed in catalogue {}",
                 plan.catalogue, self.document.name
             );
-            self.problems.error(&path.key("catalogue"), message, "correct the plan's catalogue field");
+            self.problems.error(&path.key("catalogue"), message, "correct the plan's `catalogue` field");
         }
         if name.contains(['/', '*']) {
             self.problems.error(
                 &path.key("name"),
-                format!("the name of plan {name} contains / or *"),
+                format!("the name of plan {name} contains `/` or `*`"),
                 "choose a name without these characters",
             );
         }
@@ -164,8 +165,11 @@ impl Compiler<'_> {
         }
         let is_off = self.document.stages.as_ref().is_some_and(|own| !own.contains(&Stage::CrossServicePercent));
         if is_off && !plan.discounts.is_empty() {
-            let message = format!("plan {name} has discounts, but the catalogue omits the stage that applies them");
-            self.problems.error(&path.key("discounts"), message, "add cross_service_percent to stages");
+            let message = format!(
+                "plan {name} has discounts, but the catalogue's `stages` list omits the billing stage that applies \
+                 discounts"
+            );
+            self.problems.error(&path.key("discounts"), message, "add `cross_service_percent` to `stages`");
         }
     }
 
@@ -173,7 +177,7 @@ impl Compiler<'_> {
         if !(least..=most).contains(&value) {
             self.problems.error(
                 &path.key(field),
-                format!("{field} is {value}, which is out of range"),
+                format!("`{field}` is {value}, which is out of range"),
                 format!("use a value from {least} to {most}"),
             );
         }
@@ -226,8 +230,8 @@ impl Compiler<'_> {
             number(text, "free_seats", FEE_QUANTITY_MAX, &path.key("free_seats"), &mut self.problems)
         });
         if own.free_seats.is_some() && !own.per_seat {
-            let message = format!("fee {} has free_seats, but is not charged per seat", own.id);
-            self.problems.error(&path.key("free_seats"), message, "set per_seat: true, or remove free_seats");
+            let message = format!("fee {} has `free_seats`, but is not charged per seat", own.id);
+            self.problems.error(&path.key("free_seats"), message, "set `per_seat: true`, or remove `free_seats`");
         }
         let unit = if own.per_seat && own.unit == "fee" { "seat".to_owned() } else { own.unit.clone() };
         let named = FeeDocument { id: format!("{plan}/{}", own.id), unit, ..own.clone() };
@@ -260,7 +264,8 @@ impl Compiler<'_> {
             self.problems.error(
                 path,
                 message,
-                "remove prorate and carry_over; to make the allowance expire, set months on the plan",
+                "remove `prorate` and `carry_over`; to make the allowance expire, give the plan a fixed term with \
+                 `months`",
             );
         }
 
@@ -275,7 +280,8 @@ impl Compiler<'_> {
             let found: Vec<u32> = all.filter(|(_, sku)| pattern.matches(sku.id.as_str())).map(|own| own.0).collect();
             if found.is_empty() && !self.work.is_over() {
                 let known = declared.iter().map(|sku| sku.id.as_str());
-                let help = self.spelling.help(text, known, "list the SKUs that the allowance covers under skus");
+                let help =
+                    self.spelling.help(text, known, "set `skus` to the ids of the SKUs that the allowance covers");
                 self.problems.error(&path.key(field), format!("'{text}' in allowance {id} matches no SKU"), help);
             }
             skus.extend(found.into_iter().map(SkuIndex));
@@ -284,7 +290,8 @@ impl Compiler<'_> {
         let is_unfit = |price: &Price| price.records.is_some() || price.prorates || price.is_signed;
         if let Some(sku) = members().find(|sku| is_unfit(&lists.prices[sku.price.0 as usize])) {
             let message = format!(
-                "an allowance cannot cover SKU {}, because its price uses records, prorate or a signed meter",
+                "an allowance cannot cover SKU {}, because the SKU's price sets `records` or `prorate`, or its meter \
+                 has `signed: true`",
                 sku.id
             );
             self.problems.error(&path.key(field), message, "remove the SKU from the allowance");
@@ -317,7 +324,7 @@ impl Compiler<'_> {
             _ => {
                 self.problems.error(
                     path,
-                    format!("discount {id} requires either percent or amount"),
+                    format!("discount {id} requires either `percent` or `amount`"),
                     "set exactly one of the two",
                 );
                 return None;

@@ -64,8 +64,8 @@ impl Compiler<'_> {
         if price.flat_when_zero && price.tiers.first().is_none_or(|tier| tier.flat.is_none()) {
             self.problems.error(
                 &path.key("flat_when_zero"),
-                format!("price {} sets flat_when_zero, but has no flat fee in its first tier", price.id),
-                "set flat on the first tier, or use minimum together with a subscription",
+                format!("price {} sets `flat_when_zero`, but has no flat fee in its first tier", price.id),
+                "set `flat` on the first tier, or set a `minimum` on the price and subscribe the customer to its SKU",
             );
         }
 
@@ -101,11 +101,11 @@ impl Compiler<'_> {
         let is_dear = |rate: Rate| Money::of(step, rate).is_none_or(|cost| cost > CAP_MAX);
         if ladder.tiers.iter().any(|tier| is_dear(tier.rate)) {
             let message = format!(
-                "price {} rounds units to multiples of {step}, and one such step costs more than {CAP_MAX}, which \
-                 could overflow a bill",
+                "price {} rounds quantities to multiples of {step} units, but that many units cost more than the \
+                 supported maximum of {CAP_MAX}",
                 price.id
             );
-            self.problems.error(&path.key("decimals"), message, "round to more decimals, or lower the rate");
+            self.problems.error(&path.key("decimals"), message, "raise `round_units.decimals`, or lower the rate");
         }
     }
 
@@ -117,18 +117,22 @@ impl Compiler<'_> {
         }
 
         if price.changes.len() > CHANGES_MAX {
-            let message = format!("price {id} has {} changes, but the limit is {CHANGES_MAX}", price.changes.len());
+            let message =
+                format!("price {id} has {} entries in `changes`, but the limit is {CHANGES_MAX}", price.changes.len());
             self.problems.error(&path, message, "move the later changes to a new catalogue version");
         }
 
         // Only a plain price of units can change within a cycle.
         if matches!(price.model, Model::Percentage | Model::GraduatedPercentage | Model::Dynamic) {
-            let message =
-                format!("price {id} has a percentage or dynamic model, which does not support changes within a cycle");
+            let message = format!(
+                "price {id} has a percentage or dynamic `model`, which does not support scheduled price changes \
+                 (`changes`)"
+            );
             self.problems.error(
                 &path,
                 message,
-                "remove changes and use a new catalogue version, or use a model that prices units",
+                "remove `changes` and change the price in a new catalogue version, or use a unit-based `model` such as \
+                 `per_unit`",
             );
             return Vec::new();
         }
@@ -139,11 +143,11 @@ impl Compiler<'_> {
             ("pool.period", !is_whole),
         ];
         for (what, _) in has.iter().filter(|(_, has)| *has) {
-            let message = format!("price {id} cannot combine changes with {what}");
+            let message = format!("price {id} cannot combine `changes` with `{what}`");
             self.problems.error(
                 &path,
                 message,
-                format!("remove {what}, or change the price in a new catalogue version"),
+                format!("remove `{what}`, or change the price in a new catalogue version"),
             );
         }
 
@@ -161,7 +165,8 @@ impl Compiler<'_> {
             }
             if let Some((before, _)) = changes.last().filter(|(before, _)| *before >= from) {
                 let message = format!(
-                    "price {id} changes on {}, which is not after the previous change on {}",
+                    "the `changes` of price {id} are out of order: the change on {} must be later than the previous \
+                     change on {}",
                     from.date(),
                     before.date()
                 );
@@ -181,8 +186,13 @@ impl Compiler<'_> {
         }
         let (id, path) = (&price.id, path.key("pool").key("period"));
         for key in split_by.0.iter().filter(|key| !matches!(key, SplitKey::Payer | SplitKey::Customer)) {
-            let message = format!("price {id} has period: contract_year, so its pool cannot be split by {key}");
-            self.problems.error(&path, message, "split only by payer or customer, and give each SKU a separate price");
+            let message =
+                format!("price {id} has `period: contract_year`, so its `pool.split_by` cannot include `{key}`");
+            self.problems.error(
+                &path,
+                message,
+                "use only `payer` or `customer` in `split_by`, and give each SKU a separate price",
+            );
         }
         let has = [
             ("flat_when_zero", price.flat_when_zero),
@@ -191,28 +201,33 @@ impl Compiler<'_> {
             ("payout", price.payout),
         ];
         for (what, _) in has.iter().filter(|(_, has)| *has) {
-            let message = format!("price {id} cannot combine period: contract_year with {what}");
-            self.problems.error(&path, message, format!("remove {what}, or use period: cycle"));
+            let message = format!("price {id} cannot combine `period: contract_year` with `{what}`");
+            self.problems.error(&path, message, format!("remove `{what}`, or use `period: cycle`"));
         }
         let is_plain = |tier: &TierDocument| tier.flat.is_none() && tier.block.is_none() && tier.cap.is_none();
         if price.model == Model::Volume && !price.tiers.iter().all(is_plain) {
             let message = format!(
-                "price {id} has model volume and period: contract_year, so its tiers cannot have flat, block or cap"
+                "price {id} has `model: volume` and `period: contract_year`, so its tiers cannot set `flat`, `block` \
+                 or `cap`"
             );
-            self.problems.error(&path, message, "give the tiers only a rate, or use model: graduated or stairstep");
+            self.problems.error(
+                &path,
+                message,
+                "give the tiers only a `rate`, or set `model` to `graduated` or `stairstep`",
+            );
         }
         let flats = price.tiers.iter().map(|tier| tier.flat.as_ref().and_then(|flat| flat.parse::<Money>().ok()));
         let rise = flats.map(Option::unwrap_or_default).is_sorted();
         if price.model == Model::Stairstep && !rise {
             let message = format!(
-                "price {id} has model stairstep and period: contract_year, so its flat fees cannot decrease from one \
-                 tier to the next"
+                "price {id} has `model: stairstep` and `period: contract_year`, so its flat fees cannot decrease from \
+                 one tier to the next"
             );
             self.problems.error(
                 &path,
                 message,
-                "each cycle is charged the increase in the flat fee, so make every tier cost at least as much as the \
-                 previous tier",
+                "make each tier's `flat` fee at least as high as the previous tier's, because moving up a tier bills \
+                 the difference",
             );
         }
     }
@@ -224,12 +239,12 @@ impl Compiler<'_> {
         }
         let (id, path) = (&price.id, path.key("prorate_limits"));
         if price.minimum.is_none() && price.maximum.is_none() {
-            let message = format!("price {id} sets prorate_limits, but has no minimum or maximum to prorate");
-            self.problems.error(&path, message, "set minimum or maximum, or remove prorate_limits");
+            let message = format!("price {id} sets `prorate_limits`, but has no `minimum` or `maximum` to prorate");
+            self.problems.error(&path, message, "set `minimum` or `maximum`, or remove `prorate_limits`");
         }
         if price.pool.as_ref().is_some_and(|pool| pool.period != PoolPeriod::Cycle) {
-            let message = format!("price {id} sets prorate_limits, which requires a pool period of one billing cycle");
-            self.problems.error(&path, message, "remove prorate_limits, or use period: cycle");
+            let message = format!("price {id} sets `prorate_limits`, which requires `pool.period` to be `cycle`");
+            self.problems.error(&path, message, "remove `prorate_limits`, or use `period: cycle`");
         }
     }
 
@@ -240,23 +255,23 @@ impl Compiler<'_> {
         }
         let (id, path) = (&price.id, path.key("prorate"));
         if price.model != Model::Graduated {
-            let message = format!("price {id} sets prorate: ladder, which requires graduated tiers");
-            self.problems.error(&path, message, "use model: graduated, or remove prorate");
+            let message = format!("price {id} sets `prorate: ladder`, which requires graduated tiers");
+            self.problems.error(&path, message, "use `model: graduated`, or remove `prorate`");
         }
         let is_whole = price.pool.as_ref().is_none_or(|pool| pool.period == PoolPeriod::Cycle);
         let has = [
-            ("blocks", price.tiers.iter().any(|tier| tier.block.is_some())),
-            ("caps", price.tiers.iter().any(|tier| tier.cap.is_some())),
+            ("block", price.tiers.iter().any(|tier| tier.block.is_some())),
+            ("cap", price.tiers.iter().any(|tier| tier.cap.is_some())),
             ("free_units", price.free_units.is_some()),
             ("round_units", price.round_units.is_some()),
             ("pool.period", !is_whole),
         ];
         for (what, _) in has.iter().filter(|(_, has)| *has) {
-            let message = format!("price {id} cannot combine prorate: ladder with {what}");
+            let message = format!("price {id} cannot combine `prorate: ladder` with `{what}`");
             self.problems.error(
                 &path,
                 message,
-                format!("remove {what}; to offer free units, use a tier with a rate of 0"),
+                format!("remove `{what}`; to offer free units, use a tier with a rate of 0"),
             );
         }
     }
@@ -282,10 +297,12 @@ impl Compiler<'_> {
             self.problems.error(
                 path,
                 format!(
-                    "price {} cannot combine records with free_units, round_units, pool.period or flat_when_zero",
+                    "price {} cannot combine per-record rules (`records`) with `free_units`, `round_units`, \
+                     `pool.period` or `flat_when_zero`",
                     price.id
                 ),
-                "remove those fields and set free usage with records: {free, free_amount}, or remove records",
+                "remove either `records` or the conflicting fields; to offer free usage with `records`, set \
+                 `records.free` or `records.free_amount`",
             );
         }
         RecordRule { free: records.free, free_amount, minimum, maximum }

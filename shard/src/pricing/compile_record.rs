@@ -21,8 +21,11 @@ impl Compiler<'_> {
         let (id, is_whole) = (&meter.id, !meter.keep_records && meter.spread == Spread::None);
         let is_sum = meter.aggregation == Aggregation::Sum;
         if meter.signed && !(is_sum && is_whole && meter.bucket == Bucket::Month && meter.each_record.is_none()) {
-            let message = format!("meter {id} sets signed, which requires a plain sum with monthly buckets");
-            let help = "remove bucket, aggregation, spread, keep_records and each_record from the meter";
+            let message = format!(
+                "meter {id} accepts negative quantities (`signed: true`), so it must be a simple `sum` meter with \
+                 monthly buckets"
+            );
+            let help = "remove `bucket`, `aggregation`, `spread`, `keep_records` and `each_record` from the meter";
             self.problems.error(&path.key("signed"), message, help);
         }
 
@@ -30,15 +33,16 @@ impl Compiler<'_> {
         let only_sorts = document.minimum.is_none() && document.step.is_none();
         if !is_whole || !(is_sum || meter.aggregation == Aggregation::Count && only_sorts) {
             let message = format!(
-                "meter {id} cannot combine these each_record rules with its aggregation, spread or keep_records"
+                "meter {id} has `each_record` rules that conflict with its `aggregation`, `spread` or `keep_records` \
+                 setting"
             );
-            self.problems.error(&path, message, "use aggregation: sum without spread and keep_records");
+            self.problems.error(&path, message, "use `aggregation: sum`, and remove `spread` and `keep_records`");
         }
         if meter.bucket == Bucket::FiveMinutes && !document.sizes.is_empty() {
             self.problems.error(
                 &path,
-                format!("meter {id} cannot combine sizes with five-minute buckets"),
-                "use bucket: hour",
+                format!("meter {id} cannot combine `each_record.sizes` with `bucket: five_minutes`"),
+                "use `bucket: hour`",
             );
         }
         let rules = each_record_of(meter, &path, &mut self.problems)?;
@@ -52,12 +56,12 @@ impl Compiler<'_> {
         let rise = sizes.is_sorted_by(|one, next| one.1 < next.1) && *last == i128::MAX;
         if !rise || names.len() < sizes.len() || sizes.len() > SIZES_MAX {
             let help = format!(
-                "list up to {SIZES_MAX} sizes with unique ids in ascending order, and omit up_to from only the last \
-                 size"
+                "list up to {SIZES_MAX} size classes, smallest first; give each a unique `id`, and set `up_to` on all \
+                 but the last"
             );
             self.problems.error(
                 path,
-                format!("the sizes of meter {id} must put every record into exactly one size class"),
+                format!("the `sizes` of meter {id} must put every record into exactly one size class"),
                 help,
             );
         }
@@ -65,11 +69,14 @@ impl Compiler<'_> {
             self.read(check_name("size", name), path);
         }
         if meter.attributes.iter().any(|name| name == SIZE) {
-            let message = format!("meter {id} has sizes, so it cannot also declare an attribute named {SIZE}");
+            let message = format!(
+                "meter {id} has size classes (`each_record.sizes`), so it cannot also declare an attribute named \
+                 `{SIZE}`"
+            );
             self.problems.error(
                 path,
                 message,
-                "remove the attribute, because each record's size is derived from its quantity",
+                "remove `size` from `attributes`, because the meter sets that attribute from each record's quantity",
             );
         }
     }
@@ -101,11 +108,13 @@ impl Compiler<'_> {
                 && (price.maximum.is_none() && price.round_units.is_none() && price.period == PoolPeriod::Cycle);
             if !is_linear || !sku.pools.is_empty() {
                 let message = format!(
-                    "meter {} is signed, so price {} must apply a single rate with no other options",
+                    "meter {} accepts negative quantities (`signed: true`), so price {} must apply a single rate with \
+                     no other options",
                     meter.id, price.id
                 );
-                let help = "use model: per_unit, percentage or dynamic, without free units, free pools, minimum, \
-                            maximum, per_record, round_units or pool.period";
+                let help = "set `model` to `per_unit`, `percentage` or `dynamic`; remove `free_units`, `minimum`, \
+                            `maximum`, `per_record`, `round_units` and `pool.period`, and keep the SKU out of free \
+                            pools";
                 self.problems.error(&self.price_path(sku.price.0 as usize), message, help);
             }
         }
@@ -123,8 +132,9 @@ pub(super) fn each_record_of(
         let (step, path) = (power_of_ten(SCALE.saturating_sub(meter_scale(meter))), path.key(field));
         let value = units(text.as_ref()?, field, &path, problems);
         if value.0 % step != 0 {
-            let message = format!("{field} {value} has more decimals than the scale of meter {id} allows");
-            problems.error(&path, message, "round the value, or raise the meter's scale");
+            let message =
+                format!("the `{field}` value {value} has more decimals than the `scale` of meter {id} allows");
+            problems.error(&path, message, "round the value, or raise the meter's `scale`");
         }
         Some(value.0 / step)
     };

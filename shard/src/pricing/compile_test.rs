@@ -98,10 +98,11 @@ fn ladders_are_checked() {
     );
     check(
         tiers(json!([{"rate": "1"}, {"rate": "2"}])),
-        &["prices[0].tiers[0]: tier 1 of price s3 has no up_to, but is followed by 1 more; set up_to"],
+        &["prices[0].tiers[0]: tier 1 of price s3 has no `up_to`, but it is not the last tier (1 more after it); set \
+           `up_to`"],
     );
     check(tiers(json!([])), &["prices[0].tiers: price s3 has no tiers; list"]);
-    check(tiers(json!([{}])), &["prices[0].tiers[0]: tier 1 of price s3 has neither rate nor flat; set"]);
+    check(tiers(json!([{}])), &["prices[0].tiers[0]: tier 1 of price s3 has neither `rate` nor `flat`; set"]);
     check(
         tiers(json!([{"rate": "-1", "flat": "1x3"}])),
         &[
@@ -111,18 +112,18 @@ fn ladders_are_checked() {
     );
     check(
         tiers(json!([{"rate": "1000000000.1"}])),
-        &["prices[0].tiers[0].rate: rate 1000000000.1 is above 1000000000; write at most 1000000000"],
+        &["prices[0].tiers[0].rate: rate 1000000000.1 is above 1000000000; use a value of at most 1000000000"],
     );
     check(
         |value| value["prices"][0]["rate"] = json!("1"),
-        &["prices[0].rate: price s3 has model graduated, which does not accept a rate"],
+        &["prices[0].rate: price s3 has `model: graduated`, which does not accept a `rate`"],
     );
     check(
         |value| value["prices"][0]["model"] = json!("package"),
         &[
-            "prices[0].tiers: price s3 has model package, which does not support tiers",
-            "prices[0].package: price s3 has model package, which requires the package field",
-            "prices[0]: price s3 has model package, but no rate",
+            "prices[0].tiers: price s3 has `model: package`, which does not support `tiers`",
+            "prices[0].package: price s3 has `model: package`, which requires the `package` field",
+            "prices[0]: price s3 has `model: package`, but no `rate`",
         ],
     );
 }
@@ -140,9 +141,9 @@ fn all_problems_are_told_at_once() {
         },
         &[
             "rounding.decimals: amounts cannot be rounded to 13 decimals; use a value from -12 to 12",
-            "stages: the stage order [usage] must start with usage and end with rounding",
-            "meters[0].scale: meter s3-storage has scale 13, but at most 12",
-            "meters[1].service: a meter's service must be an exact name, but 'Amazon*' contains *",
+            "stages: the list of billing stages [usage] must start with `usage` and end with `rounding`",
+            "meters[0].scale: meter s3-storage has `scale: 13`, but at most 12",
+            "meters[1].service: a meter's `service` must be an exact name, but 'Amazon*' contains `*`",
         ],
     );
     check(
@@ -204,7 +205,7 @@ fn what_can_never_match_is_refused() {
     );
     check(
         |value| value["pools"][0]["skus"] = json!(["c5-*"]),
-        &["pools[0].skus[0]: 'c5-*' matches no SKU, or only SKUs that are already in free pool free-hours"],
+        &["pools[0].skus[0]: 'c5-*' adds no SKU to free pool free-hours, because it matches no SKU"],
     );
 }
 
@@ -221,8 +222,10 @@ fn pools_add_up_one_unit_and_sequences_need_time() {
             value["prices"][0]["pool"] = json!({"split_by": ["attribute:colour"]});
         },
         &[
-            "prices[0].pool.split_by: price s3 splits its pool by attribute colour, which none of its meters declares",
-            "prices[0].attribution: price s3 has attribution: sequence, but meter s3-storage does not store daily",
+            "prices[0].pool.split_by: price s3 lists attribute colour in `pool.split_by`, but none of the price's \
+             meters declares",
+            "prices[0].attribution: price s3 fills its tiers in time order (`attribution: sequence`), but meter \
+             s3-storage does not store daily",
         ],
     );
 }
@@ -234,12 +237,13 @@ fn rates_that_leave_no_room_are_refused() {
             value["skus"][1]["rate"] = json!("1000000000");
             value["skus"][1]["convert"] = json!({"divide": "0.5"});
         },
-        &["skus[1]: SKU m5-large charges up to 1000000000 per unit after dividing by 0.5, so to prevent overflow a \
-             counter of meter ec2-box could hold only 500000 units, below the required 1000000; lower"],
+        &["skus[1]: the rate of SKU m5-large is too high (1000000000 per unit, with a `convert.divide` of 0.5): \
+           charges for meter ec2-box would overflow after 500000 units, but at least 1000000 units must be billable; \
+           lower"],
     );
     check(
         |value| value["skus"][1]["convert"] = json!({"divide": "0"}),
-        &["skus[1].convert.divide: SKU m5-large divides by 0, which is too small; set divide"],
+        &["skus[1].convert.divide: SKU m5-large has a `convert.divide` of 0, which is too small; set `divide`"],
     );
 }
 
@@ -255,8 +259,9 @@ fn a_meter_never_changes() {
     let found: Vec<String> = before.check_successor(&after).iter().map(Problem::to_string).collect();
     let expected = [
         "currency: the catalogue's currency is USD and cannot be changed to EUR",
-        "meters[0].scale: meter s3-storage has scale '0', but this version changes it to '2'",
-        "meters[0].attributes: meter s3-storage has attributes 'class', but this version changes it to 'class, owner'",
+        "meters[0].scale: meter s3-storage has `scale` set to '0', but this version changes it to '2'",
+        "meters[0].attributes: meter s3-storage has `attributes` set to 'class', but this version changes it to \
+         'class, owner'",
         "meters: meter ec2-box is missing from this version",
     ];
     assert_eq!(found.len(), expected.len(), "{found:#?}");
@@ -309,11 +314,12 @@ fn prorated_ladders_need_levels_of_one_kind() {
     // Proration needs a level meter and graduated tiers without blocks or free units.
     check(
         walk(|value| value["meters"][0]["aggregation"] = json!("latest")),
-        &["prices[0].prorate: price s3 sets prorate: ladder, but meter s3-storage is not a gauge; use"],
+        &["prices[0].prorate: price s3 sets `prorate: ladder`, but meter s3-storage is not a gauge (a value that is \
+           measured over time); use"],
     );
     check(
         walk(|value| value["prices"][0]["model"] = json!("volume")),
-        &["prices[0].prorate: price s3 sets prorate: ladder, which requires graduated tiers; use model: graduated"],
+        &["prices[0].prorate: price s3 sets `prorate: ladder`, which requires graduated tiers; use `model: graduated`"],
     );
     check(
         walk(|value| {
@@ -321,13 +327,14 @@ fn prorated_ladders_need_levels_of_one_kind() {
             value["prices"][0]["free_units"] = json!("1");
         }),
         &[
-            "prices[0].prorate: price s3 cannot combine prorate: ladder with blocks; remove blocks",
-            "prices[0].prorate: price s3 cannot combine prorate: ladder with free_units; remove free_units; to offer",
+            "prices[0].prorate: price s3 cannot combine `prorate: ladder` with `block`; remove `block`",
+            "prices[0].prorate: price s3 cannot combine `prorate: ladder` with `free_units`; remove `free_units`; to \
+             offer",
         ],
     );
     check(
         walk(|value| value["pools"][0] = json!({"id": "free", "units": "750", "skus": ["s3-*"]})),
-        &["skus[0]: SKU s3-standard cannot be in a free pool, because price s3 sets prorate: ladder; remove"],
+        &["skus[0]: SKU s3-standard cannot be in a free pool, because price s3 sets `prorate: ladder`; remove"],
     );
 
     // Each SKU has ladders of its own, until they share one.
@@ -342,7 +349,8 @@ fn prorated_ladders_need_levels_of_one_kind() {
             walk(cold)(value);
             value["prices"][0]["pool"] = json!({"split_by": ["payer"]});
         },
-        &["prices[0].prorate: price s3 sets prorate: ladder, but SKU s3-cold on meter s3-storage differs from"],
+        &["prices[0].prorate: price s3 sets `prorate: ladder`, so SKUs that share its tiers must be measured the \
+             same way, but SKU s3-cold (meter s3-storage) has a different"],
     );
 }
 
@@ -363,17 +371,17 @@ fn changes_of_a_price_are_on_days_and_need_days() {
         changing(json!([{"from": "2024-09-16T12:00:00Z", "rate": "2"}, {"from": "2024-09-16", "rate": "3"}])),
         &[
             "prices[1].changes[0].from: price box changes at 2024-09-16T12:00:00Z, which is not the start of a day",
-            "prices[1].changes[1].from: price box changes on 2024-09-16, which is not after the previous change on \
-             2024-09-16; sort the changes",
+            "prices[1].changes[1].from: the `changes` of price box are out of order: the change on 2024-09-16 must be \
+             later than the previous change on 2024-09-16; sort the changes",
         ],
     );
     check(
         changing(json!([{"from": "2024-09-16"}])),
-        &["prices[1].changes[0]: price box has model per_unit, but no rate; set rate"],
+        &["prices[1].changes[0]: price box has `model: per_unit`, but no `rate`; set `rate`"],
     );
     check(
         changing(json!([{"from": "2024-09-16", "tiers": [{"rate": "1"}], "rate": "1"}])),
-        &["prices[1].changes[0].tiers: price box has model per_unit, which does not support tiers; use model"],
+        &["prices[1].changes[0].tiers: price box has `model: per_unit`, which does not support `tiers`; set `model`"],
     );
 
     // Daily pools, monthly meters and percentages allow no changes.
@@ -384,8 +392,10 @@ fn changes_of_a_price_are_on_days_and_need_days() {
             value["prices"][0]["pool"] = json!({"period": "day"});
         },
         &[
-            "prices[0].changes: price s3 cannot combine changes with pool.period; remove pool.period, or change the",
-            "prices[0].pool.period: price s3 restarts its pool each day, but the bucket of meter s3-storage does not",
+            "prices[0].changes: price s3 cannot combine `changes` with `pool.period`; remove `pool.period`, or change \
+             the",
+            "prices[0].pool.period: price s3 resets its tiers each day (`pool.period`), but the `bucket` of meter \
+             s3-storage does not",
             "prices[0].changes: price s3 changes on a specific day, but meter s3-storage cannot split usage by day",
         ],
     );
@@ -394,7 +404,8 @@ fn changes_of_a_price_are_on_days_and_need_days() {
             value["prices"][0] = json!({"id": "s3", "model": "percentage", "percent": "1",
                 "changes": [{"from": "2024-09-16", "rate": "1"}]});
         },
-        &["prices[0].changes: price s3 has a percentage or dynamic model, which does not support changes within"],
+        &["prices[0].changes: price s3 has a percentage or dynamic `model`, which does not support scheduled price \
+           changes"],
     );
 
     // A dearer ladder to come leaves less room in the counters now.

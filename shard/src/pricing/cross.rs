@@ -24,7 +24,8 @@ impl Compiler<'_> {
             self.problems.error(
                 path,
                 format!("{whom} combines SKUs with different units: {}", listed.join(", ")),
-                "give the SKUs the same unit, or keep them apart, for example by adding sku to a pool's split_by",
+                "give the SKUs the same `unit`, or count them separately, for example by adding `sku` to the \
+                 `split_by` list",
             );
         }
     }
@@ -55,10 +56,11 @@ impl Compiler<'_> {
                     self.problems.error(
                         &path,
                         format!(
-                            "price {} splits its pool by attribute {name}, which none of its meters declares",
+                            "price {} lists attribute {name} in `pool.split_by`, but none of the price's meters \
+                             declares that attribute",
                             price.id
                         ),
-                        "declare a new meter with the attribute, or remove the key from split_by",
+                        "declare a new meter with the attribute, or remove the attribute from `split_by`",
                     );
                 }
             }
@@ -78,11 +80,12 @@ impl Compiler<'_> {
                     self.problems.error(
                         &path,
                         format!(
-                            "price {} has attribution: sequence, but meter {} does not store daily or hourly sums or \
-                             counts",
+                            "price {} fills its tiers in time order (`attribution: sequence`), but meter {} does not \
+                             store daily or hourly totals",
                             price.id, meter.id
                         ),
-                        "use attribution: prorata, or a sum or count meter with bucket: day or hour",
+                        "set `attribution: prorata`, or use a `sum` or `count` meter with `bucket: day` or `bucket: \
+                         hour`",
                     );
                 }
                 for pool in sku.pools.iter().take_while(|_| self.work.step()) {
@@ -92,11 +95,12 @@ impl Compiler<'_> {
                         self.problems.error(
                             &path,
                             format!(
-                                "free pool {} has share: sequence, but meter {} does not store daily or hourly sums or \
-                                 counts",
+                                "free pool {} grants its units in time order (`share: sequence`), but meter {} does \
+                                 not store daily or hourly totals",
                                 free.id, meter.id
                             ),
-                            "use share: prorata, or a sum or count meter with bucket: day or hour",
+                            "set `share: prorata`, or use a `sum` or `count` meter with `bucket: day` or `bucket: \
+                             hour`",
                         );
                     }
                 }
@@ -124,7 +128,9 @@ impl Compiler<'_> {
                              day",
                             sku.id, meter.id
                         ),
-                        format!("remove hours, or use a sum, count or maximum meter with bucket: {bucket}"),
+                        format!(
+                            "remove `match.hours`, or use a `sum`, `count` or `maximum` meter with `bucket: {bucket}`"
+                        ),
                     );
                 }
             }
@@ -159,24 +165,24 @@ impl Compiler<'_> {
                     self.problems.error(
                         &path,
                         format!(
-                            "price {} restarts its pool each {period}, but the bucket of meter {} does not match that \
-                             period",
+                            "price {} resets its tiers each {period} (`pool.period`), but the `bucket` of meter {} \
+                             does not match that period",
                             price.id, meter.id
                         ),
-                        "use a longer period, or a meter with bucket: hour",
+                        "set a longer `pool.period`, or use a meter with `bucket: hour`",
                     );
                 }
                 if !adds_up && told.insert((number, meter.id.clone())) {
                     self.problems.error(
                         &path,
                         format!(
-                            "price {} restarts its pool each {period}, but the aggregation of meter {} gives only one \
-                             value per billing cycle",
+                            "price {} resets its tiers each {period} (`pool.period`), but the `aggregation` of meter \
+                             {} gives only one value per billing cycle",
                             price.id, meter.id
                         ),
                         match is_year {
-                            true => "use period: cycle, or a sum or count meter",
-                            false => "use period: cycle, or a sum, count or maximum meter",
+                            true => "set `pool.period` to `cycle`, or use a `sum` or `count` meter",
+                            false => "set `pool.period` to `cycle`, or use a `sum`, `count` or `maximum` meter",
                         },
                     );
                 }
@@ -199,10 +205,10 @@ impl Compiler<'_> {
                     self.problems.error(
                         &self.price_path(number).key("records"),
                         format!(
-                            "price {} has per-record rules (records), but meter {} does not store individual records",
+                            "price {} has per-record rules (`records`), but meter {} does not store individual records",
                             price.id, meter.id
                         ),
-                        "use a meter with keep_records: true, or remove records",
+                        "use a meter with `keep_records: true`, or remove `records`",
                     );
                 }
                 let is_plain =
@@ -211,10 +217,12 @@ impl Compiler<'_> {
                     self.problems.error(
                         &self.sku_path(index.0 as usize),
                         format!(
-                            "SKU {} cannot have convert or free pools, because price {} has per-record rules (records)",
+                            "SKU {} cannot set `convert` or be in a free pool, because price {} has per-record rules \
+                             (`records`)",
                             sku.id, price.id
                         ),
-                        "remove convert and the free pools, because each record is charged as it was sent",
+                        "remove `convert` and take the SKU out of its free pools, because per-record rules use each \
+                         record's original quantity",
                     );
                 }
             }
@@ -235,7 +243,7 @@ impl Compiler<'_> {
                              could be charged several times",
                             prices[number].id, meter.id
                         ),
-                        "remove per_record, or count the records with a separate meter",
+                        "remove `per_record`, or count the records with a separate meter",
                     );
                 }
             }
@@ -255,8 +263,8 @@ impl Compiler<'_> {
                             "price {} changes on a specific day, but meter {} cannot split usage by day",
                             prices[number].id, meter.id
                         ),
-                        "use a sum or count meter with bucket: day or hour, or change the price in a new catalogue \
-                         version",
+                        "use a `sum` or `count` meter with `bucket: day` or `bucket: hour`, or change the price in a \
+                         new catalogue version",
                     );
                 }
             }
@@ -282,15 +290,19 @@ impl Compiler<'_> {
                 if meter.aggregation != Aggregation::TimeWeighted && told.insert((number, meter.id.clone())) {
                     self.problems.error(
                         &path,
-                        format!("price {} sets prorate: ladder, but meter {} is not a gauge", price.id, meter.id),
-                        "use a meter with aggregation: time_weighted, or remove prorate",
+                        format!(
+                            "price {} sets `prorate: ladder`, but meter {} is not a gauge (a value that is measured \
+                             over time)",
+                            price.id, meter.id
+                        ),
+                        "use a meter with `aggregation: time_weighted`, or remove `prorate`",
                     );
                 }
                 if !sku.pools.is_empty() && told.insert((usize::MAX, meter.id.clone())) {
                     self.problems.error(
                         &self.sku_path(index),
                         format!(
-                            "SKU {} cannot be in a free pool, because price {} sets prorate: ladder",
+                            "SKU {} cannot be in a free pool, because price {} sets `prorate: ladder`",
                             sku.id, price.id
                         ),
                         "remove the SKU from its free pools; to offer free units, use a tier with a rate of 0",
@@ -304,12 +316,12 @@ impl Compiler<'_> {
                     self.problems.error(
                         &path,
                         format!(
-                            "price {} sets prorate: ladder, but SKU {} on meter {} differs from the rest of its pool \
-                             in scale, level.records or convert",
+                            "price {} sets `prorate: ladder`, so SKUs that share its tiers must be measured the same \
+                             way, but SKU {} (meter {}) has a different `scale`, `level.records` or `convert`",
                             price.id, sku.id, meter.id
                         ),
-                        "use the same scale and level.records for all meters and the same convert for all SKUs, or add \
-                         sku to split_by",
+                        "make `scale`, `level.records` and `convert` the same for all of the price's meters and SKUs, \
+                         or add `sku` to `pool.split_by`",
                     );
                 }
             }
@@ -325,15 +337,15 @@ impl Compiler<'_> {
                 self.problems.error(
                     &path,
                     format!(
-                        "price {} has reached_by, but its model does not let other meters select the tier",
+                        "price {} sets `reached_by` (meters that select the tier), which its `model` does not support",
                         price.id
                     ),
-                    "use model: volume or stairstep, or remove reached_by",
+                    "set `model` to `volume` or `stairstep`, or remove `reached_by`",
                 );
             }
             if price.reached_by.len() > REACHED_BY_MAX {
                 let message = format!(
-                    "price {} lists {} meters in reached_by, but the limit is {REACHED_BY_MAX}",
+                    "price {} lists {} meters in `reached_by`, but the limit is {REACHED_BY_MAX}",
                     price.id,
                     price.reached_by.len()
                 );
@@ -358,10 +370,10 @@ impl Compiler<'_> {
                     self.problems.error(
                         &path.key("meter"),
                         format!(
-                            "price {} selects its tier by meter '{}', which is not declared",
+                            "price {} lists meter '{}' in `reached_by`, but that meter is not declared",
                             price.id, reached.meter
                         ),
-                        self.spelling.help(&reached.meter, known, "declare the meter under meters"),
+                        self.spelling.help(&reached.meter, known, "declare the meter under `meters`"),
                     );
                 }
 
@@ -371,7 +383,7 @@ impl Compiler<'_> {
                     self.problems.error(
                         &path.key("up_to"),
                         format!(
-                            "up_to lists {} bounds for the {tiers} tiers of price {}",
+                            "`up_to` lists {} bounds for the {tiers} tiers of price {}",
                             reached.up_to.len(),
                             price.id
                         ),
@@ -420,14 +432,14 @@ impl Compiler<'_> {
                     self.problems.error(
                         &self.sku_path(index.0 as usize),
                         format!(
-                            "SKU {} charges up to {rate} per unit after dividing by {}, so to prevent overflow a \
-                             counter of meter {} could hold only {} units, below the required 1000000",
+                            "the rate of SKU {} is too high ({rate} per unit, with a `convert.divide` of {}): charges \
+                             for meter {} would overflow after {} units, but at least 1000000 units must be billable",
                             sku.id,
                             sku.convert.divide,
                             meter.id,
                             print_scaled(ceiling, meter.scale)
                         ),
-                        "lower the rate, or price a larger unit with a larger convert.divide",
+                        "lower the rate, or raise `convert.divide` so that the rate applies to a larger unit",
                     );
                 }
                 meter.ceiling = meter.ceiling.min(ceiling);

@@ -44,16 +44,17 @@ pub struct CatalogueDocument {
     /// affect any charge.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub source: Vec<String>,
-    /// Customers that stay on the previous catalogue version. They move to the next version that does not list them. A
-    /// version that lists any customers here cannot declare new meters.
+    /// The customers to exclude from this catalogue version. These customers stay on the previous version until a later
+    /// version no longer excludes them. A version that excludes customers cannot add meters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_for: Vec<AccountId>,
     /// When and how amounts are rounded. By default, only the payable amount is rounded, half up, to the currency's
     /// minor unit.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rounding: RoundingDocument,
-    /// The order of the stages that compute a bill. The list must start with `usage` and end with `rounding`. A stage
-    /// that is omitted is disabled. Default: all stages, in the order listed here.
+    /// The steps in which a bill is computed (usage charges, discounts, credits, tax and so on), in order. The list
+    /// must start with `usage` and end with `rounding`. A stage that is omitted is disabled. Default: all stages, in
+    /// their standard order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stages: Option<Vec<Stage>>,
     /// The meters, which aggregate usage records into quantities. Each record must match exactly one meter.
@@ -75,8 +76,8 @@ pub struct CatalogueDocument {
     /// Recurring and one-time fees. A customer is charged a fee only if its contract subscribes to that fee.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fees: Vec<FeeDocument>,
-    /// All versions of all plans in this catalogue. You normally write each version as a separate `Plan` document, and
-    /// the command line adds it to this list.
+    /// Every version of every subscription plan in this catalogue. You normally write each version as a separate `Plan`
+    /// document, and the command line adds it to this list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub plans: Vec<PlanDocument>,
     /// The company that issues the bills, as shown on invoices.
@@ -146,20 +147,21 @@ pub struct MeterDocument {
     /// meters, the scale is always 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scale: Option<u32>,
-    /// The time interval for which the meter stores one value. `latest`, `unique` and `time_weighted` meters require
-    /// `month`. A `percentile_95` meter requires `hour` or `five_minutes`.
+    /// The time resolution at which the meter stores usage, such as one value for each day. The `latest`, `unique` and
+    /// `time_weighted` meters require `month`. A `percentile_95` meter requires `hour` or `five_minutes`.
     #[serde(default)]
     pub bucket: Bucket,
     /// The names of the attributes that records can have, up to 16. A record with any other attribute is rejected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub attributes: Vec<String>,
-    /// The field of each record that the meter counts. A `unique` meter requires `of: quantity`. For a `sum` meter, the
-    /// default is `quantity`. Other aggregations do not accept this field.
+    /// The field of a usage record that the meter aggregates: `quantity` or `amount`. A `unique` meter requires `of:
+    /// quantity`. For a `sum` meter, the default is `quantity`. Other aggregations do not accept this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<CountedOf>,
-    /// If true, the meter stores the value of each record, which prices with per-record rules (`records`) require. Only
-    /// for `sum` meters with `bucket: month`. Such a meter rejects corrections, and accepts at most 4,096 records per
-    /// series with the same timestamp. A pool with more than 1,000,000 records is not charged. Default: false.
+    /// If true, the meter stores each usage record's value individually. Set this if the meter's price has per-record
+    /// rules (`records`). Only for `sum` meters with `bucket: month`. The meter then rejects corrections. At most 4,096
+    /// records of one account's series of usage can have the same timestamp. If more than 1,000,000 records are priced
+    /// together in one pool, that pool is not charged. Default: false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub keep_records: bool,
     /// The gauge settings of a `time_weighted` meter. Other aggregations do not accept this field.
@@ -168,15 +170,17 @@ pub struct MeterDocument {
     /// Whether a record with an `end` time is split over its duration. Only for `sum` meters. Default: `none`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub spread: Spread,
-    /// A minimum, a rounding step and size classes that apply to each record before it is counted.
+    /// Rules that adjust each usage record before it is counted: a minimum quantity, a billing increment and size
+    /// classes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub each_record: Option<EachRecordDocument>,
-    /// If true, records can have negative quantities, and a series with a negative total is paid out to the customer.
-    /// Only for `sum` meters with `bucket: month`. Default: false.
+    /// If true, records can have negative quantities, and usage with a negative total is paid out to the customer. The
+    /// total is computed for each series (one account's usage of one kind). Only for `sum` meters with `bucket: month`.
+    /// Default: false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub signed: bool,
-    /// The rounding mode for a quantity with more decimals than `scale`, or an amount with more than 12 decimals. By
-    /// default, such records are rejected. A later catalogue version can change this field.
+    /// How to round a usage record that has too many decimals. A `quantity` is rounded to the meter's `scale`, and an
+    /// `amount` to 12 decimals. By default, such records are rejected. A later catalogue version can change this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub round: Option<Rounding>,
 }
@@ -189,16 +193,16 @@ pub enum Spread {
     /// The whole quantity is counted at the record's `start` time.
     #[default]
     None,
-    /// The quantity is split in proportion to time. The record is split where the meter's hours or days end, where
-    /// billing cycles end, and where the account moves to another hierarchy. Each part is rounded towards zero at the
-    /// meter's scale, and the last part gets the remainder. Each non-zero part counts as a record at its own time, so a
-    /// part in a closed cycle is late usage. If any part cannot be accepted, the whole record is rejected. A record can
-    /// span at most 31 days.
+    /// The record's quantity is spread evenly from its `start` to its `end`. The record is split at the end of each
+    /// hourly or daily bucket, at the end of each billing cycle, and when the account moves to another hierarchy. Each
+    /// part is rounded towards zero to the meter's `scale`, and the last part gets the remainder. Each non-zero part
+    /// counts as a separate record, so a part that falls in a closed cycle is late usage. If any part cannot be
+    /// accepted, the whole record is rejected. A record can span at most 31 days.
     Time,
 }
 
-/// How a meter combines records into a quantity. The quantity of a series is computed from all its buckets in the
-/// billing cycle. The quantity of a pool is computed from all its series.
+/// How a meter combines the usage records of a billing cycle into a quantity. The meter computes a quantity for each
+/// series (one account's usage of one kind), and for each pool (the series that are priced together).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -208,23 +212,25 @@ pub enum Aggregation {
     Sum,
     /// The number of records.
     Count,
-    /// The highest quantity in any bucket of the cycle. For a pool, the series are added bucket by bucket, and the
-    /// highest total counts. The meter rejects corrections.
+    /// The highest quantity in any time bucket of the billing cycle. When usage is pooled, for example across accounts,
+    /// the quantities are first added up for each bucket, and the highest total is billed. The meter rejects
+    /// corrections.
     Maximum,
     /// The quantity of the record with the latest end time. If two records end at the same time, the record with the
-    /// greater id counts. For a producer that sends sequence numbers, the id is `producer/number`. A pool's quantity is
-    /// the sum of its series. The meter rejects corrections.
+    /// greater id is used. A record that has a sequence number instead of an id is compared as `producer/number`. When
+    /// usage is pooled, for example across accounts, the latest quantities are added up. The meter rejects corrections.
     Latest,
-    /// The exact number of distinct values in the field that `of` names. A pool's quantity is the number of distinct
-    /// values across all its series.
+    /// The exact number of distinct values, such as user ids, in the record field given by `of`. When usage is pooled,
+    /// for example across accounts, each value is counted once for the whole pool.
     Unique,
-    /// The time-weighted average of a gauge, such as provisioned storage, over the whole billing cycle. A pool's
-    /// quantity is the sum of its series. A series whose gauge is below zero at any time is not charged. The meter
-    /// rejects corrections.
+    /// The time-weighted average of a gauge, such as provisioned storage, over the whole billing cycle. When usage is
+    /// pooled, for example across accounts, the averages are added up. A gauge that drops below zero at any time is not
+    /// charged. The meter rejects corrections.
     TimeWeighted,
     /// The 95th percentile of the cycle's hourly or five-minute buckets. A bucket without records counts as zero. The
-    /// highest 5% of the buckets are dropped, rounding that count down, and the highest remaining value is the
-    /// quantity. For a pool, the series are first added bucket by bucket.
+    /// highest 5% of the buckets (rounded down to a whole number of buckets) are ignored, and the highest remaining
+    /// value is billed. When usage is pooled, for example across accounts, the quantities are first added up for each
+    /// bucket.
     #[serde(rename = "percentile_95")]
     Percentile95,
 }
@@ -235,8 +241,8 @@ pub enum Aggregation {
 #[serde(rename_all = "snake_case")]
 pub enum CountedOf {
     /// The record's `quantity`. For a `unique` meter, the quantity is a number that identifies something, such as a
-    /// user or a device. A correction cancels one record with the same value, and a value is counted while it has more
-    /// records than corrections.
+    /// user or a device. On such a meter, a correction cancels one record with the same number. The number stays in the
+    /// count until all its records are cancelled.
     Quantity,
     /// The amount of money in the record's `amount` field, which every record must then have. The record's quantity is
     /// ignored. Only for `sum` meters.
@@ -266,17 +272,18 @@ pub struct LevelDocument {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LevelRecords {
-    /// The record sets the gauge to its quantity from its `start` time. If two records have the same `start`, the
-    /// record with the greater id counts.
+    /// Each record's `quantity` becomes the gauge's new value at the record's `start` time. If two records have the
+    /// same `start`, the record with the greater id is used.
     #[default]
     Level,
     /// The record adds its quantity to the gauge at its `start` time. The quantity can be negative. All changes with
     /// the same `start` are combined into one change.
     Change,
-    /// The record adds its quantity at its `start` time, for the share of the cycle given in its `amount`. The share is
-    /// from 0 to 1, with at most 9 decimals. A record without an `amount` counts for the rest of the cycle. Records
-    /// cannot remove units. Among records with the same `start`, records without a share apply first, then the others
-    /// from the smallest share upwards.
+    /// Each record adds `quantity` units to the gauge at its `start` time. The record's `amount` is the fraction of the
+    /// billing cycle to charge those units for, such as `0.5` for half. The fraction is from 0 to 1, with at most 9
+    /// decimals. Without an `amount`, the units are charged for the rest of the cycle. Records cannot remove units.
+    /// Records with the same `start` are applied in ascending order of `amount`, beginning with those that have no
+    /// `amount`.
     Share,
 }
 
@@ -343,7 +350,7 @@ pub struct SkuDocument {
     /// A display name for the SKU.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// The usage that this SKU prices. A series can match only one SKU at a time.
+    /// The conditions that select the usage for this SKU. The same usage cannot match two SKUs.
     #[serde(rename = "match")]
     pub matches: MatchDocument,
     /// The name of the priced unit, after any conversion, such as `GB-Mo` or `Requests`.
@@ -382,14 +389,14 @@ pub struct MatchDocument {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub attributes: BTreeMap<String, String>,
     /// The hours of the week in which the SKU applies, for time-of-day prices. Default: all hours. Requires a `sum`,
-    /// `count` or `maximum` meter with hourly or five-minute buckets. A series is split by time among its matching
-    /// SKUs, and each SKU prices the usage in its own hours.
+    /// `count` or `maximum` meter with hourly or five-minute buckets. Several SKUs can match the same usage at
+    /// different hours, such as peak and off-peak. Each SKU then prices only the usage in its own hours.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hours: Option<HoursDocument>,
 }
 
-/// The conversion from the meter's unit to the priced unit. The conversion applies once to the total of a pool, not to
-/// each record.
+/// The conversion from the meter's unit to the priced unit. The conversion applies once to the total quantity that is
+/// priced, not to each usage record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

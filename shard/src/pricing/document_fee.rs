@@ -13,7 +13,8 @@ pub struct FeeDocument {
     /// A display name for the fee.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// The service that the fee belongs to, for clause scopes and subtotals. Default: `fees`.
+    /// The service that the fee belongs to. Bills subtotal by service, and contract clauses can select charges by
+    /// service. Default: `fees`.
     #[serde(default = "fees", skip_serializing_if = "is_fees")]
     pub service: String,
     /// The name of the unit that a subscription's quantity counts, such as `seat`. Default: `fee`, or `seat` if
@@ -22,8 +23,8 @@ pub struct FeeDocument {
     pub unit: String,
     /// The price of one unit for one whole period, as a decimal in the catalogue's currency.
     pub amount: String,
-    /// How often the fee is charged. Periods follow the customer's calendar, unless the fee is in a plan with
-    /// `anchor: start`.
+    /// How often the fee is charged. Periods are aligned with the customer's billing calendar. In a plan with `anchor:
+    /// start`, they are counted from the subscription's first paid day instead.
     pub period: FeePeriod,
     /// Whether the fee is charged at the end or at the start of its period. Default: `arrears`.
     #[serde(rename = "in", default, skip_serializing_if = "is_default")]
@@ -43,7 +44,8 @@ pub struct FeeDocument {
     pub free_seats: Option<String>,
 }
 
-/// The period of a fee or an allowance. Periods follow the customer's calendar, unless a plan has `anchor: start`.
+/// How often a fee is charged or an allowance is granted. Periods are aligned with the customer's billing calendar,
+/// unless the plan has `anchor: start`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -67,12 +69,13 @@ pub enum FeePeriod {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FeeDue {
-    /// The fee is charged in the billing cycle in which the period ends, or in which the subscription ends if that is
-    /// earlier.
+    /// The fee is charged in the billing cycle in which its period ends. If the subscription ends earlier, the fee is
+    /// charged in the subscription's last cycle.
     #[default]
     Arrears,
-    /// The fee is charged up to the end of the period, in the billing cycle in which the period or the subscription
-    /// starts. If the subscription ends early, the cycle in which it ends gets a proration credit for the unused part.
+    /// The fee is charged in the billing cycle in which its period starts. A subscription that starts mid-period is
+    /// charged in its first cycle for the rest of the period. A subscription that ends mid-period gets a proration
+    /// credit for the unused time in its last cycle.
     Advance,
 }
 
@@ -83,11 +86,11 @@ pub enum FeeDue {
 pub enum Prorate {
     /// No proration. The full value applies, and unused time is not credited.
     None,
-    /// The value is multiplied by the active days and divided by the days in the period. The first day counts, and the
-    /// end day does not.
+    /// Prorates by whole days: the number of active days divided by the number of days in the period. The start date
+    /// counts as active, and the end date does not.
     #[default]
     Days,
-    /// The value is multiplied by the exact active time and divided by the length of the period.
+    /// Prorates by exact time: the active time divided by the length of the period.
     Time,
 }
 

@@ -24,8 +24,8 @@ pub struct HoursDocument {
 }
 
 /// The UTC offsets of a time zone, including its daylight saving time. If `match.hours` names an IANA zone such as
-/// `Europe/Berlin` that is not listed here, the command line adds the zone from its time zone database. The stored
-/// catalogue therefore contains its own rules, and no bill depends on a node's time zone database.
+/// `Europe/Berlin` that is not listed here, the command line adds the zone from its time zone database. The offsets are
+/// stored with the catalogue, so bills never depend on the time zone database of a server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

@@ -47,8 +47,8 @@ pub struct PlanDocument {
     /// not counting its trial. Default: no fixed term.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub months: Option<u32>,
-    /// The plan's recurring and one-time fees. A subscription pays each one-time fee only once, even if it switches
-    /// between plans that have a fee with the same id.
+    /// The plan's recurring and one-time fees. A one-time fee is charged once per subscription. After a switch to
+    /// another plan, a one-time fee with the same id is not charged again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fees: Vec<FeeDocument>,
     /// The free units that are included in the plan.
@@ -68,11 +68,12 @@ pub struct PlanDocument {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Audience {
-    /// Only subscriptions that join the plan on or after the `effective` day. Existing subscribers keep their version.
+    /// This version applies only to subscriptions that join the plan on or after the `effective` date. Existing
+    /// subscribers keep their version.
     #[default]
     New,
-    /// New and existing subscribers. An existing subscriber moves to this version with its first period that starts on
-    /// or after the `effective` day.
+    /// New and existing subscribers. An existing subscriber moves to this version at its first renewal (the start of a
+    /// new period) on or after the `effective` date.
     Renewal,
     /// New and existing subscribers. Existing subscribers move to this version on the `effective` day, and their fees
     /// are prorated by time.
@@ -84,12 +85,12 @@ pub enum Audience {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PlanAnchor {
-    /// Periods follow the customer's calendar. A month is a billing cycle, and a year starts with the January cycle. A
-    /// partial first period is prorated.
+    /// Periods are aligned with the customer's billing calendar. A monthly period is one billing cycle, and a yearly
+    /// period starts with the January cycle. A partial first period is prorated.
     #[default]
     Calendar,
-    /// Periods are counted from the subscription's first paid day. In a month that does not have that day, the period
-    /// starts on the month's last day.
+    /// Periods are counted from the subscription's first paid day. If a month is too short to have that day, such as
+    /// the 31st, the period starts on the month's last day.
     Start,
 }
 
@@ -98,8 +99,8 @@ pub enum PlanAnchor {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AllowanceDocument {
-    /// The id of the allowance, unique within the plan. Unused units remain available after a switch to a plan that has
-    /// an allowance with the same id.
+    /// The id of the allowance, unique within the plan. If a subscriber switches plans, unused units move to the new
+    /// plan's allowance with the same id.
     pub id: String,
     /// The number of free units for each period, in the priced unit of the allowance's SKUs.
     pub units: String,
@@ -114,12 +115,12 @@ pub struct AllowanceDocument {
     /// If true, `units` is granted for each seat, and all seats share the total. Default: false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub per_seat: bool,
-    /// How many units a partial period grants. With `days` or `time`, the units are prorated by days. With `none`, all
-    /// units are granted. Default: `days`.
+    /// Whether the allowance is prorated when the subscription covers only part of a period. Both `days` and `time`
+    /// prorate by whole days. With `none`, the full allowance is granted. Default: `days`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub prorate: Prorate,
-    /// The number of further periods for which unused units remain available, from 0 to 120. The units that expire
-    /// first are used first. Default: 0.
+    /// The number of periods for which unused units roll over, from 0 to 120. The units that expire first are used
+    /// first. Default: 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub carry_over: u32,
     /// If true, the customer's other accounts can use the units that the subscriber does not use. Default: false.
@@ -138,8 +139,8 @@ pub struct DiscountDocument {
     /// The percentage to deduct, from 0 to 100. Set either `percent` or `amount`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub percent: Option<String>,
-    /// The amount to deduct in each billing cycle. An unused remainder does not carry over. Set either `percent` or
-    /// `amount`.
+    /// The fixed discount for each billing cycle. If the charges are lower than this amount, the rest does not carry
+    /// over to the next cycle. Set either `percent` or `amount`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub amount: Option<String>,
     /// The charges that the discount applies to. Default: `all`.

@@ -4,18 +4,19 @@ use serde::{Deserialize, Serialize};
 
 use super::document_fee::is_default;
 
-/// The definition of a price's pools. A pool is the usage that accumulates towards the same tiers.
+/// How a price groups usage into pools. The usage in a pool is added up, and the total determines the tier.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PoolDocument {
-    /// The keys that split the usage of all SKUs with this price into separate pools. The keys are `account`, `group`,
-    /// `payer`, `customer`, `region`, `service`, `sku` and `attribute:<name>`. If the list has none of the first four
-    /// keys, `payer` is added.
+    /// How the usage of this price's SKUs is grouped before tiers apply. Each group (pool) moves through the tiers
+    /// separately. You can group by `account`, `group`, `payer`, `customer`, `region`, `service`, `sku` and
+    /// `attribute:<name>`. If the list does not include `account`, `group`, `payer` or `customer`, then `payer` is
+    /// added.
     #[serde(default)]
     pub split_by: Vec<String>,
-    /// How long usage accumulates in a pool. The tiers, free units, minimum and maximum restart with each period.
-    /// Default: `cycle`.
+    /// How long usage accumulates towards the price's tiers. The tiers, free units, minimum and maximum reset at the
+    /// start of each period. Default: `cycle`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub period: PoolPeriod,
 }
@@ -32,9 +33,10 @@ pub enum PoolPeriod {
     Day,
     /// One hour. The meters must store hourly buckets.
     Hour,
-    /// Twelve billing cycles, counted from the contract's `starts`. Without a contract, the year is counted from the
-    /// hierarchy's first cycle. Only for `sum` and `count` meters, and for pools that are split by `payer` or
-    /// `customer`. The usage of the year's earlier cycles is stored in the hierarchy's balances.
+    /// Usage accumulates for twelve billing cycles, counted from the start of the contract (`starts`). Without a
+    /// contract, the year is counted from the hierarchy's first cycle. Requires `sum` or `count` meters, and `split_by`
+    /// can contain only `payer` or `customer`. The year-to-date usage is carried from bill to bill in the customer's
+    /// balances.
     ContractYear,
 }
 
@@ -46,8 +48,8 @@ pub enum Attribution {
     /// Each tier or free quantity is divided in proportion to usage.
     #[default]
     Prorata,
-    /// Usage fills the tiers or takes the free units in order of time, then account id. Requires `sum` or `count`
-    /// meters with daily or finer buckets.
+    /// First come, first served: the earliest usage gets the first tiers or the free units. Ties are ordered by account
+    /// id. Requires `sum` or `count` meters with daily or finer buckets.
     Sequence,
 }
 
@@ -65,8 +67,9 @@ pub struct FreePoolDocument {
     pub units: String,
     /// The ids of the SKUs that share the free units. `*` matches any sequence of characters.
     pub skus: Vec<String>,
-    /// The keys that split the free pool into separate pools, each with the full number of `units`. The keys are the
-    /// same as in a price's `pool.split_by`. Default: one pool for each payer, shared by all the listed SKUs.
+    /// How usage is grouped for the free units. Each group gets the full number of `units`. For example, `[account]`
+    /// gives every account its own free units. The allowed values are the same as in a price's `pool.split_by`.
+    /// Default: one pool for each payer, shared by all the listed SKUs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub split_by: Vec<String>,
     /// How the free units are divided among the usage that the pool covers. Default: `prorata`.

@@ -7,8 +7,8 @@ use super::document_pool::{Attribution, PoolDocument};
 use crate::base::time::Timestamp;
 use crate::base::wide::Rounding;
 
-/// A price turns a quantity into a charge. Several SKUs can share a price. The quantity is the total of a pool, which
-/// by default is one payer's usage of one SKU in the billing cycle.
+/// A price turns a quantity into a charge. Several SKUs can share a price. The price applies to the total of a group of
+/// usage, called a pool. By default, a pool is one payer's usage of one SKU in one billing cycle.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -42,59 +42,65 @@ pub struct PriceDocument {
     /// The package size and the rounding of partial packages. Required for the `package` model.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub package: Option<PackageDocument>,
-    /// The number of free units in each pool. Free units are subtracted before the tiers apply. Default: 0.
+    /// The number of free units in each pool (by default, one payer's usage of one SKU). Free units are subtracted
+    /// before the tiers apply. Default: 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub free_units: Option<String>,
-    /// The tier to which a quantity belongs if it is exactly on a tier boundary. Default: `upper`.
+    /// Which tier applies when a quantity is exactly on the boundary between two tiers. Default: `upper`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub bound: TierBound,
-    /// How the pool's total quantity is rounded before free units and tiers apply. Default: no rounding.
+    /// How the total quantity is rounded before free units and tiers apply. Default: no rounding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub round_units: Option<RoundUnitsDocument>,
-    /// The usage that accumulates towards the same tiers. Default: one pool for each payer and SKU.
+    /// How usage is grouped into pools. The usage in a pool is added up, and the total determines the tier. Default:
+    /// one pool for each payer and SKU.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<PoolDocument>,
-    /// How the cost of a pool is divided among the accounts that used it. Default: `prorata`.
+    /// How the charge is divided among accounts when their usage is added up (pooled) for pricing. Default: `prorata`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub attribution: Attribution,
-    /// A fixed fee for each record in the pool, regardless of the record's quantity. Corrections also count as records.
+    /// A fixed fee for each usage record, regardless of the record's quantity. Corrections also count as records.
     /// Default: 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub per_record: Option<String>,
-    /// The minimum charge for a pool that has usage or a subscription, including `per_record` fees. A shortfall is
-    /// billed as a separate true-up line. The true-up is divided among accounts in proportion to their billable
-    /// quantity, or to their total quantity if all usage was free. Default: no minimum.
+    /// The minimum charge for each pool (by default, one payer's usage of one SKU). The minimum applies only if there
+    /// is usage or a subscription to the SKU, and `per_record` fees count towards it. A shortfall is billed as a
+    /// separate true-up line. The true-up is divided among accounts in proportion to their billable quantity. If all
+    /// usage was free, their total quantity is used instead. Default: no minimum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub minimum: Option<String>,
-    /// The maximum charge for a pool, including `per_record` fees. The maximum cannot be below `minimum`. Any excess is
-    /// deducted by a separate line, which is divided among accounts in proportion to their charges. Default: no
-    /// maximum.
+    /// The maximum charge for each pool (by default, one payer's usage of one SKU), including `per_record` fees. The
+    /// maximum cannot be below `minimum`. Any excess is deducted on a separate bill line. The deduction is divided
+    /// among accounts in proportion to their charges. Default: no maximum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maximum: Option<String>,
-    /// How `minimum` and `maximum` are prorated if a contract subscribes to the pool's SKU for only part of the billing
-    /// cycle. The active part is the time covered by any of the pool's subscriptions. For a pool without a
-    /// subscription, the limits apply in full. Default: `none`.
+    /// How the price's `minimum` and `maximum` are prorated when a subscription to the SKU covers only part of the
+    /// billing cycle. If several subscriptions share the limits, the time covered by any of them counts. Without a
+    /// subscription, the limits are not prorated. Default: `none`.
     #[serde(default = "whole", skip_serializing_if = "is_whole")]
     pub prorate_limits: Prorate,
-    /// If true, the flat fee of the first tier is charged even if the pool has no billable units. This happens if all
-    /// usage is free, or if the pool has a record or a subscription but a quantity of zero. With a quantity of zero,
-    /// the fee is assigned to the subscriber, or to the payer if there is no subscriber. Default: false.
+    /// If true, the flat fee of the first tier is charged even if there are no billable units. The fee is then charged
+    /// in two more cases: when all usage is free, and when there is a usage record or a subscription but the total
+    /// quantity is zero. In the second case, the fee is charged to the subscribing account, or to the payer if there is
+    /// no subscription. Default: false.
     #[serde(default, skip_serializing_if = "is_default")]
     pub flat_when_zero: bool,
-    /// Scheduled changes of the rate or tiers, oldest first. Requires `sum` or `count` meters with daily or finer
-    /// buckets. A pool continues across a change, and free units are used in time order. Under `graduated` and
-    /// `package`, later usage pays the new price of the pool's total after that usage, minus the new price of the total
-    /// before it. A flat fee or a started block is therefore never charged twice. Under `volume` and `stairstep`, the
-    /// whole cycle's quantity selects the tier of each price. The usage under each price then pays its proportional
-    /// share of what the whole quantity would cost at that price.
+    /// Scheduled changes to the rate or tiers, oldest first. Requires `sum` or `count` meters with daily or finer
+    /// buckets. A change does not reset the quantity accumulated in the cycle, and free units go to the earliest usage.
+    /// With the `graduated` and `package` models, usage after a change continues from the quantity already reached, at
+    /// the new prices. A flat fee or a started block is therefore never charged twice. With the `volume` and
+    /// `stairstep` models, the whole cycle's quantity is priced at both the old and the new prices, and the results are
+    /// weighted by usage. For example, if 30% of the usage came before the change, the charge is 30% of the old result
+    /// plus 70% of the new result.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<ChangeDocument>,
-    /// Whether each unit of a gauge is charged only for the time it was present. Only for the `graduated` model on
-    /// `time_weighted` meters. Default: `none`.
+    /// Whether each unit of a gauge, such as a seat, is charged only for the part of the billing cycle in which it
+    /// existed. Only for the `graduated` model on `time_weighted` meters. Default: `none`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub prorate: PriceProrate,
-    /// Meters that select the tier instead of the pool's own quantity. The highest tier that any of these meters
-    /// reaches applies. The entries in `tiers` must then have no `up_to`. Only for the `volume` and `stairstep` models.
+    /// The meters whose usage determines the tier. If set, the quantity being priced does not determine the tier. With
+    /// several meters, the highest tier reached applies. The entries in `tiers` must then have no `up_to`. Only for the
+    /// `volume` and `stairstep` models.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reached_by: Vec<ReachedByDocument>,
     /// If true, the amount is paid to the customer instead of charged. The price's bill lines and their rates are
@@ -111,12 +117,13 @@ pub enum PriceProrate {
     /// The tiers apply to the meter's quantity for the whole billing cycle.
     #[default]
     None,
-    /// The tiers apply to the pool's gauge at every moment. Added units fill the tiers upwards, and removed units leave
-    /// the highest tier first. Each unit pays its tier's rate for the share of the cycle in which it was present. Every
-    /// tier that the gauge's peak reaches charges its flat fee in full. Changes with the same timestamp are combined,
-    /// so a value that lasts no time is not a peak. With `level.records: share`, units fill the tiers in the order in
-    /// which they were added, and each unit pays for its stated share. The price cannot have blocks, caps or free
-    /// units, but its first tier can have a rate of 0.
+    /// The tiers apply to the gauge's current value, such as the number of seats, throughout the billing cycle. New
+    /// units fill the lowest tier that has room, and units are removed from the highest tier first. Each unit is
+    /// charged its tier's rate, prorated by how long the unit existed. A tier's flat fee is charged in full if the
+    /// gauge reaches that tier at any time. Changes with the same timestamp are netted first. With `level.records:
+    /// share`, units fill the tiers in the order in which they were added, and each unit is charged for the fraction of
+    /// the cycle given in its record. The price cannot use `block`, `cap` or free units, but its first tier can have a
+    /// rate of 0.
     Ladder,
 }
 
@@ -135,9 +142,10 @@ pub struct ChangeDocument {
     pub tiers: Vec<TierDocument>,
 }
 
-/// Rules that a price applies to each record. A pool's records are processed in order of time, then id, then account.
-/// For a producer that sends sequence numbers, the id is `producer/number`. A fully free record costs nothing. A partly
-/// free record pays the rate or percentage on its remainder, plus the whole `per_record` fee.
+/// Free usage and charge limits that apply to individual usage records, such as card transactions. Records are
+/// processed in order of time, then id, then account. A record that has a sequence number instead of an id is sorted as
+/// `producer/number`. A record that is fully covered by free usage costs nothing. If a record is partly covered, the
+/// rest is charged at the rate or percentage, plus the whole `per_record` fee.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -145,8 +153,8 @@ pub struct RecordsDocument {
     /// The number of free records in each pool. The earliest records are free.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub free: Option<u64>,
-    /// The part of the records' total quantity that is free. If `free` is also set, free usage ends as soon as either
-    /// is used up.
+    /// The total quantity that is free, summed over the earliest records. If a number of free records (`free`) is also
+    /// set, free usage ends as soon as either limit is reached.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub free_amount: Option<String>,
     /// The minimum charge for a record that is not fully free, including the `per_record` fee.
@@ -157,8 +165,8 @@ pub struct RecordsDocument {
     pub maximum: Option<String>,
 }
 
-/// A meter that selects the tier of a price. The tier depends on how much of this meter the pool's owner used in the
-/// billing cycle. The owner is the account, billing group, payer or customer by which the pool is split.
+/// A meter whose usage in the billing cycle determines the tier of a price. The usage is totalled for each account,
+/// billing group, payer or customer, as set in the price's `pool.split_by`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

@@ -16,7 +16,7 @@ const TIME_BITS: u16 = 10;
 
 /// Rules that adjust each record before it is counted. A `sum` meter supports all the rules, and a `count` meter
 /// supports only `sizes`. All quantities are in the meter's unit. A record with a quantity of zero stays zero. A
-/// negative record removes the quantity that the same positive record would have added.
+/// negative quantity is adjusted like the same positive quantity, and then subtracted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -28,14 +28,13 @@ pub struct EachRecordDocument {
     /// Default: no rounding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
-    /// Up to 16 size classes, smallest first. The last class must not have `up_to`. SKUs match a record's class as the
-    /// attribute `size`.
+    /// Up to 16 size classes, smallest first. The last class must not have `up_to`. Each usage record is assigned a
+    /// class by its quantity. To price a class, match a SKU on the attribute `size`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sizes: Vec<SizeDocument>,
 }
 
-/// A size class. The class contains the records whose quantity, as sent, is above the previous class's `up_to` and at
-/// most its own `up_to`.
+/// A size class. A usage record belongs to the first class whose `up_to` is at least the record's original quantity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

@@ -43,11 +43,10 @@ impl WeekHours {
                         &path.key("zone"),
                         format!(
                             "time zone '{text}' of SKU {sku} is neither a UTC offset nor listed in the catalogue's \
-                             zones"
+                             `zones`"
                         ),
-                        "use Z, an offset from -12:00 to +14:00 such as +01:00, or an IANA name such as Europe/Berlin; \
-                         the command line adds an IANA zone's offsets for you, but other clients must list them under \
-                         zones",
+                        "use `Z` for UTC, an offset from -12:00 to +14:00, or a zone name such as Europe/Berlin; if \
+                         you do not use the command line, also list the named zone and its UTC offsets under `zones`",
                     );
                     Clock::steady(0)
                 }
@@ -59,8 +58,8 @@ impl WeekHours {
             (false, true) => (&document.at, "at", true),
             (true, false) => (&document.except, "except", false),
             (one, _) => {
-                let what = if one { "neither 'at' nor 'except'" } else { "both 'at' and 'except'" };
-                problems.error(path, format!("the hours of SKU {sku} have {what}"), "set exactly one of the two");
+                let what = if one { "neither `at` nor `except`" } else { "both `at` and `except`" };
+                problems.error(path, format!("the `hours` of SKU {sku} have {what}"), "set exactly one of the two");
                 return WeekHours { weeks: vec![(Timestamp(i64::MIN), [WHOLE_DAY; 7])] };
             }
         };
@@ -76,7 +75,7 @@ impl WeekHours {
         if local == [0; 7] && !problems.has_errors() {
             problems.error(
                 path,
-                format!("the hours of SKU {sku} exclude the whole week"),
+                format!("the `hours` of SKU {sku} exclude the whole week"),
                 "leave at least one time window in which the SKU applies",
             );
         }
@@ -134,8 +133,8 @@ fn add(local: &mut Week, span: &WeekSpanDocument, sku: &str, path: &DocumentPath
         problems.error(
             path,
             format!("SKU {sku} has an invalid time window from {from} to {to}"),
-            "use quarter hours between 0 and 24, with 'to' later than 'from'; split a window that crosses midnight \
-             into two",
+            "use times from 00:00 to 24:00 in steps of 15 minutes, with `to` later than `from`; split a window that \
+             crosses midnight into two",
         );
         return;
     }
@@ -261,8 +260,8 @@ mod tests {
             assert_eq!(problems.len(), 1, "{problems:?}");
             assert!(problems[0].starts_with(expected), "{}\ndoes not start with\n{expected}", problems[0]);
         }
-        check(json!({}), "hours: the hours of SKU peak have neither 'at' nor 'except'; set exactly one");
-        check(json!({"at": [{"from": 8}], "except": [{"from": 8}]}), "hours: the hours of SKU peak have both 'at'");
+        check(json!({}), "hours: the `hours` of SKU peak have neither `at` nor `except`; set exactly one");
+        check(json!({"at": [{"from": 8}], "except": [{"from": 8}]}), "hours: the `hours` of SKU peak have both `at`");
         check(json!({"at": [{"from": 20, "to": 8}]}), "hours.at[0]: SKU peak has an invalid time window from 20 to 8");
         check(json!({"at": [{"to": 25}]}), "hours.at[0]: SKU peak has an invalid time window from 0 to 25");
         check(json!({"at": [{"days": ["mon", "mon"]}]}), "hours.at[0].days[1]: a weekday is listed twice");
@@ -270,6 +269,6 @@ mod tests {
             json!({"zone": "CET", "at": [{"to": 1}]}),
             "hours.zone: time zone 'CET' of SKU peak is neither a UTC offset",
         );
-        check(json!({"except": [{}]}), "hours: the hours of SKU peak exclude the whole week; leave at least one");
+        check(json!({"except": [{}]}), "hours: the `hours` of SKU peak exclude the whole week; leave at least one");
     }
 }

@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::problem::{DocumentPath, Problems};
 
-/// A stage in the computation of a bill. Each stage adds lines that are based on the lines of the earlier stages.
+/// A stage in the computation of a bill. Each stage adds bill lines, such as discounts or taxes, based on the lines
+/// from earlier stages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -101,8 +102,12 @@ pub fn check_order(order: &[Stage], path: &DocumentPath, problems: &mut Problems
         let names: Vec<&str> = order.iter().take(DEFAULT_ORDER.len()).map(|stage| stage.name()).collect();
         problems.error(
             path,
-            format!("the stage order [{}] must start with usage and end with rounding", names.join(", ")),
-            "list usage first and rounding last; omit any other stage to disable it",
+            format!(
+                "the list of billing stages [{}] must start with `usage` and end with `rounding`",
+                names.join(", ")
+            ),
+            "list `usage` first and `rounding` last in `stages`; the other stages are optional, and a stage that is \
+             not listed is disabled",
         );
     }
     for (index, stage) in order.iter().enumerate() {

@@ -30,7 +30,7 @@ impl Compiler<'_> {
                     self.problems.error(
                         &self.top.key("meters").index(second),
                         format!("meters {} and {} (meters[{first}]) can match the same record", one.id, other.id),
-                        "narrow operation or region so that each record matches only one meter",
+                        "narrow the `operation` or `region` of one meter, so that each record matches only one meter",
                     );
                 }
             });
@@ -93,7 +93,7 @@ impl Compiler<'_> {
                 Some(name) => format!("SKU {} matches on attribute {name}, which its meters do not declare", sku.id),
                 None => format!("SKU {} does not match the usage of any meter", sku.id),
             };
-            let help = "correct the SKU's match field, or declare a meter for this usage";
+            let help = "correct the SKU's `match` field, or declare a meter for this usage";
             self.problems.error(&self.top.key("skus").index(index).key("match"), why, help);
         }
 
@@ -105,7 +105,7 @@ impl Compiler<'_> {
                     "meter {} has no SKU, so its usage is counted and shown as unpriced, but not charged",
                     meter.id
                 ),
-                "add a SKU for the meter, with rate \"0\" if the usage is free",
+                "add a SKU for the meter, with a `rate` of 0 if the usage is free",
             );
         }
     }
@@ -134,7 +134,7 @@ impl Compiler<'_> {
                             "SKUs {} (skus[{first}]) and {} can match the same usage of meter {}",
                             a.id, b.id, meter.id
                         ),
-                        "narrow the match field of one SKU, because a series can have only one SKU at a time",
+                        "narrow the `match` field of one SKU, because the same usage cannot be priced by two SKUs",
                     );
                 }
             });

@@ -70,20 +70,20 @@ impl SplitBy {
     /// Reads the field `split_by`; problems are reported at `path`.
     pub fn compile(texts: &[String], path: &DocumentPath, problems: &mut Problems) -> SplitBy {
         if texts.len() > SPLIT_KEYS_MAX {
-            let message = format!("split_by has {} keys, but the limit is {SPLIT_KEYS_MAX}", texts.len());
-            problems.error(path, message, "keep only the keys that are needed to separate pools");
+            let message = format!("`split_by` has {} keys, but the limit is {SPLIT_KEYS_MAX}", texts.len());
+            problems.error(path, message, "remove the `split_by` keys that you do not need");
         }
         let mut keys = Vec::with_capacity(SPLIT_KEYS_MAX + 1);
         for (index, text) in texts.iter().enumerate().take(SPLIT_KEYS_MAX) {
             match SplitKey::parse(text) {
                 Some(key) if keys.contains(&key) => {
-                    problems.error(&path.index(index), format!("split_by lists {text} twice"), "list it once");
+                    problems.error(&path.index(index), format!("`split_by` lists `{text}` twice"), "list it once");
                 }
                 Some(key) => keys.push(key),
                 None => problems.error(
                     &path.index(index),
-                    format!("unknown split_by key '{text}'"),
-                    "use account, group, payer, customer, region, service, sku or attribute:<name>",
+                    format!("unknown `split_by` key '{text}'"),
+                    "use `account`, `group`, `payer`, `customer`, `region`, `service`, `sku` or `attribute:<name>`",
                 ),
             }
         }

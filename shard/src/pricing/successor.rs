@@ -27,8 +27,9 @@ impl Catalogue {
         let is_past = |(name, from, _): &&PlanVersion<'_>| *from < start && !self.plan(name).is_empty();
         let (name, from, _) = own.symmetric_difference(next).find(is_past)?;
         Some(format!(
-            "plan {name} would change from {}, which is before this catalogue version starts in {effective}; leave the \
-             plan's earlier versions unchanged, and add a version with effective: {} or later",
+            "plan {name} cannot be changed as of {}, because this catalogue version applies only from cycle \
+             {effective}; keep the plan's earlier versions unchanged, and add a plan version whose `effective` date is \
+             {} or later",
             from.date(),
             start.date()
         ))
@@ -43,7 +44,8 @@ impl Catalogue {
         for (name, from, _) in self.plan_versions().difference(&kept).filter(|(_, from, _)| has_begun(from)) {
             let message =
                 format!("plan {name} has been in force since {}, so that version cannot be changed", from.date());
-            let help = "add a version of the plan with a later effective date, and set 'for' to new, renewal or all";
+            let help = "add a version of the plan with a later `effective` date, and choose which subscribers get it \
+                        by setting `for` to `new`, `renewal` or `all`";
             problems.error(&DocumentPath::top().key("plans"), message, help);
         }
         problems.into_vec()
@@ -71,10 +73,11 @@ impl Catalogue {
             problems.error(
                 &top.key("not_for"),
                 format!(
-                    "meter {} is new, so the customers in not_for, who stay on the previous version, would not have it",
+                    "a catalogue version that excludes customers (`not_for`) cannot add meter {}, because all \
+                     customers must have the same meters",
                     meter.id
                 ),
-                "first declare the meter, without a SKU, in a version that applies to all customers",
+                "first add the meter, without a SKU, in a catalogue version that has no `not_for`",
             );
         }
 
@@ -88,7 +91,7 @@ impl Catalogue {
             attributes.extend(each_record.iter().filter(|own| !own.sizes.is_empty()).map(|_| SIZE.to_owned()));
             attributes.sort();
             if before.each_record != each_record {
-                let message = format!("this version changes the each_record rules of meter {}", before.id);
+                let message = format!("this version changes the `each_record` rules of meter {}", before.id);
                 problems.error(
                     &path.key("each_record"),
                     message,
@@ -115,7 +118,10 @@ impl Catalogue {
                 if was != is {
                     problems.error(
                         &path.key(field),
-                        format!("meter {} has {field} '{was}', but this version changes it to '{is}'", before.id),
+                        format!(
+                            "meter {} has `{field}` set to '{was}', but this version changes it to '{is}'",
+                            before.id
+                        ),
                         "a meter cannot be changed, so declare a new meter with another id",
                     );
                 }
@@ -137,9 +143,9 @@ impl Catalogue {
             if !next.fees.iter().filter(|fee| fee.id == id).any(same) {
                 problems.error(
                     &top.key("fees"),
-                    format!("fee {id} is missing from this version, or its 'period' or 'in' field has changed"),
-                    "keep the fee and its schedule, because contracts may subscribe to it; to stop charging it, set \
-                     its amount to 0",
+                    format!("fee {id} is missing from this version, or its `period` or `in` field has changed"),
+                    "keep the fee with the same `period` and `in` fields, because contracts may subscribe to it; to \
+                     stop charging the fee, set its `amount` to 0",
                 );
             }
         }

@@ -35,7 +35,7 @@ pub fn compile(documents: &[ZoneDocument], effective: CycleId, path: &DocumentPa
     let mut zones = Zones::new();
     if documents.len() > ZONES_MAX {
         let message = format!("the catalogue has {} time zones, but the limit is {ZONES_MAX}", documents.len());
-        problems.error(path, message, "list only the zones that SKUs use in match.hours");
+        problems.error(path, message, "list only the zones that SKUs use in `match.hours`");
     }
     for (index, document) in documents.iter().enumerate() {
         let (id, path) = (&document.id, path.index(index));
@@ -43,8 +43,12 @@ pub fn compile(documents: &[ZoneDocument], effective: CycleId, path: &DocumentPa
             problems.refuse(&path.key("id"), error);
         }
         if offset(id).is_some() {
-            let message = format!("zone '{id}' is a UTC offset, which does not need an entry in zones");
-            problems.error(&path.key("id"), message, "use the offset directly in match.hours, or give the zone a name");
+            let message = format!("zone '{id}' is a UTC offset, which does not need an entry in `zones`");
+            problems.error(
+                &path.key("id"),
+                message,
+                "use the offset directly in `match.hours`, or give the zone a name",
+            );
         }
         let clock = clock(document, effective, &path.key("offsets"), problems);
         if zones.insert(id.clone(), clock).is_some() {
@@ -73,14 +77,21 @@ fn clock(document: &ZoneDocument, effective: CycleId, path: &DocumentPath, probl
         let starts = effective.start();
         if index == 0 && from > starts {
             let message = format!(
-                "the first offset of zone {id} starts at {from}, after the catalogue version starts at {starts}"
+                "time zone {id} has no UTC offset before {from}, but this catalogue version starts earlier, at \
+                 {starts}"
             );
-            problems.error(&path.key("from"), message, "add the offset that is in force when the version starts");
+            problems.error(
+                &path.key("from"),
+                message,
+                "add an entry to `offsets` that covers the start of this catalogue version",
+            );
         }
         let before = index.checked_sub(1).map(|before| document.offsets[before].from);
         if let Some(before) = before.filter(|before| *before >= from) {
-            let message =
-                format!("zone {id} changes its offset at {from}, which is not after the previous change at {before}");
+            let message = format!(
+                "the `offsets` of time zone {id} are out of order: the change at {from} must be later than the \
+                 previous change at {before}"
+            );
             problems.error(&path.key("from"), message, "sort the offsets, oldest first");
         }
         let quarters = offset(&own.offset).unwrap_or_else(|| {
@@ -148,9 +159,10 @@ mod tests {
         check(
             json!([{"id": "a", "offsets": wrong}]),
             &[
-                "zones[0].offsets[0].from: the first offset of zone a starts at 2026-01-02T00:00:00Z, after",
+                "zones[0].offsets[0].from: time zone a has no UTC offset before 2026-01-02T00:00:00Z, but",
                 "zones[0].offsets[0].offset: offset '+05:20' of zone a must be a multiple of 15 minutes",
-                "zones[0].offsets[1].from: zone a changes its offset at 2026-01-02T00:00:00Z, which is not after",
+                "zones[0].offsets[1].from: the `offsets` of time zone a are out of order: the change at \
+                 2026-01-02T00:00:00Z must be later",
                 "zones[0].offsets[2].from: zone a changes its offset at 2026-03-02T01:20:00Z, which is not on a",
             ],
         );

@@ -251,8 +251,8 @@ impl SideTable {
             return Ok(());
         }
         let detail = format!(
-            "the slot has reached its limit of {lots_max} counters for time buckets or late usage; use a meter with \
-             longer buckets, or close the billing cycles that have ended"
+            "this customer's data partition (slot) has reached its limit of {lots_max} stored totals for time buckets \
+             and late usage; use a meter with a longer `bucket`, or close the billing cycles that have ended"
         );
         Err(Refusal::new(Reason::LimitReached, detail))
     }
@@ -342,8 +342,8 @@ pub fn raise(value: i128, quantity: i128, ceiling: i128) -> Result<i128, Refusal
 #[cold]
 fn too_large(quantity: i128, ceiling: i128) -> Refusal {
     let detail = format!(
-        "adding {quantity} (at the meter's scale) would take the counter past {ceiling}, the largest value that can be \
-         billed exactly; check the quantity's unit"
+        "the usage total would be too large to bill exactly: adding {quantity} would take it past the limit of \
+         {ceiling} (both numbers are in the meter's smallest decimal step); check the quantity's unit"
     );
     Refusal::new(Reason::QuantityTooLarge, detail)
 }

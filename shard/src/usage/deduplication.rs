@@ -125,8 +125,10 @@ impl Deduplication {
             return if is_full { Err(full()) } else { Ok(()) };
         }
         let (is, sends) = if by_id { ("sequence numbers", "record ids") } else { ("record ids", "sequence numbers") };
-        let detail =
-            format!("producer '{name}' has already sent {is} and cannot switch to {sends}; use another producer name");
+        let detail = format!(
+            "producer '{name}' already identifies its records by {is} and cannot switch to {sends}; use another \
+             producer name"
+        );
         Err(Refusal::new(Reason::ProducerKind, detail))
     }
 
@@ -162,8 +164,8 @@ impl Deduplication {
 
 fn full() -> Refusal {
     let detail = format!(
-        "the slot has reached its limit of {PRODUCERS_MAX} producers; share one producer name among several processes, \
-         or wait until old producers are removed after their billing cycles close"
+        "this data partition (slot) has reached its limit of {PRODUCERS_MAX} producers (named senders of usage); reuse \
+         an existing producer name, or wait for billing cycles to close, which removes old producers"
     );
     Refusal::new(Reason::LimitReached, detail)
 }
@@ -195,8 +197,9 @@ impl Producer {
         if seen == NumberStatus::Counted && known.is_some_and(|(_, own)| *own != content) {
             let last = self.numbers.last().unwrap_or_default();
             let detail = format!(
-                "sequence number {number} of producer '{}' was already used for a different record, which remains \
-                 counted; use each number only once (the last number in this slot was {last})",
+                "sequence number {number} of producer '{}' was already used for a different record, and only that \
+                 earlier record is counted; give each record a new number (the last number that this data partition \
+                 received was {last})",
                 self.name
             );
             return Err(Refusal::new(Reason::IdReused, detail));

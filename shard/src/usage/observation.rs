@@ -105,15 +105,15 @@ impl ObservationTable {
         let known = if join == Join::Collect { self.get(key).map_or(0, Observation::len) } else { 0 };
         if known >= AT_ONCE_MAX {
             let detail = format!(
-                "this series already has {known} records with the same timestamp, and the limit is {AT_ONCE_MAX}; give \
-                 the records distinct timestamps"
+                "this account already has {known} records of this usage with the same timestamp, and the limit is \
+                 {AT_ONCE_MAX}; give the records distinct timestamps"
             );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
         if self.len >= OBSERVATIONS_MAX && (join == Join::Collect || self.get(key).is_none()) {
             let detail = format!(
-                "the slot has reached its limit of {OBSERVATIONS_MAX} stored values for meters that track individual \
-                 records, such as gauges and unique counts; use fewer such meters"
+                "this customer's data partition (slot) has reached its limit of {OBSERVATIONS_MAX} individually stored \
+                 values; use fewer meters that store individual values, such as gauges and unique counts"
             );
             return Err(Refusal::new(Reason::LimitReached, detail));
         }
@@ -213,8 +213,8 @@ pub fn addition_key(start: Timestamp, share: Option<i128>) -> Result<i128, Refus
     if !(0..=one).contains(&share) || share % (one / SHARE_PARTS) != 0 {
         let share = print_scaled(share, SCALE);
         let detail = format!(
-            "the record's amount specifies an invalid share of {share} of its cycle; use a value from 0 to 1 with at \
-             most 9 decimals"
+            "the record's `amount` is {share}, but this meter reads `amount` as a fraction of the billing cycle; use a \
+             value from 0 to 1 with at most 9 decimals"
         );
         return Err(Refusal::new(Reason::InvalidValue, detail));
     }
@@ -422,7 +422,7 @@ mod tests {
         for bad in ["-0.000000001", "1.000000001", "0.3333333333"] {
             let refusal = key(bad).unwrap_err();
             assert_eq!(refusal.reason, Reason::InvalidValue);
-            assert!(refusal.detail.contains(&format!("invalid share of {bad} of its cycle")), "{}", refusal.detail);
+            assert!(refusal.detail.contains(&format!("`amount` is {bad}, but this meter")), "{}", refusal.detail);
         }
     }
 

@@ -16,7 +16,7 @@ use crate::base::wide::{Rounding, power_of_ten};
 /// Longest time of one record, ten years: what is longer than any reservation has a wrong date.
 pub const RECORD_TIME_MAX: i64 = 3_653 * DAY;
 
-const ROUND_IT: &str = "round the value, or set round: half_even on the meter";
+const ROUND_IT: &str = "round the value, or set `round: half_even` on the meter";
 
 /// What one account used of one thing, at one time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,10 +59,13 @@ impl UsageRecord {
     pub fn check(&self) -> Result<(), Refusal> {
         let invalid = |detail: String| Err(Refusal::new(Reason::InvalidValue, detail));
         if self.id.len() > NAME_BYTES_MAX {
-            return invalid(format!("id has {} bytes, but the limit is {NAME_BYTES_MAX}; shorten it", self.id.len()));
+            return invalid(format!(
+                "the record's `id` has {} bytes, but the limit is {NAME_BYTES_MAX}; shorten it",
+                self.id.len()
+            ));
         }
         if self.corrects.as_ref().is_some_and(|id| id.is_empty() || id.len() > NAME_BYTES_MAX) {
-            return invalid(format!("corrects must be a record id of 1 to {NAME_BYTES_MAX} bytes"));
+            return invalid(format!("`corrects` must be a record id of 1 to {NAME_BYTES_MAX} bytes"));
         }
         let attributes: Vec<(&str, &str)> = self.attributes.iter().map(|(k, v)| (k.as_str(), v.as_str())).collect();
         check_dimensions(&self.service, &self.usage_type, &self.operation, &self.region, &attributes)?;
@@ -107,7 +110,7 @@ pub fn scaled(quantity: Quantity, scale: u32) -> Result<i128, Refusal> {
     let step = power_of_ten(SCALE.saturating_sub(scale));
     if quantity.0 % step != 0 {
         let detail =
-            format!("quantity {quantity} has more decimals than the {scale} that its meter allows; {ROUND_IT}");
+            format!("quantity {quantity} has more decimals than its meter allows (at most {scale}); {ROUND_IT}");
         return Err(Refusal::new(Reason::QuantityTooFine, detail));
     }
     Ok(quantity.0 / step)
@@ -159,7 +162,7 @@ pub fn check_times(start: Timestamp, end: Option<Timestamp>) -> Result<(), Refus
         ));
     }
     if last < start {
-        return invalid(format!("end {last} is before start {start}; swap them"));
+        return invalid(format!("the record's `end` ({last}) is before its `start` ({start}); swap them"));
     }
     if last.0 - start.0 > RECORD_TIME_MAX {
         let days = RECORD_TIME_MAX / DAY;
@@ -174,8 +177,8 @@ pub fn check_times(start: Timestamp, end: Option<Timestamp>) -> Result<(), Refus
 /// Only a correction takes back.
 pub fn check_sign(quantity: i128, corrects: bool) -> Result<(), Refusal> {
     if quantity < 0 && !corrects {
-        let detail = "quantity is below zero, but the record is not a correction; set corrects to the id of the record \
-                      that it corrects";
+        let detail = "quantity is below zero, but the record is not a correction; to correct an earlier record, set \
+                      `corrects` to that record's id";
         return Err(Refusal::new(Reason::NegativeQuantity, detail));
     }
     Ok(())
@@ -230,8 +233,8 @@ mod tests {
         check(i64::MAX, Some(i64::MAX), "usage time 2262-04-11T23:47:16.854775807Z is outside");
         check(i64::MIN, Some(i64::MAX), "usage time 1677-09-21T00:12:43.145224192Z is outside");
         check(first, Some(end), "at most 3653 days");
-        check(first + 1, Some(first), "is before start");
-        check(first, Some(i64::MIN), "is before start");
+        check(first + 1, Some(first), "is before its `start`");
+        check(first, Some(i64::MIN), "is before its `start`");
     }
 
     #[test]

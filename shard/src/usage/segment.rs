@@ -258,7 +258,7 @@ impl<'a> Batch<'a> {
         }
         let mut reader = Reader { rest: bytes };
         if !formats::USAGE_BATCH.reads(reader.byte()?) {
-            return Err(malformed("the format number in its first byte is not supported by this version"));
+            return Err(malformed("the batch format (its first byte) is not supported by this version of Reckoner"));
         }
         let count = reader.count("strings", bytes.len())?;
         let mut strings = Vec::with_capacity(count);
@@ -348,7 +348,9 @@ impl<'a> Reader<'a> {
         let widths = [self.byte()?, self.byte()?, self.byte()?];
         let unit = self.byte()?;
         if flags > 0b1111 || unit > 9 {
-            return Err(malformed("a segment has unknown flags or a time unit longer than a second"));
+            return Err(malformed(
+                "a segment (group of records) has unknown flags, or its time unit is longer than one second",
+            ));
         }
         let slot = self.varint()?;
         if slot >= u64::from(SLOTS) {
@@ -417,7 +419,9 @@ impl<'a> Reader<'a> {
     fn mode(&mut self, flags: u8, before: &Before) -> Result<Mode, Refusal> {
         let has_previous = flags & 0b100 != 0;
         if flags & 0b11 != 0 && has_previous {
-            return Err(malformed("only a sequenced segment can have a previous sequence number"));
+            return Err(malformed(
+                "a segment (group of records) has a previous sequence number, but is not in sequenced mode",
+            ));
         }
         if flags & 0b11 == 1 {
             return Ok(Mode::ById);
@@ -433,7 +437,10 @@ impl<'a> Reader<'a> {
                         let distance = self.varint()?;
                         let previous = first.checked_sub(distance).filter(|_| distance > 0);
                         Some(previous.ok_or_else(|| {
-                            malformed("a segment's previous sequence number is not below its first sequence number")
+                            malformed(
+                                "in a segment (group of records), the previous sequence number must be lower than the \
+                                 first record's number",
+                            )
                         })?)
                     }
                 };
@@ -500,7 +507,9 @@ impl Segment<'_> {
             return Ok(None);
         }
         if !self.step.is_absent() && self.step.get(0) != 0 {
-            return Err(malformed("the first record of a segment has a non-zero sequence number step"));
+            return Err(malformed(
+                "the sequence number increment must be 0 for the first record of a segment (group of records)",
+            ));
         }
         let last = u128::from(first) + u128::from(self.records - 1) + self.step.sum(self.records as usize);
         // The number after the last must exist too.
